@@ -55,7 +55,10 @@ async fn on_a_phone_a_search_can_be_stopped_and_the_healthy_core_is_one_press_aw
     browser
         .wait_for("return document.getElementById('banner-rule') === null")
         .await?;
-    // The last rule of the list takes long enough to be stopped.
+    // A worker that never gets its program cannot end the search before the click does.
+    browser
+        .script("Worker.prototype.postMessage = () => {}")
+        .await?;
     browser.click("[data-rule='m1-no-own-entry']").await?;
     browser.click("#rule-stop").await?;
     browser
