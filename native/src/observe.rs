@@ -135,8 +135,8 @@ impl Observer {
 
     /// What was kept in the last minutes, in no order, with its age in microseconds.
     #[must_use]
-    pub fn kept(&self) -> Vec<(u64, Arc<FromSupervisor>)> {
-        self.past().items(clock::now().0)
+    pub fn kept(&self, now: u64) -> Vec<(u64, Arc<FromSupervisor>)> {
+        self.past().items(now)
     }
 
     /// Adds an item and announces it, if anybody watches: for those outside the loop.

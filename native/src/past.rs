@@ -6,12 +6,14 @@
 //! in bytes, so that what is frequent never pushes out an election, a leader, a start or a change of
 //! members: [`PAST_BYTES`] for a node in all.
 
+use crate::clock;
 use crate::limits::{PAST_BYTES, PAST_TIME};
 use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
 use raftwerk_wire::past::{PastItem, STATE_PAUSE, Worth, worth};
 use raftwerk_wire::view::{EventView, NodeView};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Time between two states of the last minute, if nothing of note happens (microseconds).
 const PAUSE: u64 = 2_000_000;
@@ -135,6 +137,29 @@ impl Ring {
             && (next.at <= limit || self.bytes > most)
         {
             self.pop();
+        }
+    }
+}
+
+/// The moment from which the ages in an answer count, on both clocks. Links name moments by their
+/// date, so every answer must give an event the same one, however long it takes to collect.
+#[derive(Clone, Copy, Debug)]
+pub struct End {
+    /// Microseconds of the clock of this process.
+    pub clock: u64,
+    /// Milliseconds since 1970.
+    pub date: u64,
+}
+
+impl End {
+    /// The end of the present millisecond.
+    #[must_use]
+    pub fn now() -> End {
+        let since = SystemTime::now().duration_since(UNIX_EPOCH);
+        let since = since.unwrap_or_default();
+        End {
+            clock: clock::now().0 + 1_000 - u64::from(since.subsec_micros() % 1_000),
+            date: u64::try_from(since.as_millis() + 1).unwrap_or(u64::MAX),
         }
     }
 }

@@ -165,6 +165,8 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     let browser = Browser::open(Viewport::DESK).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     let first = leader(&browser).await?;
+    // `before_the_crash` goes one second into this term, which must last well beyond that.
+    tokio::time::sleep(Duration::from_secs(2)).await;
     browser.click("#arm").await?;
     select(&browser, first).await?;
     press_button(&browser, "Crash").await?;
@@ -208,11 +210,12 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     browser.drag((x, y), (right + 6.0, y)).await?;
     browser.find("#live-moment[data-live='true']").await?;
 
-    // A reload comes back to the same moment: the nodes have kept it.
+    // A reload comes back to the same moment: the nodes have kept it. The clock of the browser that
+    // wrote the link does not matter.
+    let wrong_clock = "Object.defineProperty(performance, 'timeOrigin', \
+                       {value: performance.timeOrigin + 3_600_000}); return true";
+    browser.script(wrong_clock).await?;
     before_the_crash(&browser, &was).await?;
-    browser
-        .wait_for("return /time=/.test(location.href)")
-        .await?;
     browser.script("location.reload()").await?;
     browser.find("#live-moment[data-live='false']").await?;
     browser.find(&was).await?;
@@ -250,7 +253,8 @@ async fn the_last_minutes_can_be_looked_at() -> Result<()> {
     browser.screenshot(&artifact("live-phone.png")).await
 }
 
-/// Goes back from mark to mark until a node leads again, and a second on.
+/// Goes back from mark to mark until a node leads again, and a second on. Returns when the address
+/// names that moment.
 async fn before_the_crash(browser: &Browser, was: &str) -> Result<()> {
     let there = format!("return document.querySelector(\"{was}\") !== null");
     until_true("the crashed one leads", async || {
@@ -262,7 +266,13 @@ async fn before_the_crash(browser: &Browser, was: &str) -> Result<()> {
     let strip = "document.querySelector('#live-strip').focus()";
     browser.script(strip).await?;
     browser.press("ArrowRight").await?;
-    browser.find(was).await.map(drop)
+    browser.find(was).await?;
+    // The address follows after a pause; the link to share is always that of the picture.
+    browser.click("#share-open").await?;
+    browser
+        .wait_for("return document.getElementById('share-link')?.value === location.href")
+        .await?;
+    browser.click("#share-open").await
 }
 
 #[tokio::test]

@@ -103,7 +103,10 @@ struct Inner {
     /// Whether what the nodes kept has been asked for, and whether it has come, or will not.
     asked: Cell<bool>,
     recalled: Cell<bool>,
-    /// The moment of a link, until then.
+    /// When the page began, in microseconds since 1970. It goes by the cluster's clock as soon as
+    /// that is known, so that a link means the same moment in every browser.
+    began: Cell<u64>,
+    /// The moment of a link, until the past has come.
     wanted: Cell<Option<u64>>,
     /// The last thing asked for that was refused later, and when.
     refused: RefCell<Option<(u64, String)>>,
@@ -184,7 +187,9 @@ impl Live {
             return Some(date);
         }
         let moment = self.0.cursor.get().0?;
-        Some((moment + page_began()).saturating_sub(BEGUN) / 1_000)
+        let date = moment.saturating_add(self.0.began.get());
+        // Rounded up: a link to an event must not lead to the moment before it.
+        Some(date.saturating_sub(BEGUN).div_ceil(1_000))
     }
 
     /// Goes to the moment of a link, as soon as it is known what the nodes kept.
@@ -195,7 +200,7 @@ impl Live {
             return Arrival::Elsewhere;
         }
         let moment = date.saturating_mul(1_000).saturating_add(BEGUN);
-        let moment = moment.saturating_sub(page_began());
+        let moment = moment.saturating_sub(self.0.began.get());
         // A link has whole milliseconds.
         let from = self.0.fold.borrow().past().from();
         let kept = from > 0 && moment + 1_000 > from;
@@ -358,6 +363,7 @@ impl Inner {
             message: RefCell::new("Connecting.".to_string()),
             asked: Cell::new(false),
             recalled: Cell::new(false),
+            began: Cell::new(page_began()),
             wanted: Cell::default(),
             refused: RefCell::default(),
             changed,
@@ -366,7 +372,7 @@ impl Inner {
     }
 }
 
-/// When the page was opened, in microseconds since 1970.
+/// When the page was opened, in microseconds since 1970 by the browser's clock.
 fn page_began() -> u64 {
     let clock = web_sys::window().and_then(|window| window.performance());
     clock.map_or(0, |clock| (clock.time_origin() * 1_000.0) as u64)
@@ -431,6 +437,8 @@ fn ask_past(inner: &Rc<Inner>) {
         let past = http::past().await;
         let Some(inner) = weak.upgrade() else { return };
         if let Some(past) = past {
+            let date = past.taken.saturating_mul(1_000);
+            inner.began.set(date.saturating_sub(taken - BEGUN));
             let older = recall::recall(past, taken);
             inner.fold.borrow_mut().begin_with(older);
         }

@@ -7,7 +7,7 @@ use super::query::Query;
 use super::{Answer, ApiCall, Server, room};
 use crate::client::Limits;
 use crate::limits::{HEALTH, JSON_BODY_BYTES, OBSERVE_ITEM_BYTES, PAST_BYTES, PAST_WAIT, PASTS};
-use crate::past::in_order;
+use crate::past::{End, in_order};
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
@@ -15,7 +15,6 @@ use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, 
 use raftwerk_wire::observe::FromSupervisor;
 use raftwerk_wire::past::{ClusterPast, PastItem, VERSION};
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 
@@ -33,7 +32,8 @@ pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> 
         place = Some(taken.map_err(|_| Trouble::later("overloaded", why))?);
         others = ask_others(&server);
     }
-    let mut kept = server.observer.kept();
+    let end = End::now();
+    let mut kept = server.observer.kept(end.clock);
     // The state of now is the end of it.
     for told in server.opening().await {
         let report = Box::new(server.observer.tell(0, told));
@@ -46,7 +46,7 @@ pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> 
     let cluster = server.cluster.clone();
     let text = spawn_blocking(move || {
         items.extend(in_order(kept));
-        encode(cluster, items)
+        encode(cluster, end, items)
     });
     let stopping = |_| Trouble::later("stopping", "this node is stopping; ask another node");
     let text = text.await.map_err(stopping)?;
@@ -55,14 +55,12 @@ pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> 
 }
 
 /// The answer for what was kept of a cluster.
-pub fn encode(cluster: String, mut items: Vec<PastItem>) -> Vec<u8> {
+pub fn encode(cluster: String, end: End, mut items: Vec<PastItem>) -> Vec<u8> {
     items.sort_by_key(|item| u64::MAX - item.age);
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    let taken = since.map_or(0, |since| since.as_millis());
     let past = ClusterPast {
         past: VERSION,
         cluster,
-        taken: u64::try_from(taken).unwrap_or(u64::MAX),
+        taken: end.date,
         items,
     };
     // Its keys are texts, so this does not fail.

@@ -9,7 +9,7 @@ use super::fleet::Fleet;
 use crate::api::past::{answer, encode};
 use crate::clock;
 use crate::leadership::{Leadership, Leaderships};
-use crate::past::{Past, in_order};
+use crate::past::{End, Past, in_order};
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
@@ -188,8 +188,8 @@ impl Board {
     }
 
     /// The last minutes of all nodes, in order, and the id of the cluster.
-    fn last_minutes(&self) -> (String, Vec<(u64, Arc<FromSupervisor>)>) {
-        let (heard, now) = (self.lock(), clock::now().0);
+    fn last_minutes(&self, now: u64) -> (String, Vec<(u64, Arc<FromSupervisor>)>) {
+        let heard = self.lock();
         let (mut cluster, mut items) = (String::new(), self.lock_past().items(now));
         for one in heard.values() {
             items.extend(one.past.items(now));
@@ -232,8 +232,9 @@ impl Board {
 
 /// `GET /v1/past`.
 pub async fn past(State(board): State<Arc<Board>>) -> Result<Response<Body>, Trouble> {
-    let (cluster, items) = board.last_minutes();
-    let text = spawn_blocking(move || encode(cluster, in_order(items))).await;
+    let end = End::now();
+    let (cluster, items) = board.last_minutes(end.clock);
+    let text = spawn_blocking(move || encode(cluster, end, in_order(items))).await;
     let text = text.map_err(|_| Trouble::later("stopping", "the supervisor is stopping"))?;
     answer(text).await
 }
