@@ -16,7 +16,7 @@
 mod changes;
 mod first;
 mod letters;
-mod text;
+pub mod text;
 
 use crate::history::{MAX_BRANCHES, MAX_POSITION};
 use crate::intervention::Intervention;

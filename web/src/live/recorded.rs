@@ -6,6 +6,7 @@ use super::travel::{Arrival, Cursor};
 use super::{BEAT, Inner, Live, page_now, recall};
 use crate::action::Action;
 use gloo_timers::callback::Interval;
+use raftwerk_sim::text;
 use raftwerk_wire::past::{ClusterPast, VERSION};
 use std::cell::Cell;
 use std::rc::Rc;
@@ -13,8 +14,6 @@ use yew::Callback;
 
 /// Longest recording that is opened (bytes).
 pub const MAX_PAST: usize = 64 << 20;
-/// How a file with a recording begins.
-const HEAD: &[u8] = b"{\"past\":";
 /// Its end on the page's clock; see `BEGUN`.
 const END: u64 = super::BEGUN;
 
@@ -28,13 +27,18 @@ pub struct Recorded {
     runs: Cell<Option<(u64, u64)>>,
 }
 
-/// Reads a file; `None`: it is no recording.
+/// Reads a file; `None`: it is not a recording.
 #[must_use]
 pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterPast>, String>> {
-    if !bytes.trim_ascii_start().starts_with(HEAD) {
+    let text = text::decode(bytes)?;
+    let text = text::unfenced(&text);
+    // Only a recording has this field. Inside a text its quotes would be escaped.
+    let mut after_name = text.split("\"past\"").skip(1);
+    if !after_name.any(|rest| rest.trim_start().starts_with(':')) {
         return None;
     }
-    let read = serde_json::from_slice::<ClusterPast>(bytes);
+    // From a text, as the stream is read: reading bytes would compile every type a second time.
+    let read = serde_json::from_str::<ClusterPast>(text);
     let version = |version: &u32| *version > VERSION;
     Some(match read {
         Ok(past) if version(&past.past) => Err(newer()),
@@ -145,6 +149,23 @@ impl Recorded {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_recording_opens_after_an_editor_has_saved_it() {
+        let text = r#"{
+            "cluster" : "c",
+            "items" : [{"age": 1, "item": {"stream": {"node": 1, "connected": true}}}],
+            "past" : 1,
+            "taken" : 7
+        }"#;
+        let marked = format!("\u{feff}{text}");
+        let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.as_bytes(), marked.as_bytes(), &wide] {
+            assert_eq!(read(bytes).unwrap().unwrap().taken, 7);
+        }
+        let remarks = br#"{"remarks": [{"text": "past"}, {"text": "\"past\": 1"}]}"#;
+        assert!(read(remarks).is_none());
+    }
 
     #[test]
     fn files_that_are_damaged_are_explained() {
