@@ -16,6 +16,7 @@ use anyhow::{Context, Result, bail, ensure};
 use brotli::enc::BrotliEncoderParams;
 use wasm_bindgen_cli_support::{Bindgen, Output};
 
+use crate::arrange::arrange;
 use crate::html::{self, Directive, Kind};
 use crate::shrink;
 
@@ -30,6 +31,7 @@ const SPLITS: u16 = 60;
 
 /// The sources of the bundler: a page built by a different bundler is out of date.
 const BUNDLER: &str = concat!(
+    include_str!("arrange.rs"),
     include_str!("bundle.rs"),
     include_str!("html.rs"),
     include_str!("shrink.rs")
@@ -110,6 +112,7 @@ fn program_files(program: &[u8], names: bool) -> Result<Files> {
         shorten(&mut output)?
     };
     let wasm = output.wasm_mut().emit_wasm();
+    let wasm = if names { wasm } else { arrange(&wasm)? };
     let wasm_name = hashed(&format!("{NAME}_bg"), "wasm", &wasm);
     let js = js.replace(&format!("{NAME}_bg.wasm"), &wasm_name);
     let mut files = Files::new();

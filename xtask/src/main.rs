@@ -3,6 +3,7 @@
 //! Building and running needs only the pinned Rust toolchain and a C compiler. Every command exits
 //! with status 0 on success and 1 on failure, and explains a failure in one line.
 
+mod arrange;
 mod bench;
 mod bundle;
 mod chart;

@@ -10,7 +10,8 @@ use crate::bundle;
 use crate::ui::{self, Profile};
 use crate::workspace::Workspace;
 
-/// Largest size of the whole page as sent, in bytes.
+/// Largest size of the whole page as sent, in bytes. It holds for gzip, which is all that GitHub
+/// Pages sends, and all that browsers take over plain HTTP from another machine.
 pub const BUDGET: u64 = 900_000;
 
 /// One file of the page.
@@ -37,7 +38,12 @@ impl Sizes {
             .sum()
     }
 
-    /// The size of the whole page as sent.
+    /// The size of the whole page with gzip.
+    fn gzip_bytes(&self) -> u64 {
+        self.0.iter().map(|file| file.gzip).sum()
+    }
+
+    /// The size of the whole page with Brotli.
     pub fn compressed_bytes(&self) -> u64 {
         self.0.iter().map(|file| file.compressed).sum()
     }
@@ -45,7 +51,7 @@ impl Sizes {
 
 impl fmt::Display for Sizes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:>10} {:>10} {:>10}", "bytes", "gzip", "as sent")?;
+        writeln!(f, "{:>10} {:>10} {:>10}", "bytes", "gzip", "Brotli")?;
         for file in &self.0 {
             writeln!(
                 f,
@@ -54,12 +60,12 @@ impl fmt::Display for Sizes {
             )?;
         }
         let all: u64 = self.0.iter().map(|file| file.bytes).sum();
-        let gzip: u64 = self.0.iter().map(|file| file.gzip).sum();
+        let gzip = self.gzip_bytes();
         let sent = self.compressed_bytes();
         writeln!(
             f,
             "{all:>10} {gzip:>10} {sent:>10}  the whole page ({}% of the budget)",
-            sent * 100 / BUDGET
+            gzip * 100 / BUDGET
         )
     }
 }
@@ -105,6 +111,7 @@ pub fn run(workspace: &Workspace, as_json: bool, check: bool) -> Result<()> {
         let all = json!({
             "wasm_bytes": sizes.wasm_bytes(),
             "compressed_bytes": sizes.compressed_bytes(),
+            "gzip_bytes": sizes.gzip_bytes(),
             "budget_bytes": BUDGET,
             "files": files,
         });
@@ -112,10 +119,10 @@ pub fn run(workspace: &Workspace, as_json: bool, check: bool) -> Result<()> {
     } else {
         print!("{sizes}");
     }
-    let sent = sizes.compressed_bytes();
+    let sent = sizes.gzip_bytes();
     if check && sent > BUDGET {
         bail!(
-            "the page is {sent} bytes as sent, {} above the budget",
+            "the page is {sent} bytes with gzip, {} above the budget",
             sent - BUDGET
         );
     }
