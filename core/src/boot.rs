@@ -10,6 +10,7 @@ use crate::io::{Condition, Durable, Suspicion};
 use crate::lease::QuietPeriod;
 use crate::log::Log;
 use crate::membership::Members;
+use crate::outputs::Outputs;
 use crate::quorum_reads::QuorumReads;
 use crate::raft::Raft;
 use crate::reads::FollowerReads;
@@ -17,6 +18,7 @@ use crate::rng::Rng;
 use crate::snapshot::Snapshots;
 use crate::staleness::Staleness;
 use crate::state::{AckState, Deadline, State, Tracer};
+use crate::steady::Steady;
 use crate::time::Time;
 use crate::trace::{Cause, Silence};
 use crate::types::{Entry, EntryBody, Index, LogId, Match, NodeId, SnapshotMeta, Term};
@@ -124,7 +126,8 @@ impl Raft {
             reported_members: (Index(0), false),
             was_member,
             reported_fence: false,
-            outputs: VecDeque::new(),
+            outputs: Outputs::default(),
+            steady: Steady::default(),
             dirty: true,
             cause: Cause::Boot,
             tracer: Tracer::default(),

@@ -8,6 +8,7 @@ use crate::io::{Fence, Outcome, Output, Write};
 use crate::raft::Raft;
 use crate::reconfigure::Stage;
 use crate::state::State;
+use crate::steady::Steady;
 use crate::time::Time;
 use crate::trace::Kind;
 use crate::types::{Index, LogId, Ticket};
@@ -20,10 +21,42 @@ impl Raft {
             self.dirty = false;
             self.drain();
         }
-        self.outputs.pop_front()
+        self.outputs.pop()
     }
 
     fn drain(&mut self) {
+        if self.steady.0 {
+            self.drain_replication();
+        }
+        // A number may have overflowed in there, which ends the steady state.
+        if self.steady.0 {
+            self.assert_drain_not_needed();
+        } else {
+            self.drain_all();
+            self.steady = Steady(self.is_steady());
+        }
+        self.assert_invariants();
+    }
+
+    /// The steps of a drain that have anything to do in the steady state.
+    fn drain_replication(&mut self) {
+        if matches!(self.state, State::Leader(_)) {
+            self.build_appends();
+        } else {
+            self.acknowledge();
+        }
+        if self.has_unwritten() {
+            self.drain_write();
+        }
+        if self.applying < self.commit && self.fenced.is_none() {
+            self.drain_apply();
+            self.settle_committed();
+            self.drain_settled();
+        }
+    }
+
+    #[inline(never)]
+    fn drain_all(&mut self) {
         if self.fenced.is_none() {
             self.restore_trust();
             self.decide_staged();
@@ -37,7 +70,7 @@ impl Raft {
         }
         // A number may overflow in there (trap E18). A node that stops because of that asks for
         // nothing more.
-        if self.fenced.is_none() {
+        if self.fenced.is_none() && self.has_unwritten() {
             self.drain_write();
         }
         if self.fenced.is_none() {
@@ -46,7 +79,6 @@ impl Raft {
         }
         self.drain_answers();
         self.drain_notices();
-        self.assert_invariants();
     }
 
     /// In debug builds every drain ends with a check of the node's invariants.
@@ -72,39 +104,27 @@ impl Raft {
     }
 
     /// Whether a report of the disk or the state machine that changed nothing else may still lead
-    /// to an output: entries to apply, a snapshot to install or to take, a removed peer to release,
-    /// a new voter that has been silent for too long, a quorum read, or a transfer that waits for
-    /// its new leader.
+    /// to an output.
     pub(crate) fn needs_drain(&self) -> bool {
-        let changes_members = match &self.state {
-            State::Leader(leading) => !leading.removed_peers.is_empty() || leading.change.is_some(),
-            _ => false,
-        };
-        changes_members
-            || self.applying < self.commit
-            || self.snapshots.staged.is_some()
-            || self.snapshot_due()
-            || !self.quorum_reads.queued.is_empty()
-            || !self.quorum_reads.waiting.is_empty()
-            || self.handover.is_some()
+        !self.steady.0 || self.applying < self.commit
     }
 
-    /// In debug builds: checks that a drain that is skipped would have had no effect.
+    /// In debug builds: checks that what is skipped of a drain would have had no effect.
     pub(crate) fn assert_drain_not_needed(&self) {
         if cfg!(debug_assertions) && !self.dirty {
             let mut again = self.clone();
-            again.drain();
+            again.drain_all();
             debug_assert!(again == *self, "a drain with an effect was skipped");
         }
     }
 
     /// Creates one write for everything that the disk does not have yet, unless too many are
     /// pending. It comes first, so that the disk is busy while messages are sent.
+    #[inline(always)]
     fn drain_write(&mut self) {
         let (disk, last) = (&self.durability, self.log.last().index);
         let must_sync = self.must_sync();
-        let nothing = !must_sync && disk.trim.is_none();
-        if nothing || disk.in_flight() >= self.config.limits.writes_in_flight {
+        if disk.in_flight() >= self.config.limits.writes_in_flight {
             return;
         }
         let hard_state = (disk.issued_hard_state != self.hard_state).then_some(self.hard_state);
@@ -114,15 +134,17 @@ impl Raft {
         let Some(seq) = self.durability.issue(self.hard_state, last, self.now) else {
             return self.fence(Fence::Overflow);
         };
-        self.outputs.push_front(Output::Write(Write {
-            seq,
-            install,
-            hard_state,
-            cut_from,
-            append,
-            trim_to,
-            must_sync,
-        }));
+        self.outputs.push_first(|| {
+            Output::Write(Write {
+                seq,
+                install,
+                hard_state,
+                cut_from,
+                append,
+                trim_to,
+                must_sync,
+            })
+        });
     }
 
     /// How far entries may be handed to the state machine: up to what is committed and on this
@@ -133,6 +155,7 @@ impl Raft {
         self.commit.min(self.durability.index).min(limit)
     }
 
+    #[inline(always)]
     fn drain_apply(&mut self) {
         if self.commit == self.applying || !self.may_apply() {
             return;
@@ -142,11 +165,13 @@ impl Raft {
             let from = self.applying.next();
             self.applying = to;
             self.trace(|_| Kind::Applying { from, to });
-            self.outputs.push_back(Output::Apply { from, to });
+            self.outputs.push(|| Output::Apply { from, to });
         }
     }
 
-    fn drain_answers(&mut self) {
+    /// Ends the tickets of commands that were handed to the state machine.
+    #[inline(always)]
+    fn settle_committed(&mut self) {
         let (applying, term) = (self.applying, self.hard_state.term);
         if let State::Leader(leading) = &mut self.state {
             let reached = |proposal: &mut (Index, Ticket)| proposal.0 <= applying;
@@ -155,6 +180,18 @@ impl Raft {
                 self.settled.push_back((ticket, Outcome::Committed(id)));
             }
         }
+    }
+
+    #[inline(always)]
+    fn drain_settled(&mut self) {
+        while let Some((ticket, outcome)) = self.settled.pop_front() {
+            self.outputs.push(|| Output::Settled { ticket, outcome });
+        }
+    }
+
+    fn drain_answers(&mut self) {
+        let applying = self.applying;
+        self.settle_committed();
         if let State::Leader(leading) = &mut self.state
             && let Some(change) = &leading.change
             && let Stage::Final(id) = change.stage
@@ -165,9 +202,7 @@ impl Raft {
             leading.change = None;
         }
         self.finish_handover();
-        while let Some((ticket, outcome)) = self.settled.pop_front() {
-            self.outputs.push_back(Output::Settled { ticket, outcome });
-        }
+        self.drain_settled();
         let reads = &self.reads;
         let ended = !reads.ready.is_empty() || !reads.failed.is_empty();
         if ended || !self.quorum_reads.waiting.is_empty() {
@@ -189,13 +224,13 @@ impl Raft {
             self.serve_read(ticket, index.min(applying), None);
         }
         for (ticket, why) in std::mem::take(&mut self.reads.failed) {
-            self.outputs.push_back(Output::ReadFailed { ticket, why });
+            self.outputs.push(|| Output::ReadFailed { ticket, why });
         }
     }
 
     fn serve_read(&mut self, ticket: Ticket, index: Index, until: Option<Time>) {
         self.trace(|_| Kind::ReadServed { ticket, index });
-        self.outputs.push_back(Output::ReadAt {
+        self.outputs.push(|| Output::ReadAt {
             ticket,
             index,
             until,
@@ -208,7 +243,7 @@ impl Raft {
         if new_leader {
             self.reported_leader = leader;
             let (term, id) = leader;
-            self.outputs.push_back(Output::Leader { term, id });
+            self.outputs.push(|| Output::Leader { term, id });
         }
         if let Some(membership) = self.log.membership() {
             let committed = membership.index() <= self.commit;
@@ -224,7 +259,7 @@ impl Raft {
                 self.reported_members = report;
                 let membership = Box::new(membership.clone());
                 let id = membership.id;
-                self.outputs.push_back(Output::Members {
+                self.outputs.push(|| Output::Members {
                     membership,
                     committed,
                 });
@@ -234,17 +269,17 @@ impl Raft {
             }
             if gone {
                 self.was_member = false;
-                self.outputs.push_back(Output::Removed);
+                self.outputs.push(|| Output::Removed);
             }
         }
         if std::mem::take(&mut self.trust_restored) {
-            self.outputs.push_back(Output::Trusted);
+            self.outputs.push(|| Output::Trusted);
         }
         if let Some(why) = self.fenced
             && !self.reported_fence
         {
             self.reported_fence = true;
-            self.outputs.push_back(Output::Fenced(why));
+            self.outputs.push(|| Output::Fenced(why));
         }
         self.drain_snapshot_notices();
     }

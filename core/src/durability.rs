@@ -99,6 +99,7 @@ impl Durability {
 
     /// Numbers the next write, which brings the disk to `hard_state` and `last`. `None` when
     /// there are no more numbers (trap E18); nothing has changed then.
+    #[inline(always)]
     pub fn issue(&mut self, hard_state: HardState, last: Index, now: Time) -> Option<WriteSeq> {
         self.last_seq = self.last_seq.next()?;
         self.pending.push_back(PendingWrite {
@@ -125,8 +126,7 @@ impl Durability {
             return false;
         }
         self.done = seq;
-        while self.pending.front().is_some_and(|write| write.seq <= seq) {
-            let write = self.pending.pop_front().expect("just looked at");
+        while let Some(write) = self.pending.pop_front_if(|write| write.seq <= seq) {
             self.hard_state = write.hard_state;
             self.index = self.index.max(write.covers);
         }

@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 
 impl Raft {
     /// Draws a new election timeout from now (paper 5.2, trap E9).
+    #[inline]
     pub(crate) fn reset_election_timer(&mut self) {
         let timing = self.config.timing;
         let (min, max) = (timing.election_min.0, timing.election_max.0);

@@ -87,6 +87,7 @@ impl Raft {
         }
         if self.leader != Some(from) {
             self.leader = Some(from);
+            self.unsettle();
             self.trace(|_| Kind::FoundLeader { leader: from });
         } else if self.leader_heard.is_none() {
             self.trace(|_| Kind::FoundLeader { leader: from });
@@ -213,6 +214,7 @@ impl Raft {
 
     /// Notes that another membership is in force.
     pub(crate) fn note_membership(&mut self, rolled_back: bool) {
+        self.unsettle();
         if let Some(now) = self.membership().cloned() {
             let (id, members) = (now.id, now.members);
             self.was_member |= members.contains(self.id());
@@ -250,6 +252,7 @@ impl Raft {
 
     /// Acknowledges to the leader what is on disk, if that is new or a reply is due. Called while
     /// draining.
+    #[inline(always)]
     pub(crate) fn acknowledge(&mut self) {
         let Some(leader) = self.leader.filter(|leader| *leader != self.id()) else {
             return;

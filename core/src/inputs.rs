@@ -49,7 +49,7 @@ impl Raft {
     /// Not leader, leadership being transferred, too large, overloaded, fenced: nothing was done
     /// and the ticket is free.
     pub fn propose(&mut self, now: Time, ticket: Ticket, command: Payload) -> Result<(), Refusal> {
-        self.enter(now, Cause::Client(ticket));
+        self.enter_replication(now, Cause::Client(ticket));
         if self.fenced.is_some() {
             return Err(Refusal::Fenced);
         }
@@ -100,7 +100,7 @@ impl Raft {
     /// Every write up to `seq` is on disk.
     pub fn persisted(&mut self, now: Time, seq: WriteSeq) {
         let (undrained, commit) = (self.dirty, self.commit);
-        self.enter(now, Cause::Disk(seq));
+        self.enter_replication(now, Cause::Disk(seq));
         let before = self.durability.index;
         if self.fenced.is_some() || !self.durability.persisted(seq) {
             return;
@@ -109,9 +109,11 @@ impl Raft {
         self.trace(|_| Kind::Persisted { seq, durable });
         self.answer_if_installed(before);
         self.on_hard_state_durable();
-        self.advance_commit();
-        // The leader's own disk usually reports first, and that alone commits nothing.
         let leads = matches!(self.state, State::Leader(_));
+        if leads {
+            self.advance_commit();
+        }
+        // The leader's own disk usually reports first, and that alone commits nothing.
         let is_idle = leads && self.commit == commit && !self.has_unwritten();
         self.dirty = undrained || !is_idle || self.needs_drain();
         self.assert_drain_not_needed();
@@ -133,7 +135,7 @@ impl Raft {
     /// The state machine has applied everything up to `index`.
     pub fn applied(&mut self, now: Time, index: Index) {
         let undrained = self.dirty;
-        self.enter(now, Cause::Applied(index));
+        self.enter_replication(now, Cause::Applied(index));
         assert!(
             index <= self.applying,
             "only what was handed out can be applied"
@@ -142,6 +144,9 @@ impl Raft {
             self.count_applied(index);
             self.applied = index;
             self.note_applied();
+        }
+        if self.snapshot_due() {
+            self.unsettle();
         }
         // There is one such report for each `Apply`, and usually nothing to drain after it.
         self.dirty = undrained || self.needs_drain();
@@ -207,6 +212,7 @@ impl Raft {
     }
 
     /// Entries `from..=to`. They must be in the log: ask only for what `Apply` named.
+    #[inline]
     pub fn entries(
         &self,
         from: Index,

@@ -109,6 +109,7 @@ core::cfg_select! {
         mod overflow;
         mod removal;
         mod payload;
+        mod outputs;
         mod peers;
         mod pilot;
         mod progress;
@@ -121,6 +122,7 @@ core::cfg_select! {
         mod snapshot;
         mod staleness;
         mod state;
+        mod steady;
         mod suspect;
         mod time;
         pub mod trace;

@@ -51,6 +51,7 @@ impl Log {
     }
 
     /// Term at a position; `None` when it is trimmed or not there yet.
+    #[inline]
     pub fn term_at(&self, index: Index) -> Option<Term> {
         let (base, last) = (self.base, self.last);
         if index >= last.index {
@@ -69,6 +70,7 @@ impl Log {
 
     /// Whether this log has, or had, this entry of the leader. Dropped entries were committed, so
     /// every later leader has them (paper 5.4).
+    #[inline]
     pub fn agrees(&self, id: LogId) -> bool {
         id.index < self.base.index || self.term_at(id.index) == Some(id.term)
     }
@@ -79,6 +81,7 @@ impl Log {
 
     /// Entries `from..=to`. Both ends must be in the log; an empty range is `to` just before
     /// `from`.
+    #[inline]
     pub fn range(&self, from: Index, to: Index) -> impl DoubleEndedIterator<Item = &Entry> + Clone {
         let here = from > self.base.index && to <= self.last().index;
         assert!(to < from || here, "a range lies inside the log");
@@ -86,6 +89,7 @@ impl Log {
     }
 
     /// The same entries as one run. Not copied if they came or were sent as one.
+    #[inline]
     pub fn run(&mut self, from: Index, to: Index) -> Entries {
         if to < from {
             Entries::default()
@@ -101,6 +105,7 @@ impl Log {
     }
 
     /// Bytes of the entries `from..=to`, as limits count them.
+    #[inline]
     pub fn size(&self, from: Index, to: Index) -> u64 {
         self.entries.size(from, to)
     }
@@ -120,6 +125,7 @@ impl Log {
     }
 
     /// Checks an entry that is about to be added at the end, and notes the membership in it.
+    #[inline(always)]
     fn take_in(&mut self, entry: &Entry) {
         let before = std::mem::replace(&mut self.last, entry.id);
         assert!(

@@ -37,6 +37,8 @@ pub struct Message {
 // Sent between versions: before you change it, read how in `wire/src/frame.rs`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+// The tag fills a word, so that a message is copied in whole words.
+#[repr(u64)]
 pub enum Body {
     /// "Would you vote for me in this term?" Promises nothing, changes nothing.
     PreVote {

@@ -29,7 +29,7 @@ fn alone(term: u64) -> Raft {
 }
 
 /// Drains, with a disk that writes at once. Returns the outputs.
-fn settle(raft: &mut Raft) -> Vec<Output> {
+pub(crate) fn settle(raft: &mut Raft) -> Vec<Output> {
     let mut out = Vec::new();
     while let Some(output) = raft.poll() {
         out.push(output);
@@ -46,7 +46,7 @@ fn settle(raft: &mut Raft) -> Vec<Output> {
     out
 }
 
-fn leading() -> Raft {
+pub(crate) fn leading() -> Raft {
     let mut raft = alone(0);
     raft.fire(Time(0), Timer::Election);
     settle(&mut raft);

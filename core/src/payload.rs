@@ -18,6 +18,11 @@ pub struct Payload {
 }
 
 impl Payload {
+    /// Its length, without a look at the buffer.
+    pub(crate) fn size(&self) -> u64 {
+        self.length.into()
+    }
+
     /// The commands of a batch, copied into one buffer.
     ///
     /// # Panics
@@ -26,10 +31,11 @@ impl Payload {
         commands: impl Iterator<Item = &'a [u8]> + Clone,
     ) -> impl Iterator<Item = Payload> {
         let buffer = Payload::joined(commands.clone());
+        let buffers = std::iter::repeat_n(buffer, commands.clone().count());
         let mut start = 0;
-        commands.map(move |command| {
+        commands.zip(buffers).map(move |(command, buffer)| {
             let payload = Payload {
-                buffer: buffer.clone(),
+                buffer,
                 start,
                 length: command.len() as u32,
             };
@@ -59,6 +65,7 @@ impl Payload {
 
 impl Deref for Payload {
     type Target = [u8];
+    #[inline]
     fn deref(&self) -> &[u8] {
         let start = self.start as usize;
         &self.buffer[start..start + self.length as usize]

@@ -141,6 +141,7 @@ impl Progress {
     }
 
     /// Notes that an append with entries left.
+    #[inline]
     pub fn note_sent(&mut self, last: Index, bytes: u64, round: Round, now: Time) {
         assert!(last >= self.next, "an append with entries moves next");
         match self.pace {

@@ -68,25 +68,37 @@ pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
         if half.is_empty() {
             continue;
         }
-        // Small halves are sorted on the stack: this runs for every acknowledgement.
-        let mut few = [0; 16];
-        let mut many = Vec::new();
-        let values = match few.get_mut(..half.len()) {
-            Some(values) => values,
-            None => {
-                many.resize(half.len(), 0);
-                &mut many[..]
+        let at = match half[..] {
+            // The usual cluster needs no sort, and this runs for every acknowledgement.
+            [a, b, c] => {
+                let (a, b, c) = (value(a), value(b), value(c));
+                c.clamp(a.min(b), a.max(b))
             }
+            _ => agreed_by(half, &mut value),
         };
-        for (slot, node) in values.iter_mut().zip(half) {
-            *slot = value(*node);
-        }
-        values.sort_unstable();
-        // With the values in rising order, `majority` of them are at or above this one.
-        let at = values[half.len() - majority(half.len())];
         lowest = Some(lowest.map_or(at, |low: u64| low.min(at)));
     }
     lowest.unwrap_or(0)
+}
+
+/// The same for one half.
+#[inline(never)]
+fn agreed_by(half: &[NodeId], mut value: impl FnMut(NodeId) -> u64) -> u64 {
+    let mut few = [0; 16];
+    let mut many = Vec::new();
+    let values = match few.get_mut(..half.len()) {
+        Some(values) => values,
+        None => {
+            many.resize(half.len(), 0);
+            &mut many[..]
+        }
+    };
+    for (slot, node) in values.iter_mut().zip(half) {
+        *slot = value(*node);
+    }
+    values.sort_unstable();
+    // With the values in rising order, `majority` of them are at or above this one.
+    values[half.len() - majority(half.len())]
 }
 
 #[cfg(test)]

@@ -12,12 +12,14 @@ use crate::lease::QuietPeriod;
 use crate::log::Log;
 use crate::membership::{Members, Membership};
 use crate::message::{AppendResult, Body, Message, Probe};
+use crate::outputs::Outputs;
 use crate::quorum_reads::QuorumReads;
 use crate::reads::FollowerReads;
 use crate::rng::Rng;
 use crate::snapshot::Snapshots;
 use crate::staleness::Staleness;
 use crate::state::{AckState, Deadline, State, Tracer};
+use crate::steady::Steady;
 use crate::time::Time;
 use crate::trace::{Cause, Event, FollowerReason, IgnoreReason, Kind, Role};
 use crate::transfer::Handover;
@@ -73,8 +75,9 @@ pub struct Raft {
     pub(crate) reported_fence: bool,
     /// What the host has not fetched yet. Between drains it holds only messages, to which the next
     /// drain adds the rest.
-    pub(crate) outputs: VecDeque<Output>,
+    pub(crate) outputs: Outputs,
     pub(crate) dirty: bool,
+    pub(crate) steady: Steady,
     pub(crate) cause: Cause,
     pub(crate) tracer: Tracer,
 }
@@ -84,7 +87,11 @@ impl Raft {
 
     /// Handles a message. Cluster, address and term are checked here for every kind (trap E20).
     pub fn receive(&mut self, now: Time, message: Message) {
-        self.enter(now, Cause::Message { from: message.from });
+        self.enter_replication(now, Cause::Message { from: message.from });
+        let replicates = matches!(message.body, Body::Append { .. } | Body::AppendReply { .. });
+        if !replicates || message.term != self.hard_state.term {
+            self.unsettle();
+        }
         if self.fenced.is_some() {
             return;
         }
@@ -226,7 +233,14 @@ impl Raft {
 
     // ----------------------------------------------------------------- helpers
 
+    /// Begins an input.
     pub(crate) fn enter(&mut self, now: Time, cause: Cause) {
+        self.enter_replication(now, cause);
+        self.unsettle();
+    }
+
+    /// Begins an input that leaves a steady node steady.
+    pub(crate) fn enter_replication(&mut self, now: Time, cause: Cause) {
         assert!(
             self.dirty || self.outputs.is_empty(),
             "drain every output before the next input"
@@ -258,15 +272,18 @@ impl Raft {
         }
     }
 
+    #[inline(always)]
     pub(crate) fn send(&mut self, to: NodeId, body: Body) {
         let (cluster, from, term) = (self.config.cluster, self.id(), self.hard_state.term);
-        self.outputs.push_back(Output::Send(Message {
-            cluster,
-            from,
-            to,
-            term,
-            body,
-        }));
+        self.outputs.push(|| {
+            Output::Send(Message {
+                cluster,
+                from,
+                to,
+                term,
+                body,
+            })
+        });
     }
 
     pub(crate) fn ignore(&mut self, from: NodeId, reason: IgnoreReason) {
@@ -298,6 +315,7 @@ impl Raft {
         if self.fenced.is_some() {
             return;
         }
+        self.unsettle();
         self.drop_leadership();
         self.fail_follower_reads(Refusal::Fenced);
         self.fail_quorum_reads(Refusal::Fenced);

@@ -55,14 +55,14 @@ impl Raft {
         };
         let beat = std::mem::take(&mut leading.heartbeat_pending);
         let last = self.log.last().index;
-        let mut send = |to: &NodeId, body| {
-            self.outputs.push_back(Output::Send(Message {
+        let message = |to: &NodeId, body| {
+            Output::Send(Message {
                 cluster,
                 from,
                 to: *to,
                 term,
                 body,
-            }));
+            })
         };
         let has_all = |peer: &Progress| peer.pace == Pace::Replicate && peer.next > last;
         let mut offers = false;
@@ -83,7 +83,8 @@ impl Raft {
                     }
                     None => break,
                 }
-                send(to, append(peer, header, prev, entries));
+                self.outputs
+                    .push(|| message(to, append(peer, header, prev, entries)));
                 sent = true;
             }
             let snapshot = peer.snapshot.as_ref();
@@ -98,7 +99,8 @@ impl Raft {
             // If the matched entry is trimmed, its term is unknown. The place before every log
             // stands in for it, since no log can contradict that.
             let prev = self.log.id_at(peer.matched).unwrap_or(LogId::ORIGIN);
-            send(to, heartbeat(peer, header, prev));
+            self.outputs
+                .push(|| message(to, heartbeat(peer, header, prev)));
         }
         if offers {
             self.request_streams();
@@ -106,6 +108,7 @@ impl Raft {
     }
 
     /// Handles a reply to an append of the current term.
+    #[inline(always)]
     pub(crate) fn on_append_reply(
         &mut self,
         from: NodeId,
@@ -146,6 +149,7 @@ impl Raft {
 
     /// Notes that the peer was heard. Returns false if the reply does not belong to the current
     /// session with it.
+    #[inline]
     pub(crate) fn note_reply(&mut self, from: NodeId, lane: Lane, round: Round) -> bool {
         let now = self.now;
         let reason = match &mut self.state {
@@ -296,6 +300,7 @@ struct AppendHeader {
 
 /// The message for a peer that gets no entries now: a heartbeat, or an offer of the snapshot that
 /// it needs.
+#[inline(always)]
 fn heartbeat(peer: &mut Progress, header: AppendHeader, prev: LogId) -> Body {
     if let Some(snapshot) = &peer.snapshot {
         let meta = snapshot.meta.clone();
@@ -313,6 +318,7 @@ fn offer(peer: &mut Progress, round: Round, meta: SnapshotMeta) -> Body {
 }
 
 /// One append, recorded in the peer's progress.
+#[inline(always)]
 fn append(peer: &mut Progress, header: AppendHeader, prev: LogId, entries: Entries) -> Body {
     let round = header.round;
     let commit = header.commit.min(peer.matched);

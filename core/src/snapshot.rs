@@ -149,7 +149,7 @@ impl Raft {
             entries,
             bytes,
         });
-        self.outputs.push_back(Output::TakeSnapshot { at_least });
+        self.outputs.push(|| Output::TakeSnapshot { at_least });
     }
 
     /// Asks the host to take a snapshot or to delete one, if necessary.
@@ -160,7 +160,7 @@ impl Raft {
         }
         for meta in self.snapshots.discarded.drain(..) {
             let meta = meta.into();
-            self.outputs.push_back(Output::Discard { meta });
+            self.outputs.push(|| Output::Discard { meta });
         }
     }
 

@@ -241,7 +241,7 @@ impl Raft {
         self.applying = last.index;
         self.trace(|_| Kind::SnapshotInstalled { last });
         let meta = meta.into();
-        self.outputs.push_back(Output::Install { meta });
+        self.outputs.push(|| Output::Install { meta });
     }
 
     /// Whether entries may be handed out: not while a snapshot is about to replace them, nor while

@@ -74,7 +74,7 @@ impl Raft {
             };
             snapshot.requested = true;
             let (to, meta) = (*to, snapshot.meta.clone().into());
-            self.outputs.push_back(Output::Stream { to, meta, lane });
+            self.outputs.push(|| Output::Stream { to, meta, lane });
         }
     }
 

@@ -216,7 +216,7 @@ impl Entry {
     pub fn size(&self) -> u64 {
         let body = match &self.body {
             EntryBody::Noop => 0,
-            EntryBody::Command(bytes) => bytes.len() as u64,
+            EntryBody::Command(bytes) => bytes.size(),
             EntryBody::Membership(members) => 8 * members.len() as u64,
         };
         32 + body

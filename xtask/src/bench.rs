@@ -259,7 +259,7 @@ fn table(result: &Value) -> Result<String> {
 fn targets(result: &Value) -> Result<String> {
     let mut out = "| target | measured | reached |\n|---|---|---|\n".to_owned();
     let cells = list(&result["core"]["cells"])?;
-    for (other, times) in [("raft", 2.0), ("openraft", 5.0)] {
+    for (other, times) in [("raft", 3.0), ("openraft", 5.0)] {
         let mut ratios = Vec::new();
         for cell in cells {
             let contestants = list(&cell["contestants"])?;

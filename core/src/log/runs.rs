@@ -30,6 +30,7 @@ struct Run {
 
 impl Run {
     /// `None` without entries.
+    #[inline(always)]
     fn new(entries: Entries) -> Option<Run> {
         let (first, last) = (entries.first()?.id.index, entries.last()?.id.index);
         let bytes = entries.iter().map(Entry::size).sum();
@@ -101,6 +102,7 @@ fn part(entries: &[Entry], from: Index, to: Index) -> &[Entry] {
 
 impl Runs {
     /// How many sealed runs end before a position.
+    #[cold]
     fn before(&self, index: Index) -> usize {
         // Usually the caller asks for one of the newest.
         let runs = self.sealed.len();
@@ -114,6 +116,7 @@ impl Runs {
     }
 
     /// The run that holds exactly these entries, if there is one.
+    #[inline]
     fn exactly(&self, from: Index, to: Index) -> Option<&Run> {
         // Usually it is the newest.
         let is_it = |run: &&Run| run.first == from && run.last == to;
@@ -131,6 +134,7 @@ impl Runs {
     }
 
     /// Those of the entries `from..=to` that are in the log.
+    #[inline]
     pub fn range(&self, from: Index, to: Index) -> Range<'_> {
         if let Some(run) = self.exactly(from, to) {
             return Range {
@@ -138,6 +142,12 @@ impl Runs {
                 ..Range::default()
             };
         }
+        self.range_across(from, to)
+    }
+
+    /// A range that is not exactly one run.
+    #[cold]
+    fn range_across(&self, from: Index, to: Index) -> Range<'_> {
         let start = self.before(from);
         let end = if to == from { start } else { self.before(to) };
         let inside = |at: usize| match self.sealed.get(at) {
@@ -153,6 +163,7 @@ impl Runs {
     }
 
     /// The same entries as one run: shared if they are one already, otherwise copied.
+    #[inline(always)]
     pub fn share(&mut self, from: Index, to: Index) -> Entries {
         self.seal();
         match self.exactly(from, to) {
@@ -184,6 +195,7 @@ impl Runs {
     }
 
     /// Size of the entries `from..=to`.
+    #[inline]
     pub fn size(&self, from: Index, to: Index) -> u64 {
         match self.exactly(from, to) {
             Some(run) => run.bytes,
@@ -197,6 +209,7 @@ impl Runs {
         }
     }
 
+    #[inline(never)]
     fn seal_open(&mut self) {
         let entries = match self.open.len() {
             // A single command, which needs no loop.
@@ -206,6 +219,7 @@ impl Runs {
         self.add(entries.and_then(Run::new));
     }
 
+    #[inline]
     fn add(&mut self, run: Option<Run>) {
         if let Some(run) = run {
             self.sealed.push(run);

@@ -1,0 +1,84 @@
+//! The steady state: a known leader replicates commands, and nothing else is under way.
+//!
+//! Nearly all drains happen in it, nine for a single command on three nodes, and they need not look
+//! for reads, transfers, changes of members or snapshots to install. A full drain finds out whether
+//! the node is steady. It then stays so until something other than replication happens. Debug
+//! builds check after every short drain that a full one would have done nothing more.
+
+use crate::raft::Raft;
+use crate::state::State;
+use std::hash::{Hash, Hasher};
+
+/// Whether the node is known to be steady. It only saves work, so it is not part of the state.
+#[derive(Clone, Copy, Debug, Default, Eq)]
+pub(crate) struct Steady(pub bool);
+
+impl PartialEq for Steady {
+    fn eq(&self, _: &Steady) -> bool {
+        true
+    }
+}
+
+impl Hash for Steady {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
+}
+
+impl Raft {
+    /// Something other than replication happens: the next drain looks at everything.
+    pub(crate) fn unsettle(&mut self) {
+        self.steady = Steady(false);
+    }
+
+    /// Whether nothing but replication is under way, and the host knows leader and members.
+    pub(crate) fn is_steady(&self) -> bool {
+        let Some(membership) = self.membership() else {
+            return false;
+        };
+        let only_replicates = match &self.state {
+            State::Leader(leading) => {
+                leading.change.is_none()
+                    && leading.transfer.is_none()
+                    && leading.removed_peers.is_empty()
+                    && leading.reads.queued.is_empty()
+                    && leading.reads.open.is_empty()
+                    && !membership.members.is_joint()
+                    && membership.members.is_voter(self.id())
+            }
+            state => *state == State::Follower,
+        };
+        only_replicates
+            && self.reported_leader == (self.hard_state.term, self.leader)
+            && self.reported_members == (membership.index(), true)
+            && self.fenced.is_none()
+            && self.suspect.is_none()
+            && self.handover.is_none()
+            && self.snapshots.staged.is_none()
+            && self.applying >= self.snapshots.last().index
+            && self.reads.queued.is_empty()
+            && self.reads.ready.is_empty()
+            && self.quorum_reads.queued.is_empty()
+            && self.quorum_reads.waiting.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::overflow::{leading, settle};
+    use crate::{Index, Output, ReadPath, Ticket, Time};
+
+    #[test]
+    fn commands_keep_a_leader_steady_and_a_read_does_not() {
+        let mut raft = leading();
+        raft.propose(Time(0), Ticket(1), [7].into()).unwrap();
+        assert!(raft.steady.0);
+        let outputs = settle(&mut raft);
+        assert!(matches!(outputs.last(), Some(Output::Settled { .. })));
+        raft.applied(Time(0), Index(3));
+        assert!(raft.steady.0 && !raft.dirty, "there is nothing to drain");
+
+        raft.read(Time(0), Ticket(2), ReadPath::Leader).unwrap();
+        assert!(!raft.steady.0);
+        assert!(matches!(settle(&mut raft)[..], [Output::ReadAt { .. }]));
+        assert!(raft.steady.0);
+    }
+}
