@@ -4,6 +4,7 @@
 //! checked anything.
 
 mod axe;
+mod mutants;
 mod python;
 mod schemathesis;
 mod upgrade;
@@ -141,6 +142,12 @@ pub const STEPS: &[Step] = &[
             passed(sabotage::run(workspace))?;
             passed(must(sabotage::table(workspace).args(["--check", "--json"])))
         },
+    ),
+    step(
+        "mutants",
+        When::Soak,
+        "the tests of the core notice small changes to it",
+        mutants::run,
     ),
     step(
         "explore",

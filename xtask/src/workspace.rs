@@ -46,6 +46,24 @@ impl Workspace {
         clean_environment(&mut command);
         command
     }
+
+    /// Writes the files of a commit into a folder.
+    pub fn export(&self, commit: &str, folder: &Path) -> Result<()> {
+        let archive = folder.with_extension("tar");
+        std::fs::create_dir_all(folder)?;
+        must(
+            self.command("git")
+                .args(["archive", commit, "--output"])
+                .arg(&archive),
+        )?;
+        must(
+            self.command("tar")
+                .arg("-xf")
+                .arg(&archive)
+                .arg("-C")
+                .arg(folder),
+        )
+    }
 }
 
 /// Runs a program to its end; any failure is an error that names the command line.

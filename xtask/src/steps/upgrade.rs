@@ -54,12 +54,8 @@ fn is_shallow(workspace: &Workspace) -> Result<bool> {
 /// Builds it in a folder that no other build uses, so that this takes its time only once.
 fn build(workspace: &Workspace) -> Result<PathBuf> {
     let place = workspace.target.join(format!("released-{RELEASED:.7}"));
-    let (source, archive) = (place.join("source"), place.join("source.tar"));
-    std::fs::create_dir_all(&source)?;
-    let mut git = workspace.command("git");
-    must(git.args(["archive", RELEASED, "--output"]).arg(&archive))?;
-    let mut tar = workspace.command("tar");
-    must(tar.arg("-xf").arg(&archive).arg("-C").arg(&source))?;
+    let source = place.join("source");
+    workspace.export(RELEASED, &source)?;
     let mut cargo = workspace.cargo();
     cargo.args(["build", "-p", "raftwerk-native"]);
     cargo.arg("--target-dir").arg(place.join("target"));
