@@ -24,9 +24,10 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
     show_modules(&source.join("core/src/lib.rs"))?;
     let shard = RandomState::new().hash_one(()) % SHARDS;
     // The tests about `sabotage` compare the text of the core, so they would notice any change.
+    // A mutant that times out counts as noticed, so a busy machine must not be enough for that.
     let line = format!(
         "mutants --in-place -p raftwerk-core --sharding round-robin --shard {shard}/{SHARDS} \
-         -- --tests -- --skip sabotage -Z unstable-options --fail-fast"
+         --timeout-multiplier 15 -- --tests -- --skip sabotage -Z unstable-options --fail-fast"
     );
     let mut cargo = workspace.cargo();
     cargo.args(line.split_whitespace()).current_dir(&source);
