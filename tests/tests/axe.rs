@@ -1,9 +1,10 @@
 //! axe-core in every state of the page: a visitor who sees little, or uses no mouse, is not shut out.
 
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, FileServer, Viewport, dist};
-use serde_json::Value;
+use raftwerk_tests::{Browser, FileServer, Raftwerk, Viewport, dist, free_port, until_true};
+use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// What it finds that is serious, with the element and the reason. In the dark only colours differ.
 const SERIOUS: &str = "const dark = matchMedia('(prefers-color-scheme: dark)').matches; \
@@ -35,6 +36,31 @@ const STATES: [(&str, &str); 16] = [
     ("the end of it", "key('Escape')"),
 ];
 
+/// States that take a while: what to click in the one before, and what shows that it is there.
+const BROKEN_RULE: [(&str, &str); 5] = [
+    ("#tab-checks", "#rules"),
+    ("#rules > summary", "#rules[open]"),
+    ("#rules li summary", "#rules li [open]"),
+    ("[data-rule='e5-no-check']", "#rule-step"),
+    ("#rule-step", "#banner-violation"),
+];
+const LIVE: [(&str, &str); 5] = [
+    ("#tab-data", "[data-key='city']"),
+    ("[data-key='city']", "#data-arm"),
+    ("#data-arm", "#data-delete:enabled"),
+    ("#data-delete", "#data-delete-it"),
+    ("#live-strip", "#live-moment[data-live='false']"),
+];
+
+/// Drops the last minutes of the cluster on the page, as a file.
+const OPEN_RECORDING: &str = "return fetch('v1/past').then(answer => answer.blob()).then(past => { \
+    const data = new DataTransfer(); data.items.add(new File([past], 'past.json')); \
+    document.dispatchEvent(new DragEvent('drop', {dataTransfer: data, cancelable: true})); })";
+
+/// Whatever the page has requested from another server.
+const FOREIGN: &str = "return performance.getEntriesByType('resource').map(one => one.name) \
+    .filter(url => new URL(url).origin !== location.origin)";
+
 /// axe-core in the folder into which its package was installed.
 fn axe_core() -> Result<String> {
     let place = std::env::var_os("RAFTWERK_AXE").context("`cargo xtask test axe` runs this")?;
@@ -55,6 +81,14 @@ struct Inspector {
 }
 
 impl Inspector {
+    async fn new() -> Result<Inspector> {
+        Ok(Inspector {
+            browser: Browser::open(Viewport::DESK).await?,
+            axe: axe_core()?,
+            found: Vec::new(),
+        })
+    }
+
     /// Opens a page and looks at it.
     async fn open(&mut self, url: &str, shows: &str) -> Result<()> {
         self.browser.goto(url).await?;
@@ -65,7 +99,18 @@ impl Inspector {
         self.look(url).await
     }
 
+    async fn click_through(&mut self, theme: &str, states: &[(&str, &str)]) -> Result<()> {
+        for (click, shows) in states {
+            self.browser.click(click).await?;
+            self.browser.find(shows).await?;
+            self.look(&format!("{theme}, after {click}")).await?;
+        }
+        Ok(())
+    }
+
     async fn look(&mut self, state: &str) -> Result<()> {
+        let foreign = self.browser.script(FOREIGN).await?;
+        ensure!(foreign == json!([]), "{state}: requests to {foreign}");
         let found = self.browser.script(SERIOUS).await?;
         let found = found.as_array().context("a list")?;
         let line = |one: &Value| format!("{state}: {}", one.as_str().unwrap_or_default());
@@ -78,11 +123,7 @@ impl Inspector {
 #[ignore = "`cargo xtask test axe` installs what it needs"]
 async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
     let server = FileServer::start(&dist())?;
-    let mut inspector = Inspector {
-        browser: Browser::open(Viewport::DESK).await?,
-        axe: axe_core()?,
-        found: Vec::new(),
-    };
+    let mut inspector = Inspector::new().await?;
     let base = server.url();
     let at = |query: &str| format!("{base}?seed=7&{query}");
     let dos = "const click = css => document.querySelector(css).click(), \
@@ -101,6 +142,8 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
             inspector.browser.script(&script).await?;
             inspector.look(&format!("{theme}, {state}")).await?;
         }
+        inspector.open(&at("nodes=3"), "#tab-checks").await?;
+        inspector.click_through(theme, &BROKEN_RULE).await?;
         let lesson = at("lesson=cold-start");
         inspector.open(&lesson, "#lesson .ask").await?;
     }
@@ -112,6 +155,30 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
     inspector
         .open(&at("lesson=leader-crash"), "#lesson")
         .await?;
+    ensure!(inspector.found.is_empty(), "{}", inspector.found.join("\n"));
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "`cargo xtask test axe` installs what it needs"]
+async fn no_state_of_a_live_cluster_shuts_people_out() -> Result<()> {
+    let port = free_port()?.to_string();
+    let _play = Raftwerk::start(&["play", "--no-open", "--port", &port, "--data", "{dir}/data"])?;
+    let url = format!("http://127.0.0.1:{port}");
+    let mut put = Command::new(raftwerk_tests::binary()?);
+    put.args(["put", "city", "Basel", "--endpoint", &url]);
+    until_true("a write", async || Ok(put.output()?.status.success())).await?;
+    let mut inspector = Inspector::new().await?;
+    for theme in ["light", "dark"] {
+        let prefer = [("prefers-color-scheme", theme)];
+        inspector.browser.prefer(&prefer).await?;
+        let live = format!("{url}/?mode=live");
+        inspector.open(&live, "[data-role='leader']").await?;
+        inspector.click_through(theme, &LIVE).await?;
+        inspector.browser.script(OPEN_RECORDING).await?;
+        inspector.browser.find("#recorded").await?;
+        inspector.look(&format!("{theme}, a recording")).await?;
+    }
     ensure!(inspector.found.is_empty(), "{}", inspector.found.join("\n"));
     Ok(())
 }
