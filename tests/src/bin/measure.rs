@@ -1,4 +1,5 @@
-//! Measures the page in a real browser: main-thread work per frame and frames shown.
+//! Measures the page in a real browser: first paint, main-thread work per frame, frames shown, and
+//! how long a broken rule takes to do harm.
 //!
 //! `cargo run --release -p raftwerk-tests --bin measure` after `cargo xtask ui`. The last line is
 //! one JSON object. This is not a test: the numbers depend on the machine's load. They go into
@@ -7,7 +8,7 @@
 use anyhow::Result;
 use raftwerk_tests::{Browser, FileServer, Viewport, dist};
 use serde_json::{Value, json};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long each case runs.
 const RUN: Duration = Duration::from_secs(20);
@@ -18,11 +19,38 @@ async fn main() -> Result<()> {
     let url = format!("{}?mode=playground&seed=7", server.url());
     let calm = case(&format!("{url}&nodes=5"), 0).await?;
     let busy = case(&format!("{url}&nodes=9"), 200).await?;
+    let rules = rules(&url).await?;
     println!(
         "{}",
-        json!({"five_nodes": calm, "nine_nodes_200_messages": busy})
+        json!({"five_nodes": calm, "nine_nodes_200_messages": busy, "rules_seconds": rules})
     );
     Ok(())
+}
+
+/// For each rule, the time from the click until its run opens, five times; `null`: none was found.
+async fn rules(url: &str) -> Result<Value> {
+    let browser = Browser::open(Viewport::DESK).await?;
+    let mut all = json!({});
+    browser.goto(url).await?;
+    browser.click("#tab-checks").await?;
+    browser.find("[data-rule]").await?;
+    let names = "return [...document.querySelectorAll('[data-rule]')].map(one => one.dataset.rule)";
+    let names: Vec<String> = serde_json::from_value(browser.script(names).await?)?;
+    for rule in names {
+        let mut times = Vec::new();
+        for _ in 0..5 {
+            browser.goto(url).await?;
+            browser.click("#tab-checks").await?;
+            browser.click("#rules > summary").await?;
+            let begun = Instant::now();
+            browser.click(&format!("[data-rule='{rule}']")).await?;
+            let end = browser.find("#rule-step, #rule-on").await?;
+            let found = end.attr("id").await?.as_deref() == Some("rule-step");
+            times.push(found.then(|| (begun.elapsed().as_secs_f64() * 10.0).round() / 10.0));
+        }
+        all[rule] = json!(times);
+    }
+    Ok(all)
 }
 
 /// Lets the page run and reads its own account of its frames.
@@ -30,6 +58,9 @@ async fn case(url: &str, messages: u64) -> Result<Value> {
     let browser = Browser::open(Viewport::DESK).await?;
     browser.goto(url).await?;
     browser.find("[data-node='1']").await?;
+    let stage = browser.script("return performance.now()").await?;
+    let paint = "return performance.getEntriesByName('first-contentful-paint')[0]?.startTime";
+    let paint = browser.wait_for(paint).await?;
     if messages > 0 {
         browser
             .script(&format!("window.raftwerk.stress(9, {messages})"))
@@ -39,8 +70,8 @@ async fn case(url: &str, messages: u64) -> Result<Value> {
     tokio::time::sleep(Duration::from_secs(5)).await;
     browser.script("window.raftwerk.reset_stats()").await?;
     let (mut seen, mut looks) = (0, 0);
-    let end = std::time::Instant::now() + RUN;
-    while std::time::Instant::now() < end {
+    let end = Instant::now() + RUN;
+    while Instant::now() < end {
         let drawn = browser.script("return window.raftwerk.drawn()").await?;
         seen += drawn.as_f64().unwrap_or(0.0) as u64;
         looks += 1;
@@ -51,6 +82,8 @@ async fn case(url: &str, messages: u64) -> Result<Value> {
         .await?;
     let frames = stats["frames"].as_f64().unwrap_or(0.0);
     Ok(json!({
+        "first_paint_ms": paint,
+        "stage_ms": stage,
         "work_ms": {"p50": stats["p50"], "p95": stats["p95"], "p99": stats["p99"]},
         "frames_per_second": (frames / RUN.as_secs_f64()).round(),
         "messages_drawn_mean": seen / looks.max(1),
