@@ -108,13 +108,13 @@ pub fn last_line(command: &mut Command) -> Result<Value> {
     serde_json::from_str(&last).with_context(|| format!("the last line of `{line}` is not JSON"))
 }
 
-/// The machine that was measured.
 /// The load of the last minute; nothing where the system does not say it.
 fn load() -> String {
     let load = fs::read_to_string("/proc/loadavg").unwrap_or_default();
     load.split(' ').next().unwrap_or_default().to_string()
 }
 
+/// The machine that was measured.
 fn machine() -> Value {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let cpu = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
@@ -205,10 +205,9 @@ fn table(result: &Value) -> Result<String> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let mut out = format!(
         "{}, {} cores, {} {}, {}, at {}; load of the machine before it began: {}. The best of {} \
-         rounds, contestants in turn.\n\n\
-         | bytes | per drain | contestant | entries/s | ns/entry | allocations/entry | \
-         messages/entry | ours is | digest of all replicas |\n\
-         |---:|---:|---|---:|---:|---:|---:|---:|---|\n",
+         rounds, contestants in turn. Each cell lists `raftwerk`, `raft` and `openraft`.\n\n\
+         | bytes | per drain | ours is, times | ns/entry | allocations/entry | messages/entry |\n\
+         |---:|---:|---:|---:|---:|---:|\n",
         text(&machine["cpu"]),
         machine["cores"],
         text(&machine["system"]),
@@ -221,22 +220,20 @@ fn table(result: &Value) -> Result<String> {
     for cell in list(&core["cells"])? {
         let contestants = list(&cell["contestants"])?;
         let ours = number(&contestants[0]["per_second"])?;
-        for contestant in contestants {
-            let speed = number(&contestant["per_second"])?;
-            writeln!(
-                out,
-                "| {} | {} | {} | {} | {} | {:.2} | {:.3} | {:.2} x | `{}` |",
-                cell["payload"],
-                cell["per_drain"],
-                text(&contestant["name"]),
-                grouped(speed as u64),
-                contestant["nanoseconds"],
-                number(&contestant["allocations"])?,
-                number(&contestant["messages"])?,
-                ours / speed,
-                text(&cell["digest"]),
-            )?;
-        }
+        let column = |field: &str, show: &dyn Fn(f64) -> String| {
+            let values = contestants.iter().map(|one| number(&one[field]).map(show));
+            anyhow::Ok(values.collect::<Result<Vec<_>>>()?.join(" / "))
+        };
+        writeln!(
+            out,
+            "| {} | {} | {} | {} | {} | {} |",
+            cell["payload"],
+            cell["per_drain"],
+            column("per_second", &|speed| format!("{:.2}", ours / speed))?,
+            column("nanoseconds", &|time| grouped(time as u64))?,
+            column("allocations", &|count| format!("{count:.2}"))?,
+            column("messages", &|count| format!("{count:.2}"))?,
+        )?;
     }
     write!(out, "\n{}", targets(result)?)?;
     let versions = list(&core["contestants"])?.iter();
