@@ -72,7 +72,8 @@ pub fn agreed(members: &Members, mut value: impl FnMut(NodeId) -> u64) -> u64 {
             // The usual cluster needs no sort, and this runs for every acknowledgement.
             [a, b, c] => {
                 let (a, b, c) = (value(a), value(b), value(c));
-                c.clamp(a.min(b), a.max(b))
+                let (low, high) = (a.min(b), a.max(b));
+                [low.min(c), c.clamp(low, high), high.max(c)][3 - majority(3)]
             }
             _ => agreed_by(half, &mut value),
         };
