@@ -20,6 +20,9 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         return Ok(Outcome::Skipped(why.to_string()));
     }
     let source = workspace.target.join("mutants");
+    if source.exists() {
+        fs::remove_dir_all(&source)?;
+    }
     workspace.export("HEAD", &source)?;
     show_modules(&source.join("core/src/lib.rs"))?;
     let shard = RandomState::new().hash_one(()) % SHARDS;
@@ -31,6 +34,7 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
     );
     let mut cargo = workspace.cargo();
     cargo.args(line.split_whitespace()).current_dir(&source);
+    cargo.env("CARGO_TARGET_DIR", source.join("target"));
     // Stable Rust knows `--fail-fast` only with the first of these.
     cargo.envs([
         ("RUSTC_BOOTSTRAP", "1"),
