@@ -435,13 +435,15 @@ impl<'a> Check<'a, '_> {
             choice.why.iter().for_each(|why| self.say(place, why));
             self.note(place, Expression::parse(&choice.right).map(drop));
         }
-        if !among
-            .iter()
-            .any(|step| step.id.as_deref() == Some(&ask.answer_at))
-        {
-            let why = format!("no step here has the id {:?}", ask.answer_at);
-            self.note(place, Err(why));
-        }
+        let id = &ask.answer_at;
+        let why = match among.iter().find(|step| step.id.as_ref() == Some(id)) {
+            None => format!("no step here has the id {id:?}"),
+            Some(answer) if answer.ask.is_some() => {
+                format!("the question at {id:?} would hide the answer to this one; ask it later")
+            }
+            Some(_) => return,
+        };
+        self.note(place, Err(why));
     }
 
     fn say(&mut self, place: &str, key: &'a str) {
