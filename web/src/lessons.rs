@@ -61,7 +61,7 @@ pub fn first() -> String {
 }
 
 /// The lesson after this one.
-fn after(id: &str) -> Option<Arc<File>> {
+pub fn after(id: &str) -> Option<Arc<File>> {
     let mut files = all().into_iter().skip_while(|file| file.id != id);
     files.nth(1)
 }

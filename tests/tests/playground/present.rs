@@ -23,15 +23,31 @@ const ROWS: &str = "const all = [...document.querySelectorAll('.log-row')], \
         Math.min(...cells.map(cell => parseFloat(getComputedStyle(cell).fontSize)))]";
 
 /// Turns pages until the lesson says this.
-async fn turn_to(browser: &Browser, text: &str) -> Result<()> {
-    raftwerk_tests::until_true(text, async || {
-        let said = browser.find("#lesson .said").await?.text().await?;
-        if !said.contains(text) {
-            browser.press("PageDown").await?;
-        }
-        Ok(said.contains(text))
-    })
-    .await
+pub async fn turn_to(browser: &Browser, text: &str) -> Result<()> {
+    // Looking and turning are one script, so that the page cannot arrive between them.
+    let script = format!(
+        "if (document.querySelector('#lesson .said')?.textContent.includes('{text}')) return true; \
+         document.body.dispatchEvent(new KeyboardEvent('keydown', \
+            {{key: 'PageDown', bubbles: true, cancelable: true}})); return false"
+    );
+    browser.wait_for(&script).await.map(drop)
+}
+
+#[tokio::test]
+async fn the_wall_leads_back_to_a_lesson_along_its_other_way_and_on_to_the_next() -> Result<()> {
+    let (mut browser, _server) = opened_with(WALL, "&lesson=figure-8&view=present").await?;
+    browser.find(".wall #lesson .deed").await?;
+    browser.press("2").await?;
+    browser.press("x").await?;
+    browser.find("#lesson-back").await?;
+    turn_to(&browser, "(c)").await?;
+    browser.click(".way").await?;
+    turn_to(&browser, "(e)").await?;
+    browser.find("#lesson-next").await?;
+    browser.press("PageDown").await?;
+    let other = "return !document.querySelector('#lesson h2').textContent.includes('Figure 8')";
+    browser.wait_for(other).await?;
+    browser.must_be_quiet().await
 }
 
 #[tokio::test]

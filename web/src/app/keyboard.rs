@@ -5,8 +5,10 @@ use crate::action::{Action, Course, Mode, Selection};
 use crate::keys::read::{Place, Wish, read};
 use crate::keys::{self, page};
 use crate::kv_panel::NO_CLIENTS;
+use crate::lessons;
 use crate::panes::{self, Pane};
 use crate::screen::Screen;
+use raftwerk_sim::scenario::Standing;
 use web_sys::KeyboardEvent;
 use yew::prelude::*;
 
@@ -100,14 +102,26 @@ impl App {
                 self.tab = self.next_tab();
             }
             Wish::Lesson(false) => {
-                let playing = self.shared.borrow().driver.playing();
-                let course = if playing { Course::Skip } else { Course::On };
+                let course = self.next_page();
                 self.perform(ctx, Action::Lesson(course));
             }
             Wish::Lesson(true) => {
                 self.shared.borrow_mut().driver.back_in_lesson();
                 self.jumped();
             }
+        }
+    }
+
+    /// What turning the page does in a lesson: the same as its first button.
+    fn next_page(&self) -> Course {
+        let driver = &self.shared.borrow().driver;
+        match driver.lesson() {
+            Some(lesson) if !lesson.here => Course::Return,
+            Some(lesson) if lesson.standing == Standing::Over => {
+                lessons::after(&lesson.id).map_or(Course::On, |next| Course::Begin(next.id.clone()))
+            }
+            _ if driver.playing() => Course::Skip,
+            _ => Course::On,
         }
     }
 
