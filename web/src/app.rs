@@ -294,7 +294,7 @@ impl Component for App {
                     if self.room == Room::Wide { { self.left(ctx) } }
                     <section class="center">
                         { self.notice() }
-                        if self.room != Room::Low { { self.lesson() } }
+                        if !self.is_lesson_aside() { { self.lesson() } }
                         { self.stage_and_time() }
                         if matches!(self.room, Room::Wide | Room::Medium) && !self.view.nodes.is_empty() {
                             { self.logs() }

@@ -107,7 +107,7 @@ async fn paper_shows_the_picture_and_not_the_application() -> Result<()> {
     browser
         .devtools("Emulation.setEmulatedMedia", media)
         .await?;
-    let seen = "return ['.topbar', 'aside', 'footer', '.tools', '#lesson-on', '.board', '.log-grid', '.said']\
+    let seen = "return ['.topbar', '.tabs', '.pane', 'aside.right', 'footer', '.tools', '#lesson-on', '.board', '.log-grid', '.said']\
         .filter(s => document.querySelector(s).checkVisibility())";
     let seen = browser.script(seen).await?;
     ensure!(

@@ -68,6 +68,7 @@ async fn a_lesson_is_read_answered_and_ends_with_the_next_one() -> Result<()> {
     browser
         .find("[data-lesson='cold-start'][data-done='true']")
         .await?;
+    browser.click("#lessons-open").await?;
     browser.click("#lesson-leave").await?;
     browser
         .wait_for("return document.getElementById('lesson') === null")

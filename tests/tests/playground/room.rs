@@ -1,6 +1,7 @@
 //! Windows of many sizes: everything that matters is in sight, nothing lies on anything else, and panels
 //! can be resized and closed.
 
+use super::present::turn_to;
 use super::visit::{faster, leader, opened, opened_with};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
@@ -82,6 +83,27 @@ async fn seven_nodes_and_a_sentence_fit_into_every_window() -> Result<()> {
         }
     }
     ensure!(faults.is_empty(), "{}", faults.join("\n"));
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn a_question_and_the_logs_that_it_is_about_are_in_sight() -> Result<()> {
+    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-7").await?;
+    turn_to(&browser, "these are the seven logs").await?;
+    for (width, height, part) in [
+        (1366, 768, "[data-row=\"7\"] .cell"),
+        (720, 450, "#lesson .ask button:last-of-type"),
+        (720, 450, "#lesson-do"),
+    ] {
+        browser
+            .resize(Viewport {
+                width,
+                height,
+                mobile: false,
+            })
+            .await?;
+        until_true(part, async || is_seen(&browser, part).await).await?;
+    }
     browser.must_be_quiet().await
 }
 

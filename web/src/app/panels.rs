@@ -30,10 +30,17 @@ pub const ALL: &[Tab] = &[
 ];
 
 impl App {
+    /// Whether the text stands beside the stage, so that nodes and logs have the whole height.
+    pub fn is_lesson_aside(&self) -> bool {
+        let in_lesson = || self.shared.borrow().driver.lesson().is_some();
+        self.room == Room::Low || (self.room == Room::Wide && in_lesson())
+    }
+
     /// Left of the stage: clients, events, checks.
     pub fn left(&self, ctx: &Context<Self>) -> Html {
         html! { <>
             <aside class="left" aria-label="Clients, events, checks">
+                if self.is_lesson_aside() { { self.lesson() } }
                 { self.tabs(ctx, BESIDE, LEFT) }
             </aside>
             <Edge pane={Side::Left} />
