@@ -3,7 +3,7 @@
 use super::geometry::{Geometry, Point};
 
 /// Width and height of the words of a node: two short lines.
-const SIZE: (f64, f64) = (76.0, 32.0);
+pub const SIZE: (f64, f64) = (76.0, 32.0);
 /// From the edge of a node to the words beside it, and to those below it.
 const BESIDE: f64 = 16.0;
 const BELOW: f64 = 17.0;

@@ -61,10 +61,33 @@ pub fn Outlines(props: &OutlinesProps) -> Html {
         margin: margin - INSIDE * at as f64,
         half: Some(half.name),
     });
-    let mut sums = Vec::new();
-    let all = groups.chain(halves);
+    let mut all = groups.chain(halves).peekable();
+    // Asking for the buttons costs a layout, so only when there is a sum to place.
+    let mut sums = all.peek().and_then(|_| buttons()).unwrap_or_default();
     let all = all.map(|outline| one(&props.geometry, &outline, &mut sums));
     html! { <g class="hulls">{ for all }</g> }
+}
+
+/// Where buttons lie on the stage, which the style sheet decides.
+fn buttons() -> Option<Vec<Area>> {
+    let document = web_sys::window()?.document()?;
+    let place = |css| {
+        Some(
+            document
+                .query_selector(css)
+                .ok()??
+                .get_bounding_client_rect(),
+        )
+    };
+    let board = place(".board")?;
+    let buttons = [".tools", "#"].into_iter().filter_map(place);
+    let on_board = buttons.map(|button| Area {
+        left: button.left() - board.left(),
+        top: button.top() - board.top(),
+        right: button.right() - board.left(),
+        bottom: button.bottom() - board.top(),
+    });
+    Some(on_board.collect())
 }
 
 /// An outline with its sum, which lies on none of the others.
@@ -141,10 +164,13 @@ fn label_place(geometry: &Geometry, corners: &[Point], margin: f64, sums: &[Area
         let covered: f64 = others.map(|area| area.shared(sum_area(at))).sum();
         nearest.min(2.0 * geometry.node) - covered
     };
-    // Where it is crowded, there may be room a little farther out, or in the middle.
-    let outside = sides(corners).into_iter().flat_map(|(from, out)| {
+    // Where it is crowded, there may be room a little farther out, at a corner, or in the middle.
+    let at_sides = sides(corners).into_iter().map(|side| (side, 0.0));
+    let at_corners = corners.chunks(1).flat_map(sides);
+    let places = at_sides.chain(at_corners.map(|side| (side, 3.0 * FARTHER[2])));
+    let outside = places.flat_map(|((from, out), worse)| {
         let near = margin + out.x.abs() * half + out.y.abs() * high;
-        FARTHER.map(|more| (from.toward(out, near + more), more))
+        FARTHER.map(|more| (from.toward(out, near + more), more + worse))
     });
     let count = corners.len() as f64;
     let middle = corners.iter().fold(Point::default(), |sum, corner| Point {
