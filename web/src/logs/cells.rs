@@ -26,6 +26,8 @@ const SNAPSHOT: f64 = 64.0;
 const COMMITTED: f64 = 90.0;
 /// Those who look on see no smaller cells than this many times the usual ones, and no larger ones.
 const LARGE: (f64, f64) = (1.35, 2.4);
+/// In a low frame they shrink this far, so that every log is in sight.
+const SMALLEST: f64 = 0.6;
 /// Cells drawn beyond what is in sight.
 const MARGIN: u64 = 20;
 /// Most positions the grid spans; browsers have a longest element.
@@ -38,7 +40,7 @@ pub struct Extent {
     pub first: u64,
     /// Last position in any log.
     pub last: u64,
-    /// 1, or more for those who look on.
+    /// 1, or what fits for an audience.
     pub unit: f64,
     /// Width of the column of names, before it is enlarged.
     name: f64,
@@ -77,12 +79,12 @@ impl Extent {
     /// The same, as large as this many rows can be in a room of this width and height.
     #[must_use]
     pub fn enlarged(self, (width, height): (f64, f64), rows: usize) -> Extent {
-        let columns = (self.last - self.first + 2) as f64;
+        let columns = (self.last - self.first + 3) as f64;
         let wide = width / (SHORT_NAME + columns * PITCH);
         let high = height / (rows as f64 * ROW + RULER);
         let (least, most) = LARGE;
         Extent {
-            unit: wide.max(least).min(high).clamp(1.0, most),
+            unit: wide.max(least).min(high).clamp(SMALLEST, most),
             name: SHORT_NAME,
             ..self
         }
@@ -239,6 +241,7 @@ fn row(
                     .filter(|entry| entry.index >= window.0 && entry.index <= window.1)
                     .map(|entry| cell(props, card, view, entry, extent)) }
                 { marks(props, card, view, extent) }
+                { values(view, extent) }
             } else {
                 <span class="nothing">{ "unknown" }</span>
             }
@@ -249,6 +252,21 @@ fn row(
                     style={format!("left:{:.0}px", extent.x(ghost.index))}>{ ghost.term }</span>
             }) }
         </div>
+    }
+}
+
+/// What the applied entries have led to, while that is little: cells show only terms.
+fn values(view: &NodeView, extent: Extent) -> Html {
+    if !(1..=3).contains(&view.store.keys) {
+        return html! {};
+    }
+    let items = view.store.items.iter();
+    let items: Vec<String> = items
+        .map(|item| format!("{}={}", item.key, item.value))
+        .collect();
+    html! {
+        <span class="values" style={format!("left:{:.0}px", extent.x(extent.last + 1) + 4.0)}>
+            { items.join(", ") }</span>
     }
 }
 
