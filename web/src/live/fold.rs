@@ -11,8 +11,10 @@ use super::node::{CardOptions, Node, card, moved, signed, violation};
 use super::past::{Gap, LONGEST, Past};
 use super::recall;
 use super::shared_view::SharedView;
+use raftwerk_core::trace::Event;
 use raftwerk_wire::groups::groups;
 use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
+use raftwerk_wire::past::{Worth, worth};
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -104,9 +106,20 @@ impl Fold {
         self.connect(report.node, true);
         let (id, event) = (report.node, recall::event(&report));
         self.take(at, at, ran, report);
-        // The state was kept seldom: what it was in between follows from the events.
-        if let (Some(event), Some(node)) = (event, self.nodes.get_mut(&id))
-            && let Some(view) = recall::follow(node.view.as_ref(), &event)
+        // The oldest events may have outlived every state before them.
+        if let Some(event) = event.filter(|_| !self.has_state(id)) {
+            self.follow(at, id, &event);
+        }
+    }
+
+    fn has_state(&self, id: u64) -> bool {
+        self.nodes.get(&id).is_some_and(|node| node.view.is_some())
+    }
+
+    /// States come only now and then: what a node was in between follows from its events.
+    fn follow(&mut self, at: u64, id: u64, event: &Event) {
+        if let Some(node) = self.nodes.get_mut(&id)
+            && let Some(view) = recall::follow(node.view.as_ref(), event)
         {
             node.view = Some(view);
             self.note(at, id);
@@ -401,6 +414,9 @@ impl Fold {
         self.numbers.insert(key, event.id);
         self.keys.push_back(key);
         self.past.event(at, id, Rc::new(event));
+        if self.has_state(id) && worth(&original.event.kind) != Worth::Routine {
+            self.follow(at, id, &original.event);
+        }
         self.word(at, id);
     }
 }

@@ -405,3 +405,20 @@ fn a_stream_that_was_passed_on_allows_no_faults_and_can_end() {
     fold.silent(3, 2);
     assert_eq!(fold.connected(), (1, 2));
 }
+
+#[test]
+fn a_node_leads_from_the_event_that_says_so() {
+    let mut fold = Fold::new(0);
+    fold.report(10, report(1, 1, 1_000, says(1, 4, Role::Candidate)));
+    let ReportKind::Event(mut won) = event(1, None) else {
+        unreachable!()
+    };
+    won.event.kind = Kind::BecameLeader { votes: Vec::new() };
+    (won.event.at, won.event.term) = (Time(1_010), Term(5));
+    fold.report(20, report(1, 1, 1_010, ReportKind::Event(won)));
+    let at = |moment| {
+        let view = fold.view(moment, false).nodes.remove(0).view.unwrap();
+        (view.role, view.term)
+    };
+    assert_eq!((at(19), at(20)), ((Role::Candidate, 4), (Role::Leader, 5)));
+}

@@ -135,7 +135,7 @@ fn the_strip_shows_roles_faults_and_holes() {
         fold.item(now, word(second, now, says(1, Role::Follower, 1)));
     }
     fold.item(4 * SECOND, word(4, 0, event(1, crown())));
-    fold.item(4 * SECOND, word(0, 4 * SECOND, says(2, Role::Leader, 1)));
+    fold.item(4 * SECOND, word(0, 4 * SECOND, says(1, Role::Leader, 1)));
     fold.item(6 * SECOND, process(NodeCondition::Crashed));
     fold.item(8 * SECOND, process(NodeCondition::Up));
     fold.item(9 * SECOND, word(0, 9 * SECOND, says(2, Role::Follower, 1)));

@@ -59,6 +59,7 @@ fn holes(fold: &mut Fold, taken: u64) {
 pub fn follow(view: Option<&SharedView>, event: &Event) -> Option<SharedView> {
     let mut rest = match view {
         Some(view) if view.rest().clock > event.at.0 => return None,
+        Some(view) if view.rest().term > event.term.0 => return None,
         Some(view) => view.outline(),
         None => NodeView {
             id: event.node.0,
