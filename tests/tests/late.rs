@@ -147,6 +147,8 @@ async fn keys_are_read_changed_and_deleted_and_nobody_is_overwritten() -> Result
     browser.click("[data-key='city']").await?;
     browser.click("#data-arm").await?;
     fill(&browser, "data-value", "Biel").await?;
+    browser.click("#tab-events").await?;
+    browser.click("#tab-data").await?;
     cli(&url, &["put", "city", "Chur"])?;
     browser.click("#data-save").await?;
     browser.wait_for_text("#data-conflict", "Chur").await?;

@@ -10,7 +10,7 @@ use crate::driver::real_now;
 use crate::panel::PanelProps;
 use ask::Page;
 use gloo_timers::callback::Timeout;
-use item::Editor;
+use item::{DRAFT, Editor};
 use raftwerk_wire::client::Item;
 use std::rc::Rc;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
@@ -79,7 +79,7 @@ impl Component for Data {
             asked: 0.0,
             took: 0.0,
             timer: None,
-            open: None,
+            open: DRAFT.with_borrow(|draft| Some(draft.as_ref()?.item.clone())),
         }
     }
 
@@ -133,6 +133,7 @@ impl Component for Data {
             Msg::Open(item) => (self.open, self.news) = (Some(item), String::new()),
             Msg::Close(done) => {
                 self.open = None;
+                DRAFT.set(None);
                 if let Some(done) = done {
                     (self.news, self.page) = (done, None);
                     self.ask(ctx);

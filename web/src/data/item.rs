@@ -5,6 +5,7 @@ use crate::action::Action;
 use crate::share::can_copy;
 use js_sys::encode_uri_component;
 use raftwerk_wire::client::Item;
+use std::cell::RefCell;
 use std::rc::Rc;
 use web_sys::{HtmlElement, HtmlInputElement, HtmlTextAreaElement};
 use yew::prelude::*;
@@ -56,18 +57,38 @@ pub struct Editor {
     back: NodeRef,
 }
 
+/// What was typed and not saved yet.
+#[derive(Clone)]
+pub struct Draft {
+    /// The key as it was read; `None`: a new one.
+    pub item: Option<Rc<Item>>,
+    name: String,
+    text: String,
+}
+
+thread_local! {
+    /// Outlives the editor, which ends with every change of tab or layout.
+    pub static DRAFT: RefCell<Option<Draft>> = const { RefCell::new(None) };
+}
+
 impl Component for Editor {
     type Message = Msg;
     type Properties = EditorProps;
 
     fn create(ctx: &Context<Editor>) -> Editor {
         let item = ctx.props().item.clone();
-        Editor {
+        let draft = DRAFT.with_borrow(Clone::clone);
+        let Draft { item, name, text } = draft.unwrap_or_else(|| Draft {
             name: String::new(),
             text: item
                 .as_ref()
                 .map_or(String::new(), |item| item.value.clone()),
             item,
+        });
+        Editor {
+            item,
+            name,
+            text,
             sure: false,
             sent: false,
             wrong: None,
@@ -83,6 +104,7 @@ impl Component for Editor {
     }
 
     fn update(&mut self, ctx: &Context<Editor>, msg: Msg) -> bool {
+        let edits = matches!(msg, Msg::Name(_) | Msg::Text(_) | Msg::Take(_));
         match msg {
             Msg::Name(name) => self.name = name,
             Msg::Text(text) => self.text = text,
@@ -120,6 +142,13 @@ impl Component for Editor {
                 (self.text, self.conflict) = (there.value.clone(), None);
                 self.item = Some(there);
             }
+        }
+        if edits {
+            DRAFT.set(Some(Draft {
+                item: self.item.clone(),
+                name: self.name.clone(),
+                text: self.text.clone(),
+            }));
         }
         true
     }
