@@ -116,11 +116,11 @@ fn use_choice(selection: Selection) -> Choice {
 
 /// The fields of the form, with the texts that they held before another tab was in sight.
 #[hook]
-fn use_form() -> Rc<Form> {
+fn use_form(shown: bool) -> Rc<Form> {
     let form = use_memo((), |()| Form::default());
     {
         let form = form.clone();
-        use_effect_with((), move |()| {
+        use_effect_with(shown, move |_| {
             let draft = DRAFT.with_borrow(Clone::clone);
             let texts = [draft.key, draft.value, draft.expect];
             let fields = [&form.key, &form.value, &form.expect];
@@ -137,7 +137,7 @@ fn use_form() -> Rc<Form> {
 /// The panel.
 #[function_component]
 pub fn KvPanel(props: &PanelProps) -> Html {
-    let form = use_form();
+    let form = use_form(!props.view.clients.is_empty());
     let chosen = use_choice(props.selection);
     let wrong = use_state(|| None::<String>);
     if props.view.clients.is_empty() {

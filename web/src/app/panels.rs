@@ -118,7 +118,9 @@ impl App {
             Tab::Checks => html! { <Checks ..props /> },
             Tab::Time => self.spacetime(false),
             Tab::Data if self.is_recorded() => html! {
-                <p class="empty">{ "A recording has the first keys of every node: select one." }</p>
+                <section class="panel">
+                    <p class="empty">{ "A recording has the first keys of every node: select one." }</p>
+                </section>
             },
             Tab::Data => html! { <Data ..props /> },
         }
