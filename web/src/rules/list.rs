@@ -22,7 +22,13 @@ pub fn list(act: &Callback<Action>) -> Html {
 }
 
 fn one(act: &Callback<Action>, at: usize, rule: &Experiment) -> Html {
-    let onclick = act.reform(move |_: MouseEvent| Action::Rules(Request::Break(at)));
+    let onclick = act.reform(move |event: MouseEvent| {
+        let button = event.target_unchecked_into::<web_sys::Element>();
+        if let Some(source) = button.next_element_sibling() {
+            let _ = source.set_attribute("open", "");
+        }
+        Action::Rules(Request::Break(at))
+    });
     let about = format!("rule-{}", rule.name);
     html! {
         <li>
