@@ -193,32 +193,25 @@ impl Host {
         }
     }
 
-    /// What a disk does with a write. An entry that would leave a hole is lost; only a broken host
-    /// asks for one.
-    fn write(&mut self, write: Write) {
-        if let Some(hard_state) = write.hard_state {
-            self.disk.hard_state = hard_state;
-        }
-        if let Some(meta) = write.install {
-            self.install(*meta);
-        }
-        let disk = &mut self.disk;
-        if let Some(cut) = write.cut_from {
-            disk.entries.retain(|entry| entry.id.index < cut);
-        }
-        let covered = disk
-            .snapshot
+    /// Performs a write. A snapshot that is not there and entries that would leave a hole are lost;
+    /// only a broken host asks for them.
+    fn write(&mut self, mut write: Write) {
+        write.install = write.install.filter(|meta| self.take_staged(meta));
+        let last = write
+            .install
             .as_ref()
-            .map_or(Index(0), |meta| meta.last.index);
-        for entry in write.append.iter() {
-            let last = disk.entries.last().map_or(covered, |last| last.id.index);
-            if entry.id.index == last.next() {
-                disk.entries.push(entry.clone());
-            }
+            .map_or(self.disk.last(), |meta| meta.last);
+        let next = last.index.next();
+        let next = write.cut_from.map_or(next, |cut| cut.min(next));
+        let known = write
+            .append
+            .iter()
+            .take_while(|entry| entry.id.index != next)
+            .count();
+        if known > 0 {
+            write.append = write.append[known..].into();
         }
-        if let Some(to) = write.trim_to {
-            disk.entries.retain(|entry| entry.id.index > to);
-        }
+        self.disk.perform(&write);
     }
 
     /// The log on disk can be read only up to a position: the host cuts it there and notes, in the

@@ -149,15 +149,13 @@ impl Host {
         Ok(())
     }
 
-    /// A write replaces the log with a staged snapshot, in one step.
-    pub fn install(&mut self, meta: SnapshotMeta) {
+    /// Puts the content of a staged snapshot in force. It is missing only if the host is broken.
+    pub fn take_staged(&mut self, meta: &SnapshotMeta) -> bool {
         let staged = &mut self.shots.staged;
-        let place = staged.iter().position(|(other, _)| *other == meta);
-        // It can be missing only if the host is broken.
+        let place = staged.iter().position(|(other, _)| other == meta);
         if let Some(place) = place {
             self.shots.past = staged.remove(place).1;
-            self.disk.entries.clear();
-            self.disk.snapshot = Some(meta);
         }
+        place.is_some()
     }
 }

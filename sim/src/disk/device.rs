@@ -22,8 +22,19 @@ pub(crate) struct Device {
 }
 
 impl Device {
-    /// Performs all parts of a write, in the order of `raftwerk_core::Write`.
+    /// [`Durable::perform`] on a log that copies of a world share, which keeps time travel cheap.
+    /// Debug builds compare the two while the log is short.
     pub fn perform(&mut self, write: Write) {
+        let compares = cfg!(debug_assertions) && self.entries.len() < 64;
+        let before = compares.then(|| self.read());
+        self.perform_shared(&write);
+        if let Some(mut expected) = before {
+            expected.perform(&write);
+            assert_eq!(self.read(), expected, "a write means what the core says");
+        }
+    }
+
+    fn perform_shared(&mut self, write: &Write) {
         if let Some(hard_state) = write.hard_state {
             self.hard_state = hard_state;
         }
