@@ -134,7 +134,7 @@ impl Raft {
         };
         raft.reads.request = raft.rng.bits();
         raft.quorum_reads.request = raft.reads.request;
-        raft.staleness.probe = raft.reads.request;
+        raft.staleness.token = raft.reads.request;
         raft.reset_election_timer();
         // The node has forgotten what it promised before it started, so it keeps the longest
         // promise that it may have made (trap L8).

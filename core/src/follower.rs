@@ -122,7 +122,7 @@ impl Raft {
             hint,
         });
         self.ack.reply_due = false;
-        let (lane, round, age_probe) = (self.ack.lane, self.ack.round, self.age_probe());
+        let (lane, round, age_token) = (self.ack.lane, self.ack.round, self.age_token());
         let result = if self.is_suspect() {
             AppendResult::Lacking { probe: prev, hint }
         } else {
@@ -134,7 +134,7 @@ impl Raft {
                 lane,
                 round,
                 result,
-                probe: age_probe,
+                token: age_token,
             },
         );
     }
@@ -280,7 +280,7 @@ impl Raft {
         }
         self.ack.reply_due = false;
         self.ack.acknowledged = self.ack.acknowledged.max(durable);
-        let (lane, round, probe) = (self.ack.lane, self.ack.round, self.age_probe());
+        let (lane, round, token) = (self.ack.lane, self.ack.round, self.age_token());
         let received = proven;
         let result = if self.is_suspect() {
             AppendResult::Regaining { durable, received }
@@ -293,7 +293,7 @@ impl Raft {
                 lane,
                 round,
                 result,
-                probe,
+                token,
             },
         );
     }

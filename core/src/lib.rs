@@ -139,7 +139,7 @@ core::cfg_select! {
             Write,
         };
         pub use membership::{BadMembers, Members, Membership};
-        pub use message::{AppendResult, Body, Message, Probe, Proof, Standing};
+        pub use message::{AppendResult, Body, Message, AgeToken, Proof, Standing};
         pub use payload::Payload;
         pub use raft::Raft;
         pub use state::Deadline;
@@ -148,6 +148,6 @@ core::cfg_select! {
             ClusterId, Entries, Entry, EntryBody, HardState, Index, Lane, LogId, Match, NodeId, Round,
             SnapshotMeta, Term, Ticket, WriteSeq,
         };
-        pub use view::{ChangeStatus, MarkRound, Peer, PendingReads, TransferStatus, View};
+        pub use view::{ChangeStatus, QuorumReadRound, Peer, PendingReads, TransferStatus, View};
     }
 }

@@ -92,7 +92,7 @@ pub enum Body {
         /// Accepted or refused.
         result: AppendResult,
         /// The sender's number for this reply. Later appends refer to it, see `staleness`.
-        probe: Probe,
+        token: AgeToken,
     },
     /// A follower asks for a read index on behalf of all its waiting reads.
     ReadIndex {
@@ -153,9 +153,9 @@ pub enum Body {
 /// hashed, like times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Probe(pub u64);
+pub struct AgeToken(pub u64);
 
-impl Hash for Probe {
+impl Hash for AgeToken {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
@@ -175,7 +175,7 @@ impl Hash for Standing {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Proof {
     /// The last number that came from the receiver.
-    pub heard: Probe,
+    pub heard: AgeToken,
     /// How long before that arrived, by the leader's clock, a majority last confirmed its
     /// leadership; zero if that was later.
     pub before: Span,

@@ -3,7 +3,7 @@
 //! Guarantees: `matched` only grows inside a lane, and `next` stays above it (trap R3). The window
 //! is bounded in messages and bytes, and its byte count is exact (trap R11).
 
-use crate::message::Probe;
+use crate::message::AgeToken;
 use crate::time::Time;
 use crate::trace::Pace;
 use crate::types::{Index, Lane, Round, SnapshotMeta};
@@ -52,11 +52,11 @@ pub(crate) struct Progress {
     /// Highest round the peer echoed.
     pub echoed: Round,
     /// The last number on its replies, from which it learns the age of its state (see `staleness`).
-    pub age_probe: Probe,
+    pub age_token: AgeToken,
     /// When that number first arrived.
-    pub age_probe_at: Time,
+    pub age_token_at: Time,
     /// The proof of leadership last sent to it, and the number that was named with it.
-    pub sent_proof: (Time, Probe),
+    pub sent_proof: (Time, AgeToken),
     /// Highest round sent to it.
     pub sent_round: Round,
     /// Highest commit index sent to it.
@@ -102,9 +102,9 @@ impl Progress {
             in_flight_bytes: 0,
             probe_in_flight: false,
             echoed: Round(0),
-            age_probe: Probe::default(),
-            age_probe_at: Time(0),
-            sent_proof: (Time(0), Probe::default()),
+            age_token: AgeToken::default(),
+            age_token_at: Time(0),
+            sent_proof: (Time(0), AgeToken::default()),
             sent_round: Round(0),
             sent_commit: Index(0),
             offer_round: Round(0),

@@ -11,7 +11,7 @@ use crate::io::{Fence, Outcome, Output, Refusal, Suspicion};
 use crate::lease::QuietPeriod;
 use crate::log::Log;
 use crate::membership::{Members, Membership};
-use crate::message::{AppendResult, Body, Message, Probe};
+use crate::message::{AgeToken, AppendResult, Body, Message};
 use crate::outputs::Outputs;
 use crate::quorum_reads::QuorumReads;
 use crate::reads::FollowerReads;
@@ -163,9 +163,9 @@ impl Raft {
                 lane,
                 round,
                 result,
-                probe,
+                token,
             } => {
-                self.on_append_reply(from, lane, round, result, probe);
+                self.on_append_reply(from, lane, round, result, token);
             }
             Body::ReadIndex { request } => self.on_read_index(from, request),
             Body::ReadIndexReply { request, index } => self.on_read_index_reply(request, index),
@@ -188,14 +188,14 @@ impl Raft {
         self.ignore(from, IgnoreReason::StaleTerm { theirs, mine });
         match message.body {
             Body::Append { lane, round, .. } => {
-                let (result, probe) = (AppendResult::Outdated, Probe::default());
+                let (result, token) = (AppendResult::Outdated, AgeToken::default());
                 self.send(
                     from,
                     Body::AppendReply {
                         lane,
                         round,
                         result,
-                        probe,
+                        token,
                     },
                 );
             }

@@ -7,7 +7,7 @@
 //! log, so it never conflicts. A refusal concerns one probe and never moves `matched` (R3).
 
 use crate::io::{Fence, Output};
-use crate::message::{AppendResult, Body, Message, Probe};
+use crate::message::{AgeToken, AppendResult, Body, Message};
 use crate::progress::Progress;
 use crate::raft::Raft;
 use crate::staleness::LeaderProof;
@@ -115,15 +115,15 @@ impl Raft {
         lane: Lane,
         round: Round,
         result: AppendResult,
-        probe: Probe,
+        token: AgeToken,
     ) {
         if !self.note_reply(from, lane, round) {
             return;
         }
         let now = self.now;
         let peer = self.peer(from);
-        if peer.age_probe != probe {
-            (peer.age_probe, peer.age_probe_at) = (probe, now);
+        if peer.age_token != token {
+            (peer.age_token, peer.age_token_at) = (token, now);
         }
         use AppendResult::{Accepted, Refused};
         if peer.suspect && matches!(result, Accepted { .. } | Refused { .. }) {

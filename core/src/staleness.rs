@@ -14,14 +14,14 @@
 //! entry)`, taken at `q` or later, is at or above everything that finished before `q`. (The entry
 //! there may itself be replaced later; what it covers is not.)
 //!
-//! **What a follower learns.** It puts a number on its replies, a [`Probe`], and remembers when it
-//! first sent that number, `p`. The leader notes when a probe first arrives, `a`. When it has a new
-//! proof of leadership or a new probe, its next append to that follower carries a [`Proof`]: the
-//! last probe, `a - q` (zero if that is negative), and `covers`. The probe arrived after it was
+//! **What a follower learns.** It puts a number on its replies, an [`AgeToken`], and remembers when it
+//! first sent that number, `p`. The leader notes when a token first arrives, `a`. When it has a new
+//! proof of leadership or a new token, its next append to that follower carries a [`Proof`]: the
+//! last token, `a - q` (zero if that is negative), and `covers`. The token arrived after it was
 //! sent, however long it or the append was on the way, so `q` was not before `p - (a - q)` by the
 //! follower's clock. As soon as the state machine has applied `covers`, it includes everything that
 //! finished before that moment. This stays true whatever happens: another leader or term takes
-//! nothing back. Only a crash does, because the state machine starts again. Probes start at random
+//! nothing back. Only a crash does, because the state machine starts again. Tokens start at random
 //! after each restart, so that the answer to an earlier one is not taken for the answer to a new
 //! one (trap L3).
 //!
@@ -32,7 +32,7 @@
 //!
 //! None of this influences a decision, so none of it counts as state: it is not hashed, like times.
 
-use crate::message::{Probe, Proof, Standing};
+use crate::message::{AgeToken, Proof, Standing};
 use crate::progress::Progress;
 use crate::quorum;
 use crate::raft::Raft;
@@ -51,8 +51,8 @@ struct Coverage {
 /// What a node knows about the age of its state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Staleness {
-    /// Number of the last probe.
-    pub probe: u64,
+    /// Number of the last token.
+    pub token: u64,
     /// When it was first sent; `None` once an append has named it.
     left: Option<Time>,
     /// The contact round in which it was first sent.
@@ -151,14 +151,14 @@ impl Raft {
     /// The number for a reply to the leader: a new one at most once in a contact round, since each
     /// round proves leadership only once. A number that no append has named yet is kept: its answer
     /// may be on the way, and would be useless if a newer number had replaced it.
-    pub(crate) fn age_probe(&mut self) -> Probe {
+    pub(crate) fn age_token(&mut self) -> AgeToken {
         let within = Some((self.ack.lane, self.ack.round));
         let known = &mut self.staleness;
         if known.left.is_none() && known.within != within {
-            known.probe = known.probe.wrapping_add(1);
+            known.token = known.token.wrapping_add(1);
             (known.left, known.within) = (Some(self.now), within);
         }
-        Probe(known.probe)
+        AgeToken(known.token)
     }
 
     /// Handles the proof of leadership that came with an append.
@@ -166,7 +166,7 @@ impl Raft {
         let Some(proof) = standing.0 else {
             return;
         };
-        let last = proof.heard == Probe(self.staleness.probe);
+        let last = proof.heard == AgeToken(self.staleness.token);
         if self.leader != Some(from) || !last {
             return;
         }
@@ -206,17 +206,17 @@ pub(crate) struct LeaderProof {
 }
 
 impl LeaderProof {
-    /// The proof for a peer, relative to its last probe. Empty if the peer has been sent the same
+    /// The proof for a peer, relative to its last token. Empty if the peer has been sent the same
     /// before.
     pub fn standing_for(self, peer: &mut Progress) -> Standing {
-        let news = peer.sent_proof != (self.proven, peer.age_probe);
+        let news = peer.sent_proof != (self.proven, peer.age_token);
         if !news || self.proven == Time(0) {
             return Standing::default();
         }
-        peer.sent_proof = (self.proven, peer.age_probe);
+        peer.sent_proof = (self.proven, peer.age_token);
         Standing(Some(Box::new(Proof {
-            heard: peer.age_probe,
-            before: peer.age_probe_at.since(self.proven),
+            heard: peer.age_token,
+            before: peer.age_token_at.since(self.proven),
             covers: self.covers,
         })))
     }

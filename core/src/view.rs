@@ -13,7 +13,7 @@ use crate::time::Time;
 use crate::trace::{Pace, Role};
 use crate::types::{Entry, HardState, Index, LogId, NodeId, Round, SnapshotMeta, Term, Ticket};
 
-pub use waiting::{MarkRound, PendingReads};
+pub use waiting::{PendingReads, QuorumReadRound};
 
 /// A read-only view of a [`Raft`].
 #[derive(Clone, Copy)]
@@ -205,7 +205,7 @@ impl<'a> View<'a> {
     }
     /// Whether it is a leader that still notifies nodes of their removal.
     #[must_use]
-    pub fn is_parting(self) -> bool {
+    pub fn sends_removal_notices(self) -> bool {
         match &self.0.state {
             State::Leader(leading) => !leading.removed_peers.is_empty(),
             _ => false,

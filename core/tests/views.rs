@@ -87,14 +87,14 @@ fn t4_2_2_a_node_is_leaving_until_it_knows_that_it_left() {
     c.elect(1);
     c.heartbeat(1);
     c.settle();
-    assert!(!c.view(1).is_parting() && !c.view(3).is_leaving());
+    assert!(!c.view(1).sends_removal_notices() && !c.view(3).is_leaving());
     let members = Members::of_voters([1, 2].map(NodeId));
     c.reconfigure(1, 1, &members).expect("taken");
     c.deliver_if(|message| message.to == NodeId(3));
-    assert!(c.view(1).is_parting() && !c.view(2).is_parting());
+    assert!(c.view(1).sends_removal_notices() && !c.view(2).sends_removal_notices());
     assert!(c.view(3).is_leaving() && !c.view(1).is_leaving());
     c.run(Span::millis(300));
-    assert!(!c.view(1).is_parting() && !c.view(3).is_leaving());
+    assert!(!c.view(1).sends_removal_notices() && !c.view(3).is_leaving());
     assert_eq!(c.node(3).removed, 1);
 }
 

@@ -246,7 +246,11 @@ mod tests {
         drop(held);
         assert!(matches!(next(), DiskReport::Synced(WriteSeq(40))));
         drop(flusher);
-        assert_eq!(files.calls() - calls, 2 * 3, "write, sync and mark, twice");
+        assert_eq!(
+            files.calls() - calls,
+            2 * 3,
+            "write, sync and watermark, twice"
+        );
         let (_, found) = Wal::open(files, OPENING, Sizes::default()).expect("a good log");
         assert_eq!(found.state.hard_state.term, Term(40));
     }

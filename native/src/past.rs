@@ -1,7 +1,7 @@
 //! The last minutes, kept in memory for a page that is opened after something has happened.
 //!
 //! A node keeps its own; the supervisor of `raftwerk play` keeps those of all nodes, which may have
-//! ended. Kept are events that matter and, now and then, the whole state. Keeping something takes
+//! ended. Record are events that matter and, now and then, the whole state. Keeping something takes
 //! constant time, and nothing is serialised before somebody asks. Each kind has a ring with a limit
 //! in bytes, so that what is frequent never pushes out an election, a leader, a start or a change of
 //! members: [`PAST_BYTES`] for a node in all.
@@ -40,11 +40,11 @@ pub struct Past {
 
 #[derive(Default)]
 struct Ring {
-    items: VecDeque<Kept>,
+    items: VecDeque<Record>,
     bytes: usize,
 }
 
-struct Kept {
+struct Record {
     at: u64,
     bytes: usize,
     item: Arc<FromSupervisor>,
@@ -120,10 +120,10 @@ impl Past {
 impl Ring {
     fn push(&mut self, at: u64, bytes: usize, item: Arc<FromSupervisor>) {
         self.bytes += bytes;
-        self.items.push_back(Kept { at, bytes, item });
+        self.items.push_back(Record { at, bytes, item });
     }
 
-    fn pop(&mut self) -> Option<Kept> {
+    fn pop(&mut self) -> Option<Record> {
         let kept = self.items.pop_front()?;
         self.bytes -= kept.bytes;
         Some(kept)
@@ -177,7 +177,7 @@ pub fn in_order(items: Vec<(u64, Arc<FromSupervisor>)>) -> Vec<PastItem> {
 }
 
 /// Bytes of an event, about: the lists in it are as long as the cluster is large.
-const EVENT_BYTES: usize = size_of::<Kept>() + size_of::<Report>() + size_of::<EventView>() + 128;
+const EVENT_BYTES: usize = size_of::<Record>() + size_of::<Report>() + size_of::<EventView>() + 128;
 
 /// Bytes of a state, about.
 fn state_bytes(view: &NodeView) -> usize {

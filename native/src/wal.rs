@@ -17,7 +17,7 @@
 //! A log begins after the entries that a snapshot covers. When the core trims the log, old files
 //! are removed as a whole (`chain`). An installed snapshot replaces all entries with one record.
 //!
-//! Each file is named after the number of its first record. A small file, [`MARK`], holds the
+//! Each file is named after the number of its first record. A small file, [`WATERMARK`], holds the
 //! number of the last synced record. It is written without a sync of its own, so it may be behind
 //! but never ahead; with it even the very last record can be told from an unfinished one. Another,
 //! [`NOTE`], exists while the node is suspect. Files whose names begin with `damaged-` hold what
@@ -29,7 +29,6 @@ mod chain;
 pub(crate) mod faulty;
 mod files;
 pub mod inspect;
-mod mark;
 mod note;
 mod recover;
 mod replay;
@@ -40,14 +39,15 @@ mod segment;
 #[cfg(test)]
 mod tests;
 mod trim;
+mod watermark;
 
 pub use files::{DirFiles, Files, LogFile, lacks_files, with_a_file};
-pub use mark::MARK;
 pub use note::{NOTE, Note};
 pub use recover::{Recovered, Verdict};
 pub use replay::State;
 pub use reserve::{RESERVE, free_reserve};
 pub use segment::{segment_name, segment_number};
+pub use watermark::WATERMARK;
 
 use crate::limits::{SEGMENT_BYTES, SEGMENT_GROWTH};
 use chain::Chain;
@@ -218,7 +218,7 @@ pub struct Wal<F: Files> {
     next: u64,
     /// Last record known to be on disk.
     synced: u64,
-    mark: F::File,
+    watermark: F::File,
     buffer: Vec<u8>,
     /// Term, vote and last index after the record that was encoded last.
     hard_state: HardState,
@@ -354,10 +354,10 @@ impl<F: Files> Wal<F> {
     /// Notes that everything up to the last record is on disk.
     fn note_synced(&mut self) -> Result<(), WalError> {
         self.synced = self.next - 1;
-        let bytes = mark::bytes(self.synced);
+        let bytes = watermark::bytes(self.synced);
         self.with_reserve(|wal| {
-            let done = wal.mark.write_at(0, &bytes);
-            done.map_err(io_error(format!("writing {MARK}")))
+            let done = wal.watermark.write_at(0, &bytes);
+            done.map_err(io_error(format!("writing {WATERMARK}")))
         })
     }
 

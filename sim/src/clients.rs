@@ -151,9 +151,10 @@ impl Client {
     /// Starts an operation at a node. The client must be idle.
     pub fn start(&mut self, env: &mut Env, node: u64, op: Op) -> NextRequest {
         assert!(self.current.is_none(), "a client does one thing at a time");
-        let command = match env.setup.workload.transactions {
-            true => transact::command(&op),
-            false => op.command(),
+        let command = if env.setup.workload.transactions {
+            transact::command(&op)
+        } else {
+            op.command()
         };
         let opening = command.is_some() && self.session.is_none();
         self.current = Some(Operation {

@@ -90,7 +90,7 @@ pub use setup::{
 #[cfg(feature = "sabotage")]
 pub use setup::{HostRule, Sabotage};
 pub use shrink::{SmallerRun, shrink};
-pub use timeline::{Lane, MAX_MARKS, MAX_SPANS, Mark, MarkKind, Span, Timeline};
+pub use timeline::{Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, Span, Timeline};
 pub use trail::{hash_trail, hash_trail_digest};
 pub use watch::{Onlooker, Watch};
 pub use world::{Counts, World};

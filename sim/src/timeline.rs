@@ -22,7 +22,7 @@ pub struct Timeline {
     /// One per node, in order of id.
     pub lanes: Vec<Lane>,
     /// In order of time.
-    pub marks: Vec<Mark>,
+    pub marks: Vec<Landmark>,
 }
 
 /// One node over time.
@@ -53,13 +53,13 @@ pub struct Span {
 
 /// A moment worth a mark.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mark {
+pub struct Landmark {
     /// When, microseconds.
     pub time: u64,
     /// Event number.
     pub position: u64,
     /// What kind.
-    pub kind: MarkKind,
+    pub kind: LandmarkKind,
     /// A short description.
     pub text: String,
     /// For a fault: the intervention.
@@ -70,7 +70,7 @@ pub struct Mark {
 /// Kinds of marks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum MarkKind {
+pub enum LandmarkKind {
     /// Something was committed.
     Commit,
     /// A fault began or ended.
@@ -131,16 +131,16 @@ impl Recorder {
     }
 
     /// The last faults up to an event, newest first.
-    pub fn faults_until(&self, position: u64, count: usize) -> Vec<Mark> {
+    pub fn faults_until(&self, position: u64, count: usize) -> Vec<Landmark> {
         let marks = self.timeline.marks.iter().rev();
-        let faults = marks.filter(|m| m.kind == MarkKind::Fault && m.position <= position);
+        let faults = marks.filter(|m| m.kind == LandmarkKind::Fault && m.position <= position);
         faults.take(count).cloned().collect()
     }
 
     /// Records an intervention.
     pub fn intervention(&mut self, world: &World, what: &Intervention) {
         if !matches!(what, Intervention::Ask { .. }) {
-            self.mark(world, MarkKind::Fault, what.to_string());
+            self.mark(world, LandmarkKind::Fault, what.to_string());
             let mark = self.timeline.marks.last_mut();
             mark.into_iter()
                 .for_each(|mark| mark.what = Some(what.clone()));
@@ -154,14 +154,14 @@ impl Recorder {
         let (committed, elections) = (world.committed(), world.counts().elections);
         if elections > self.elections {
             let leader = world.newest_leader().unwrap_or_default();
-            self.mark(world, MarkKind::Leader, format!("S{leader} leads"));
+            self.mark(world, LandmarkKind::Leader, format!("S{leader} leads"));
             self.elections = elections;
         }
         if committed > self.committed {
             if committed.is_multiple_of(self.commit_step) {
                 self.mark(
                     world,
-                    MarkKind::Commit,
+                    LandmarkKind::Commit,
                     format!("index {committed} is committed"),
                 );
             }
@@ -171,7 +171,7 @@ impl Recorder {
             && !self.violated
         {
             self.violated = true;
-            self.mark(world, MarkKind::Violation, violation.check.to_string());
+            self.mark(world, LandmarkKind::Violation, violation.check.to_string());
         }
     }
 
@@ -207,10 +207,10 @@ impl Recorder {
         }
     }
 
-    fn mark(&mut self, world: &World, kind: MarkKind, text: String) {
+    fn mark(&mut self, world: &World, kind: LandmarkKind, text: String) {
         let (time, position) = (world.now(), world.events());
         let marks = &mut self.timeline.marks;
-        marks.push(Mark {
+        marks.push(Landmark {
             time,
             position,
             kind,
@@ -227,8 +227,8 @@ impl Recorder {
             let mut count = 0_u32;
             let marks = &mut self.timeline.marks;
             marks.retain(|mark| {
-                let thin =
-                    mark.kind != MarkKind::Violation && (all || mark.kind == MarkKind::Commit);
+                let thin = mark.kind != LandmarkKind::Violation
+                    && (all || mark.kind == LandmarkKind::Commit);
                 count += u32::from(thin);
                 !thin || count.is_multiple_of(2)
             });
@@ -257,7 +257,8 @@ impl Recorder {
             .iter()
             .map(|lane| lane.spans.len())
             .sum();
-        (spans * size_of::<Span>() + self.timeline.marks.len() * (size_of::<Mark>() + 24)) as u64
+        (spans * size_of::<Span>() + self.timeline.marks.len() * (size_of::<Landmark>() + 24))
+            as u64
     }
 }
 

@@ -76,11 +76,8 @@ fn no_number_in_a_setup_makes_a_world_panic() {
 #[test]
 fn nor_do_several_numbers_at_once() {
     let mut paths = Vec::new();
-    let mut luck: u64 = 7;
-    let mut draw = |below: usize| {
-        luck = luck.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (luck >> 33) as usize % below
-    };
+    let mut rng = raftwerk_core::rng::Rng::new(7);
+    let mut draw = |below: usize| rng.below(below as u64) as usize;
     let mut count = 0;
     for seed in 0..2_000 {
         let mut changed = serde_json::to_value(Setup::storm(seed % 50)).expect("plain data");

@@ -42,7 +42,7 @@ fn to_a_stop(lesson: &mut Lesson, history: &mut History) -> bool {
     loop {
         match lesson.advance(history, ANY_TIME) {
             Pace::Played => {}
-            Pace::Told => return true,
+            Pace::Stop => return true,
             Pace::Later => panic!("there is no limit"),
             Pace::Free => return false,
         }
@@ -79,12 +79,12 @@ fn every_lesson_ends_in_the_state_in_which_its_scenario_ends() {
 
 /// All events up to a place of a history, read once.
 #[derive(Default)]
-struct Seen {
+struct Observations {
     trace: Trace,
     last: u64,
 }
 
-impl Seen {
+impl Observations {
     fn read(&mut self, history: &History) {
         let last = history.recent_events(1).last().map_or(0, |event| event.id);
         for id in self.last + 1..=last {
@@ -102,7 +102,7 @@ fn all_steps(steps: &[Step]) -> Vec<&Step> {
 }
 
 /// What the text at this place claims, and does not hold in the picture beside it.
-fn lies(file: &File, lesson: &Lesson, history: &History, seen: &mut Seen) -> Vec<String> {
+fn lies(file: &File, lesson: &Lesson, history: &History, seen: &mut Observations) -> Vec<String> {
     seen.read(history);
     let view = history.view(history.now());
     let facts = Facts {
@@ -126,7 +126,7 @@ fn every_text_is_true_of_the_picture_beside_it() {
     for id in ids() {
         let file = file(&id);
         let (mut lesson, mut history) = Lesson::begin(file.clone()).unwrap();
-        let mut seen = Seen::default();
+        let mut seen = Observations::default();
         wrong.extend(lies(&file, &lesson, &history, &mut seen));
         loop {
             while to_a_stop(&mut lesson, &mut history) {
@@ -135,7 +135,7 @@ fn every_text_is_true_of_the_picture_beside_it() {
             let ways = lesson.view(&history, "en").ways;
             let Some((name, _)) = ways.first() else { break };
             lesson.take(&mut history, name).unwrap();
-            seen = Seen::default();
+            seen = Observations::default();
         }
     }
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
@@ -159,7 +159,7 @@ fn the_next_text_comes_within_ten_seconds() {
             while pace == Pace::Played {
                 pace = lesson.advance(&mut history, playhead);
             }
-            if pace == Pace::Told {
+            if pace == Pace::Stop {
                 if frames > 10 * 60 {
                     let said = lesson.said(&history).map(|said| &said.key);
                     wrong.push(format!("{id}: {} s to {said:?}", frames / 60));
@@ -278,7 +278,7 @@ fn a_lesson_waits_for_a_deed_done_in_any_way() {
     let (mut lesson, mut history) = asked_to_part();
     let before = history.position();
     for _ in 0..3 {
-        assert_eq!(lesson.advance(&mut history, ANY_TIME), Pace::Told);
+        assert_eq!(lesson.advance(&mut history, ANY_TIME), Pace::Stop);
     }
     assert_eq!(history.position(), before);
     // A line around the other three cuts the same links.

@@ -5,7 +5,7 @@ use crate::action::{Action, Mode, Selection};
 use crate::palette::term_class;
 use crate::panel::{PanelProps, ago, moment};
 use raftwerk_core::trace::{Cause, Kind, Timer};
-use raftwerk_sim::{Intervention, Mark};
+use raftwerk_sim::{Intervention, Landmark};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
 use web_sys::HtmlSelectElement;
@@ -18,7 +18,7 @@ const MOST_LINES: usize = 160;
 enum Line<'a> {
     Term(u64),
     Event(&'a EventView),
-    Fault(&'a Mark),
+    Fault(&'a Landmark),
     Folded(usize),
 }
 
@@ -41,7 +41,7 @@ pub fn Events(props: &PanelProps) -> Html {
     // Another run may not have this node.
     let known = |id: &u64| props.view.nodes.iter().any(|card| card.id == *id);
     let only = (*only).filter(known);
-    let faults: &[Mark] = if only.is_none() { &props.faults } else { &[] };
+    let faults: &[Landmark] = if only.is_none() { &props.faults } else { &[] };
     let lines = lines(&props.events, faults, only, *all);
     html! {
         <section class="events panel" aria-label="Events">
@@ -82,7 +82,7 @@ fn empty(props: &PanelProps) -> &'static str {
 /// done, between what was before and what came of them.
 fn lines<'a>(
     events: &'a [EventView],
-    faults: &'a [Mark],
+    faults: &'a [Landmark],
     only: Option<u64>,
     all: bool,
 ) -> Vec<Line<'a>> {
@@ -191,7 +191,7 @@ fn one(props: &PanelProps, event: &EventView) -> Html {
 }
 
 /// Something that was done to the run, and what it means where that is not plain.
-fn fault(props: &PanelProps, mark: &Mark) -> Html {
+fn fault(props: &PanelProps, mark: &Landmark) -> Html {
     let link = match mark.what {
         Some(Intervention::Clog { from, to } | Intervention::Unclog { from, to }) => {
             Some(Selection::Link(from, to))
@@ -281,10 +281,10 @@ mod tests {
             event(id, 1, term, Kind::BecameLeader { votes })
         };
         let clog = Intervention::Clog { from: 1, to: 2 };
-        let fault = Mark {
+        let fault = Landmark {
             time: 2,
             position: 2,
-            kind: raftwerk_sim::MarkKind::Fault,
+            kind: raftwerk_sim::LandmarkKind::Fault,
             text: clog.to_string(),
             what: Some(clog),
         };

@@ -4,7 +4,7 @@
 //! state. What they emit is an [`Action`], and the app alone carries it out.
 
 use crate::action::{Action, Mode, Selection, locked};
-use raftwerk_sim::Mark;
+use raftwerk_sim::Landmark;
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
 use std::rc::Rc;
 use yew::prelude::*;
@@ -19,7 +19,7 @@ pub struct PanelProps {
     pub events: Rc<Vec<EventView>>,
     /// The last faults that began or ended, newest last; in live mode none.
     #[prop_or_default]
-    pub faults: Rc<Vec<Mark>>,
+    pub faults: Rc<Vec<Landmark>>,
     /// What is selected.
     #[prop_or_default]
     pub selection: Selection,

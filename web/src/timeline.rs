@@ -3,7 +3,7 @@
 use crate::action::Action;
 use crate::lanes::{self, Stretch, use_scrub};
 use raftwerk_core::trace::Role;
-use raftwerk_sim::{BranchInfo, Mark, MarkKind, Span, Timeline as Data};
+use raftwerk_sim::{BranchInfo, Landmark, LandmarkKind, Span, Timeline as Data};
 use raftwerk_wire::view::NodeCondition;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -124,18 +124,18 @@ fn stretch(span: &Span, horizon: u64) -> Stretch {
 }
 
 fn marks(data: &Data, horizon: u64, act: &Callback<Action>) -> Html {
-    let at = |mark: &Mark| mark.time as f64 / horizon as f64;
+    let at = |mark: &Landmark| mark.time as f64 / horizon as f64;
     let mut row = lanes::Row::default();
     let mut shown = Vec::new();
     for mark in &data.marks {
-        if !row.has_room(mark.kind, at(mark), mark.kind == MarkKind::Commit) {
+        if !row.has_room(mark.kind, at(mark), mark.kind == LandmarkKind::Commit) {
             continue;
         }
         let kind = match mark.kind {
-            MarkKind::Commit => "commit",
-            MarkKind::Fault => "fault",
-            MarkKind::Violation => "violation",
-            MarkKind::Leader => "leads",
+            LandmarkKind::Commit => "commit",
+            LandmarkKind::Fault => "fault",
+            LandmarkKind::Violation => "violation",
+            LandmarkKind::Leader => "leads",
         };
         let position = mark.position;
         let go = act.reform(move |_| Action::Seek(position));

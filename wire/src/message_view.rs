@@ -79,7 +79,7 @@ fn fields(body: &Body) -> Vec<(String, String)> {
             lane: _,
             round,
             result,
-            probe: _,
+            token: _,
         } => {
             field("round", round.to_string());
             match result {

@@ -122,7 +122,7 @@ fn a_leader_that_does_not_commit_what_a_majority_has_is_found() {
         lane: lane(),
         round: Round(1),
         result,
-        probe: crate::Probe::default(),
+        token: crate::AgeToken::default(),
     };
     hear(&mut raft, 2, 1, body);
     settle(&mut raft);

@@ -22,7 +22,7 @@ pub struct PendingReads {
 
 /// A round of quorum reads that is on its way. A mark is the end of a voter's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MarkRound<'a> {
+pub struct QuorumReadRound<'a> {
     /// The newest membership known to be committed, whose voters were asked.
     pub membership: &'a Membership,
     /// The voters that replied, with the ends of their logs.
@@ -59,9 +59,9 @@ impl<'a> View<'a> {
     }
     /// The round of quorum reads of this node that is on its way.
     #[must_use]
-    pub fn marking(self) -> Option<MarkRound<'a>> {
+    pub fn marking(self) -> Option<QuorumReadRound<'a>> {
         let round = self.0.quorum_reads.round.as_ref()?;
-        Some(MarkRound {
+        Some(QuorumReadRound {
             membership: &round.basis,
             marks: round.marks.iter().map(|mark| (*mark.0, *mark.1)).collect(),
             reads: round.reads.len(),

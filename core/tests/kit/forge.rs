@@ -70,7 +70,7 @@ pub fn append_reply(term: u64, round: u64, result: AppendResult) -> Body {
         lane: lane(term),
         round: Round(round),
         result,
-        probe: Probe::default(),
+        token: AgeToken::default(),
     }
 }
 

@@ -112,7 +112,7 @@ fn l14_a_leader_that_was_cut_off_grows_old_and_so_does_who_follows_it() {
 }
 
 /// The age counts from when a message was sent, however long it was on the way, even if it answers
-/// a probe that was late itself.
+/// a token that was late itself.
 #[test]
 fn l14_a_message_that_was_late_makes_nothing_younger() {
     let mut c = at_work();
@@ -143,8 +143,8 @@ fn l14_a_message_that_was_late_makes_nothing_younger() {
     }
 }
 
-/// A proof that names an earlier probe does not show when the last one was sent. (The leader may
-/// send a proof for the same probe again when it is confirmed anew, and that may arrive late.)
+/// A proof that names an earlier token does not show when the last one was sent. (The leader may
+/// send a proof for the same token again when it is confirmed anew, and that may arrive late.)
 #[test]
 fn l14_the_proof_of_an_earlier_probe_tells_nothing() {
     let mut c = at_work();
@@ -157,11 +157,11 @@ fn l14_the_proof_of_an_earlier_probe_tells_nothing() {
             *standing = Standing(proof.map(Box::new));
         }
         c.forge(1, 2, term.0, body);
-        let probe = c.mail.iter().find_map(|m| match m.body {
-            Body::AppendReply { probe, .. } => Some(probe),
+        let token = c.mail.iter().find_map(|m| match m.body {
+            Body::AppendReply { token, .. } => Some(token),
             _ => None,
         });
-        probe.expect("every round is answered")
+        token.expect("every round is answered")
     };
     let heard = say(&mut c, 100, None);
     let proof = Proof {

@@ -130,7 +130,7 @@ fn r4_a_reply_of_another_lane_gives_no_credit() {
             lane,
             round: Round(99),
             result: accepted(3),
-            probe: Probe::default(),
+            token: AgeToken::default(),
         };
         c.forge(2, 1, 1, body);
         assert_eq!(c.view(1).commit(), Index(2));

@@ -291,9 +291,10 @@ impl Plain {
             .compares
             .iter()
             .all(|compare| before.holds(compare));
-        let branch = match succeeded {
-            true => &transaction.success,
-            false => &transaction.failure,
+        let branch = if succeeded {
+            &transaction.success
+        } else {
+            &transaction.failure
         };
         let mut answers = Vec::new();
         for operation in branch {

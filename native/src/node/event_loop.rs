@@ -94,7 +94,7 @@ pub struct EventLoop {
     sent: applying::LastSent,
     /// Whether the leader was still contacting removed nodes when the connections were last
     /// updated.
-    parting: Option<bool>,
+    removal_notices: Option<bool>,
     /// When a removed node closes its connections. Until then, the others can learn that it knows
     /// of its removal.
     leave_at: Option<Time>,
@@ -124,7 +124,7 @@ impl EventLoop {
             again: Vec::new(),
             low: false,
             sent: applying::LastSent::default(),
-            parting: None,
+            removal_notices: None,
             leave_at: None,
             broken: Vec::new(),
             deadlines: Deadlines::default(),

@@ -5,7 +5,7 @@ use super::recover::{Verdict, scan, verdict};
 use super::rot::{GoodPart, gather, note};
 use super::scan::{Rot, Stop, opening};
 use super::segment::read_segments;
-use super::{Files, LogFile, MARK, State, WalError, io_error, mark};
+use super::{Files, LogFile, State, WATERMARK, WalError, io_error, watermark};
 use raftwerk_core::{ClusterId, NodeId, Suspicion};
 use raftwerk_wire::record::{self, Opening};
 use std::fs::File;
@@ -68,9 +68,9 @@ pub fn inspect_log<F: Files>(files: &F) -> Result<LogContent, WalError> {
     let names = files
         .names()
         .map_err(io_error("reading the log directory"))?;
-    let marked = if names.iter().any(|name| name == MARK) {
-        let read = files.open(MARK).and_then(|mut file| file.read());
-        mark::read(&read.map_err(io_error(format!("reading {MARK}")))?)
+    let marked = if names.iter().any(|name| name == WATERMARK) {
+        let read = files.open(WATERMARK).and_then(|mut file| file.read());
+        watermark::read(&read.map_err(io_error(format!("reading {WATERMARK}")))?)
     } else {
         0
     };
@@ -253,7 +253,7 @@ mod tests {
         }
     }
 
-    /// A log in term 5, with its mark.
+    /// A log in term 5, with its watermark.
     fn written() -> MemFiles {
         let files = MemFiles::default();
         let open = || Wal::open(files.clone(), OPENING, Sizes::default()).expect("a good log");

@@ -1,7 +1,7 @@
 //! Reads a log back after any kind of end: what is there, what is torn, what is damaged.
 //!
 //! A record that cannot be read was either never finished (torn: nothing in it was promised), or
-//! promised and lost (the node is suspect, trap D3; see `rot`). It was promised if the mark file or
+//! promised and lost (the node is suspect, trap D3; see `rot`). It was promised if the watermark file or
 //! a later record says that it had been synced, or if there is a later file, since that is only
 //! begun when everything before it is on disk.
 
@@ -11,7 +11,7 @@ use super::rot::GoodPart;
 use super::scan::{End, Scan, Stop};
 use super::segment::{Segment, create_file, read_segments};
 use super::{
-    Files, LogFile, Sizes, State, Wal, WalError, io_error, mark, rot, sync_dir, sync_error,
+    Files, LogFile, Sizes, State, Wal, WalError, io_error, rot, sync_dir, sync_error, watermark,
 };
 use raftwerk_core::{HardState, Index, Suspicion, Write, WriteSeq};
 use raftwerk_wire::record::{self, Kind, Opening, Start};
@@ -65,7 +65,7 @@ fn open_again<F: Files>(
     let names = files
         .names()
         .map_err(io_error("reading the log directory"))?;
-    let (mark, marked) = mark::open(&files, &names)?;
+    let (watermark, marked) = watermark::open(&files, &names)?;
     let noted = Note::read(&files, &names)?;
     let segments = read_segments(&files, names)?;
     let mut scan = scan(opening, marked, &segments, noted);
@@ -86,7 +86,7 @@ fn open_again<F: Files>(
     if let Some(NoteFile::Note(note)) = noted {
         note.fits(scan.state.hard_state)?;
     }
-    let (wal, recovered) = open_good(files, opening, sizes, mark, segments, end, scan)?;
+    let (wal, recovered) = open_good(files, opening, sizes, watermark, segments, end, scan)?;
     match noted {
         None => Ok((wal, recovered)),
         Some(noted) => stay_suspect(wal, recovered, noted),
@@ -163,7 +163,7 @@ fn open_good<F: Files>(
     files: F,
     opening: Opening,
     sizes: Sizes,
-    mark: F::File,
+    watermark: F::File,
     mut segments: Vec<Segment<F::File>>,
     end: Option<End>,
     scan: Scan,
@@ -178,7 +178,7 @@ fn open_good<F: Files>(
     let Some(end) = end else {
         // There is nothing, or only a first file whose first record was never finished.
         remove(&files, segments)?;
-        let wal = begin(files, opening, sizes, mark, next)?;
+        let wal = begin(files, opening, sizes, watermark, next)?;
         return Ok((
             wal,
             Recovered {
@@ -205,7 +205,7 @@ fn open_good<F: Files>(
             length,
         },
         next,
-        mark,
+        watermark,
     );
     (wal.hard_state, wal.end, wal.chain) = (state.hard_state, state.end(), chain);
     // From now on, records are written in the format of this version.
@@ -231,7 +231,7 @@ fn begin<F: Files>(
     files: F,
     opening: Opening,
     sizes: Sizes,
-    mark: F::File,
+    watermark: F::File,
     next: u64,
 ) -> Result<Wal<F>, WalError> {
     let (name, file) = create_file(&files, next)?;
@@ -242,7 +242,7 @@ fn begin<F: Files>(
         offset: 0,
         length: 0,
     };
-    let mut wal = Wal::assemble(files, opening, sizes, tail, next, mark);
+    let mut wal = Wal::assemble(files, opening, sizes, tail, next, watermark);
     let start = Start {
         opening,
         hard_state: wal.hard_state,
@@ -271,7 +271,7 @@ impl<F: Files> Wal<F> {
         sizes: Sizes,
         tail: Tail<F::File>,
         next: u64,
-        mark: F::File,
+        watermark: F::File,
     ) -> Wal<F> {
         Wal {
             files,
@@ -283,7 +283,7 @@ impl<F: Files> Wal<F> {
             length: tail.length,
             next,
             synced: 0,
-            mark,
+            watermark,
             buffer: Vec::new(),
             hard_state: HardState::default(),
             end: Index(0),
@@ -311,7 +311,7 @@ pub(super) fn verdict<F>(segments: &[Segment<F>], end: &End, state: &State) -> V
 }
 
 /// Makes everything that was read durable, even if the page cache only pretends to have written it
-/// (trap D2): bytes that the mark does not cover are written again before the sync. Returns the
+/// (trap D2): bytes that the watermark does not cover are written again before the sync. Returns the
 /// length of the file.
 fn settle<F: LogFile>(last: &mut Segment<F>, end: &End) -> Result<u64, WalError> {
     let mut length = last.bytes.len();

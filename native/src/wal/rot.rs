@@ -9,18 +9,18 @@
 //!
 //! Records after the damage are found by the length in a header whose checksum is right, at the
 //! start of a later file, or, if a header is damaged, by searching for the next good one. A record
-//! found by searching counts only if the mark file knows its number, and if an unbroken sequence of
+//! found by searching counts only if the watermark file knows its number, and if an unbroken sequence of
 //! records leads from it to the end of the file: entries contain what clients like, even bytes that
 //! look like records.
 //!
 //! Order of the repair, in which each step is durable before the next: the note, copies of the
-//! files that are damaged or will be removed, the cut, the mark, a record with term and vote, the
+//! files that are damaged or will be removed, the cut, the watermark, a record with term and vote, the
 //! note that the cut is done.
 
-use super::mark::{self, MARK};
 use super::note::{Note, NoteFile};
 use super::scan::{Rot, is_ours, promised};
 use super::segment::Segment;
+use super::watermark::{self, WATERMARK};
 use super::{Files, LogFile, State, WalError, io_error, sync_dir, sync_error};
 use raftwerk_core::{HardState, Index, Suspicion};
 use raftwerk_wire::record::{self, HEADER_BYTES, Header, Kind, Opening};
@@ -40,7 +40,7 @@ pub(super) struct GoodPart<'a> {
     pub state: &'a State,
     /// The owner of the log.
     pub opening: Opening,
-    /// The last record that the mark file calls synced.
+    /// The last record that the watermark file calls synced.
     pub marked: u64,
 }
 
@@ -59,11 +59,12 @@ pub(super) fn repair<F: Files>(
     keep_damaged(files, &segments, rot)?;
     cut(files, &mut segments, rot)?;
     let mut file = files
-        .open(MARK)
-        .map_err(io_error(format!("opening {MARK}")))?;
-    file.write_at(0, &mark::bytes(rot.record - 1))
-        .map_err(io_error(format!("writing {MARK}")))?;
-    file.sync().map_err(sync_error(format!("syncing {MARK}")))
+        .open(WATERMARK)
+        .map_err(io_error(format!("opening {WATERMARK}")))?;
+    file.write_at(0, &watermark::bytes(rot.record - 1))
+        .map_err(io_error(format!("writing {WATERMARK}")))?;
+    file.sync()
+        .map_err(sync_error(format!("syncing {WATERMARK}")))
 }
 
 /// Gathers what is known about the lost part of the log. `None` if the current term and vote are

@@ -53,14 +53,14 @@ pub(super) struct End {
     pub offset: usize,
     /// Whether anything but zeros follows.
     pub dirty: bool,
-    /// Position of its first record that the mark does not cover.
+    /// Position of its first record that the watermark does not cover.
     pub unmarked: Option<usize>,
 }
 
 /// Replays records in order.
 pub(super) struct Scan {
     pub opening: Opening,
-    /// Last record that the mark file calls synced.
+    /// Last record that the watermark file calls synced.
     pub marked: u64,
     pub state: State,
     /// The files that were read.

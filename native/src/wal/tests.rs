@@ -2,7 +2,7 @@
 //! and a real process that is killed.
 
 use super::faulty::{Crash, MemFiles};
-use super::{Files, MARK, Recovered, Sizes, State, Verdict, Wal, WalError};
+use super::{Files, Recovered, Sizes, State, Verdict, WATERMARK, Wal, WalError};
 use proptest::prelude::*;
 use raftwerk_core::{
     ClusterId, Entry, EntryBody, HardState, Index, LogId, NodeId, Term, Write, WriteSeq,
@@ -130,7 +130,7 @@ fn a_large_write_is_cut_into_records() {
 /// The name of the only file of a small log.
 fn only_file(files: &MemFiles) -> String {
     let mut names = files.names().expect("no fault").into_iter();
-    names.find(|name| name != MARK).expect("a file")
+    names.find(|name| name != WATERMARK).expect("a file")
 }
 
 /// A log whose last record was never synced, torn at every byte.
@@ -142,7 +142,7 @@ fn a_torn_last_record_is_cut_off() {
     let (mut wal, _) = open(&files, ONE_FILE).expect("a new log");
     let (last, rest) = writes.split_last().expect("not empty");
     wal.append(rest).expect("no fault");
-    let mark = files.bytes(MARK);
+    let watermark = files.bytes(WATERMARK);
     let name = only_file(&files);
     let before = files.bytes(&name).len();
     wal.append(std::slice::from_ref(last)).expect("no fault");
@@ -154,7 +154,7 @@ fn a_torn_last_record_is_cut_off() {
                 bytes.resize(whole.len() + 64, 0);
             }
             files.set_bytes(&name, bytes);
-            files.set_bytes(MARK, mark.clone());
+            files.set_bytes(WATERMARK, watermark.clone());
             let (_, found) = open(&files, ONE_FILE).expect("a torn tail is no reason to refuse");
             if found.state == all[all.len() - 1] {
                 // Only the zeros that fill up the record, or zero bytes at its end, were missing.
@@ -233,16 +233,16 @@ fn damage_never_gives_wrong_data() {
                 let without_mark = copy.crash(Crash::Process);
                 match open(&copy, sizes) {
                     Ok((_, found)) if matches!(found.verdict, Verdict::Suspect(_)) => {
-                        assert_ne!(name, MARK);
+                        assert_ne!(name, WATERMARK);
                         rot::is_honest(&found, &all);
                         suspects += 1;
                     }
                     Ok((_, found)) => assert_eq!(Some(&found.state), all.last(), "{name} at {at}"),
-                    Err(WalError::Suspect { .. }) => assert_ne!(name, MARK),
+                    Err(WalError::Suspect { .. }) => assert_ne!(name, WATERMARK),
                     Err(other) => panic!("{name} at {at}: {other}"),
                 }
-                // Without the mark, the end may be taken for torn. A prefix is the worst case then.
-                without_mark.set_bytes(MARK, Vec::new());
+                // Without the watermark, the end may be taken for torn. A prefix is the worst case then.
+                without_mark.set_bytes(WATERMARK, Vec::new());
                 match open(&without_mark, sizes) {
                     Ok((_, found)) if matches!(found.verdict, Verdict::Suspect(_)) => {
                         rot::is_honest(&found, &all);

@@ -157,9 +157,10 @@ impl Oracle {
             .compares
             .iter()
             .all(|compare| self.holds(compare));
-        let operations = match succeeded {
-            true => &transaction.success,
-            false => &transaction.failure,
+        let operations = if succeeded {
+            &transaction.success
+        } else {
+            &transaction.failure
         };
         let answers = operations.iter().map(|operation| match operation {
             Operation::Put(put) => {

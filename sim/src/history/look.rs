@@ -3,7 +3,7 @@
 use super::History;
 use super::branch::Branch;
 use crate::setup::Setup;
-use crate::timeline::{Mark, Timeline};
+use crate::timeline::{Landmark, Timeline};
 use crate::world::World;
 use raftwerk_wire::view::{ClusterView, EntryView, EventView};
 
@@ -216,7 +216,7 @@ impl History {
 
     /// The last faults that began or ended before this position, oldest first.
     #[must_use]
-    pub fn recent_faults(&self, count: usize) -> Vec<Mark> {
+    pub fn recent_faults(&self, count: usize) -> Vec<Landmark> {
         let (here, timeline) = (self.position(), &self.branches[self.current].timeline);
         let mut faults = timeline.faults_until(here, count);
         faults.reverse();

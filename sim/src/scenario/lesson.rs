@@ -28,7 +28,7 @@ pub enum Pace {
     /// An event happened.
     Played,
     /// There is something to read here, or the lesson waits for a deed.
-    Told,
+    Stop,
     /// The next event lies beyond the allowed time.
     Later,
     /// The lesson has nothing to do here: the history may continue by itself.
@@ -124,7 +124,7 @@ impl Lesson {
             let here = history.position();
             let mut texts = self.texts(u64::MAX);
             return if texts.any(|(position, _)| position == here) {
-                Pace::Told
+                Pace::Stop
             } else {
                 Pace::Played
             };
@@ -138,7 +138,7 @@ impl Lesson {
     /// At the end of the branch the next directive of the scenario is carried out.
     fn at_the_end(&mut self, history: &mut History, until: u64) -> Pace {
         if self.asks {
-            return Pace::Told;
+            return Pace::Stop;
         }
         loop {
             let directive = match self.directive.take() {
@@ -168,7 +168,7 @@ impl Lesson {
                 }
                 self.directive = Some(directive);
                 self.ahead = false;
-                return Pace::Told;
+                return Pace::Stop;
             }
             if !self.ahead {
                 self.look_ahead(history.world(), &directive);

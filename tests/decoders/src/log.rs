@@ -1,6 +1,6 @@
 //! A whole log directory as the server reads it back (`raftwerk_native::wal`).
 //!
-//! The input holds the mark file, the length of the first log file, and both log files. Whatever
+//! The input holds the watermark file, the length of the first log file, and both log files. Whatever
 //! they hold, opening never panics and either refuses or gives a log that a node can start from,
 //! perhaps suspect;
 //! what was opened once opens again to the same.
@@ -8,13 +8,13 @@
 use crate::binary::mend_record;
 use crate::meter::bounded;
 use raftwerk_core::{ClusterId, LogId, NodeId};
-use raftwerk_native::wal::{Files, LogFile, MARK, NOTE, Note, Sizes, Verdict, Wal};
+use raftwerk_native::wal::{Files, LogFile, NOTE, Note, Sizes, Verdict, WATERMARK, Wal};
 use raftwerk_wire::record::{self, FORMAT, Header, Opening};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// Bytes of the mark file.
+/// Bytes of the watermark file.
 const MARK_BYTES: usize = 16;
 
 /// Whose log it is.
@@ -128,8 +128,8 @@ impl Memory {
     #[must_use]
     pub fn of(input: &[u8]) -> Memory {
         let files = Memory::default();
-        let (mark, rest) = input.split_at(input.len().min(MARK_BYTES));
-        files.put(MARK, mark);
+        let (watermark, rest) = input.split_at(input.len().min(MARK_BYTES));
+        files.put(WATERMARK, watermark);
         let (length, rest) = rest.split_at(rest.len().min(4));
         let length = length
             .iter()
@@ -152,10 +152,10 @@ impl Memory {
         let content = |name: &String| lock(&files[name]).clone();
         let logs: Vec<Vec<u8>> = files
             .keys()
-            .filter(|name| *name != MARK)
+            .filter(|name| *name != WATERMARK)
             .map(content)
             .collect();
-        let mut input = content(&MARK.to_string());
+        let mut input = content(&WATERMARK.to_string());
         let first = logs.first().map_or(0, Vec::len) as u32;
         input.extend(first.to_le_bytes());
         logs.iter().for_each(|bytes| input.extend(bytes));

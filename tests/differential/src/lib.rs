@@ -40,7 +40,7 @@ pub struct Entry {
 
 /// What is compared of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct NodeState {
     /// Its term.
     pub term: u64,
     /// Whether it leads.
@@ -77,7 +77,7 @@ pub trait Replica: Sized {
     /// Does everything there is to do; what goes to whom.
     fn drain(&mut self) -> Vec<(u64, Self::Message)>;
     /// What is compared.
-    fn seen(&self) -> Seen;
+    fn seen(&self) -> NodeState;
     /// All commands applied in this life.
     fn applied(&self) -> &[Vec<u8>];
 }
@@ -231,7 +231,7 @@ impl<R: Replica> Cluster<R> {
 
     /// What is compared, node by node; `None`: it does not run.
     #[must_use]
-    pub fn seen(&self) -> Vec<Option<Seen>> {
+    pub fn seen(&self) -> Vec<Option<NodeState>> {
         let seen = self.nodes.iter().map(|place| match place {
             Place::Up(node) => Some(node.seen()),
             _ => None,

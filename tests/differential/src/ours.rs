@@ -1,6 +1,6 @@
 //! Our core as a [`Replica`]: its disk is done at once, and no timer fires by itself.
 
-use crate::{Entry, Replica, Seen};
+use crate::{Entry, Replica, NodeState};
 use raftwerk_core::trace::{Role, Timer};
 use raftwerk_core::{
     ClusterId, Config, Durable, EntryBody, Limits, Members, Message, NodeId, Output, Raft,
@@ -127,7 +127,7 @@ impl Replica for Ours {
         }
     }
 
-    fn seen(&self) -> Seen {
+    fn seen(&self) -> NodeState {
         let view = self.raft.view();
         // The first entry holds the members; the other keeps them elsewhere.
         let entries = self.disk.entries.iter().skip(1);
@@ -138,7 +138,7 @@ impl Replica for Ours {
                 _ => Vec::new(),
             },
         });
-        Seen {
+        NodeState {
             term: view.term().0,
             leads: view.role() == Role::Leader,
             log: log.collect(),

@@ -5,7 +5,7 @@
 //! request of an older term answers with its own. Without time nobody would ever learn, so the
 //! answer is given here in its stead, by its own types ([`Tikv::outdated`]).
 
-use crate::{Entry, Replica, Seen};
+use crate::{Entry, Replica, NodeState};
 use raft::eraftpb::{EntryType, Message, MessageType};
 use raft::storage::MemStorage;
 use raft::{Config, GetEntriesContext, RawNode, StateRole, Storage};
@@ -117,21 +117,19 @@ impl Replica for Tikv {
             .collect()
     }
 
-    fn seen(&self) -> Seen {
+    fn seen(&self) -> NodeState {
         let (raft, store) = (&self.node.raft, self.node.store());
         let first = store.first_index().expect("memory");
         let end = store.last_index().expect("memory") + 1;
         // Asked for nothing at all, an empty storage panics.
         let context = GetEntriesContext::empty(false);
-        let entries = match first == end {
-            true => Vec::new(),
-            false => store.entries(first, end, None, context).expect("memory"),
-        };
+        let entries = if first == end { Vec::new() } else {
+ store.entries(first, end, None, context).expect("memory") };
         let log = entries.iter().map(|entry| Entry {
             term: entry.term,
             command: entry.data.to_vec(),
         });
-        Seen {
+        NodeState {
             term: raft.term,
             leads: raft.state == StateRole::Leader,
             log: log.collect(),

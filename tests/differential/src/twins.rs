@@ -16,7 +16,7 @@ use serde_json::Value;
 
 /// What is compared of a node that runs.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Seen {
+pub struct NodeState {
     /// Its term.
     pub term: u64,
     /// Whom it gave its vote in it.
@@ -35,15 +35,15 @@ pub struct Seen {
     pub store: Value,
 }
 
-impl Seen {
+impl NodeState {
     /// Whether it is a follower that was told of less.
-    fn is_behind(&self, other: &Seen) -> bool {
+    fn is_behind(&self, other: &NodeState) -> bool {
         !self.leads && self.commit < other.commit
     }
 
     /// The same as far as another knows it to be committed.
-    fn at(&self, other: &Seen) -> Seen {
-        Seen {
+    fn at(&self, other: &NodeState) -> NodeState {
+        NodeState {
             commit: other.commit,
             applied: other.applied,
             store: other.store.clone(),
@@ -65,7 +65,7 @@ impl Seen {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Picture {
     /// By node; `None`: it does not run.
-    pub nodes: Vec<Option<Seen>>,
+    pub nodes: Vec<Option<NodeState>>,
     /// By client, what it has asked and how that has ended.
     pub clients: Vec<Value>,
     /// The first check that failed.
@@ -76,7 +76,7 @@ impl Picture {
     /// Who runs and leads: term and node.
     #[must_use]
     pub fn leaders(&self) -> Vec<(u64, u64)> {
-        let leads = |(node, seen): (u64, &Option<Seen>)| {
+        let leads = |(node, seen): (u64, &Option<NodeState>)| {
             let seen = seen.as_ref().filter(|seen| seen.leads)?;
             Some((seen.term, node))
         };
@@ -99,9 +99,9 @@ pub trait Cluster {
 }
 
 /// From a node's picture; both simulators write it in the same words.
-fn seen(node: &Value) -> Seen {
+fn seen(node: &Value) -> NodeState {
     let number = |of: &Value| of.as_u64().unwrap_or_default();
-    Seen {
+    NodeState {
         term: number(&node["term"]),
         vote: node["vote"].as_u64(),
         leads: node["role"] == "Leader",
@@ -249,7 +249,7 @@ impl Twins {
         assert_eq!(ours.violation, None, "ours: {place}");
         assert_eq!(theirs.violation, None, "theirs: {place}");
         for (node, (ours, theirs)) in (1..).zip(ours.nodes.iter().zip(&theirs.nodes)) {
-            let behind = |ours: &&Seen| theirs.as_ref().is_some_and(|one| ours.is_behind(one));
+            let behind = |ours: &&NodeState| theirs.as_ref().is_some_and(|one| ours.is_behind(one));
             let Some(behind) = ours.as_ref().filter(behind) else {
                 assert_eq!(ours, theirs, "S{node}: {place}");
                 continue;
@@ -286,7 +286,7 @@ impl Twins {
     /// Whoever leads in a term that is over hears so from a node of the newest one.
     fn tell_leaders_of_the_past(&mut self) {
         let picture = self.ours.picture();
-        let term = |(node, seen): (u64, &Option<Seen>)| Some((seen.as_ref()?.term, node));
+        let term = |(node, seen): (u64, &Option<NodeState>)| Some((seen.as_ref()?.term, node));
         let Some((newest, from)) = (1..).zip(&picture.nodes).filter_map(term).max() else {
             return;
         };

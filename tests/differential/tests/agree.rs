@@ -6,7 +6,7 @@
 use raftwerk_differential::ours::Ours;
 use raftwerk_differential::schedule::{Act, draw, peace};
 use raftwerk_differential::tikv::Tikv;
-use raftwerk_differential::{Cluster, Seen};
+use raftwerk_differential::{Cluster, NodeState};
 
 /// Schedules, and acts of each.
 const SEEDS: u64 = 400;
@@ -27,7 +27,7 @@ fn compare(what: &str, size: u64, acts: &[Act], met: &mut Met) {
     let (mut ours, mut theirs) = (Cluster::<Ours>::new(size), Cluster::<Tikv>::new(size));
     // The most that was ever known to be committed, here and there.
     let mut most = (0, 0);
-    let mut before: Vec<Option<Seen>> = Vec::new();
+    let mut before: Vec<Option<NodeState>> = Vec::new();
     for (at, act) in acts.iter().enumerate() {
         let place = || {
             let (before, first) = (&before, at.saturating_sub(12));
@@ -36,7 +36,7 @@ fn compare(what: &str, size: u64, acts: &[Act], met: &mut Met) {
         };
         assert_eq!(ours.act(act), theirs.act(act), "taken or not: {}", place());
         let (mine, other) = (ours.seen(), theirs.seen());
-        let commit = |seen: &[Option<Seen>]| seen.iter().flatten().map(|one| one.commit).max();
+        let commit = |seen: &[Option<NodeState>]| seen.iter().flatten().map(|one| one.commit).max();
         most.0 = most.0.max(commit(&mine).unwrap_or(0));
         most.1 = most.1.max(commit(&other).unwrap_or(0));
         assert_eq!(most.0, most.1, "ever committed: {}", place());
@@ -45,16 +45,14 @@ fn compare(what: &str, size: u64, acts: &[Act], met: &mut Met) {
                 assert_eq!(mine.is_some(), other.is_some());
                 continue;
             };
-            let told = Seen {
+            let told = NodeState {
                 commit: other.commit,
                 ..mine.clone()
             };
             assert_eq!(told, *other, "S{}: {}", node + 1, place());
-            let agree = match mine.leads {
-                true => mine.commit == other.commit,
+            let agree = if mine.leads { mine.commit == other.commit } else {
                 // Theirs keeps it on disk, and tells it with votes, too.
-                false => mine.commit <= other.commit,
-            };
+ mine.commit <= other.commit };
             assert!(
                 agree,
                 "S{}: committed {} here, {} there: {}",
@@ -78,8 +76,8 @@ fn compare(what: &str, size: u64, acts: &[Act], met: &mut Met) {
         .unwrap_or(0);
 }
 
-fn note(before: &[Option<Seen>], now: &[Option<Seen>], met: &mut Met) {
-    let leaders = |seen: &[Option<Seen>]| seen.iter().flatten().filter(|one| one.leads).count();
+fn note(before: &[Option<NodeState>], now: &[Option<NodeState>], met: &mut Met) {
+    let leaders = |seen: &[Option<NodeState>]| seen.iter().flatten().filter(|one| one.leads).count();
     met.two_leaders += u64::from(leaders(now) > 1);
     for (before, now) in before.iter().zip(now) {
         let (Some(before), Some(now)) = (before, now) else {

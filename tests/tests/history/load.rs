@@ -62,13 +62,8 @@ impl Load {
 
     /// Asks one thing after the other until the end.
     pub fn ask_on(&self, client: u64, clock: Clock) -> Result<Vec<Operation>> {
-        let (mut seed, mut history) = (client, Vec::new());
-        let mut below = move |bound: u64| {
-            seed = seed
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1_442_695_040_888_963_407);
-            (seed >> 33) % bound
-        };
+        let (mut rng, mut history) = (raftwerk_core::rng::Rng::new(client), Vec::new());
+        let mut below = move |bound: u64| rng.below(bound);
         while !self.ended.load(SeqCst) {
             let number = self.asked.fetch_add(1, SeqCst);
             let key = format!("k{}-{}", number / CHAPTER, below(KEYS));

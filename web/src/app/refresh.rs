@@ -7,7 +7,7 @@ use crate::frame::Shared;
 use crate::panel::coarse;
 use crate::topbar::LiveLine;
 use crate::{hooks, timeline};
-use raftwerk_sim::Mark;
+use raftwerk_sim::Landmark;
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::{ClusterView, EventView};
 use std::rc::Rc;
@@ -41,7 +41,7 @@ pub struct Pane {
     /// The last events, newest last.
     pub events: Rc<Vec<EventView>>,
     /// The last faults, newest last.
-    pub faults: Rc<Vec<Mark>>,
+    pub faults: Rc<Vec<Landmark>>,
 }
 
 /// What the top bar says about the live source.

@@ -129,7 +129,7 @@ impl Driver {
         for played in 0..most {
             match self.one(until) {
                 Pace::Played => {}
-                pace => return (played, pace == Pace::Told),
+                pace => return (played, pace == Pace::Stop),
             }
         }
         (most, false)

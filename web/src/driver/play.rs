@@ -67,18 +67,18 @@ impl Driver {
             }
             pace = self.one(until);
         }
-        if !played && pace != Pace::Told {
+        if !played && pace != Pace::Stop {
             // Nothing at all for two heartbeats: the next event, whatever it is.
             pace = self.one(u64::MAX);
             played = pace == Pace::Played;
         }
-        if pace == Pace::Told {
+        if pace == Pace::Stop {
             self.playing = false;
         }
         self.stop_at_remark(since);
         self.stop_at_violation();
         self.settle();
-        played || pace == Pace::Told
+        played || pace == Pace::Stop
     }
 
     /// Whether the last event is an interesting one.

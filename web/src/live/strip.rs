@@ -27,7 +27,7 @@ pub struct Strip {
     /// One per node, in order of id.
     pub lanes: Vec<Lane>,
     /// In order of time.
-    pub marks: Vec<Mark>,
+    pub marks: Vec<Landmark>,
 }
 
 /// One node.
@@ -80,7 +80,7 @@ pub enum Shape {
 
 /// A moment worth a mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct Landmark {
     /// When the page learned of it.
     pub at: u64,
     /// Whether a fault began or ended; else a node became leader.
@@ -105,7 +105,7 @@ pub fn strip(past: &Past, now: u64) -> Strip {
         }
     };
     let marks = marks(past).filter(|mark| mark.at >= from);
-    let mut marks: Vec<Mark> = in_order(marks, |mark| mark.at);
+    let mut marks: Vec<Landmark> = in_order(marks, |mark| mark.at);
     marks.drain(..marks.len().saturating_sub(MOST_MARKS));
     Strip {
         from,
@@ -117,7 +117,7 @@ pub fn strip(past: &Past, now: u64) -> Strip {
 }
 
 /// Every moment worth a mark, node by node.
-fn marks(past: &Past) -> impl Iterator<Item = Mark> + '_ {
+fn marks(past: &Past) -> impl Iterator<Item = Landmark> + '_ {
     let tracks = past.tracks();
     tracks.flat_map(|(node, track)| faults(node, track).chain(crowns(node, track)))
 }
@@ -229,14 +229,14 @@ fn gaps(track: &Track, from: u64) -> Vec<(u64, u64)> {
 }
 
 /// What happened to the process of a node and to its links.
-fn faults(node: u64, track: &Track) -> impl Iterator<Item = Mark> + '_ {
+fn faults(node: u64, track: &Track) -> impl Iterator<Item = Landmark> + '_ {
     let states = track.states();
     states
         .iter()
         .zip(states.iter().skip(1))
         .filter_map(move |(before, after)| {
             let text = change(node, before, after)?;
-            Some(Mark {
+            Some(Landmark {
                 at: after.at,
                 fault: true,
                 text,
@@ -268,10 +268,10 @@ fn change(node: u64, before: &State, after: &State) -> Option<String> {
 }
 
 /// When a node reported that it won.
-fn crowns(node: u64, track: &Track) -> impl Iterator<Item = Mark> + '_ {
+fn crowns(node: u64, track: &Track) -> impl Iterator<Item = Landmark> + '_ {
     track.events().matters().filter_map(move |record| {
         let event = &record.event.event;
-        matches!(event.kind, Kind::BecameLeader { .. }).then(|| Mark {
+        matches!(event.kind, Kind::BecameLeader { .. }).then(|| Landmark {
             at: record.at,
             fault: false,
             text: format!("S{node} leads in term {}", event.term),

@@ -11,7 +11,7 @@ use crate::palette::is_hatched;
 use crate::panel::span;
 use crate::stage::shapes;
 use raftwerk_core::trace::{Kind, Role};
-use raftwerk_sim::{MarkKind, Span};
+use raftwerk_sim::{LandmarkKind, Span};
 use raftwerk_wire::view::NodeCondition;
 use std::f64::consts::TAU;
 use wasm_bindgen::{JsCast, JsValue};
@@ -442,24 +442,24 @@ impl Painter {
             self.pen(ink, if strong { 3.0 } else { 1.2 }, 1.0);
             pen.set_fill_style_str(ink);
             match mark.kind {
-                MarkKind::Leader => {
+                LandmarkKind::Leader => {
                     let _ = pen.arc(x, y, 3.5, 0.0, TAU);
                     pen.stroke();
                     continue;
                 }
-                MarkKind::Commit => {
+                LandmarkKind::Commit => {
                     self.line((x, y - 4.0), (x + 4.0, y));
                     pen.line_to(x, y + 4.0);
                     pen.line_to(x - 4.0, y);
                     pen.close_path();
                     pen.set_fill_style_str(&self.colours.soft);
                 }
-                MarkKind::Fault => {
+                LandmarkKind::Fault => {
                     self.line((x - 3.0, y - 4.5), (x + 5.0, y));
                     pen.line_to(x - 3.0, y + 4.5);
                     pen.close_path();
                 }
-                MarkKind::Violation => {
+                LandmarkKind::Violation => {
                     pen.rect(x - 4.0, y - 4.0, 8.0, 8.0);
                     pen.set_fill_style_str(&self.danger);
                 }
@@ -468,7 +468,7 @@ impl Painter {
             if strong {
                 pen.stroke();
             }
-            if matches!(mark.kind, MarkKind::Fault | MarkKind::Violation) {
+            if matches!(mark.kind, LandmarkKind::Fault | LandmarkKind::Violation) {
                 self.pen(ink, 1.0, 0.6);
                 let _ = pen.set_line_dash(&self.dashes);
                 self.line((MARGIN, y), (scene.size.0, y));

@@ -8,7 +8,7 @@ use crate::message::Message;
 use crate::panel::moment;
 use crate::stage::geometry::Way;
 use raftwerk_core::trace::{Event, Kind};
-use raftwerk_sim::{History, Mark, MarkKind, Messages, Passage, Sent, Timeline};
+use raftwerk_sim::{History, Landmark, LandmarkKind, Messages, Passage, Sent, Timeline};
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::EventView;
 
@@ -170,7 +170,7 @@ impl Scene<'_> {
 
     /// Where a mark is, if it is in sight.
     #[must_use]
-    pub fn mark(&self, mark: &Mark) -> Option<(f64, f64)> {
+    pub fn mark(&self, mark: &Landmark) -> Option<(f64, f64)> {
         self.sees(mark.time)
             .then(|| (MARGIN - 7.0, self.y(mark.time)))
     }
@@ -280,7 +280,7 @@ impl Scene<'_> {
             Thing::Event(step) => {
                 let marks = self.timeline.marks.iter();
                 let mark =
-                    marks.filter(|mark| mark.position == step && mark.kind != MarkKind::Commit);
+                    marks.filter(|mark| mark.position == step && mark.kind != LandmarkKind::Commit);
                 let mark = mark.map(|mark| format!("{}: {}.", moment(mark.time), mark.text));
                 let events = self.messages.events().filter(|event| event.step == step);
                 let events = events.map(|event| {
@@ -300,7 +300,7 @@ impl Scene<'_> {
             .timeline
             .marks
             .iter()
-            .filter(|mark| mark.kind == MarkKind::Fault);
+            .filter(|mark| mark.kind == LandmarkKind::Fault);
         let marks = marks.filter(|mark| self.mark(mark).is_some());
         let marks = marks.map(|mark| (mark.time, Thing::Event(mark.position)));
         let messages = self.messages.all().filter(|one| !one.routine);

@@ -37,7 +37,7 @@ impl EventLoop {
         if committed {
             self.parts.peers.note_members(membership.clone());
             self.parts.peers.note_used(&membership.members);
-            self.parting = None;
+            self.removal_notices = None;
         }
     }
 
@@ -69,15 +69,18 @@ impl EventLoop {
             self.leave_at = None;
             return self.parts.peers.serve_only(BTreeSet::new());
         }
-        let parting = view.is_parting();
+        let removal_notices = view.sends_removal_notices();
         let Some(membership) = view.membership() else {
             return;
         };
         let settled = membership.index() <= view.commit();
-        if self.parting == Some(parting) || !settled || !membership.members.contains(view.id()) {
+        if self.removal_notices == Some(removal_notices)
+            || !settled
+            || !membership.members.contains(view.id())
+        {
             return;
         }
-        self.parting = Some(parting);
+        self.removal_notices = Some(removal_notices);
         let members = membership.members.all().into_iter();
         let peers = view.peers().into_iter().map(|peer| peer.id);
         let served = members.chain(peers).map(|node| node.0).collect();

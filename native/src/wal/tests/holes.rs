@@ -13,7 +13,7 @@ const GROWING: Sizes = Sizes {
 struct Unsynced {
     files: MemFiles,
     name: String,
-    mark: Vec<u8>,
+    watermark: Vec<u8>,
     without: Vec<u8>,
     with: Vec<u8>,
     /// Where each of them begins, and where the last one ends.
@@ -26,9 +26,9 @@ fn unsynced(writes: &[Write], sizes: Sizes) -> Unsynced {
     let (mut wal, _) = open(&files, sizes).expect("a new log");
     let (synced, under_way) = writes.split_at(writes.len() - 4);
     wal.append(synced).expect("no fault");
-    let mark = files.bytes(MARK);
+    let watermark = files.bytes(WATERMARK);
     let names = files.names().expect("no fault").into_iter();
-    let mut logs = names.filter(|name| name != MARK);
+    let mut logs = names.filter(|name| name != WATERMARK);
     let name = logs.next_back().expect("a file");
     let (without, mut at) = (files.bytes(&name), wal.segment_offset() as usize);
     wal.append(under_way).expect("no fault");
@@ -42,7 +42,7 @@ fn unsynced(writes: &[Write], sizes: Sizes) -> Unsynced {
     Unsynced {
         files,
         name,
-        mark,
+        watermark,
         without,
         with,
         places,
@@ -61,7 +61,7 @@ impl Unsynced {
             bytes[range.clone()].copy_from_slice(&self.with[range]);
         }
         files.set_bytes(&self.name, bytes);
-        files.set_bytes(MARK, self.mark.clone());
+        files.set_bytes(WATERMARK, self.watermark.clone());
         files
     }
 }

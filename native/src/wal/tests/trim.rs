@@ -134,10 +134,10 @@ fn d3_rot_where_a_trimmed_log_begins_is_never_taken_for_a_new_log() {
         bad[place] ^= 1;
         files.set_bytes(&first, bad);
         if forget_mark {
-            files.set_bytes(MARK, Vec::new());
+            files.set_bytes(WATERMARK, Vec::new());
         }
         let Ok((mut wal, found)) = open(&files, SMALL) else {
-            // Without the mark it is unknown which of the later records are records.
+            // Without the watermark it is unknown which of the later records are records.
             assert!(forget_mark);
             continue;
         };

@@ -8,7 +8,7 @@ use crate::intervention::{Intervention, Op};
 use crate::setup::Setup;
 use crate::world::World;
 use raftwerk_core::{
-    AppendResult, Body, Index, LogId, Message, NodeId, Payload, Probe, Raft, Ticket, Time,
+    AgeToken, AppendResult, Body, Index, LogId, Message, NodeId, Payload, Raft, Ticket, Time,
 };
 
 fn failed_check(checks: &Checks) -> Option<&'static str> {
@@ -86,7 +86,7 @@ fn a_leader_that_looks_back_at_the_wrong_time_or_place_is_seen() {
             lane,
             round: raftwerk_core::Round(0),
             result: AppendResult::Refused { probe, hint },
-            probe: Probe::default(),
+            token: AgeToken::default(),
         },
     };
     // The check that fails when a leader reacts like this to that refusal.

@@ -193,10 +193,10 @@ fn check_names(parts: &[Part]) -> Result<(), String> {
         |what: &str, list: &str| Err(format!("unknown name {what:?}; the names are: {list}"));
     let node = name(0) == "S" || numbered(name(0), 'S').is_some();
     if node || ["least", "most"].contains(&name(0)) {
-        return match is_in(NODE, name(1)) {
-            true if name(1) == "peer" && !is_in(PEER, name(2)) => fail(name(2), PEER),
-            true => Ok(()),
-            false => fail(name(1), NODE),
+        return match name(1) {
+            "peer" if !is_in(PEER, name(2)) => fail(name(2), PEER),
+            field if is_in(NODE, field) => Ok(()),
+            field => fail(field, NODE),
         };
     }
     if numbered(name(0), 'C').is_some() {

@@ -75,6 +75,6 @@ impl Lesson {
     /// Tells on, whatever the reader would do meanwhile; false if there is nothing more.
     fn tell(&mut self, history: &mut History) -> bool {
         self.do_deed();
-        matches!(self.advance(history, u64::MAX), Pace::Played | Pace::Told)
+        matches!(self.advance(history, u64::MAX), Pace::Played | Pace::Stop)
     }
 }

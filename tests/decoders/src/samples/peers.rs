@@ -12,7 +12,7 @@ fn messages() -> Vec<(&'static str, Body)> {
         lane,
         round,
         result,
-        probe: Probe::default(),
+        token: AgeToken::default(),
     };
     let accepted = AppendResult::Accepted {
         durable: Index(199),
@@ -39,7 +39,7 @@ fn messages() -> Vec<(&'static str, Body)> {
         standing: Standing(proof.map(Box::new)),
     };
     let proof = Proof {
-        heard: Probe(u64::MAX),
+        heard: AgeToken(u64::MAX),
         before: Span(3_000),
         covers: Index(200),
     };

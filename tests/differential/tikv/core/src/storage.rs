@@ -60,10 +60,8 @@ pub(crate) fn ours(entry: &raft::eraftpb::Entry) -> Entry {
     );
     Entry {
         id: LogId::new(entry.term, entry.index),
-        body: match entry.data.is_empty() {
-            true => EntryBody::Noop,
-            false => EntryBody::Command(entry.data.as_ref().into()),
-        },
+        body: if entry.data.is_empty() { EntryBody::Noop } else {
+ EntryBody::Command(entry.data.as_ref().into()) },
     }
 }
 

@@ -7,7 +7,7 @@
 use crate::storage::{ours, theirs};
 use raft::eraftpb::{Entry, Message as Theirs, MessageType};
 use raftwerk_core::{
-    AppendResult, Body, ClusterId, Index, Lane, LogId, Message, NodeId, Probe, Round, Standing,
+    AppendResult, Body, ClusterId, Index, Lane, LogId, Message, NodeId, AgeToken, Round, Standing,
     Term,
 };
 
@@ -73,7 +73,7 @@ pub(crate) fn to_ours(cluster: ClusterId, message: &Theirs) -> Message {
                 hint: LogId::new(message.log_term, message.reject_hint),
             },
         },
-        probe: Probe::default(),
+        token: AgeToken::default(),
     };
     let (last, proposed) = (
         LogId::new(message.log_term, message.index),

@@ -145,7 +145,7 @@ impl<'a> View<'a> {
         false
     }
     #[must_use]
-    pub fn is_parting(self) -> bool {
+    pub fn sends_removal_notices(self) -> bool {
         false
     }
     #[must_use]

@@ -1,13 +1,13 @@
-//! The mark: a small file with the number of the last synced record.
+//! The watermark: a small file with the number of the last synced record.
 //!
 //! It is written without a sync of its own, so it may be behind but never ahead.
 
 use super::{Files, LogFile, WalError, io_error};
 
 /// Its name.
-pub const MARK: &str = "synced";
+pub const WATERMARK: &str = "synced";
 
-/// Content of the mark file.
+/// Content of the watermark file.
 pub(super) fn bytes(synced: u64) -> [u8; 16] {
     let mut content = [0; 16];
     content[..8].copy_from_slice(&synced.to_le_bytes());
@@ -15,7 +15,7 @@ pub(super) fn bytes(synced: u64) -> [u8; 16] {
     content
 }
 
-/// Reads the mark; 0 (nothing is known) if it is damaged.
+/// Reads the watermark; 0 (nothing is known) if it is damaged.
 pub(super) fn read(content: &[u8]) -> u64 {
     let Some(number) = content.first_chunk::<8>() else {
         return 0;
@@ -24,15 +24,17 @@ pub(super) fn read(content: &[u8]) -> u64 {
     if content == bytes(synced) { synced } else { 0 }
 }
 
-/// Opens the mark file, or creates it.
+/// Opens the watermark file, or creates it.
 pub(super) fn open<F: Files>(files: &F, names: &[String]) -> Result<(F::File, u64), WalError> {
-    let there = names.iter().any(|name| name == MARK);
+    let there = names.iter().any(|name| name == WATERMARK);
     let opened = if there {
-        files.open(MARK)
+        files.open(WATERMARK)
     } else {
-        files.create(MARK)
+        files.create(WATERMARK)
     };
-    let mut mark = opened.map_err(io_error(format!("opening {MARK}")))?;
-    let content = mark.read().map_err(io_error(format!("reading {MARK}")))?;
-    Ok((mark, read(&content)))
+    let mut watermark = opened.map_err(io_error(format!("opening {WATERMARK}")))?;
+    let content = watermark
+        .read()
+        .map_err(io_error(format!("reading {WATERMARK}")))?;
+    Ok((watermark, read(&content)))
 }
