@@ -18,7 +18,7 @@ use contest::{Case, Round, best, round};
 use serde_json::{Value, json};
 use std::process::ExitCode;
 
-/// One who takes part.
+/// A contestant.
 struct Entrant {
     name: &'static str,
     round: fn(Case, usize) -> Round,

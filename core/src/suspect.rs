@@ -7,7 +7,7 @@
 //! not a claim about its past. So a suspect node
 //!
 //! - grants no vote and no pre-vote, does not campaign, answers no quorum read (nor counts its own
-//!   log in one), and is no target for a leadership transfer;
+//!   log in one), and is not a target for a leadership transfer;
 //! - accepts appends and snapshots, acknowledges what is on its disk *now*, echoes rounds, applies
 //!   committed entries and serves reads through the leader.
 //!
@@ -44,7 +44,7 @@
 //! *not* suspect and has less than it acknowledged has broken its promise, and nothing here excuses
 //! that (R5).
 //!
-//! **Limits.** If so many voters are suspect that the others are no majority, and no leader is
+//! **Limits.** If so many voters are suspect that the others are not a majority, and no leader is
 //! left, no node can be elected, even if every entry is still readable somewhere. An only voter has
 //! no node to ask and stays suspect for ever; [`View::suspect_alone`](crate::View::suspect_alone)
 //! and the trace report that.

@@ -80,7 +80,7 @@ fn what_only_a_leader_has_is_shown_of_a_leader_alone() {
     assert_eq!(follower.hard_state_on_disk().term, Term(1));
 }
 
-/// Removal is shown from the moment when it is in the log until the node has been told.
+/// Removal is shown from the moment when it is in the log until the node has been notified.
 #[test]
 fn t4_2_2_a_node_is_leaving_until_it_knows_that_it_left() {
     let mut c = Cluster::new(3);

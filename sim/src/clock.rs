@@ -1,6 +1,6 @@
 //! A node's own clock: it runs at its own rate and may jump forward.
 //!
-//! The host tells the core the time, and the core never compares it with another node's (paper 5.6
+//! The host gives the core the time, and the core never compares it with another node's (paper 5.6
 //! and thesis 6.4.1 need no common time). So each simulated node has a clock, and the world has a
 //! time that no node knows. Like a monotonic clock, it never runs backwards; and like one that
 //! includes sleep, it continues while the node is frozen or down (trap L10). The host's own

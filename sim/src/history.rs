@@ -50,7 +50,7 @@ pub struct BranchInfo {
 /// A recorded run with a current position.
 #[derive(Clone, Debug)]
 pub struct History {
-    /// Tells this run from every other: copies share it.
+    /// Distinguishes this run from every other: copies share it.
     run: Arc<()>,
     setup: Setup,
     world: World,

@@ -200,7 +200,7 @@ pub enum Intervention {
     RotVote(u64),
     /// A byte of a node's snapshot rots; the node finds it when it starts or sends the snapshot.
     RotSnapshot(u64),
-    /// A new node starts with an empty disk, under the next number. It is no member until a leader
+    /// A new node starts with an empty disk, under the next number. It is not a member until a leader
     /// is asked to make it one.
     Join(u64),
     /// From now on messages between nodes travel like this, both ways.

@@ -22,7 +22,7 @@
 //! | `node`         | one host: core, state machine, disk, waiting clients              |
 //! | `clients`      | sessions, timeouts, retries, hints; `workload`: random operations |
 //! | `faults`       | random faults and when they end                                   |
-//! | `world`        | all of it behind one `step`; `watch`: who looks on                |
+//! | `world`        | all of it behind one `step`; `watch`: observers                   |
 //! | `checks`       | what must hold after every event                                  |
 //! | `heal`         | all faults end, and the cluster must show that it works           |
 //! | `history`      | snapshots, seek, branches, trace events; `timeline`: a summary    |

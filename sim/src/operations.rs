@@ -91,7 +91,7 @@ fn old(op: &Op, age: Option<u64>) -> String {
 }
 
 fn shown(item: &KeyValue) -> String {
-    // All of the value: who asked for it wants to read it.
+    // All of the value: the client that asked wants to read it.
     let (key, value) = (show_bytes(&item.key), String::from_utf8_lossy(&item.value));
     format!("{key}={value} at revision {}", item.mod_revision)
 }

@@ -58,7 +58,7 @@ pub struct Recording<S = Setup> {
     /// The claimed result, if a tool found one; it is about the first branch.
     #[serde(default)]
     pub claim: Option<Claim>,
-    /// The lesson that is told on it, and how far.
+    /// The lesson that plays on it, and how far.
     #[serde(default)]
     pub lesson: Option<Progress>,
 }
@@ -118,7 +118,7 @@ pub struct Remark {
     pub text: String,
 }
 
-/// How far a lesson was told. The lesson itself is not part of a recording.
+/// How far a lesson was played. The lesson itself is not part of a recording.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     /// Its name.

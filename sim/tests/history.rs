@@ -529,7 +529,7 @@ fn a_branch_has_only_its_own_messages_and_landmarks() {
     while history.next_landmark() && history.position() <= end {
         found.push((history.position(), history.now()));
     }
-    // The crash is no event of a node.
+    // The crash is not an event of a node.
     let crash = landmarks.iter().filter(|mark| !found.contains(mark));
     assert_eq!(crash.map(|mark| mark.0).collect::<Vec<_>>(), [601]);
     assert!(found.iter().all(|mark| landmarks.contains(mark)));

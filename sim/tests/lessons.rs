@@ -340,7 +340,7 @@ fn a_lesson_is_taken_up_where_it_was_left() {
         }
     }
     assert!(pauses > 5, "{pauses}");
-    // A file that tells something else does not fit.
+    // A file with another story does not fit.
     let told = lesson.progress(&history).unwrap();
     assert!(Lesson::resume(file("cold-start"), &told, &mut history).is_none());
 }

@@ -157,7 +157,7 @@ impl<K: PartialEq> Row<K> {
     }
 }
 
-/// A mark: a small button above the lanes. `key` tells it from the others of its kind.
+/// A mark: a small button above the lanes. `key` distinguishes it from the others of its kind.
 pub fn mark(
     key: u64,
     kind: &'static str,

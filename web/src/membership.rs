@@ -15,7 +15,7 @@ pub fn in_force(view: &ClusterView) -> Option<&NodeView> {
     let runs = |card: &&NodeCard| card.condition != NodeCondition::Crashed;
     let nodes = view.nodes.iter().filter(runs);
     let nodes = nodes.filter_map(|card| card.view.as_ref());
-    // One that leads the cluster until it has left it is no member, but knows.
+    // One that leads the cluster until it has left it is not a member, but knows.
     let knows = nodes.filter(|node| node.role == Role::Leader || is_in(node, node.id));
     knows.max_by_key(|node| match node.role {
         Role::Leader => (true, node.term, node.commit),

@@ -34,7 +34,7 @@ pub struct PanelProps {
     /// Reduced motion.
     #[prop_or_default]
     pub calm: bool,
-    /// Drawn as large as there is room, for those who look on.
+    /// Drawn as large as there is room, for an audience.
     #[prop_or_default]
     pub large: bool,
     /// Finds an event by its number, where more are kept than in `events`.

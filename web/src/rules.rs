@@ -1,7 +1,7 @@
 //! "Break a rule": a reader takes a rule away, and the page looks for a run that shows what it is for.
 //!
 //! `list` names the rules, each with the lines of the core that change. `search` plays storms in a worker,
-//! with the same program as the page. `found` tells what the missing rule does in the run shown. The run is an
+//! with the same program as the page. `found` explains what the missing rule does in the run shown. The run is an
 //! ordinary one: its address holds the missing rule, and everybody who opens it sees the same.
 //!
 //! These are functions and not components, each of which would make the page 2 kB larger.

@@ -44,7 +44,7 @@ pub struct SpaceTimeProps {
     pub clients: bool,
     /// What is selected.
     pub selection: Selection,
-    /// Drawn for those who look on.
+    /// Drawn for an audience.
     #[prop_or_default]
     pub large: bool,
     /// What to do.

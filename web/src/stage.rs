@@ -87,7 +87,7 @@ pub struct StageProps {
     pub layer: SharedLayer,
     /// Counts requests to open the card of the selection from the keyboard.
     pub menu: u32,
-    /// Drawn for those who look on: everything grows with the stage, words too.
+    /// Drawn for an audience: everything grows with the stage, words too.
     #[prop_or_default]
     pub large: bool,
     /// What to do with a gesture.

@@ -141,7 +141,7 @@ pub(crate) fn what(event: &Event) -> String {
             to, why, matched, ..
         } => transfer_started(node, *to, *why, *matched),
         Kind::SentTimeoutNow { to, last } => {
-            format!("{to} has everything up to {last}. {node} tells it to campaign now.")
+            format!("{to} has everything up to {last}. {node} asks it to campaign now.")
         }
         Kind::TransferAborted { to, why } => {
             format!("{node} gives up the transfer to {to}: {}.", abort(*why))
@@ -387,7 +387,9 @@ fn held(node: NodeId, what: Held) -> String {
         Held::Vote(to) => format!("{node} holds back its vote for {to} until it is on disk."),
         Held::OwnVote => format!("{node} does not count its own vote until it is on disk."),
         Held::Acknowledgement { to, received, .. } => {
-            format!("{node} has entry {received} in memory. It tells {to} only what is on disk.")
+            format!(
+                "{node} has entry {received} in memory. It reports to {to} only what is on disk."
+            )
         }
     }
 }
@@ -397,7 +399,7 @@ fn released(node: NodeId, what: Held) -> String {
         Held::Vote(to) => format!("{node}'s vote for {to} is on disk. Now it is sent."),
         Held::OwnVote => format!("{node}'s own vote is on disk. Now it counts."),
         Held::Acknowledgement { to, durable, .. } => {
-            format!("{node} has entry {durable} on disk. Now it tells {to}.")
+            format!("{node} has entry {durable} on disk. Now it reports that to {to}.")
         }
     }
 }

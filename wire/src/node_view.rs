@@ -98,7 +98,7 @@ fn ids(nodes: &[raftwerk_core::NodeId]) -> Vec<u64> {
     nodes.iter().map(|node| node.0).collect()
 }
 
-/// Who has the newest membership on disk, while it is not committed. The first one is no change.
+/// Who has the newest membership on disk, while it is not committed. The first one is not a change.
 fn confirmed(view: View<'_>) -> Option<Vec<u64>> {
     let at = view.membership()?.index();
     if view.role() != Role::Leader || at <= view.commit() || at.0 <= 1 {

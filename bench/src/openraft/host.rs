@@ -224,7 +224,7 @@ impl RaftSnapshotBuilder<Types> for Machine {
 
 type Node = openraft::Raft<Types, Machine>;
 
-/// Who is reached under which number, and how many messages went.
+/// The node behind each number, and how many messages went.
 #[derive(Clone, Default)]
 pub struct Lines {
     nodes: Arc<OnceLock<Vec<Node>>>,

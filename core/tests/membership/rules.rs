@@ -94,7 +94,7 @@ fn m2_a_membership_is_in_force_when_appended() {
     c.deliver_if(to(&[2]));
     assert!(c.members(2).is_voter(NodeId(4)), "at the follower too");
     c.deliver_if(to(&[1]));
-    assert!(c.view(1).commit() < entry, "two of four are no majority");
+    assert!(c.view(1).commit() < entry, "two of four are not a majority");
     c.deliver_if(to(&[4]));
     c.deliver_if(to(&[1]));
     assert_eq!(c.view(1).commit(), entry);
@@ -110,7 +110,7 @@ fn m2_what_is_enough_for_the_new_members_is_committed_at_once() {
     c.settle();
     let entry = c.view(1).last().index;
     assert_eq!(c.peer(1, 2).matched, entry);
-    assert!(c.view(1).commit() < entry, "two of four are no majority");
+    assert!(c.view(1).commit() < entry, "two of four are not a majority");
     c.reconfigure(1, 2, &voters(&[1, 2, 3])).expect("taken");
     assert_eq!(c.view(1).commit(), entry);
 }

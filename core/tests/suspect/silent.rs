@@ -83,7 +83,7 @@ fn l13_a_suspect_node_tells_no_mark() {
     c.partition(&[1], &[2, 3]);
     c.read(3, 9, ReadPath::Quorum).expect("taken");
     c.settle();
-    assert!(c.node(3).reads.is_empty(), "one of three is no majority");
+    assert!(c.node(3).reads.is_empty(), "one of three is not a majority");
     assert_eq!(c.view(3).marking().map(|round| round.marks.len()), Some(1));
     let reported = |kind: &Kind| matches!(kind, Kind::ToldMark { .. });
     assert_eq!(c.count(2, reported), 0);
@@ -102,7 +102,7 @@ fn l13_a_suspect_reader_counts_no_mark_of_its_own() {
     c.read(2, 9, ReadPath::Quorum).expect("taken");
     c.settle();
     assert_eq!(c.view(2).marking().map(|round| round.marks.len()), Some(1));
-    assert!(c.node(2).reads.is_empty(), "S3 alone is no majority");
+    assert!(c.node(2).reads.is_empty(), "S3 alone is not a majority");
 }
 
 /// With S3 away the cluster lives on S1 and the suspect S2: entries are committed with what it

@@ -81,7 +81,7 @@ fn e10d_a_deposed_leader_refuses_nobody() {
 }
 
 /// The others heard the deposed leader until its last moment. That may cost it one question,
-/// for `election_min` at most: its own questions are no contact.
+/// for `election_min` at most: its own questions do not count as contact.
 #[test]
 fn e10d_a_deposed_leader_is_not_refused_for_its_own_sake() {
     let mut c = Cluster::new(3);

@@ -60,7 +60,7 @@ impl Exchange {
     }
 
     /// The highest revision at which the key can have been changed before this operation, as far as
-    /// the answer tells.
+    /// the answer shows.
     pub fn latest(&self) -> u64 {
         let shown = match self.sight {
             Sight::Present(seen) => seen.modified.unwrap_or(u64::MAX),

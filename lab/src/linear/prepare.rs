@@ -143,7 +143,7 @@ impl KeyHistory {
     }
 }
 
-/// One above the highest version in an answer. With revisions, versions count too: they tell how
+/// One above the highest version in an answer. With revisions, versions count too: they show how
 /// far creation and last change are apart.
 fn version_cap(closed: &[AnsweredOperation], detail: Detail) -> u64 {
     if detail == Detail::Revisions {

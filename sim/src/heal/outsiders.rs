@@ -2,7 +2,7 @@
 //!
 //! When all faults have ended, a node outside the committed members that still considers itself a
 //! voter must learn that it is not one, and stop campaigning. Three kinds of nodes are exempt
-//! because they cannot be told yet (`removal` in the core explains why): a node with a newer term
+//! because they cannot be notified yet (`removal` in the core explains why): a node with a newer term
 //! than the leader's, one that does not know the leader as a member and so never asks it, and one
 //! whose log rotted, which asks no other node.
 
@@ -14,7 +14,7 @@ use raftwerk_core::NodeId;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::NodeCondition;
 
-/// Plays until every removed node that can be told knows of its removal.
+/// Plays until every removed node that can be notified knows of its removal.
 pub(super) fn know(world: &mut World, watch: &mut impl Watch) -> bool {
     if play_until(world, watch, |world| untold(world).is_none()) {
         return true;

@@ -28,7 +28,7 @@ pub struct PassageEnd {
     pub event: u64,
     /// When, microseconds.
     pub time: u64,
-    /// It arrived at somebody who runs; otherwise it was lost.
+    /// It arrived at a running node; otherwise it was lost.
     pub heard: bool,
 }
 

@@ -57,7 +57,7 @@ struct Syncing {
 /// The result of receiving a chunk.
 pub(crate) struct ChunkOutcome {
     pub answer: Option<ChunkAck>,
-    /// The snapshot was already complete here: the core is told again.
+    /// The snapshot was already complete here: the core is notified again.
     pub staged: Option<(Lane, SnapshotMeta)>,
 }
 

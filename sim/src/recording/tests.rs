@@ -1,4 +1,4 @@
-//! Recordings survive their word and their file; what is no recording is explained.
+//! Recordings survive their word and their file; what is not a recording is explained.
 
 use super::*;
 use crate::history::History;

@@ -76,12 +76,12 @@ impl World {
         *disk = std::mem::take(disk).lying(syncs);
     }
 
-    /// Lets somebody watch from inside; returns who did so before.
+    /// Sets the observer inside; returns the one before.
     pub fn watched_by(&mut self, onlooker: Option<Box<dyn Onlooker>>) -> Option<Box<dyn Onlooker>> {
         std::mem::replace(&mut self.onlooker, onlooker)
     }
 
-    /// Who watches from inside.
+    /// The observer inside.
     pub fn onlooker(&mut self) -> Option<&mut (dyn Onlooker + 'static)> {
         self.onlooker.as_deref_mut()
     }

@@ -57,7 +57,7 @@ fn x5_what_no_cluster_could_survive_is_not_done() {
     let third = other % 3 + 1;
     world
         .act(&Intervention::Wipe(third))
-        .expect("it is no member");
+        .expect("it is not a member");
     let message = world.act(&Intervention::Wipe(leader)).unwrap_err();
     assert!(message.contains("no new node left"), "{message}");
     heal(&mut world);

@@ -29,7 +29,7 @@ pub mod worlds;
 
 use std::collections::{BTreeSet, VecDeque};
 
-/// One entry as both can tell it. Ours has the members in its first entry, which is left out.
+/// One entry as both can report it. Ours has the members in its first entry, which is left out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// Its term.
@@ -124,7 +124,7 @@ impl<R: Replica> Cluster<R> {
     fn collect(&mut self, from: u64) {
         let Some(node) = self.node(from) else { return };
         let mut out = node.drain();
-        // Who is told first must not depend on a table inside.
+        // The order of messages must not depend on a table inside.
         out.sort_by_key(|(to, _)| *to);
         self.mail
             .extend(out.into_iter().map(|(to, message)| (from, to, message)));

@@ -82,7 +82,7 @@ impl Replica for Ours {
 
     fn transfer(&mut self, to: u64) {
         self.tickets += 1;
-        // A refusal is no news here: who does not lead cannot.
+        // A refusal is expected here from a node that does not lead.
         let _ = self
             .raft
             .transfer(self.now, Ticket(self.tickets), Some(NodeId(to)));

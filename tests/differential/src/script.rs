@@ -4,7 +4,7 @@
 //! had its effect, so that what follows from it is a matter of the rules and of no race. One race
 //! would be left: when links open again between a leader of the past and nodes that have not heard
 //! of a newer term, how much it can still get rid of before it hears of it itself depends on who
-//! speaks first. So it is told before ([`Act::Open`]). Clients only write: who passes a read on tells
+//! speaks first. So it is notified before ([`Act::Open`]). Clients only write: a node that forwards a read reports
 //! its term with it here and not there. What hangs on a disk that hangs is left out, too: how much is
 //! sent meanwhile is each one's own affair. Storms have all of that.
 
@@ -16,7 +16,7 @@ use raftwerk_sim::{Intervention, Op};
 pub enum Act {
     /// All at once, whatever of it is possible.
     Do(Vec<Intervention>),
-    /// Every node goes on, leaders of the past are told, then links open.
+    /// Every node goes on, leaders of the past are notified, then links open.
     Open(Intervention),
     /// Clients write at the same moment, all through the newest leader.
     Burst(Vec<Op>),

@@ -1,7 +1,7 @@
 //! TiKV's `raft` 0.7 as a [`Replica`]: `RawNode` over its own storage in memory, which is on disk
 //! at once, by the synchronous path of its own guide.
 //!
-//! One rule of Figure 2 it leaves to time, unless pre-vote or check-quorum is on: who hears a
+//! One rule of Figure 2 it leaves to time, unless pre-vote or check-quorum is on: a node that hears a
 //! request of an older term answers with its own. Without time nobody would ever learn, so the
 //! answer is given here in its stead, by its own types ([`Tikv::outdated`]).
 
@@ -60,7 +60,7 @@ impl Replica for Tikv {
     }
 
     fn propose(&mut self, command: &[u8]) -> bool {
-        // Who does not lead would forward it; ours leaves that to the server.
+        // A follower would forward it; ours leaves that to the server.
         self.node.raft.state == StateRole::Leader
             && self.node.propose(Vec::new(), command.to_vec()).is_ok()
     }

@@ -2,7 +2,7 @@
 //! the same times.
 //!
 //! Compared is every node that runs, and what clients are told. Two things are each one's own affair
-//! until the end, where all must know the same: what a follower was told to be committed before it
+//! until the end, where all must know the same: what a follower knew to be committed before it
 //! was cut off or frozen (ours tells it no more than it has proven to have, trap R5), and what a node
 //! knew that runs no more.
 //!
@@ -36,7 +36,7 @@ pub struct NodeState {
 }
 
 impl NodeState {
-    /// Whether it is a follower that was told of less.
+    /// Whether it is a follower that knows of less.
     fn is_behind(&self, other: &NodeState) -> bool {
         !self.leads && self.commit < other.commit
     }
@@ -73,7 +73,7 @@ pub struct Picture {
 }
 
 impl Picture {
-    /// Who runs and leads: term and node.
+    /// The running leaders: term and node.
     #[must_use]
     pub fn leaders(&self) -> Vec<(u64, u64)> {
         let leads = |(node, seen): (u64, &Option<NodeState>)| {

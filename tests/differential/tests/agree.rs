@@ -51,7 +51,7 @@ fn compare(what: &str, size: u64, acts: &[Act], met: &mut Met) {
             };
             assert_eq!(told, *other, "S{}: {}", node + 1, place());
             let agree = if mine.leads { mine.commit == other.commit } else {
-                // Theirs keeps it on disk, and tells it with votes, too.
+                // Theirs keeps it on disk, and sends it with votes, too.
  mine.commit <= other.commit };
             assert!(
                 agree,

@@ -38,7 +38,7 @@ async fn an_arrow_is_the_message_on_the_stage_and_search_jumps() -> Result<()> {
     browser.find(".flight.chosen[data-flight]").await?;
     browser.wait_for_text("#inspector", "last entry").await?;
     browser.screenshot(&artifact("spacetime-desk.png")).await?;
-    // What is pointed at on the stage is told by the diagram.
+    // What is pointed at on the stage is described by the diagram.
     let over = "document.querySelector('.flight.chosen')\
         .dispatchEvent(new PointerEvent('pointerover', {bubbles: true}))";
     browser.script(over).await?;

@@ -76,7 +76,7 @@ impl App {
             Wish::Menu => self.menu += 1,
             Wish::Push(right, down) => self.pushed = (self.pushed.0 + 1, right, down),
             Wish::Arrange => self.move_tool = !self.move_tool,
-            // There is no form where the page is drawn for those who look on.
+            // There is no form where the page is drawn for an audience.
             Wish::Ask(_) | Wish::ReadMode if self.screen != Screen::Desk => {
                 self.say(
                     ctx,

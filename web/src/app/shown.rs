@@ -1,4 +1,4 @@
-//! The page for those who look on: stage, logs and one sentence, as large as the window allows.
+//! The page for an audience: stage, logs and one sentence, as large as the window allows.
 //!
 //! On a wall nothing else is to be seen; the controls of time appear under the pointer. In an article
 //! they always stand below the picture.

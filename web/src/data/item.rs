@@ -10,7 +10,7 @@ use std::rc::Rc;
 use web_sys::{HtmlElement, HtmlInputElement, HtmlTextAreaElement};
 use yew::prelude::*;
 
-/// Bytes of a value that is no text, as they are printed.
+/// Bytes of a value that is not text, as they are printed.
 const HEX: usize = 512;
 /// Bytes on a line of them.
 const LINE: usize = 16;
@@ -178,7 +178,7 @@ impl Editor {
         self.item.as_ref().map_or(0, |item| item.mod_revision)
     }
 
-    /// The value in base64, if it is no text.
+    /// The value in base64, if it is not text.
     fn coded(&self) -> Option<&String> {
         self.item.as_ref()?.value_base64.as_ref()
     }

@@ -38,7 +38,7 @@ pub fn png(name: &'static str, picture: Picture) -> Result<(), String> {
     let drawing = String::from(encode_uri_component(&picture.svg));
     image.set_src(&format!("data:image/svg+xml,{drawing}"));
     wasm_bindgen_futures::spawn_local(async move {
-        // What fails here cannot be told any more; the browser has it on its console.
+        // What fails here cannot be reported any more; the browser has it on its console.
         let _ = paint(name, &image, &picture).await;
     });
     Ok(())

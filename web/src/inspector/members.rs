@@ -20,7 +20,7 @@ pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
     }
     if let Some(transfer) = &view.transfer {
         let told = if transfer.sent {
-            ", told to campaign"
+            ", asked to campaign"
         } else {
             ""
         };
@@ -116,7 +116,7 @@ mod tests {
                 "learners: S5",
                 "learners later: S3",
                 "change: autopilot: voters S1 S2 S4, learners S3 S5; S4 in round 2, up to 70",
-                "transfer: to S2, told to campaign, timeout off",
+                "transfer: to S2, asked to campaign, timeout off",
                 "autopilot: keeps 3 voters; last: S4 takes the place of S3",
             ]
         );

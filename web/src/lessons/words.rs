@@ -14,7 +14,7 @@ use std::cell::Cell;
 /// Where the browser remembers the language.
 const KEY: &str = "raftwerk-language";
 
-/// All of them; the first one is for who has not chosen and whose browser asks for none of them.
+/// All of them; the first one is for a reader who has not chosen and whose browser asks for none of them.
 pub const LANGUAGES: &[&Words] = &[&english::WORDS, &german::WORDS];
 
 thread_local! {

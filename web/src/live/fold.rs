@@ -101,7 +101,7 @@ impl Fold {
     /// Takes in one item that a node kept; it is known to have run until `ran`.
     pub fn recalled(&mut self, now: u64, ran: u64, mut report: Report) {
         let at = self.moment(now);
-        // Most of what has a number was not kept, and that is no gap.
+        // Most of what has a number was not kept, and that is not a gap.
         report.number = 0;
         self.connect(report.node, true);
         let (id, event) = (report.node, recall::event(&report));

@@ -24,7 +24,7 @@ const RULER: f64 = 46.0;
 const SNAPSHOT: f64 = 64.0;
 /// Width of the label at the commit line, about.
 const COMMITTED: f64 = 90.0;
-/// Those who look on see no smaller cells than this many times the usual ones, and no larger ones.
+/// An audience sees no smaller cells than this many times the usual ones, and no larger ones.
 const LARGE: (f64, f64) = (1.35, 2.4);
 /// In a low frame they shrink this far, so that every log is in sight.
 const SMALLEST: f64 = 0.6;
@@ -90,7 +90,7 @@ impl Extent {
         }
     }
 
-    /// Whether it is drawn for those who look on.
+    /// Whether it is drawn for an audience.
     fn is_large(self) -> bool {
         self.name < NAME
     }

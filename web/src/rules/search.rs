@@ -1,7 +1,7 @@
 //! The search for a run in which a missing rule does harm, in a worker, so that the page stays smooth.
 //!
 //! The worker runs the program of the page, compiled once: `main` finds no window there and comes to
-//! [`work`]. Its name tells it what to do, and it reports in texts.
+//! [`work`]. Its name says what to do, and it reports in texts.
 
 use super::Request;
 use crate::action::{Action, Course};

@@ -89,7 +89,7 @@ pub struct Open {
     following: bool,
     /// The moment shown is being dragged, so nothing moves below the pointer.
     dragged: bool,
-    /// It was, and so what follows is no click.
+    /// It was, and so what follows is not a click.
     travelled: bool,
     now: u64,
     /// Height of the sheet, and what the cover was given last.

@@ -185,7 +185,7 @@ impl Painter {
         }
     }
 
-    /// A leader has a broad lane with two edges, a candidate a dashed one; who does not run, none.
+    /// A leader has a broad lane with two edges, a candidate a dashed one; a stopped node none.
     fn span(&self, span: &Span, x: f64, (top, bottom): (f64, f64)) {
         let (pen, (fill, _)) = (&self.pen, self.colours.of(span.term));
         let up = span.condition == NodeCondition::Up;

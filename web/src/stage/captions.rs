@@ -13,7 +13,7 @@ const RING: f64 = 9.0;
 /// How often all words look for a better place.
 const ROUNDS: usize = 3;
 
-/// What covers less than this is no fault: corners of a rectangle and of the square around a disc.
+/// What covers less than this is not a fault: corners of a rectangle and of the square around a disc.
 pub const SLIGHT: f64 = 60.0;
 
 /// A rectangle of the stage.

@@ -23,7 +23,7 @@ pub struct LinksProps {
 }
 
 /// One lane per direction. A lane is a hit area of 12 px around a thin line; none is seen to a node
-/// that is no member.
+/// that is not a member.
 #[function_component]
 pub fn Links(props: &LinksProps) -> Html {
     let ids: Vec<u64> = props.geometry.places().iter().map(|(id, _)| *id).collect();

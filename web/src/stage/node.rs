@@ -78,7 +78,7 @@ impl Face {
         }
     }
 
-    /// What a node is that does not run: a machine that is no member may never have been started.
+    /// What a node is that does not run: a machine that is not a member may never have been started.
     fn down(&self) -> &'static str {
         if self.outside { "off" } else { "crashed" }
     }

@@ -288,7 +288,7 @@ impl Sprite {
         }
         if !manner.dense {
             let angle = self.lane.angle(along);
-            // Never true at first, when the angle is no number.
+            // Never true at first, when the angle is not a number.
             let steady = (angle - self.turned).abs() < 1.0;
             if !steady {
                 self.turned = angle;

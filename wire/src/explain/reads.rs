@@ -13,7 +13,7 @@ pub(super) fn read(node: NodeId, kind: &Kind) -> String {
             format!("{node} has a lease: until {until} on its clock nobody else can lead.")
         }
         Kind::LeaseSurrendered { to, .. } => {
-            format!("{node} gives its lease up before it tells {to} to campaign.")
+            format!("{node} gives its lease up before it asks {to} to campaign.")
         }
         Kind::AskedMarks {
             membership, reads, ..
@@ -23,7 +23,7 @@ pub(super) fn read(node: NodeId, kind: &Kind) -> String {
             format!("For {reads} {node} asks {whom} how long their logs are.")
         }
         Kind::ToldMark { to, last, .. } => {
-            format!("{node} tells {to} that its log ends at {last}.")
+            format!("{node} reports to {to} that its log ends at {last}.")
         }
         Kind::ReadFellBack { reads, why } => fell_back(node, *reads, *why),
         Kind::ReadConfirmed {
@@ -140,7 +140,7 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
             ..
         } => "Voters that hear a leader give nobody else a vote for an election timeout.",
         Kind::LeaseSurrendered { .. } => {
-            "A node that the leader tells to campaign gets votes at once, so the lease ends first."
+            "A node that the leader asks to campaign gets votes at once, so the lease ends first."
         }
         Kind::ElectionPutOff { .. } => "A promise of silence binds a node's own vote as well.",
         Kind::ReadQueued {

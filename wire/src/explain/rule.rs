@@ -124,7 +124,7 @@ pub(super) fn rule(kind: &Kind) -> &'static str {
         Kind::SnapshotTaken { .. } => {
             "Each node saves its own state from time to time, so that its log need not grow."
         }
-        Kind::SnapshotIgnored { .. } => "A snapshot that tells nothing new changes nothing.",
+        Kind::SnapshotIgnored { .. } => "A snapshot that holds nothing new changes nothing.",
         Kind::Trimmed { .. } => {
             "Entries inside a snapshot may go; the term of the last one is kept for comparisons."
         }

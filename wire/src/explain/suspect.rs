@@ -35,7 +35,7 @@ pub(super) fn what(node: NodeId, kind: &Kind) -> String {
             "{peer} says that part of its log rotted. {node} begins anew with it and sends it \
              what it lacks."
         ),
-        Kind::PeerTrusted { peer } => format!("{peer} tells {node} that it has its log back."),
+        Kind::PeerTrusted { peer } => format!("{peer} reports to {node} that it has its log back."),
         _ => String::new(),
     }
 }

@@ -127,7 +127,7 @@ pub struct ChangeView {
 pub struct TransferView {
     /// The node that shall lead.
     pub to: u64,
-    /// It was told to campaign.
+    /// It was asked to campaign.
     pub sent: bool,
     /// When it is given up.
     pub limit: TimerView,

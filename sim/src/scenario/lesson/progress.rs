@@ -1,4 +1,4 @@
-//! How far a lesson was told, for a link or a file, and telling it up to there.
+//! How far a lesson was played, for a link or a file, and playing it up to there.
 
 use super::{Lesson, Pace, Standing};
 use crate::history::History;
@@ -7,7 +7,7 @@ use crate::scenario::file::File;
 use std::sync::Arc;
 
 impl Lesson {
-    /// How far it was told on this history. `None`: a branch of it was dropped.
+    /// How far it was played on this history. `None`: a branch of it was dropped.
     #[must_use]
     pub fn progress(&self, history: &History) -> Option<Progress> {
         let branches = history.branches();
@@ -26,7 +26,7 @@ impl Lesson {
         })
     }
 
-    /// The lesson as it was told on this history, which was recorded with it. It is told again on
+    /// The lesson as it was played on this history, which was recorded with it. It is played again on
     /// another one, beside it. `None`: the file has changed, and tells another story now.
     #[must_use]
     pub fn resume(file: Arc<File>, told: &Progress, history: &mut History) -> Option<Lesson> {

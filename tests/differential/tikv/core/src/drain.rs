@@ -45,7 +45,7 @@ impl Raft {
             apply,
         } = drained;
         sends.append(&mut self.answers);
-        // Who is told first must not depend on a table inside.
+        // The order of messages must not depend on a table inside.
         sends.sort_by_key(|message| message.to);
         let cluster = self.config.cluster;
         let mut out: VecDeque<Output> = writes.into();

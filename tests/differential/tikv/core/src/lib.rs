@@ -9,7 +9,7 @@
 //! its host:
 //!
 //! - messages of another cluster are dropped;
-//! - **who hears a request of an older term answers with its own**: without pre-vote and
+//! - **a node that hears a request of an older term answers with its own**: without pre-vote and
 //!   check-quorum `raft` leaves that to time, and where no timer fires nobody would learn of it;
 //! - a proposal ends as *unknown* when leadership is lost, a read that is not answered in time is
 //!   given up: `raft` says nothing about either;

@@ -46,7 +46,7 @@ pub struct Raft {
     /// When the next tick is due, and how far apart they are.
     pub(crate) tick: Time,
     period: Span,
-    /// Where election timeouts come from, the present one in ticks, and what tells that `raft` has
+    /// Where election timeouts come from, the present one in ticks, and what shows that `raft` has
     /// begun to wait anew.
     luck: u64,
     timeout: usize,

@@ -1,8 +1,8 @@
 //! Messages of `raft` in the words of our core, and back: so that they travel through the
 //! simulator's network, and so that its checks can read what they promise.
 //!
-//! A heartbeat is an append of its own kind, told by the lane; what a read index is asked for is
-//! told by the round. Both ways back give the same message, but for the hint in a vote request.
+//! A heartbeat is an append of its own kind, recognised by the lane; what a read index is asked for is
+//! recognised by the round. Both ways back give the same message, but for the hint in a vote request.
 
 use crate::storage::{ours, theirs};
 use raft::eraftpb::{Entry, Message as Theirs, MessageType};
@@ -11,10 +11,10 @@ use raftwerk_core::{
     Term,
 };
 
-/// What `raft` says in the message of a candidate that was told to campaign.
+/// What `raft` says in the message of a candidate that was asked to campaign.
 const TRANSFER: &[u8] = b"CampaignTransfer";
 
-/// Tells a heartbeat, and its answer, from an append.
+/// Distinguishes a heartbeat, and its answer, from an append.
 const HEARTBEAT: u64 = 1;
 
 /// The number of a read in its eight bytes; 0: none.

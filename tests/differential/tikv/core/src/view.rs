@@ -1,4 +1,4 @@
-//! The picture of a node that the simulator's checks look at. What `raft` does not have, or tells
+//! The picture of a node that the simulator's checks look at. What `raft` does not have, or reports
 //! only in ticks, is not in it.
 
 use crate::node::Raft;
