@@ -9,8 +9,8 @@
 //! hashed or encoded.
 //!
 //! Reading order: [`Command`] and [`Request`] (the content of an entry), [`Transaction`], [`Answer`]
-//! (the result), [`Range`] (reads), [`Store`] (the rules), then the helpers: versions, leases,
-//! sessions, snapshot, table, codec, digest.
+//! (the result), [`Range`] (reads), [`Store`] (the rules), [`Watch`] (changes), then the helpers:
+//! versions, leases, sessions, snapshot, table, codec, digest.
 //!
 //! **The past.** A revision is one entry that changed something. Every version can be read, and every
 //! change watched, back to the compaction revision, which [`Command::Compact`] raises and the store
@@ -46,6 +46,7 @@ mod store;
 mod table;
 mod transaction;
 mod versions;
+mod watch;
 
 pub use answer::{Answer, KeyValue, StoreError};
 pub use codec::DecodeError;
@@ -66,3 +67,4 @@ pub use range::{Found, Keys, Order, Range};
 pub use session::SessionInfo;
 pub use store::{Page, Store};
 pub use transaction::{Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction};
+pub use watch::{Event, Update, Watch, Watchers};

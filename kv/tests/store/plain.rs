@@ -21,7 +21,8 @@ fn value() -> impl Strategy<Value = Payload> {
     prop_oneof![Just(""), Just("1"), Just("2")].prop_map(|value| value.as_bytes().into())
 }
 
-fn keys() -> impl Strategy<Value = Keys> {
+/// Any interval.
+pub fn keys() -> impl Strategy<Value = Keys> {
     prop_oneof![
         3 => key().prop_map(Keys::One),
         1 => (key(), key()).prop_map(|(first, end)| Keys::Between(first, end)),
@@ -145,7 +146,7 @@ pub fn program(most: usize) -> impl Strategy<Value = Vec<Command>> {
 #[derive(Clone, Default)]
 pub struct Plain {
     /// What each revision made of its keys, in order; revision 2 comes first.
-    changes: Vec<Vec<(Payload, Option<KeyValue>)>>,
+    pub changes: Vec<Vec<(Payload, Option<KeyValue>)>>,
     compacted: u64,
     leases: BTreeMap<i64, u64>,
 }
@@ -156,7 +157,7 @@ impl Plain {
     }
 
     /// All keys at a revision.
-    fn at(&self, revision: u64) -> BTreeMap<Payload, KeyValue> {
+    pub fn at(&self, revision: u64) -> BTreeMap<Payload, KeyValue> {
         let mut all = BTreeMap::new();
         let changes = self.changes.iter().take(revision as usize - 1);
         for (key, item) in changes.flatten() {

@@ -1,0 +1,189 @@
+//! Watches: the changes of some keys, revision by revision. The rules are those of etcd v3.
+//!
+//! A [`Watch`] is a position in the past that the store keeps anyway. It has no queue, so a slow
+//! reader costs no memory, and it continues on any replica and after any snapshot. Watches are not
+//! part of the replicated state. [`Watchers`] finds the ones that have something new to read.
+//!
+//! Guarantees: a watch returns every change of its keys once, in the order in which they were made.
+//! If the next one may have been compacted, it fails with [`Compacted`].
+
+mod intervals;
+mod watchers;
+
+pub use watchers::Watchers;
+
+use crate::answer::KeyValue;
+use crate::command::Payload;
+use crate::history::{Change, Compacted};
+use crate::range::Keys;
+use crate::store::{Past, Store};
+
+/// What an event counts beside its keys and values, in bytes.
+const EVENT_BYTES: usize = 64;
+
+/// Which changes a reader wants, and how far it has read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Watch {
+    /// The keys.
+    pub keys: Keys,
+    /// Whether puts are returned.
+    pub puts: bool,
+    /// Whether deletes are returned.
+    pub deletes: bool,
+    /// Whether events have the version that they replaced.
+    pub previous: bool,
+    /// Everything up to this revision was read.
+    after: u64,
+    /// How many changes of the next revision were read.
+    offset: usize,
+}
+
+/// A change of a watched key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// The change.
+    pub change: Change,
+    /// The key before it, if that was requested, existed and is not compacted.
+    pub previous: Option<KeyValue>,
+}
+
+/// The events of one revision.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Update {
+    /// The revision.
+    pub revision: u64,
+    /// At least one event.
+    pub events: Vec<Event>,
+    /// The revision is too large for one update, and the next update continues it.
+    pub fragment: bool,
+}
+
+impl Watch {
+    /// All changes of these keys after a revision, which may lie in the future.
+    pub fn new(keys: Keys, after: u64) -> Watch {
+        Watch {
+            keys,
+            puts: true,
+            deletes: true,
+            previous: false,
+            after,
+            offset: 0,
+        }
+    }
+
+    /// The revision up to which everything was read. A new watch after it misses nothing.
+    pub fn progress(&self) -> u64 {
+        self.after
+    }
+
+    /// Leaves out the changes up to this revision. A watch never moves back.
+    pub fn skip_to(&mut self, revision: u64) {
+        if revision > self.after {
+            (self.after, self.offset) = (revision, 0);
+        }
+    }
+
+    /// Reads the next revision that has events; `None`: the store has no more. An update ends with
+    /// the event with which it reaches `bytes`.
+    ///
+    /// # Errors
+    /// The next revision is compacted.
+    pub fn read(&mut self, store: &Store, bytes: usize) -> Result<Option<Update>, Compacted> {
+        let mut events = Vec::new();
+        let (mut current, mut size) = (0, 0);
+        for (revision, place, key) in store.changed_keys(self.after, self.offset)? {
+            if revision > current && !events.is_empty() {
+                break;
+            }
+            let Some(event) = self.event(store, key, revision) else {
+                continue;
+            };
+            if size >= bytes && !events.is_empty() {
+                (self.after, self.offset) = (revision - 1, place);
+                return Ok(Some(Update {
+                    revision,
+                    events,
+                    fragment: true,
+                }));
+            }
+            current = revision;
+            size += event.bytes();
+            events.push(event);
+        }
+        if events.is_empty() {
+            self.skip_to(store.revision());
+            return Ok(None);
+        }
+        self.skip_to(current);
+        Ok(Some(Update {
+            revision: current,
+            events,
+            fragment: false,
+        }))
+    }
+
+    /// The event for the change of a key, if this watch wants it.
+    fn event(&self, store: &Store, key: &Payload, revision: u64) -> Option<Event> {
+        if !self.keys.contains(key) {
+            return None;
+        }
+        let change = match &store.past {
+            Past::Changes(history) => history.after(revision - 1).ok()?.next()?.clone(),
+            Past::Versions(_) => store.change(key, revision),
+        };
+        let wanted = match change {
+            Change::Put(_) => self.puts,
+            Change::Deleted { .. } => self.deletes,
+        };
+        let previous = match &store.past {
+            Past::Versions(versions) if self.previous => versions.get(key, revision - 1),
+            _ => None,
+        };
+        wanted.then_some(Event { change, previous })
+    }
+}
+
+impl Event {
+    /// The length of its keys and values, and a little for its numbers.
+    pub fn bytes(&self) -> usize {
+        let bytes = |item: &KeyValue| item.key.len() + item.value.len();
+        let changed = match &self.change {
+            Change::Put(item) => bytes(item),
+            Change::Deleted { key, .. } => key.len(),
+        };
+        EVENT_BYTES + changed + self.previous.as_ref().map_or(0, bytes)
+    }
+}
+
+/// Changes, oldest first: the revision, the place in it, and the key.
+type ChangedKeys<'a> = Box<dyn Iterator<Item = (u64, usize, &'a Payload)> + 'a>;
+
+impl Store {
+    /// Checks that all changes after this revision are still known.
+    ///
+    /// # Errors
+    /// Some are compacted.
+    pub fn can_watch(&self, after: u64) -> Result<(), Compacted> {
+        match self.compacted_revision() {
+            revision if after < revision => Err(Compacted { revision }),
+            _ => Ok(()),
+        }
+    }
+
+    /// The changes after a revision, without the first `offset` of the next one.
+    fn changed_keys(&self, after: u64, mut offset: usize) -> Result<ChangedKeys<'_>, Compacted> {
+        self.can_watch(after)?;
+        Ok(match &self.past {
+            // Here each revision is one change, so there is no offset.
+            Past::Changes(history) => {
+                let changes = history.after(after)?;
+                Box::new(changes.map(|change| (change.revision(), 0, change.key())))
+            }
+            Past::Versions(versions) => Box::new(versions.after(after).flat_map(move |revision| {
+                let changes = revision.changes.iter().enumerate();
+                let unread = changes.skip(std::mem::take(&mut offset));
+                unread.map(|(place, change)| (revision.number, place, &change.key))
+            })),
+        })
+    }
+}

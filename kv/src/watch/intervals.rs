@@ -1,0 +1,175 @@
+//! A set of intervals, in which those that contain a point are found without visiting the others.
+//!
+//! It is a treap: a search tree by the start of the intervals, and a heap by a digest of their ids,
+//! which keeps it balanced whatever the intervals are. Each node knows the greatest end below it.
+
+use std::cmp::Ordering;
+use std::ops::Range;
+
+use crate::codec::Sink;
+use crate::digest::Digest;
+
+/// Intervals, each with an id of its own.
+#[derive(Debug)]
+pub(super) struct Intervals<K>(Option<Box<Node<K>>>);
+
+#[derive(Debug)]
+struct Node<K> {
+    id: u64,
+    interval: Range<K>,
+    priority: u64,
+    /// The greatest end of this node and those below it.
+    reach: K,
+    lower: Intervals<K>,
+    upper: Intervals<K>,
+}
+
+impl<K> Default for Intervals<K> {
+    fn default() -> Self {
+        Self(None)
+    }
+}
+
+impl<K: Ord + Clone> Intervals<K> {
+    pub fn insert(&mut self, id: u64, interval: Range<K>) {
+        let (lower, upper) = std::mem::take(self).split(id, &interval.start);
+        let mut priority = Digest::new(0);
+        priority.number(id);
+        let node = Self(Some(Box::new(Node {
+            id,
+            priority: priority.finish(),
+            reach: interval.end.clone(),
+            interval,
+            lower: Self(None),
+            upper: Self(None),
+        })));
+        *self = lower.join(node).join(upper);
+    }
+
+    pub fn remove(&mut self, id: u64, start: &K) {
+        let (lower, upper) = std::mem::take(self).split(id, start);
+        *self = lower.join(upper);
+    }
+
+    /// Removes the intervals that contain a point, and returns their ids.
+    pub fn take(&mut self, point: &K) -> Vec<u64> {
+        let mut ids = Vec::new();
+        self.take_into(point, &mut ids);
+        ids
+    }
+
+    fn take_into(&mut self, point: &K, ids: &mut Vec<u64>) {
+        let Some(mut node) = self.0.take_if(|node| *point < node.reach) else {
+            return;
+        };
+        let before = ids.len();
+        node.lower.take_into(point, ids);
+        if node.interval.start <= *point {
+            node.upper.take_into(point, ids);
+        }
+        *self = if node.interval.contains(point) {
+            ids.push(node.id);
+            node.lower.join(node.upper)
+        } else if ids.len() > before {
+            Self::with_root(node)
+        } else {
+            Self(Some(node))
+        };
+    }
+
+    /// The intervals before this one, and those after it. It is dropped itself.
+    fn split(self, id: u64, start: &K) -> (Self, Self) {
+        let Some(mut node) = self.0 else {
+            return (Self(None), Self(None));
+        };
+        match (&node.interval.start, node.id).cmp(&(start, id)) {
+            Ordering::Equal => (node.lower, node.upper),
+            Ordering::Less => {
+                let (lower, upper) = node.upper.split(id, start);
+                node.upper = lower;
+                (Self::with_root(node), upper)
+            }
+            Ordering::Greater => {
+                let (lower, upper) = node.lower.split(id, start);
+                node.lower = upper;
+                (lower, Self::with_root(node))
+            }
+        }
+    }
+
+    /// Appends intervals that all come after these.
+    fn join(self, upper: Self) -> Self {
+        match (self.0, upper.0) {
+            (None, only) | (only, None) => Self(only),
+            (Some(mut lower), Some(upper)) if lower.priority > upper.priority => {
+                lower.upper = lower.upper.join(Self(Some(upper)));
+                Self::with_root(lower)
+            }
+            (lower, Some(mut upper)) => {
+                upper.lower = Self(lower).join(upper.lower);
+                Self::with_root(upper)
+            }
+        }
+    }
+
+    /// The tree of a node whose children have changed.
+    fn with_root(mut node: Box<Node<K>>) -> Self {
+        let children = node.lower.0.iter().chain(&node.upper.0);
+        let ends = children.map(|child| &child.reach);
+        node.reach = ends.fold(&node.interval.end, Ord::max).clone();
+        Self(Some(node))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    thread_local!(static COMPARISONS: Cell<usize> = const { Cell::new(0) });
+
+    /// A number that counts how often it is compared.
+    #[derive(Clone, PartialEq, Eq)]
+    struct Point(u64);
+
+    impl Ord for Point {
+        fn cmp(&self, other: &Self) -> Ordering {
+            COMPARISONS.set(COMPARISONS.get() + 1);
+            self.0.cmp(&other.0)
+        }
+    }
+
+    impl PartialOrd for Point {
+        fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+            Some(self.cmp(other))
+        }
+    }
+
+    #[test]
+    fn a_search_among_ten_thousand_visits_few() {
+        let shapes: [fn(u64) -> Range<u64>; 4] = [
+            |id| 2 * id..2 * id + 1,
+            |id| id..id + id % 7,
+            |id| 15_000 + id..u64::MAX,
+            |_| 9_700..9_701,
+        ];
+        for shape in shapes {
+            let mut intervals = Intervals::default();
+            let mut left: Vec<u64> = (0..10_000).collect();
+            for &id in &left {
+                intervals.insert(id, Point(shape(id).start)..Point(shape(id).end));
+            }
+            for id in left.extract_if(.., |id| *id % 10 == 3) {
+                intervals.remove(id, &Point(shape(id).start));
+            }
+            for point in (0..20_000).step_by(97) {
+                COMPARISONS.set(0);
+                let mut found = intervals.take(&Point(point));
+                assert!(COMPARISONS.get() < 300 + 10 * found.len(), "{point}");
+                found.sort_unstable();
+                let right = left.extract_if(.., |id| shape(*id).contains(&point));
+                assert_eq!(found, right.collect::<Vec<_>>());
+            }
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Watches return what the plain model says, however their readers and their replica lag.
+
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use raftwerk_kv::{
+    Change, Command, Compacted, Event, Keys, Operation, Put, Store, Transaction, Watch, Watchers,
+};
+
+use crate::plain::{Plain, keys, run};
+use crate::{Log, bytes, item};
+
+/// A watch with a host that reads only when it was woken.
+struct Reader {
+    id: u64,
+    watch: Watch,
+    asleep: bool,
+    /// The events that it has yet to get.
+    expected: Vec<Event>,
+}
+
+impl Reader {
+    fn new(id: u64, watch: Watch, plain: &Plain) -> Reader {
+        let mut expected = Vec::new();
+        let all = (2..).zip(&plain.changes);
+        for (revision, changes) in all.filter(|(revision, _)| *revision > watch.progress()) {
+            for (key, item) in changes.iter().filter(|(key, _)| watch.keys.contains(key)) {
+                let previous = plain.at(revision - 1).remove(key);
+                let previous = previous.filter(|_| watch.previous);
+                let change = match (item.clone(), key.clone()) {
+                    (Some(item), _) if watch.puts => Change::Put(item),
+                    (None, key) if watch.deletes => Change::Deleted { key, revision },
+                    _ => continue,
+                };
+                expected.push(Event { change, previous });
+            }
+        }
+        Reader {
+            id,
+            watch,
+            asleep: false,
+            expected,
+        }
+    }
+
+    fn next_revision(&self) -> Option<u64> {
+        self.expected.first().map(|event| event.change.revision())
+    }
+
+    /// Reads once, and compares.
+    fn step(&mut self, watchers: &mut Watchers, store: &Store, limit: usize) {
+        watchers.resume(self.id, &mut self.watch);
+        self.asleep = false;
+        match self.watch.read(store, limit) {
+            Ok(None) => {
+                watchers.wait(self.id, &self.watch);
+                self.asleep = true;
+            }
+            Ok(Some(update)) => {
+                let (_, before_last) = update.events.split_last().expect("an event");
+                assert!(before_last.iter().map(Event::bytes).sum::<usize>() <= limit);
+                let size: usize = update.events.iter().map(Event::bytes).sum();
+                assert!(!update.fragment || size >= limit);
+                for event in update.events {
+                    let mut right = self.expected.remove(0);
+                    if update.revision == store.oldest_revision() {
+                        right.previous = None;
+                    }
+                    assert_eq!((update.revision, event), (right.change.revision(), right));
+                }
+                assert_eq!(
+                    update.fragment,
+                    self.next_revision() == Some(update.revision)
+                );
+            }
+            Err(Compacted { revision }) => {
+                assert!(self.watch.progress() < revision);
+                assert_eq!(revision + 1, store.oldest_revision());
+                self.watch.skip_to(revision);
+                self.expected
+                    .retain(|event| event.change.revision() > revision);
+            }
+        }
+        assert!(
+            self.next_revision()
+                .is_none_or(|next| next > self.watch.progress())
+        );
+    }
+}
+
+/// Mostly commands that change several keys: arbitrary ones seldom do, and take long to generate.
+fn command() -> impl Strategy<Value = Command> {
+    let transaction = |success| {
+        Command::Transaction(Transaction {
+            compares: Vec::new(),
+            success,
+            failure: Vec::new(),
+        })
+    };
+    let put = |key| {
+        Operation::Put(Put {
+            key: bytes(key),
+            value: Some(bytes(key)),
+            lease: Some(0),
+            previous: false,
+        })
+    };
+    let delete = |keys| Operation::Delete {
+        keys,
+        previous: false,
+    };
+    let puts = prop::sample::subsequence(["a", "b", "ba", "bb", "c"].map(put).to_vec(), 1..5);
+    prop_oneof![
+        10 => puts.prop_shuffle().prop_map(transaction),
+        6 => keys().prop_map(move |keys| transaction(vec![delete(keys)])),
+        3 => (0..30u64).prop_map(|revision| Command::Compact { revision }),
+        1 => crate::plain::command(),
+    ]
+}
+
+fn watch() -> impl Strategy<Value = Watch> {
+    let mostly = || prop::bool::weighted(0.8);
+    (keys(), 0..9u64, [mostly(), mostly(), mostly()]).prop_map(|(keys, after, flags)| {
+        let mut watch = Watch::new(keys, after);
+        [watch.puts, watch.deletes, watch.previous] = flags;
+        watch
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn every_event_comes_once_and_in_order(
+        program in prop::collection::vec(command(), 0..50),
+        watches in prop::collection::vec(watch(), 6),
+        // For each entry: whether the replica misses it, and who then reads, from which copy.
+        schedule in prop::collection::vec(
+            (prop::bool::weighted(0.3), prop::collection::vec((0..6usize, any::<bool>()), 0..9)),
+            51,
+        ),
+        limit in 0..300usize,
+    ) {
+        let (log, plain) = run(&program);
+        let readers = (0..).zip(watches).map(|(id, watch)| Reader::new(id, watch, &plain));
+        let mut readers: Vec<Reader> = readers.collect();
+        let (mut leader, mut replica) = (Store::new(), Store::new());
+        let mut watchers = Watchers::default();
+        for ((index, entry), (missed, reads)) in (1..).zip(&log.entries).zip(schedule) {
+            leader.apply(index, 0, entry);
+            if missed && index < log.store.applied() {
+                continue;
+            }
+            let before = replica.clone();
+            if replica.applied() + 1 == index {
+                replica.apply(index, 0, entry);
+            } else {
+                replica = Store::decode(&leader.encode()).unwrap();
+            }
+            watchers.note(&replica);
+            for (reader, old) in reads {
+                readers[reader].step(&mut watchers, if old { &before } else { &replica }, limit);
+            }
+            for id in watchers.take_due() {
+                readers[id as usize].asleep = false;
+            }
+            prop_assert_eq!(watchers.quiet(), readers.iter().filter(|one| one.asleep).count());
+            for reader in readers.iter().filter(|reader| reader.asleep) {
+                prop_assert!(reader.next_revision().is_none_or(|next| next > replica.revision()));
+            }
+        }
+        for reader in &mut readers {
+            while !reader.asleep {
+                reader.step(&mut watchers, &replica, limit);
+            }
+            prop_assert_eq!(&reader.expected, &[]);
+        }
+    }
+}
+
+#[test]
+fn compaction_overtakes_a_slow_reader_but_not_a_watch_of_quiet_keys() {
+    let (mut log, mut watchers) = (run(&[]).0, Watchers::default());
+    let [mut slow, mut quiet] = ["a", "b"].map(|key| Watch::new(Keys::One(bytes(key)), 1));
+    watchers.wait(1, &slow);
+    watchers.wait(2, &quiet);
+    for (command, due) in [
+        (Command::put("a", "1"), Some(1)),
+        (Command::put("a", "2"), None),
+        (Command::put("b\0", "3"), None),
+        (Command::Compact { revision: 4 }, None),
+        (Command::put("b", "4"), Some(2)),
+    ] {
+        log.submit(command);
+        watchers.note(&log.store);
+        assert!(watchers.take_due().into_iter().eq(due));
+    }
+    watchers.resume(1, &mut slow);
+    watchers.resume(2, &mut quiet);
+    assert_eq!(slow.read(&log.store, 0), Err(Compacted { revision: 3 }));
+    assert_eq!(quiet.read(&log.store, 0).unwrap().unwrap().revision, 5);
+}
+
+#[test]
+fn a_watch_works_before_the_store_keeps_versions_and_continues_then() {
+    let (mut log, mut watch) = (Log::default(), Watch::new(Keys::all(), 0));
+    let mut next = |log: &Log| {
+        watch
+            .read(&log.store, 0)
+            .unwrap()
+            .unwrap()
+            .events
+            .remove(0)
+            .change
+    };
+    log.put("a", "1");
+    log.put("a", "2");
+    assert!(!log.store.keeps_versions());
+    assert_eq!(next(&log), Change::Put(item("a", "1", [2, 2, 1])));
+    log.submit(Command::GrantLease {
+        lease: 1,
+        seconds: 1,
+    });
+    assert!(log.store.keeps_versions());
+    assert_eq!(next(&log), Change::Put(item("a", "2", [2, 3, 2])));
+}
