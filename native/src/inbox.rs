@@ -126,6 +126,13 @@ pub enum Query {
     Range(raftwerk_kv::Range),
     /// Whether a lease exists; if so, its time begins again. Only the leader counts it.
     KeepAlive(i64),
+    /// Changes of keys: opens a watch.
+    Watch {
+        /// The watch.
+        watch: raftwerk_kv::Watch,
+        /// It leaves out everything up to the revision that is read.
+        from_now: bool,
+    },
     /// The store at this moment, for a backup.
     All,
 }

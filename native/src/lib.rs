@@ -51,6 +51,7 @@ pub mod options;
 pub mod past;
 pub mod peers;
 pub mod ui;
+pub mod watches;
 
 // Clients, the node as a whole, and the commands.
 pub mod api;

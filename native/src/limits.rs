@@ -217,6 +217,12 @@ pub const LIST_MAX: usize = 1_000;
 /// Bytes of keys and values in one page of a list; a page ends early rather than grow larger.
 pub const LIST_BYTES: usize = 4 << 20;
 
+/// Open watches of a node; fewer where the process may open few files (`open_files`).
+pub const WATCHES: usize = 16_384;
+
+/// Bytes of events that a watch takes from the store at a time, and one event more.
+pub const WATCH_UPDATE_BYTES: usize = 8 << 10;
+
 /// Lines that wait for standard error; further ones are counted and dropped.
 pub const LOG_LINES: usize = 1_024;
 

@@ -53,6 +53,7 @@ const SINGLE: &[Single] = &[
     ("disk_low", false, "1 while the disk is full and the reserve is in use.", |m| &m.low),
     ("peers_connected", false, "Peers with an open connection.", |m| &m.connected),
     ("observers", false, "Subscribers of the observe stream.", |m| &m.observers),
+    ("watches", false, "Open watches of keys.", |m| &m.watches),
     ("proposals_total", true, "Proposals accepted into the log.", |m| &m.proposals),
     ("refused_total", true, "Proposals and reads refused.", |m| &m.refused),
     ("damaged_total", true, "Appends and writes refused: a command was damaged.", |m| &m.damaged),
@@ -135,6 +136,8 @@ pub struct Metrics {
     pub forwarded: AtomicU64,
     /// Subscribers of the observe stream.
     pub observers: AtomicU64,
+    /// Open watches of keys.
+    pub watches: AtomicU64,
     /// Last index inside the newest snapshot.
     pub snapshot: AtomicU64,
     /// Snapshots written.

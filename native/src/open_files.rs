@@ -4,7 +4,9 @@
 //! may raise the first up to the second. What the shares below leave over is for the log, snapshots
 //! and the connections to the other nodes.
 
-use crate::limits::{CONNECTIONS, CONNECTIONS_RESERVED, FORWARD_CONNECTIONS, OBSERVE_RELAYS};
+use crate::limits::{
+    CONNECTIONS, CONNECTIONS_RESERVED, FORWARD_CONNECTIONS, OBSERVE_RELAYS, WATCHES,
+};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// With fewer open files than this, a node can serve only a few clients.
@@ -24,18 +26,30 @@ pub struct Shares {
     pub forwards: usize,
     /// Streams of other nodes that are relayed to pages.
     pub relays: usize,
+    /// Further connections, for watches.
+    pub streams: usize,
 }
 
 impl Shares {
     /// The shares of this many open files.
     #[must_use]
     pub fn of(files: usize) -> Shares {
-        Shares {
+        let others = Shares {
             clients: (files / 2).clamp(1, CONNECTIONS),
             reserved: (files / 8).clamp(1, CONNECTIONS_RESERVED),
             forwards: (files / 16).clamp(1, FORWARD_CONNECTIONS),
             relays: (files / 16).clamp(1, OBSERVE_RELAYS),
-        }
+            streams: 0,
+        };
+        let taken = others.clients + others.reserved + others.forwards + others.relays;
+        let streams = (files / 4 * 3).saturating_sub(taken).min(WATCHES);
+        Shares { streams, ..others }
+    }
+
+    /// The most open watches. Where files are few, they may use half of the connections of clients.
+    #[must_use]
+    pub fn watches(self) -> usize {
+        (self.streams + self.clients / 2).min(WATCHES)
     }
 
     /// The shares of this process.
@@ -100,11 +114,14 @@ mod tests {
                 reserved,
                 forwards,
                 relays,
+                streams,
             } = Shares::of(files);
             // A relay has a socket to the page, which is a client, and one to the other node.
-            assert!(clients + reserved + forwards + relays <= files / 4 * 3 + 3);
+            assert!(clients + reserved + forwards + relays + streams <= files / 4 * 3 + 3);
         }
         assert_eq!(Shares::of(1_024).clients, 512);
+        let watches = [1_024, 16_384, usize::MAX].map(|files| Shares::of(files).watches());
+        assert_eq!(watches, [256, 10_880, WATCHES]);
         assert_eq!(Shares::of(usize::MAX).clients, CONNECTIONS);
     }
 }

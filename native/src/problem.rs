@@ -68,6 +68,12 @@ impl Trouble {
         }
     }
 
+    /// 500: the result of a read does not fit its query.
+    pub fn wrong_result() -> Trouble {
+        let why = "a bug: the store returned another kind of result";
+        Trouble::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", why)
+    }
+
     /// 503: there is no leader.
     pub fn no_leader() -> Trouble {
         Trouble::later(

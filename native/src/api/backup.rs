@@ -13,7 +13,7 @@ use crate::limits::JSON_BODY_BYTES;
 use crate::problem::Trouble;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use axum::http::{HeaderValue, Method, Request, Response, header};
 use raftwerk_core::ReadPath;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
@@ -64,11 +64,7 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
         ServedBy::Leader(response) => return Ok(response),
     };
     let QueryResult::All(store) = found.result else {
-        let (status, why) = (
-            StatusCode::INTERNAL_SERVER_ERROR,
-            "a bug: the store returned another kind of result",
-        );
-        return Err(Trouble::new(status, "internal", why));
+        return Err(Trouble::wrong_result());
     };
     let head = Head {
         cluster: server.cluster.clone(),

@@ -54,7 +54,7 @@ pub async fn get(State(server): State<Arc<Server>>, request: Request<Body>) -> A
     let item = match found.result {
         QueryResult::Item(item) => item,
         QueryResult::Found(past) => past.map_err(refused)?.items.pop(),
-        QueryResult::Page(_) | QueryResult::Kept(_) | QueryResult::All(_) => None,
+        _ => return Err(Trouble::wrong_result()),
     };
     let Some(item) = item else {
         let trouble = Trouble::new(StatusCode::NOT_FOUND, "not_found", "there is no such key");
@@ -121,11 +121,7 @@ pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> 
                 revision: past.unwrap_or(found.revision),
             }
         }
-        QueryResult::Item(_) | QueryResult::Kept(_) | QueryResult::All(_) => {
-            let status = StatusCode::INTERNAL_SERVER_ERROR;
-            let why = "a bug: the store returned another kind of result";
-            return Err(Trouble::new(status, "internal", why));
-        }
+        _ => return Err(Trouble::wrong_result()),
     };
     let (bytes, revision) = (json_bound(&page.items), page.revision);
     let part = room(bytes).await?;

@@ -1,6 +1,7 @@
 //! The replies of the event loop, and the channels that carry them.
 
 use crate::members::Objection;
+use crate::watches::{WatchRefusal, Watcher};
 use raftwerk_core::{Members, Outcome, Refusal};
 use raftwerk_kv::{Answer, Found, KeyValue, Lease, Page, Store, StoreError};
 use raftwerk_wire::client::Status;
@@ -99,6 +100,8 @@ pub enum QueryResult {
     Found(Result<Found, StoreError>),
     /// The lease that is kept alive; `None`: it has ended.
     Kept(Option<Lease>),
+    /// The reader of a new watch.
+    Watcher(Result<Watcher, WatchRefusal>),
     /// The whole store.
     All(Box<Store>),
 }

@@ -26,8 +26,10 @@ use crate::logbook::Logbook;
 use crate::metrics::Metrics;
 use crate::node::publisher::Publisher;
 use crate::node::report;
+use crate::open_files::Shares;
 use crate::peers::Peers;
 use crate::snapshots::Snapshots;
+use crate::watches::Watches;
 use raftwerk_core::trace::{Role, Timer};
 use raftwerk_core::{Fence, Index, NodeId, Outcome, Output, Payload, Raft, Ticket, Time};
 use raftwerk_kv::{Answer, Command, Store};
@@ -102,6 +104,7 @@ pub struct EventLoop {
     broken: Vec<NodeId>,
     /// When leases end, if this node leads.
     deadlines: Deadlines,
+    watches: Watches,
     /// Why the disk failed, for the error at the end.
     disk_error: Option<String>,
     ended: Option<Result<(), NodeError>>,
@@ -128,6 +131,7 @@ impl EventLoop {
             leave_at: None,
             broken: Vec::new(),
             deadlines: Deadlines::default(),
+            watches: Watches::new(Shares::now().watches()),
             disk_error: None,
             ended: None,
         }
@@ -178,8 +182,11 @@ impl EventLoop {
         self.drain(now);
         // When a node ends at an entry, its store may be ahead of what the core counts as applied.
         if self.ended.is_none() {
+            self.watches.publish(&self.store);
             self.begin_snapshot(now);
         }
+        let watches = self.watches.count() as u64;
+        self.parts.metrics.watches.store(watches, Relaxed);
         let commit = self.parts.raft.view().commit();
         self.parts.snapshots.committed(commit.0);
         self.stay_in_touch(now);

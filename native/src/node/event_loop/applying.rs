@@ -63,6 +63,7 @@ impl EventLoop {
                 EntryBody::Noop => continue,
             };
             let answer = self.store.apply(entry.id.index.0, 0, bytes);
+            self.watches.note(&self.store);
             if let Answer::LeaseGranted { lease, .. } = answer {
                 let granted = self.store.lease(lease).into_iter();
                 granted.for_each(|lease| self.deadlines.start(lease, clock::now()));

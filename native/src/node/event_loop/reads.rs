@@ -52,6 +52,13 @@ impl EventLoop {
                 let lease = self.store.lease(*lease);
                 QueryResult::Kept(lease.filter(|one| self.deadlines.keep(*one, clock::now())))
             }
+            Query::Watch { watch, from_now } => {
+                let mut watch = watch.clone();
+                if *from_now {
+                    watch.skip_to(self.store.revision());
+                }
+                QueryResult::Watcher(self.watches.open(watch, &self.store))
+            }
             // A clone shares its contents, so this takes no time.
             Query::All => QueryResult::All(self.store.clone().into()),
         };

@@ -63,6 +63,8 @@ impl EventLoop {
         let (SnapshotMeta { last, .. }, store) = staged.swap_remove(place);
         self.parts.peers.note_store(&store);
         let old = std::mem::replace(&mut self.store, store);
+        // First, so that the watches do not hold the last copy of the old store.
+        self.watches.publish(&self.store);
         self.parts.snapshots.forget(old);
         self.parts.snapshots.in_force(last);
         self.parts.applied.reached(last);

@@ -1,0 +1,169 @@
+//! The open watches of a node, between the event loop and the tasks that serve clients. Nothing here
+//! knows a protocol.
+//!
+//! The loop notes which watches each entry concerns. Once a turn it publishes a copy of the store,
+//! which shares its contents, and wakes their readers. Each reader takes its events from the newest
+//! copy, on its own thread and at its own pace. So there is no queue, and the loop never waits for
+//! a client. Only applied entries are seen, on leaders and followers alike.
+
+use crate::limits::WATCH_UPDATE_BYTES;
+use raftwerk_kv::{Compacted, Store, Update, Watch, Watchers};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::Notify;
+
+/// All watches of a node.
+#[derive(Clone, Debug)]
+pub struct Watches {
+    limit: usize,
+    shared: Arc<Mutex<Shared>>,
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    /// Empty while all watches are quiet: as long as a copy exists, writes have to copy tree nodes.
+    store: Arc<Store>,
+    waiting: Watchers,
+    readers: BTreeMap<u64, Arc<Notify>>,
+    last_id: u64,
+}
+
+/// Why a watch was not opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WatchRefusal {
+    /// Its start is compacted.
+    Compacted(Compacted),
+    /// The node already has this many, which is its limit.
+    TooMany(usize),
+}
+
+/// The reader of one watch. Dropping it ends the watch.
+#[derive(Debug)]
+pub struct Watcher {
+    id: u64,
+    watch: Watch,
+    wake: Arc<Notify>,
+    all: Watches,
+}
+
+impl Watches {
+    /// Room for this many watches.
+    #[must_use]
+    pub fn new(limit: usize) -> Watches {
+        let shared = Arc::default();
+        Watches { limit, shared }
+    }
+
+    /// How many are open.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.lock().readers.len()
+    }
+
+    /// For the loop: opens a watch of its store.
+    ///
+    /// # Errors
+    /// See [`WatchRefusal`].
+    pub fn open(&self, watch: Watch, store: &Store) -> Result<Watcher, WatchRefusal> {
+        let known = store.can_watch(watch.progress());
+        known.map_err(WatchRefusal::Compacted)?;
+        let mut shared = self.lock();
+        if shared.readers.len() >= self.limit {
+            return Err(WatchRefusal::TooMany(self.limit));
+        }
+        shared.last_id += 1;
+        let (id, wake) = (shared.last_id, Arc::default());
+        shared.readers.insert(id, Arc::clone(&wake));
+        drop(shared);
+        self.publish(store);
+        let all = self.clone();
+        Ok(Watcher {
+            id,
+            watch,
+            wake,
+            all,
+        })
+    }
+
+    /// For the loop: an entry was applied.
+    pub fn note(&self, store: &Store) {
+        self.lock().waiting.note(store);
+    }
+
+    /// For the loop: lets the readers see this store, and wakes those that it concerns.
+    pub fn publish(&self, store: &Store) {
+        let mut shared = self.lock();
+        shared.waiting.note(store);
+        let copy = if shared.readers.len() == shared.waiting.quiet() {
+            (shared.store.applied() > 0).then(Store::new)
+        } else {
+            (shared.store.applied() != store.applied()).then(|| store.clone())
+        };
+        let _old = copy.map(|copy| std::mem::replace(&mut shared.store, Arc::new(copy)));
+        let due = shared.waiting.take_due();
+        let due = due.iter().filter_map(|id| shared.readers.get(id).cloned());
+        let due: Vec<Arc<Notify>> = due.collect();
+        // Each reader needs the lock first, and freeing the old copy may take long.
+        drop(shared);
+        due.iter().for_each(|reader| reader.notify_one());
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Shared> {
+        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Watcher {
+    /// The next update, without waiting; `None`: the watch has caught up with this node.
+    ///
+    /// # Errors
+    /// The reader or this node was so far behind that the next revision is compacted.
+    pub fn try_next(&mut self) -> Result<Option<Update>, Compacted> {
+        let mut shared = self.all.lock();
+        shared.waiting.resume(self.id, &mut self.watch);
+        loop {
+            let store = Arc::clone(&shared.store);
+            drop(shared);
+            if let Some(update) = self.watch.read(&store, WATCH_UPDATE_BYTES)? {
+                return Ok(Some(update));
+            }
+            drop(store);
+            shared = self.all.lock();
+            // Otherwise a newer copy was published meanwhile, and no turn may follow soon.
+            if self.watch.progress() >= shared.store.revision() {
+                shared.waiting.wait(self.id, &self.watch);
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Waits for the next update. Nothing is lost if the wait is cancelled.
+    ///
+    /// # Errors
+    /// See [`Watcher::try_next`].
+    pub async fn next(&mut self) -> Result<Update, Compacted> {
+        loop {
+            if let Some(update) = self.try_next()? {
+                return Ok(update);
+            }
+            self.wake.notified().await;
+        }
+    }
+
+    /// The revision up to which all events were returned, as of the last read.
+    #[must_use]
+    pub fn progress(&self) -> u64 {
+        self.watch.progress()
+    }
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        let mut shared = self.all.lock();
+        shared.waiting.resume(self.id, &mut self.watch);
+        shared.readers.remove(&self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests;
