@@ -5,6 +5,7 @@
 //! | `/v1/kv`, `/v1/kv/{key}`            | `kv`       |
 //! | `/v1/txn`                           | `txn`      |
 //! | `/v1/leases`, `/v1/leases/{id}`     | `leases`   |
+//! | `/v1/watch`                         | `watch`    |
 //! | `/v1/backup`                        | `backup`   |
 //! | `/v1/sessions`, `/v1/sessions/{id}` | `sessions` |
 //! | `/v1/cluster`, `/healthz`, `/metrics` | `status` |
@@ -43,6 +44,7 @@ mod socket;
 mod status;
 mod txn;
 mod unread;
+mod watch;
 pub(crate) mod websocket;
 
 // What reads text from outside is public for `tests/decoders`.
@@ -134,6 +136,7 @@ fn table() -> Vec<(&'static str, MethodRouter<Arc<Server>>)> {
         ("/v1/txn", post(txn::txn)),
         ("/v1/leases", post(leases::grant)),
         ("/v1/leases/{id}", post(leases::keep).delete(leases::revoke)),
+        ("/v1/watch", get(watch::watch)),
         ("/v1/backup", get(backup::backup)),
         ("/v1/sessions", post(sessions::open)),
         ("/v1/sessions/{id}", delete(sessions::close)),

@@ -12,6 +12,7 @@
 //! It supports neither TLS nor redirects, since it talks only to nodes.
 
 pub mod connect;
+pub mod events;
 pub mod line;
 pub mod stream;
 

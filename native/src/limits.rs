@@ -223,6 +223,15 @@ pub const WATCHES: usize = 16_384;
 /// Bytes of events that a watch takes from the store at a time, and one event more.
 pub const WATCH_UPDATE_BYTES: usize = 8 << 10;
 
+/// A watch without events reports its progress this often, which also finds clients that are gone.
+pub const WATCH_PROGRESS: Duration = Duration::from_secs(3);
+
+/// The command line leaves a node whose watch is silent for this long.
+pub const WATCH_SILENCE: Duration = Duration::from_secs(7);
+
+/// Longest revision that the command line reads from a watch, in bytes of JSON.
+pub const WATCH_EVENT_BYTES: usize = 256 << 20;
+
 /// Lines that wait for standard error; further ones are counted and dropped.
 pub const LOG_LINES: usize = 1_024;
 

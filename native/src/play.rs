@@ -7,7 +7,7 @@
 //!
 //! Reading order: this file (start and end), `folder` and `ports` (what is kept), `process` and
 //! `fleet` (the processes), `server` (routes), `forward`, `board`, `relay`, `pages`, `chaos`,
-//! `cuts`.
+//! `cuts`, `watch`.
 
 mod board;
 mod browser;
@@ -22,6 +22,7 @@ mod ports;
 mod process;
 mod relay;
 mod server;
+mod watch;
 
 // The functions that read bytes from outside are public for `tests/decoders`.
 pub use flags::{DEFAULT_PORT, PlayFlags};

@@ -74,6 +74,11 @@ impl Trouble {
         Trouble::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", why)
     }
 
+    /// 503: this node is stopping.
+    pub fn stopping() -> Trouble {
+        Trouble::later("stopping", "this node is stopping; ask another node")
+    }
+
     /// 503: there is no leader.
     pub fn no_leader() -> Trouble {
         Trouble::later(
@@ -157,6 +162,12 @@ impl Trouble {
         &self.problem.kind
     }
 
+    /// Its body.
+    #[must_use]
+    pub fn json(&self) -> String {
+        serde_json::to_string(&self.problem).unwrap_or_default()
+    }
+
     /// The same under another kind.
     pub fn of_kind(mut self, kind: &str) -> Trouble {
         self.problem.kind = kind.to_string();
@@ -180,8 +191,7 @@ impl Trouble {
 
 impl IntoResponse for Trouble {
     fn into_response(self) -> Response<Body> {
-        let text = serde_json::to_vec(&self.problem).unwrap_or_default();
-        let mut response = Response::new(Body::from(text));
+        let mut response = Response::new(Body::from(self.json()));
         *response.status_mut() =
             StatusCode::from_u16(self.problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let headers = response.headers_mut();

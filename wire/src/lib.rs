@@ -15,6 +15,7 @@
 //! | `record`   | a node and its own log file                          |
 //! | `snapshot` | a node and its own snapshot files                    |
 //! | `transaction` | a client and any node: bodies of transactions     |
+//! | `watch`    | a node and a client: events of a watch               |
 
 pub mod client;
 pub mod explain;
@@ -31,3 +32,4 @@ pub mod record;
 pub mod snapshot;
 pub mod transaction;
 pub mod view;
+pub mod watch;

@@ -4,6 +4,7 @@
 //! holds on to overwritten values until it ends; a client that stops reading is disconnected.
 
 use super::query::Query;
+use super::reads::own_path;
 use super::{Answer, ApiCall, Server, stamped};
 use crate::api::forward::ServedBy;
 use crate::backup::{Copy, Head};
@@ -14,7 +15,6 @@ use crate::problem::Trouble;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, header};
-use raftwerk_core::ReadPath;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -41,18 +41,7 @@ static PLACES: Semaphore = Semaphore::const_new(BACKUPS);
 pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = Query::parse(call.query(), &["read", "prefix"])?;
-    let path = match query.text("read")? {
-        None | Some("follower") => Some(ReadPath::Follower),
-        Some("quorum") => Some(ReadPath::Quorum),
-        Some("stale") => None,
-        Some(other) => {
-            let why = format!(
-                "read must be follower, quorum or stale for a backup, not {other:?}: the node that \
-                 gets the request reads its own store"
-            );
-            return Err(Trouble::bad("bad_parameter", why));
-        }
-    };
+    let path = own_path(&query, "a backup")?;
     let Ok(place) = PLACES.try_acquire() else {
         let why = format!(
             "this node is already making {BACKUPS} backups; try again later, or ask another"
@@ -74,8 +63,7 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
     };
     let prefix = query.bytes("prefix").unwrap_or_default().into();
     let copy = tokio::task::spawn_blocking(move || Copy::new(*store, prefix, head)).await;
-    let copy =
-        copy.map_err(|_| Trouble::later("stopping", "this node is stopping; ask another node"))?;
+    let copy = copy.map_err(|_| Trouble::stopping())?;
     let (length, revision) = (copy.length(), copy.revision());
     let body = match call.method {
         Method::HEAD => Body::empty(),

@@ -21,6 +21,7 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::watch::EVENT_STREAM;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -139,8 +140,13 @@ impl Context {
         };
         // A WebSocket keeps its place and is never idle.
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            self.seat.set_busy(false);
-            if self.crowded {
+            let form = response.headers().get(header::CONTENT_TYPE);
+            let watch = form.is_some_and(|form| form == EVENT_STREAM);
+            self.seat.set_busy(watch);
+            if watch {
+                self.places.begin_stream(&self.seat);
+            }
+            if self.crowded || watch {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(header::CONNECTION, close);
             }

@@ -130,8 +130,7 @@ pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> 
     } else {
         let _writer = WRITERS.acquire().await;
         let written = spawn_blocking(move || encode_page(part, &page)).await;
-        written
-            .map_err(|_| Trouble::later("stopping", "this node is stopping; ask another node"))?
+        written.map_err(|_| Trouble::stopping())?
     };
     let response = stamped(response, server.id, found.term, revision);
     Ok(aged(response, found.age_ms.filter(|_| path.is_none())))
@@ -411,7 +410,7 @@ pub(super) fn limit(error: &CommandError) -> Trouble {
 }
 
 /// A key and its value for JSON.
-fn item(kv: &KeyValue) -> Item {
+pub(super) fn item(kv: &KeyValue) -> Item {
     let (key, value) = (bytes::key_text(&kv.key), String::from_utf8_lossy(&kv.value));
     let key_base64 = bytes::unless_text(&kv.key, &key);
     let value_base64 = bytes::unless_text(&kv.value, &value);

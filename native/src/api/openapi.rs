@@ -6,7 +6,9 @@
 
 use super::Server;
 use crate::options::MAX_NODE_ID;
-use Form::{Any, Bytes, Cursor, Flag, Key, Node, Number, Own, Positive, Star, Tag, Text, Type};
+use Form::{
+    Any, Bytes, Cursor, Events, Flag, Key, Node, Number, OneOf, Positive, Star, Tag, Text, Type,
+};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Response, StatusCode};
@@ -19,6 +21,7 @@ use raftwerk_wire::lease::{LeaseTime, NewLease};
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::past::ClusterPast;
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
+use raftwerk_wire::watch::{EVENT_STREAM, WatchUpdate};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use utoipa::OpenApi;
@@ -26,6 +29,13 @@ use utoipa::OpenApi;
 /// The URL of a node: a host, and a port up to 65535.
 const URL: &str = "^http://[A-Za-z0-9.-]+:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|\
                    65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$";
+
+/// OpenAPI 3.1 has no schema for the events of a stream.
+const EVENTS: &str = "The data of an event without a name, and of `progress`, is a WatchUpdate. \
+                      The data of `end` is a Problem";
+
+/// How a node reads from its own store.
+const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
 
 /// The types of all bodies; types inside them follow.
 #[derive(OpenApi)]
@@ -47,6 +57,7 @@ const URL: &str = "^http://[A-Za-z0-9.-]+:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][
     Transferred,
     Txn,
     TxnResult,
+    WatchUpdate,
     WriteResult,
 )))]
 struct Types;
@@ -67,8 +78,10 @@ enum Form {
     Number,
     /// A number from 1.
     Positive,
-    /// How a node reads from its own store.
-    Own,
+    /// One of these words.
+    OneOf(&'static [&'static str]),
+    /// The server-sent events of a watch.
+    Events,
     /// The id of a node, or of a lease that the store has chosen.
     Node,
     Flag,
@@ -88,7 +101,8 @@ impl Form {
             Number => json!({"type": "integer", "minimum": 0, "maximum": u64::MAX}),
             Positive => json!({"type": "integer", "minimum": 1, "maximum": u64::MAX}),
             Node => json!({"type": "integer", "minimum": 1, "maximum": MAX_NODE_ID}),
-            Own => json!({"type": "string", "enum": ["follower", "quorum", "stale"]}),
+            OneOf(words) => json!({"type": "string", "enum": words}),
+            Events => json!({"description": EVENTS}),
             Flag => json!({"type": "boolean"}),
             Any => json!({}),
         }
@@ -98,6 +112,7 @@ impl Form {
         let media = match self {
             Bytes => "application/octet-stream",
             Text => "text/plain",
+            Events => EVENT_STREAM,
             _ => "application/json",
         };
         json!({media: {"schema": self.schema()}})
@@ -168,8 +183,20 @@ const LIST: &[Parameter] = &[
 
 #[rustfmt::skip]
 const BACKUP: &[Parameter] = &[
-    ("read", "query", Own, "How fresh the answer must be"),
+    ("read", "query", OWN, "How fresh the answer must be"),
     ("prefix", "query", Text, "Only keys with this prefix"),
+];
+
+#[rustfmt::skip]
+const WATCH: &[Parameter] = &[
+    ("key", "query", Key, "The key; either this or prefix is required"),
+    ("prefix", "query", Text, "All keys with this prefix"),
+    ("from", "query", Number, "The first revision; 0 or none: the next one"),
+    ("Last-Event-ID", "header", Number, "Resume after this revision; it overrides from"),
+    ("prev", "query", Flag, "Also send the previous items"),
+    ("only", "query", OneOf(&["put", "delete"]), "Only changes of this kind"),
+    ("follow", "query", Flag, "If false, the stream ends at the current revision"),
+    ("read", "query", OWN, "How the current revision is read; a stale watch needs no leader"),
 ];
 
 const PAST: &[Parameter] = &[("own", "query", Flag, "Only what the node asked kept itself")];
@@ -195,6 +222,7 @@ const OPERATIONS: &[Operation] = &[
     ("post", "/v1/leases", "Grant a lease", &[], Some(Type("NewLease")), 201, Some(Type("LeaseTime"))),
     ("post", "/v1/leases/{id}", "Keep a lease alive", &[LEASE], None, 200, Some(Type("LeaseTime"))),
     ("delete", "/v1/leases/{id}", "End a lease and remove its keys", &[LEASE], None, 204, None),
+    ("get", "/v1/watch", "Stream the changes of keys, one event for each revision", WATCH, None, 200, Some(Events)),
     ("get", "/v1/backup", "All keys and values of one revision", BACKUP, None, 200, Some(Bytes)),
     ("post", "/v1/sessions", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
     ("delete", "/v1/sessions/{id}", "Close a session", &[SESSION], None, 204, None),

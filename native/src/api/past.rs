@@ -48,7 +48,7 @@ pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> 
         items.extend(in_order(kept));
         encode(cluster, end, items)
     });
-    let stopping = |_| Trouble::later("stopping", "this node is stopping; ask another node");
+    let stopping = |_| Trouble::stopping();
     let text = text.await.map_err(stopping)?;
     drop(place);
     answer(text).await

@@ -8,6 +8,7 @@
 //!   client's request needs a client's place: that of the connection that has been idle longest,
 //!   which is closed. If none is idle, the client gets 503, and nothing was done.
 //! - When the reserved places are taken as well, new connections wait to be accepted.
+//! - A watch is never idle. It frees its client's place while there are places for streams.
 //!
 //! So a pool that leaks connections loses its oldest ones, and does not lock out other clients.
 
@@ -27,6 +28,7 @@ const LOOK: Duration = Duration::from_millis(20);
 pub struct Places {
     clients: usize,
     reserved: usize,
+    streams: usize,
     book: Mutex<Book>,
     freed: Notify,
     began: Instant,
@@ -39,6 +41,8 @@ struct Book {
     open: BTreeMap<u64, Arc<Seat>>,
     /// How many of them have a reserved place.
     reserved: usize,
+    /// How many of the others carry a watch.
+    streams: usize,
 }
 
 /// What is known about one connection.
@@ -46,7 +50,8 @@ pub struct Seat {
     number: u64,
     began: Instant,
     reserved: AtomicBool,
-    /// A request is under way, or the connection is a WebSocket now.
+    stream: AtomicBool,
+    /// A request is under way, or the connection is a WebSocket or a watch now.
     busy: AtomicBool,
     /// The other side has yet to take a part of an answer.
     writing: AtomicBool,
@@ -69,6 +74,7 @@ impl Places {
         Places {
             clients: shares.clients,
             reserved: shares.reserved,
+            streams: shares.streams,
             book: Mutex::default(),
             freed: Notify::new(),
             began: Instant::now(),
@@ -87,7 +93,7 @@ impl Places {
 
     fn try_enter(self: &Arc<Self>) -> Option<Place> {
         let mut book = self.lock();
-        let reserved = book.open.len() - book.reserved >= self.clients;
+        let reserved = !self.has_room(&book);
         if reserved && book.reserved >= self.reserved {
             return None;
         }
@@ -97,6 +103,7 @@ impl Places {
             number: book.next,
             began: self.began,
             reserved: AtomicBool::new(reserved),
+            stream: AtomicBool::new(false),
             busy: AtomicBool::new(false),
             writing: AtomicBool::new(false),
             moved: AtomicU64::new(0),
@@ -116,7 +123,7 @@ impl Places {
         loop {
             {
                 let mut book = self.lock();
-                if book.open.len() - book.reserved < self.clients {
+                if self.has_room(&book) {
                     book.reserved -= usize::from(seat.reserved.swap(false, Relaxed));
                     return true;
                 }
@@ -132,6 +139,19 @@ impl Places {
             }
             let _ = timeout(LOOK, self.freed.notified()).await;
         }
+    }
+
+    /// A connection carries a watch until it closes.
+    pub fn begin_stream(&self, seat: &Seat) {
+        if !seat.is_reserved() && !seat.stream.swap(true, Relaxed) {
+            self.lock().streams += 1;
+            self.freed.notify_waiters();
+        }
+    }
+
+    /// Whether a client's place is free.
+    fn has_room(&self, book: &Book) -> bool {
+        book.open.len() - book.reserved - book.streams.min(self.streams) < self.clients
     }
 
     fn lock(&self) -> MutexGuard<'_, Book> {
@@ -215,6 +235,7 @@ impl Drop for Place {
         let mut book = self.places.lock();
         book.open.remove(&self.seat.number);
         book.reserved -= usize::from(self.seat.is_reserved());
+        book.streams -= usize::from(self.seat.stream.load(Relaxed));
         drop(book);
         self.places.freed.notify_waiters();
     }
@@ -228,8 +249,22 @@ mod tests {
         Arc::new(Places::new(Shares {
             clients,
             reserved,
+            streams: 1,
             ..Shares::of(0)
         }))
+    }
+
+    #[tokio::test]
+    async fn a_watch_frees_its_place_while_there_are_places_for_streams() {
+        let places = places(1, 0);
+        let first = places.enter().await;
+        places.begin_stream(first.seat());
+        let second = places.try_enter().expect("the place is free");
+        places.begin_stream(second.seat());
+        assert!(places.try_enter().is_none());
+        drop((first, second));
+        let _client = places.enter().await;
+        assert!(places.try_enter().is_none());
     }
 
     #[tokio::test]

@@ -57,9 +57,27 @@ impl Server {
     async fn look(&self, path: Option<ReadPath>, what: Query) -> Result<ReadOutcome, Trouble> {
         let (reply, answer) = oneshot::channel();
         self.enqueue(Request::Read { path, what, reply })?;
-        let stopped = || Trouble::later("stopping", "this node is stopping; ask another node");
-        answer.await.map_err(|_| stopped())
+        answer.await.map_err(|_| Trouble::stopping())
     }
+}
+
+/// The parameter `read` of a request that is never forwarded; `what` names the request.
+pub(super) fn own_path(
+    query: &super::query::Query,
+    what: &str,
+) -> Result<Option<ReadPath>, Trouble> {
+    Ok(match query.text("read")? {
+        None | Some("follower") => Some(ReadPath::Follower),
+        Some("quorum") => Some(ReadPath::Quorum),
+        Some("stale") => None,
+        Some(other) => {
+            let why = format!(
+                "read must be follower, quorum or stale for {what}, not {other:?}: the node that \
+                 gets the request reads its own store"
+            );
+            return Err(Trouble::bad("bad_parameter", why));
+        }
+    })
 }
 
 /// Repeats a read that only this node can serve; `look` is one attempt at its core.

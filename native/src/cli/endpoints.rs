@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Pause before a request that did nothing is sent again.
-const PAUSE: Duration = Duration::from_millis(100);
+pub const PAUSE: Duration = Duration::from_millis(100);
 /// After this time the command prints what it is waiting for.
 const SILENCE: Duration = Duration::from_secs(2);
 
@@ -169,9 +169,12 @@ impl Endpoints {
                     .await
                     .map_err(|reasons| Failure::new("unreachable", reasons))?,
             };
-            let why = match begin(&format!("{url}{path}"), self.limits).await {
+            let why = match begin(&format!("{url}{path}"), HeaderMap::new(), self.limits).await {
                 Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(answer)) if nothing_done(answer.status) => {
+                Ok(Err(answer))
+                    if nothing_done(answer.status)
+                        || answer.status == StatusCode::GATEWAY_TIMEOUT =>
+                {
                     format!("{url}: {}", refusal(&answer).detail)
                 }
                 Ok(Err(answer)) => return Err(refusal(&answer)),

@@ -26,9 +26,10 @@ pub struct ResponseStream {
 /// See [`ClientError`].
 pub async fn begin(
     url: &str,
+    headers: HeaderMap,
     limits: Limits,
 ) -> Result<Result<ResponseStream, super::Response>, ClientError> {
-    let (authority, request) = build(Method::GET, url, HeaderMap::new(), Bytes::new())?;
+    let (authority, request) = build(Method::GET, url, headers, Bytes::new())?;
     let end = Instant::now() + limits.total;
     let (mut connection, _) = super::open(&authority, end, limits).await?;
     let sent = timeout(limits.total, connection.send_request(request)).await;
@@ -57,6 +58,11 @@ pub async fn begin(
 }
 
 impl ResponseStream {
+    /// Sets the longest silence between two pieces.
+    pub fn allow_silence(&mut self, silence: std::time::Duration) {
+        self.limits.total = silence;
+    }
+
     /// The next piece; `None`: this was all.
     ///
     /// # Errors

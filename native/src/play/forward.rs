@@ -164,7 +164,7 @@ impl Forwarder {
         let (headers, body) = (request.headers.clone(), request.body.clone());
         let sent = async {
             if request.long {
-                let begun = begin(&url, limits).await?;
+                let begun = begin(&url, headers, limits).await?;
                 return Ok(begun.map_or_else(pass_back, pass_on));
             }
             let answer = self.client.request(method, &url, headers, body, limits);
@@ -188,7 +188,8 @@ impl Forwarder {
         why
     }
 
-    async fn is_down(&self, node: u64) {
+    /// Returns once a node is frozen or has ended.
+    pub(super) async fn is_down(&self, node: u64) {
         let fleet = self.board.fleet();
         let mut changes = fleet.changes();
         let up = || matches!(fleet.condition(node), Some((NodeCondition::Up, _)));

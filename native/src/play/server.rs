@@ -6,6 +6,7 @@ use super::board::{Board, past};
 use super::chaos::{FaultHandler, chaos};
 use super::forward::{Forwarder, forward, forward_long};
 use super::pages::{Pages, observe};
+use super::watch::watch;
 use crate::api::wrong_method;
 use crate::client::Client;
 use crate::guard::Guard;
@@ -44,6 +45,7 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
         .route("/v1/kv/", any(forward))
         .route("/v1/txn", any(forward))
         .route("/v1/openapi.json", any(forward))
+        .route("/v1/watch", get(watch))
         .route("/v1/backup", get(forward_long));
     for path in ["/v1/kv", "/v1/leases", "/v1/sessions", "/v1/cluster"] {
         passed_on = passed_on

@@ -7,6 +7,7 @@ mod documented;
 mod http;
 mod leases;
 mod transactions;
+mod watch;
 
 use super::rig::{Rig, number, problem};
 use axum::http::Method;

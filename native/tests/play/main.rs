@@ -10,3 +10,4 @@ mod http;
 mod refused;
 mod rig;
 mod waits;
+mod watch;

@@ -4,6 +4,7 @@
 use crate::meter::bounded;
 use raftwerk_core::Membership;
 use raftwerk_native::api::query::{self, Query};
+use raftwerk_native::client::events::EventReader;
 use raftwerk_native::identity::{Addresses, Identity, Levels, UsedIds};
 use raftwerk_native::peer_url::PeerUrl;
 use raftwerk_native::play::{Cluster, take_node};
@@ -16,6 +17,7 @@ use raftwerk_wire::client::{
 use raftwerk_wire::lease::{LeaseTime, NewLease};
 use raftwerk_wire::observe::{Chaos, FromSupervisor, Report};
 use raftwerk_wire::transaction::{Txn, TxnResult};
+use raftwerk_wire::watch::WatchUpdate;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
@@ -56,6 +58,17 @@ pub fn body(bytes: &[u8]) -> bool {
         | json::<NewLease>(bytes).is_some()
         | json::<LeaseTime>(bytes).is_some()
         | json::<TxnResult>(bytes).is_some()
+        | json::<WatchUpdate>(bytes).is_some()
+        | events(bytes)
+}
+
+/// The stream of a watch. Where its pieces end makes no difference.
+fn events(bytes: &[u8]) -> bool {
+    let whole = bounded(bytes, TIMES, |bytes| EventReader::default().feed(bytes));
+    let mut reader = EventReader::default();
+    let pieces: Result<Vec<_>, _> = bytes.chunks(7).map(|piece| reader.feed(piece)).collect();
+    assert_eq!(pieces.map(|events| events.concat()), whole);
+    whole.is_ok_and(|events| !events.is_empty())
 }
 
 /// Small files of a data directory.

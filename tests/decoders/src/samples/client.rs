@@ -93,6 +93,12 @@ pub fn reports() -> Samples {
     ]
 }
 
+/// A revision of a watch.
+const UPDATE: &str = concat!(
+    r#"{"revision":9,"changes":[{"did":"delete","key":"a"},"#,
+    r#"{"did":"put","key":"b","value":"","create_revision":2,"mod_revision":9,"version":2}]}"#
+);
+
 /// Bodies of the client API.
 pub fn bodies() -> Samples {
     let item = Item {
@@ -167,6 +173,8 @@ pub fn bodies() -> Samples {
             }),
         ),
         ("txn-result", json(&result)),
+        ("watch", UPDATE.into()),
+        ("events", format!("id: 9\ndata: {UPDATE}\n\n").into()),
     ]
 }
 

@@ -1,0 +1,109 @@
+//! `GET /v1/watch`: opens a watch of the store of the node asked. `stream` sends its events.
+//!
+//! It begins with a linearizable read, so a watch without a start gets no write that was finished
+//! before the request, and every write that begins after the answer.
+
+mod stream;
+
+use super::forward::ServedBy;
+use super::kv::limit;
+use super::query::Query;
+use super::reads::own_path;
+use super::{Answer, ApiCall, Server, stamped};
+use crate::inbox::{self, answer::QueryResult};
+use crate::limits::JSON_BODY_BYTES;
+use crate::problem::Trouble;
+use crate::watches::WatchRefusal;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderValue, Request, Response, StatusCode, header};
+use raftwerk_kv::{Command, Compacted, Keys, Watch};
+use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
+use std::sync::Arc;
+use stream::Until;
+
+/// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
+pub async fn watch(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let names = ["key", "prefix", "from", "prev", "only", "follow", "read"];
+    let query = Query::parse(call.query(), &names)?;
+    let (path, after) = (own_path(&query, "a watch")?, after(&call, &query)?);
+    let follow = query.bytes("follow").is_none() || query.flag("follow")?;
+    let what = inbox::Query::Watch {
+        watch: requested(&query, after.unwrap_or(0))?,
+        from_now: after.is_none(),
+    };
+    let found = match server.read(&call, path, what).await? {
+        ServedBy::ThisNode(found) => found,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    let QueryResult::Watcher(watcher) = found.result else {
+        return Err(Trouble::wrong_result());
+    };
+    let until = match path {
+        _ if !follow => Until::Revision(found.revision),
+        Some(_) => Until::LeaderIsLost,
+        None => Until::NodeStops,
+    };
+    let body = stream::body(Arc::clone(&server), watcher.map_err(refused)?, until);
+    let mut response = Response::new(body);
+    let form = HeaderValue::from_static(EVENT_STREAM);
+    response.headers_mut().insert(header::CONTENT_TYPE, form);
+    Ok(stamped(response, server.id, found.term, found.revision))
+}
+
+/// The revision after which the watch begins; `None`: the current one.
+fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, Trouble> {
+    let after = query.number("from")?.and_then(|from| from.checked_sub(1));
+    // The header wins, since a browser that reconnects adds it to the same URL.
+    let Some(last) = call.headers.get(HEADER_LAST_EVENT) else {
+        return Ok(after);
+    };
+    let last = last.to_str().ok().and_then(|text| text.parse().ok());
+    let why = "the header Last-Event-ID must be the id of an event, which is a revision";
+    last.map(Some)
+        .ok_or_else(|| Trouble::bad("bad_parameter", why))
+}
+
+fn requested(query: &Query, after: u64) -> Result<Watch, Trouble> {
+    let check = |key| Command::delete(key).validate().map_err(|why| limit(&why));
+    let keys = match (query.bytes("key"), query.bytes("prefix")) {
+        (Some(key), None) => check(key).map(|()| Keys::One(key.into()))?,
+        (None, Some([])) => Keys::all(),
+        (None, Some(prefix)) => check(prefix).map(|()| Keys::prefix(prefix))?,
+        _ => {
+            let why = "a watch needs either key or prefix; an empty prefix matches every key";
+            return Err(Trouble::bad("bad_parameter", why));
+        }
+    };
+    let mut watch = Watch::new(keys, after);
+    watch.previous = query.flag("prev")?;
+    match query.text("only")? {
+        None => {}
+        Some("put") => watch.deletes = false,
+        Some("delete") => watch.puts = false,
+        Some(other) => {
+            let why = format!("only must be put or delete, not {other:?}");
+            return Err(Trouble::bad("bad_parameter", why));
+        }
+    }
+    Ok(watch)
+}
+
+fn refused(refusal: WatchRefusal) -> Trouble {
+    match refusal {
+        WatchRefusal::Compacted(error) => compacted(error),
+        WatchRefusal::TooMany(most) => {
+            let why = format!("this node already has {most} watches; end one, or ask another node");
+            Trouble::later("overloaded", why)
+        }
+    }
+}
+
+fn compacted(error: Compacted) -> Trouble {
+    let why = format!(
+        "{error}, so this watch could miss some. List the keys, and watch from the revision after \
+         that of the list"
+    );
+    Trouble::new(StatusCode::GONE, "compacted", why)
+}

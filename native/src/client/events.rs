@@ -1,0 +1,77 @@
+//! Reads the server-sent events of a watch, from pieces that may end anywhere.
+
+use crate::limits::WATCH_EVENT_BYTES;
+use raftwerk_wire::client::Problem;
+use raftwerk_wire::watch::WatchUpdate;
+
+/// An event of a watch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WatchEvent {
+    /// A revision. It has no changes if it only reports progress.
+    Update(WatchUpdate),
+    /// Why the node ends the stream.
+    End(Problem),
+}
+
+/// The part of an event that has arrived.
+#[derive(Debug, Default)]
+pub struct EventReader(Vec<u8>);
+
+impl EventReader {
+    /// Returns the events that this piece completes.
+    ///
+    /// # Errors
+    /// An event is too long, or its data is not that of a watch.
+    pub fn feed(&mut self, piece: &[u8]) -> Result<Vec<WatchEvent>, String> {
+        let mut events = Vec::new();
+        for line in piece.split_inclusive(|byte| *byte == b'\n') {
+            if self.0.len() + line.len() > WATCH_EVENT_BYTES {
+                return Err(format!(
+                    "a revision has more than {WATCH_EVENT_BYTES} bytes"
+                ));
+            }
+            self.0.extend_from_slice(line);
+            if self.0.ends_with(b"\n\n") {
+                let event = parse(&std::mem::take(&mut self.0));
+                events.extend(event.map_err(|why| format!("an event is not valid: {why}"))?);
+            }
+        }
+        Ok(events)
+    }
+}
+
+/// `None`: a comment, or a kind of event that a later version has added.
+fn parse(event: &[u8]) -> serde_json::Result<Option<WatchEvent>> {
+    let field = |name: &[u8]| {
+        let mut lines = event.split(|byte| *byte == b'\n');
+        lines.find_map(|line| Some(line.strip_prefix(name)?.trim_ascii()))
+    };
+    Ok(match (field(b"event:"), field(b"data:")) {
+        (None | Some(b"progress"), Some(data)) => {
+            Some(WatchEvent::Update(serde_json::from_slice(data)?))
+        }
+        (Some(b"end"), Some(data)) => Some(WatchEvent::End(serde_json::from_slice(data)?)),
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_whole_events_count_wherever_the_pieces_end() {
+        let text = b": hello\n\nevent: newer\ndata: 1\n\n\
+                     id: 4\ndata: {\"revision\":4,\"changes\":[]}\n\n\
+                     id: 5\ndata: {\"revision\":5,\"changes\":[]}\n";
+        for length in 1..=text.len() {
+            let mut reader = EventReader::default();
+            let events = text
+                .chunks(length)
+                .flat_map(|piece| reader.feed(piece).unwrap());
+            let (revision, changes) = (4, Vec::new());
+            assert!(events.eq([WatchEvent::Update(WatchUpdate { revision, changes })]));
+        }
+        assert!(EventReader::default().feed(b"data: <html>\n\n").is_err());
+    }
+}
