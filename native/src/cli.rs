@@ -2,7 +2,7 @@
 //!
 //! Guarantees: the exit status is 0 if the command succeeded, 1 if it certainly did not, and 2 if
 //! that is unknown (`output::Kind` has the details). With `--json` there is exactly one JSON value
-//! on standard output, even if the command fails.
+//! on standard output, even if the command fails. Commands that keep running print one on each line.
 
 mod backup;
 mod endpoints;
@@ -17,6 +17,7 @@ mod recover;
 mod restore;
 mod status;
 mod txn;
+mod watch;
 mod words;
 
 // What reads text from outside is public for `tests/decoders`.
@@ -80,6 +81,9 @@ enum Verb {
     /// Read and change several keys at once, if conditions hold.
     #[command(after_help = txn::HELP)]
     Txn(txn::TxnFlags),
+    /// Print the changes of a key, or of all keys with a prefix, as they happen.
+    #[command(after_help = watch::HELP)]
+    Watch(watch::WatchFlags),
     /// Show the leader, and the status of every member.
     Status {
         /// Exit with status 1 unless there is a leader and every member is healthy.
@@ -195,6 +199,9 @@ pub fn main() -> ExitCode {
         Verb::Txn(flags) => ask(&flags.reach, Kind::Change, async |to| {
             txn::txn(to, &flags).await
         }),
+        Verb::Watch(flags) => follow(&flags.reach, Kind::Question, async |to| {
+            watch::watch(to, &flags).await
+        }),
         Verb::Member { what } => {
             let (reach, order) = what.split();
             let kind = order.as_ref().map_or(Kind::Question, |_| Kind::Change);
@@ -292,6 +299,15 @@ fn ask(
     work: impl AsyncFnOnce(&Endpoints) -> Result<Output, Failure>,
 ) -> ExitCode {
     output::print(answer(reach, work), reach.json, kind)
+}
+
+/// Runs a command that prints while it runs, and returns its exit status.
+fn follow(
+    reach: &ClientFlags,
+    kind: Kind,
+    work: impl AsyncFnOnce(&Endpoints) -> Result<u8, Failure>,
+) -> ExitCode {
+    output::finish(answer(reach, work), reach.json, kind)
 }
 
 /// Asks the endpoints.

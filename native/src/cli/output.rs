@@ -66,6 +66,16 @@ impl Failure {
         }
     }
 
+    /// For `--json`.
+    fn json(&self, kind: Kind) -> Value {
+        let outcome = if self.is_open(kind) {
+            "unknown"
+        } else {
+            "failed"
+        };
+        json!({"outcome": outcome, "status": self.status, "kind": self.kind, "detail": self.detail})
+    }
+
     /// Whether something may have been done. A question changes nothing.
     fn is_open(&self, kind: Kind) -> bool {
         self.unknown && kind != Kind::Question
@@ -122,23 +132,41 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: Kind) -> ExitCod
         Err(failure) => {
             let code = failure.code(kind);
             if json {
-                let outcome = if failure.is_open(kind) {
-                    "unknown"
-                } else {
-                    "failed"
-                };
-                let (status, kind, detail) = (failure.status, failure.kind, failure.detail);
-                let error = json!({
-                    "outcome": outcome, "status": status, "kind": kind, "detail": detail,
-                });
                 // If this fails, the exit status still tells the outcome.
-                let _ = write(&pretty(&error));
+                let _ = write(&pretty(&failure.json(kind)));
             } else {
                 complain(&format!("raftwerk: {}", failure.detail));
             }
             code
         }
     })
+}
+
+/// Prints one of many results; in JSON it is one line. Returns whether the reader is still there.
+pub fn emit(output: &Output, json: bool) -> Result<bool, Failure> {
+    let mut out = io::stdout().lock();
+    let written = if json {
+        writeln!(out, "{}", output.json)
+    } else {
+        out.write_all(&output.plain)
+    };
+    match written.and_then(|()| out.flush()) {
+        Ok(()) => Ok(true),
+        Err(why) if why.kind() == ErrorKind::BrokenPipe => Ok(false),
+        Err(why) => Err(Failure::new("output", format!("cannot print: {why}"))),
+    }
+}
+
+/// The exit status of a command that prints with [`emit`]. In JSON its failure is one more line.
+pub fn finish(result: Result<u8, Failure>, json: bool, kind: Kind) -> ExitCode {
+    match result {
+        Ok(status) => ExitCode::from(status),
+        Err(failure) if json => {
+            let _ = write(format!("{}\n", failure.json(kind)).as_bytes());
+            ExitCode::from(failure.code(kind))
+        }
+        Err(failure) => print(Err(failure), false, kind),
+    }
 }
 
 /// Prints a line to standard error. It does not matter if that fails.

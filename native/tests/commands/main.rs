@@ -10,7 +10,9 @@ mod rig;
 
 mod between;
 mod manual;
+mod running;
 mod txn;
+mod watch;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

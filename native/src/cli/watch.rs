@@ -1,0 +1,111 @@
+//! `watch`: prints the changes of a key or a prefix as they happen.
+
+mod feed;
+
+pub use feed::Feed;
+
+use super::ClientFlags;
+use super::endpoints::{Endpoints, encode};
+use super::output::{Failure, Output, emit};
+use super::words::{bytes, from_json, shown};
+use clap::Args;
+use raftwerk_wire::client::Item;
+use raftwerk_wire::watch::{WatchChange, WatchUpdate};
+use serde_json::json;
+use std::ffi::OsString;
+
+pub const HELP: &str = "\
+Each change is a line with tabs: the revision, `put` or `delete`, the key, the value of a put, and
+with --prev the value before. With --json each revision is a line.
+
+When its node stops or is cut off, the watch continues at another endpoint, and no revision is lost
+or repeated. It exits with status 1 if no node accepts it within --timeout, or if the next revision
+is compacted.";
+
+/// Flags of `watch`.
+#[derive(Debug, Args)]
+pub struct WatchFlags {
+    /// The key.
+    key: OsString,
+    /// Watch all keys that begin with KEY.
+    #[arg(long)]
+    prefix: bool,
+    /// Begin with this revision, which may be in the past [default: the next one].
+    #[arg(long, value_name = "N")]
+    from: Option<u64>,
+    /// Also print the previous values.
+    #[arg(long)]
+    prev: bool,
+    /// Only changes of this kind.
+    #[arg(long, value_name = "KIND", value_parser = ["put", "delete"])]
+    only: Option<String>,
+    /// Exit after printing this many revisions.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    count: Option<u64>,
+    /// With --from: print the past, and exit.
+    #[arg(long, requires = "from")]
+    no_follow: bool,
+    /// KEY is in base64.
+    #[arg(long)]
+    base64: bool,
+    #[command(flatten)]
+    pub(super) reach: ClientFlags,
+}
+
+/// `watch KEY`.
+pub async fn watch(to: &Endpoints, flags: &WatchFlags) -> Result<u8, Failure> {
+    let key = encode(&bytes(&flags.key, flags.base64)?);
+    let name = if flags.prefix { "prefix" } else { "key" };
+    let mut query = format!(
+        "{name}={key}&prev={}&follow={}",
+        flags.prev, !flags.no_follow
+    );
+    if let Some(only) = &flags.only {
+        query.push_str(&format!("&only={only}"));
+    }
+    let mut feed = Feed::new(to, query, flags.from.unwrap_or(0));
+    let mut printed = 0;
+    while Some(printed) != flags.count && !(flags.no_follow && feed.has_caught_up()) {
+        let update = feed.next().await?;
+        if update.changes.is_empty() {
+            continue;
+        }
+        if !emit(&lines(&update)?, flags.reach.json)? {
+            break;
+        }
+        printed += 1;
+    }
+    Ok(0)
+}
+
+fn lines(update: &WatchUpdate) -> Result<Output, Failure> {
+    let mut lines = Vec::new();
+    for change in &update.changes {
+        let (did, key, base64, items) = match change {
+            WatchChange::Put { item, previous } => (
+                "put",
+                &item.key,
+                &item.key_base64,
+                [Some(item), previous.as_ref()],
+            ),
+            WatchChange::Delete {
+                key,
+                key_base64,
+                previous,
+            } => ("delete", key, key_base64, [None, previous.as_ref()]),
+        };
+        let key = shown(&from_json(key, base64.as_deref())?);
+        let mut line = format!("{}\t{did}\t{key}", update.revision);
+        for Item {
+            value,
+            value_base64,
+            ..
+        } in items.into_iter().flatten()
+        {
+            line.push('\t');
+            line.push_str(&shown(&from_json(value, value_base64.as_deref())?));
+        }
+        lines.push(line);
+    }
+    Ok(Output::line(json!(update), lines.join("\n")))
+}

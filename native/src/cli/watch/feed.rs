@@ -1,0 +1,88 @@
+//! A watch that outlives its node: when the stream ends or falls silent, it is opened again after
+//! the last whole revision, at whichever endpoint answers.
+
+use crate::cli::endpoints::{Endpoints, PAUSE, not_understood};
+use crate::cli::output::Failure;
+use crate::client::events::{EventReader, WatchEvent};
+use crate::client::stream::ResponseStream;
+use crate::limits::WATCH_SILENCE;
+use raftwerk_wire::client::HEADER_REVISION;
+use raftwerk_wire::watch::WatchUpdate;
+use tokio::time::sleep;
+
+/// The revisions of a watch, each once and in order.
+pub struct Feed<'a> {
+    to: &'a Endpoints,
+    /// All parameters except `from`.
+    query: String,
+    /// The next revision; 0 until a node has reported where a watch without a start begins.
+    from: u64,
+    /// The revision of the store when the watch was first opened.
+    opened_at: Option<u64>,
+    stream: Option<(ResponseStream, EventReader)>,
+    /// The unread events of one piece of the stream.
+    events: std::vec::IntoIter<WatchEvent>,
+}
+
+impl<'a> Feed<'a> {
+    /// A watch with these parameters, from a revision on; 0: from now on.
+    pub fn new(to: &'a Endpoints, query: String, from: u64) -> Feed<'a> {
+        Feed {
+            to,
+            query,
+            from,
+            opened_at: None,
+            stream: None,
+            events: Vec::new().into_iter(),
+        }
+    }
+
+    /// Whether everything was returned that had happened when the watch began.
+    pub fn has_caught_up(&self) -> bool {
+        self.opened_at.is_some_and(|revision| self.from > revision)
+    }
+
+    /// The next revision. It has no changes if it only reports progress.
+    ///
+    /// # Errors
+    /// The revision is compacted, or no node accepts the watch within the time limit.
+    pub async fn next(&mut self) -> Result<WatchUpdate, Failure> {
+        loop {
+            for event in self.events.by_ref() {
+                // If the reason for an end lasts, the next request is refused with it.
+                if let WatchEvent::Update(update) = event {
+                    self.from = update.revision.saturating_add(1);
+                    return Ok(update);
+                }
+            }
+            let Some((stream, reader)) = &mut self.stream else {
+                self.open().await?;
+                continue;
+            };
+            if let Ok(Some(piece)) = stream.next().await {
+                let events = reader.feed(&piece);
+                self.events = events
+                    .map_err(|why| Failure::new("bad_answer", why))?
+                    .into_iter();
+            } else {
+                self.stream = None;
+                sleep(PAUSE).await;
+            }
+        }
+    }
+
+    async fn open(&mut self) -> Result<(), Failure> {
+        let path = format!("/v1/watch?{}&from={}", self.query, self.from);
+        let mut stream = self.to.open(&path).await?;
+        let revision = stream.headers.get(HEADER_REVISION);
+        let revision = revision.and_then(|text| text.to_str().ok()?.parse().ok());
+        let revision: u64 = revision.ok_or_else(|| not_understood("it has no revision"))?;
+        self.opened_at.get_or_insert(revision);
+        if self.from == 0 {
+            self.from = revision.saturating_add(1);
+        }
+        stream.allow_silence(WATCH_SILENCE);
+        self.stream = Some((stream, EventReader::default()));
+        Ok(())
+    }
+}

@@ -1,0 +1,50 @@
+//! A command that keeps running while a test reads its lines.
+
+use crate::rig::BOUND;
+use rustix::process::{Pid, Signal, kill_process};
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+
+/// It is killed when this is dropped.
+pub struct Running {
+    child: Child,
+    lines: Receiver<String>,
+}
+
+impl Running {
+    pub fn start(mut command: Command) -> Running {
+        let mut child = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let output = BufReader::new(child.stdout.take().unwrap());
+        let (send, lines) = sync_channel(1_024);
+        std::thread::spawn(move || output.lines().try_for_each(|line| send.send(line.unwrap())));
+        Running { child, lines }
+    }
+
+    pub fn line(&self) -> String {
+        self.lines.recv_timeout(BOUND).expect("another line")
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).unwrap();
+    }
+
+    /// Waits until it and all its children have ended without another line; returns its status.
+    pub fn end(mut self) -> Option<i32> {
+        let line = self.lines.recv_timeout(BOUND);
+        assert_eq!(line, Err(RecvTimeoutError::Disconnected));
+        self.child.wait().unwrap().code()
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
