@@ -128,14 +128,15 @@ type Answer = Result<Response<Body>, Trouble>;
 /// All routes. A new one also belongs in `openapi` and docs/http-api.md; a test compares them.
 fn table() -> Vec<(&'static str, MethodRouter<Arc<Server>>)> {
     let key = get(kv::get).put(kv::put).delete(kv::delete);
+    let lease = get(leases::show).post(leases::keep).delete(leases::revoke);
     let members = get(members::list).post(members::change);
     vec![
         ("/v1/kv", get(kv::list)),
         ("/v1/kv/{*key}", key),
         ("/v1/kv/", any(kv::no_key)),
         ("/v1/txn", post(txn::txn)),
-        ("/v1/leases", post(leases::grant)),
-        ("/v1/leases/{id}", post(leases::keep).delete(leases::revoke)),
+        ("/v1/leases", get(leases::list).post(leases::grant)),
+        ("/v1/leases/{id}", lease),
         ("/v1/watch", get(watch::watch)),
         ("/v1/backup", get(backup::backup)),
         ("/v1/sessions", post(sessions::open)),

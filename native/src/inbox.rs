@@ -126,6 +126,10 @@ pub enum Query {
     Range(raftwerk_kv::Range),
     /// Whether a lease exists; if so, its time begins again. Only the leader counts it.
     KeepAlive(i64),
+    /// A lease, its time and its keys.
+    Lease(i64),
+    /// A page of leases, after this id.
+    LeasesAfter(Option<i64>),
     /// Changes of keys: opens a watch.
     Watch {
         /// The watch.

@@ -55,6 +55,13 @@ impl Deadlines {
         counts
     }
 
+    /// Whole seconds until a lease ends.
+    pub fn seconds_left(&self, lease: i64, now: Time) -> u64 {
+        self.ends
+            .get(&lease)
+            .map_or(0, |end| end.0.saturating_sub(now.0) / 1_000_000)
+    }
+
     /// Leases whose time is over. From now on they cannot be kept alive.
     pub fn over(&mut self, now: Time) -> Vec<i64> {
         let mut over = Vec::new();
@@ -109,6 +116,7 @@ mod tests {
         deadlines.lead(Some(2), &store, Time(2 * SECOND));
         assert!(deadlines.over(Time(4 * SECOND - 1)).is_empty());
         assert!(deadlines.keep(lease(id, seconds), Time(3 * SECOND)));
+        assert_eq!(deadlines.seconds_left(id, Time(3 * SECOND + 1)), 2);
         assert!(deadlines.over(Time(6 * SECOND - 1)).is_empty());
         assert_eq!(deadlines.over(Time(6 * SECOND)), [7]);
         assert!(

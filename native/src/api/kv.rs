@@ -1,11 +1,12 @@
 //! `/v1/kv`: keys and values over HTTP. Keys are percent-decoded paths, values raw bodies.
 
 pub(super) mod conditions;
+mod leased;
 
 use super::forward::ServedBy;
 use super::query::{self, Query, bytes};
 use super::txn::refused;
-use super::{Answer, ApiCall, Server, json_in, room, stamped};
+use super::{Answer, ApiCall, Server, json_in, leases, room, stamped};
 use crate::budget::Part;
 use crate::inbox;
 use crate::inbox::answer::QueryResult;
@@ -13,12 +14,14 @@ use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
+use axum::http::{
+    HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header,
+};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::Payload;
 use raftwerk_kv::{
     Answer as Stored, Command, CommandError, Detail, Expect, KeyValue, Keys, MAX_VALUE_BYTES, Page,
-    Range, SessionTag,
+    Put, Range, SessionTag,
 };
 use raftwerk_wire::client::{
     HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ListPage, ReadMode, WriteResult,
@@ -166,9 +169,21 @@ pub async fn put(State(server): State<Arc<Server>>, request: Request<Body>) -> A
     let mut call = ApiCall::read(request, MAX_VALUE_BYTES).await?;
     let (key, query) = (checked_key(&call)?, write_query(&mut call)?);
     let value: Payload = Payload::from(&call.body[..]);
-    let command = match query.expect {
-        None => Command::Put { key, value },
-        Some(expect) => Command::CompareAndSet {
+    let command = match (query.lease, query.expect) {
+        (lease @ Some(_), expect) => {
+            let (value, previous) = (Some(value), query.prev);
+            leased::command(
+                Put {
+                    key,
+                    value,
+                    lease,
+                    previous,
+                },
+                expect,
+            )
+        }
+        (None, None) => Command::Put { key, value },
+        (None, Some(expect)) => Command::CompareAndSet {
             key,
             expect,
             value: Some(value),
@@ -217,7 +232,7 @@ async fn change(server: &Server, mut call: ApiCall, command: Command, prev: bool
         ServedBy::ThisNode(answered) => answered,
         ServedBy::Leader(response) => return Ok(response),
     };
-    let (revision, previous, deleted) = match answer {
+    let (revision, previous, deleted) = match leased::plain(answer) {
         Stored::Put { revision, previous } => (revision, previous, None),
         Stored::Deleted { revision, previous } => {
             let deleted = Some(previous.is_some());
@@ -241,6 +256,7 @@ async fn change(server: &Server, mut call: ApiCall, command: Command, prev: bool
                        later answers held large values";
             return Err(Trouble::new(StatusCode::CONFLICT, "stale_sequence", why));
         }
+        Stored::Refused(error) => return Err(refused(error)),
         other => return Err(of_session(&other)),
     };
     let previous = previous.filter(|_| prev).as_ref().map(item);
@@ -337,13 +353,15 @@ pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, Trouble> {
 struct WriteQuery {
     expect: Option<Expect>,
     prev: bool,
+    lease: Option<i64>,
 }
 
 fn write_query(call: &mut ApiCall) -> Result<WriteQuery, Trouble> {
     let query = Query::parse(call.query(), &["prev", "if_revision", "if_value", "lease"])?;
     let bad = |why| Err(Trouble::bad("bad_parameter", why));
-    if query.bytes("lease").is_some() {
-        return bad("leases of keys are not supported yet");
+    let lease = query.text("lease")?.map(leases::parse).transpose()?;
+    if lease.is_some() && call.method != Method::PUT {
+        return bad("only PUT has the parameter lease");
     }
     let prev = query.flag("prev")?;
     let mut expect = match (query.number("if_revision")?, query.bytes("if_value")) {
@@ -364,7 +382,11 @@ fn write_query(call: &mut ApiCall) -> Result<WriteQuery, Trouble> {
     if prev && expect.is_some() {
         return bad("prev cannot be combined with a condition");
     }
-    Ok(WriteQuery { expect, prev })
+    Ok(WriteQuery {
+        expect,
+        prev,
+        lease,
+    })
 }
 
 fn path_of(query: &Query) -> Result<Option<ReadPath>, Trouble> {

@@ -1,20 +1,20 @@
-//! `/v1/leases`: grant, keep alive and end leases. A key that a transaction puts under a lease is
-//! removed with it.
+//! `/v1/leases`: grant, show, keep alive and end leases. A key that is put under a lease is removed
+//! with it.
 
 use super::forward::ServedBy;
-use super::kv::{limit, of_session};
+use super::kv::{fitting, json_bound, limit, of_session};
 use super::txn::refused;
-use super::{Answer, ApiCall, Server, json, stamped};
+use super::{Answer, ApiCall, Server, json, json_in, query, room, stamped};
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
-use crate::limits::JSON_BODY_BYTES;
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer as Stored, Command};
-use raftwerk_wire::lease::{LeaseTime, NewLease};
+use raftwerk_kv::{Answer as Stored, Command, Lease};
+use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
 use std::sync::Arc;
 
 /// `POST /v1/leases`.
@@ -46,19 +46,50 @@ pub async fn grant(State(server): State<Arc<Server>>, request: Request<Body>) ->
 /// `POST /v1/leases/{id}`: keeps it alive.
 pub async fn keep(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let what = Query::KeepAlive(id(&call)?);
-    let found = match server.read(&call, Some(ReadPath::Leader), what).await? {
+    ask_leader(&server, &call, Query::KeepAlive(id(&call)?)).await
+}
+
+/// `GET /v1/leases/{id}`.
+pub async fn show(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    ask_leader(&server, &call, Query::Lease(id(&call)?)).await
+}
+
+/// `GET /v1/leases?after=`.
+pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let query = query::Query::parse(call.query(), &["after"])?;
+    let after = query.text("after")?.map(parse).transpose()?;
+    ask_leader(&server, &call, Query::LeasesAfter(after)).await
+}
+
+/// Only the leader counts the time of leases.
+async fn ask_leader(server: &Server, call: &ApiCall, what: Query) -> Answer {
+    let found = match server.read(call, Some(ReadPath::Leader), what).await? {
         ServedBy::Leader(response) => return Ok(response),
         ServedBy::ThisNode(found) => found,
     };
-    let QueryResult::Kept(Some(kept)) = found.result else {
-        return Err(unknown());
+    let response = match found.result {
+        QueryResult::Kept(None) | QueryResult::Lease(None) => return Err(unknown()),
+        QueryResult::Kept(Some(Lease { id: lease, seconds })) => {
+            json(StatusCode::OK, &LeaseTime { lease, seconds })
+        }
+        QueryResult::Leases(list) => json(StatusCode::OK, &list),
+        QueryResult::Lease(Some(state)) => {
+            let first = &state.items[..state.items.len().min(LIST_MAX)];
+            let part = room(json_bound(first)).await?;
+            let items = fitting(first, &mut { LIST_BYTES });
+            let details = LeaseDetails {
+                lease: state.lease.id,
+                seconds: state.seconds_left,
+                granted_seconds: state.lease.seconds,
+                more: items.len() < state.items.len(),
+                items,
+            };
+            json_in(part, StatusCode::OK, &details)
+        }
+        _ => return Err(Trouble::wrong_result()),
     };
-    let kept = LeaseTime {
-        lease: kept.id,
-        seconds: kept.seconds,
-    };
-    let response = json(StatusCode::OK, &kept);
     Ok(stamped(response, server.id, found.term, found.revision))
 }
 
@@ -80,8 +111,12 @@ pub async fn revoke(State(server): State<Arc<Server>>, request: Request<Body>) -
 }
 
 fn id(call: &ApiCall) -> Result<i64, Trouble> {
-    let last = call.path().rsplit('/').next().unwrap_or_default();
-    let id = last.parse();
+    parse(call.path().rsplit('/').next().unwrap_or_default())
+}
+
+/// The id of a lease.
+pub(super) fn parse(text: &str) -> Result<i64, Trouble> {
+    let id = text.parse();
     id.map_err(|_| Trouble::bad("bad_lease", "the id of a lease must be a number"))
 }
 

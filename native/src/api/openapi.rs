@@ -7,7 +7,8 @@
 use super::Server;
 use crate::options::MAX_NODE_ID;
 use Form::{
-    Any, Bytes, Cursor, Events, Flag, Key, Node, Number, OneOf, Positive, Star, Tag, Text, Type,
+    Any, Bytes, Cursor, Events, Flag, Key, Node, Number, OneOf, Positive, Signed, Star, Tag, Text,
+    Type,
 };
 use axum::body::Body;
 use axum::extract::State;
@@ -17,7 +18,7 @@ use raftwerk_wire::client::{
     ListPage, MemberChange, MemberList, Problem, ReadMode, SessionOpened, Status, TransferTo,
     Transferred, WriteResult,
 };
-use raftwerk_wire::lease::{LeaseTime, NewLease};
+use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::past::ClusterPast;
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
@@ -41,6 +42,8 @@ const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
 #[derive(OpenApi)]
 #[openapi(components(schemas(
     Chaos,
+    LeaseDetails,
+    LeaseList,
     LeaseTime,
     ClusterPast,
     ListPage,
@@ -76,6 +79,8 @@ enum Form {
     Tag,
     Star,
     Number,
+    /// A number that may be negative.
+    Signed,
     /// A number from 1.
     Positive,
     /// One of these words.
@@ -99,6 +104,7 @@ impl Form {
             Tag => json!({"type": "string", "pattern": "^\"[0-9]+\"$"}),
             Star => json!({"type": "string", "enum": ["*"]}),
             Number => json!({"type": "integer", "minimum": 0, "maximum": u64::MAX}),
+            Signed => json!({"type": "integer", "minimum": i64::MIN, "maximum": i64::MAX}),
             Positive => json!({"type": "integer", "minimum": 1, "maximum": u64::MAX}),
             Node => json!({"type": "integer", "minimum": 1, "maximum": MAX_NODE_ID}),
             OneOf(words) => json!({"type": "string", "enum": words}),
@@ -151,9 +157,13 @@ const EVERYWHERE: Parameter = (
     "Also inject it into other nodes",
 );
 
+/// Parameters of a delete: those of a put, without the lease.
+const DELETE: &[Parameter] = WRITE.split_at(1).1;
+
 /// Parameters of a write of a key.
 #[rustfmt::skip]
 const WRITE: &[Parameter] = &[
+    ("lease", "query", Signed, "The lease that removes the key when it ends; 0: none"),
     KEY,
     ("if_revision", "query", Number, "Only if the key has this revision; 0: only if it does not \
                                       exist"),
@@ -199,6 +209,8 @@ const WATCH: &[Parameter] = &[
     ("read", "query", OWN, "How the current revision is read; a stale watch needs no leader"),
 ];
 
+const LEASES: &[Parameter] = &[("after", "query", Signed, "Only leases with a greater id")];
+
 const PAST: &[Parameter] = &[("own", "query", Flag, "Only what the node asked kept itself")];
 
 /// Method, path, what it does, parameters, body; status and body of the answer.
@@ -217,9 +229,11 @@ const OPERATIONS: &[Operation] = &[
     ("get", "/v1/kv", "List keys in order, page by page", LIST, None, 200, Some(Type("ListPage"))),
     ("get", "/v1/kv/{key}", "Read a key", &[KEY, READ, REVISION], None, 200, Some(Bytes)),
     ("put", "/v1/kv/{key}", "Write a key", WRITE, Some(Bytes), 200, Some(Type("Written"))),
-    ("delete", "/v1/kv/{key}", "Delete a key", WRITE, None, 200, Some(Type("Written"))),
+    ("delete", "/v1/kv/{key}", "Delete a key", DELETE, None, 200, Some(Type("Written"))),
     ("post", "/v1/txn", "Read and change several keys at one revision, if conditions hold", IN_SESSION, Some(Type("Txn")), 200, Some(Type("TxnResult"))),
     ("post", "/v1/leases", "Grant a lease", &[], Some(Type("NewLease")), 201, Some(Type("LeaseTime"))),
+    ("get", "/v1/leases", "List the leases, page by page", LEASES, None, 200, Some(Type("LeaseList"))),
+    ("get", "/v1/leases/{id}", "Show the time and the keys of a lease", &[LEASE], None, 200, Some(Type("LeaseDetails"))),
     ("post", "/v1/leases/{id}", "Keep a lease alive", &[LEASE], None, 200, Some(Type("LeaseTime"))),
     ("delete", "/v1/leases/{id}", "End a lease and remove its keys", &[LEASE], None, 204, None),
     ("get", "/v1/watch", "Stream the changes of keys, one event for each revision", WATCH, None, 200, Some(Events)),

@@ -5,6 +5,7 @@ use crate::watches::{WatchRefusal, Watcher};
 use raftwerk_core::{Members, Outcome, Refusal};
 use raftwerk_kv::{Answer, Found, KeyValue, Lease, Page, Store, StoreError};
 use raftwerk_wire::client::Status;
+use raftwerk_wire::lease::LeaseList;
 use raftwerk_wire::view::NodeView;
 use tokio::sync::oneshot;
 
@@ -89,6 +90,17 @@ pub struct ReadResult {
     pub age_ms: Option<u64>,
 }
 
+/// A lease as the leader knows it.
+#[derive(Debug)]
+pub struct LeaseState {
+    /// The lease as it was granted.
+    pub lease: Lease,
+    /// Whole seconds until it ends.
+    pub seconds_left: u64,
+    /// Its keys: one more than fit into a list, at most.
+    pub items: Vec<KeyValue>,
+}
+
 /// What the store holds for a query.
 #[derive(Debug)]
 pub enum QueryResult {
@@ -100,6 +112,10 @@ pub enum QueryResult {
     Found(Result<Found, StoreError>),
     /// The lease that is kept alive; `None`: it has ended.
     Kept(Option<Lease>),
+    /// A lease; `None`: it has ended.
+    Lease(Option<LeaseState>),
+    /// A page of leases.
+    Leases(LeaseList),
     /// The reader of a new watch.
     Watcher(Result<Watcher, WatchRefusal>),
     /// The whole store.

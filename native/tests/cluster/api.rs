@@ -181,7 +181,7 @@ async fn errors_have_one_form() {
         (Method::PUT, "/v1/kv/x?if_revision=one", b"", 400),
         (Method::PUT, "/v1/kv/x?if_revision=1&if_value=x", b"", 400),
         (Method::PUT, "/v1/kv/x?if_revision=1&prev", b"", 400),
-        (Method::PUT, "/v1/kv/x?lease=1", b"", 400),
+        (Method::PUT, "/v1/kv/x?lease=one", b"", 400),
         (Method::PUT, "/v1/kv/x", &too_large, 413),
         (Method::DELETE, "/v1/sessions/x", b"", 400),
         (Method::DELETE, "/v1/sessions/99", b"", 404),

@@ -14,7 +14,7 @@ use raftwerk_wire::client::{
     Item, ListPage, MemberChange, MemberList, Problem, ReadMode, SessionOpened, Status, TransferTo,
     Transferred, WriteResult,
 };
-use raftwerk_wire::lease::{LeaseTime, NewLease};
+use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
 use raftwerk_wire::observe::{Chaos, FromSupervisor, Report};
 use raftwerk_wire::transaction::{Txn, TxnResult};
 use raftwerk_wire::watch::WatchUpdate;
@@ -56,6 +56,8 @@ pub fn body(bytes: &[u8]) -> bool {
         | json::<Transferred>(bytes).is_some()
         | json::<Txn>(bytes).is_some()
         | json::<NewLease>(bytes).is_some()
+        | json::<LeaseDetails>(bytes).is_some()
+        | json::<LeaseList>(bytes).is_some()
         | json::<LeaseTime>(bytes).is_some()
         | json::<TxnResult>(bytes).is_some()
         | json::<WatchUpdate>(bytes).is_some()

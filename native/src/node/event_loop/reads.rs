@@ -3,8 +3,10 @@
 use super::{EventLoop, Waiter};
 use crate::clock;
 use crate::inbox::Query;
-use crate::inbox::answer::{QueryResult, ReadOutcome, ReadReply, ReadResult};
+use crate::inbox::answer::{LeaseState, QueryResult, ReadOutcome, ReadReply, ReadResult};
+use crate::limits::LIST_MAX;
 use raftwerk_core::{ReadPath, Ticket, Time};
+use raftwerk_wire::lease::{LeaseList, LeaseTime};
 use std::sync::atomic::Ordering::Relaxed;
 
 impl EventLoop {
@@ -52,6 +54,8 @@ impl EventLoop {
                 let lease = self.store.lease(*lease);
                 QueryResult::Kept(lease.filter(|one| self.deadlines.keep(*one, clock::now())))
             }
+            Query::Lease(id) => QueryResult::Lease(self.lease(*id)),
+            Query::LeasesAfter(after) => QueryResult::Leases(self.leases(*after)),
             Query::Watch { watch, from_now } => {
                 let mut watch = watch.clone();
                 if *from_now {
@@ -74,6 +78,30 @@ impl EventLoop {
             term,
             age_ms,
         }));
+    }
+
+    fn lease(&self, id: i64) -> Option<LeaseState> {
+        let keys = self.store.keys_of_lease(id).take(LIST_MAX + 1);
+        Some(LeaseState {
+            lease: self.store.lease(id)?,
+            seconds_left: self.deadlines.seconds_left(id, clock::now()),
+            items: keys
+                .filter_map(|key| self.store.get(key).cloned())
+                .collect(),
+        })
+    }
+
+    fn leases(&self, after: Option<i64>) -> LeaseList {
+        let now = clock::now();
+        let rest = self.store.leases().filter(|lease| Some(lease.id) > after);
+        let mut rest = rest.map(|lease| LeaseTime {
+            lease: lease.id,
+            seconds: self.deadlines.seconds_left(lease.id, now),
+        });
+        LeaseList {
+            leases: rest.by_ref().take(LIST_MAX).collect(),
+            more: rest.next().is_some(),
+        }
     }
 
     /// Repeats the reads whose lease had expired, with the current time. At that time the lease has

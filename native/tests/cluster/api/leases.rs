@@ -53,3 +53,59 @@ async fn a_lease_lasts_while_it_is_kept_alive() {
         assert_eq!(problem(&late).kind, "unknown_lease");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_put_under_a_lease_has_conditions_and_the_lease_shows_its_key() {
+    let rig = Rig::started(1).await;
+    for id in [7, 8] {
+        let body = format!(r#"{{"seconds":900,"id":{id}}}"#);
+        send(&rig, 1, Method::POST, "/v1/leases", &body).await;
+    }
+    for (method, path, status, part) in [
+        (Method::PUT, "kv/a?lease=9", 409, "lease"),
+        (
+            Method::PUT,
+            "kv/a?lease=7&if_revision=0",
+            200,
+            r#"{"revision":2}"#,
+        ),
+        (
+            Method::PUT,
+            "kv/a?lease=7&if_revision=0",
+            412,
+            r#""revision":2"#,
+        ),
+        (
+            Method::PUT,
+            "kv/a?lease=7&if_value=y",
+            412,
+            r#""revision":2"#,
+        ),
+        (
+            Method::PUT,
+            "kv/a?lease=7&if_value=x",
+            200,
+            r#"{"revision":3}"#,
+        ),
+        (Method::PUT, "kv/a?lease=8&prev", 200, r#""value":"x""#),
+        (Method::DELETE, "kv/a?lease=8", 400, "bad_parameter"),
+        (
+            Method::GET,
+            "leases/7",
+            200,
+            r#""granted_seconds":900,"items":[]"#,
+        ),
+        (Method::GET, "leases/8", 200, r#"[{"key":"a""#),
+        (Method::GET, "leases/9", 404, "unknown_lease"),
+        (Method::GET, "leases", 200, r#"[{"lease":7"#),
+        (Method::GET, "leases?after=7", 200, r#"[{"lease":8"#),
+        (Method::GET, "leases?after=x", 400, "bad_lease"),
+    ] {
+        let answer = send(&rig, 1, method, &format!("/v1/{path}"), "x").await;
+        let text = String::from_utf8_lossy(&answer.body);
+        assert!(
+            answer.status == status && text.contains(part),
+            "{path}: {text}"
+        );
+    }
+}
