@@ -8,6 +8,7 @@ mod backup;
 mod endpoints;
 mod inspect;
 mod kv;
+mod lease;
 mod member;
 mod node;
 mod output;
@@ -84,6 +85,9 @@ enum Verb {
     /// Print the changes of a key, or of all keys with a prefix, as they happen.
     #[command(after_help = watch::HELP)]
     Watch(watch::WatchFlags),
+    /// Manage leases, whose keys are deleted unless they are kept alive.
+    #[command(subcommand, after_help = lease::HELP)]
+    Lease(lease::What),
     /// Show the leader, and the status of every member.
     Status {
         /// Exit with status 1 unless there is a leader and every member is healthy.
@@ -202,6 +206,7 @@ pub fn main() -> ExitCode {
         Verb::Watch(flags) => follow(&flags.reach, Kind::Question, async |to| {
             watch::watch(to, &flags).await
         }),
+        Verb::Lease(what) => lease::run(what),
         Verb::Member { what } => {
             let (reach, order) = what.split();
             let kind = order.as_ref().map_or(Kind::Question, |_| Kind::Change);

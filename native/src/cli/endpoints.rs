@@ -5,7 +5,7 @@
 //!
 //! Guarantees: a write goes to a second node only if the first one certainly did not execute it. A
 //! request that certainly did nothing is repeated until the time limit. One that can never succeed
-//! fails at once.
+//! fails at once. [`Endpoints::repeating`] treats writes like reads.
 
 mod probe;
 
@@ -45,6 +45,8 @@ pub struct Endpoints {
     urls: Vec<String>,
     /// The one that gets the first attempt, without a probe.
     first: Option<String>,
+    /// Writes are repeated even if their outcome is unknown.
+    repeats: bool,
     client: Client,
     limits: Limits,
 }
@@ -81,6 +83,7 @@ impl Endpoints {
         Ok(Endpoints {
             urls,
             first: None,
+            repeats: false,
             client: Client::default(),
             limits,
         })
@@ -101,6 +104,14 @@ impl Endpoints {
     pub fn first(&self, url: &str) -> Endpoints {
         Endpoints {
             first: Some(url.to_string()),
+            ..self.clone()
+        }
+    }
+
+    /// The same endpoints, for writes that do no harm if they are executed twice.
+    pub fn repeating(&self) -> Endpoints {
+        Endpoints {
+            repeats: true,
             ..self.clone()
         }
     }
@@ -190,9 +201,9 @@ impl Endpoints {
 
     /// One attempt at one node.
     async fn attempt(&self, method: &Method, url: &str, body: Bytes, left: Duration) -> Attempt {
-        let reads = method == Method::GET;
-        // A read can be repeated: leave time to ask another node.
-        let left = if reads && self.urls.len() > 1 {
+        let harmless = method == Method::GET || self.repeats;
+        // It can be repeated: leave time to ask another node.
+        let left = if harmless && self.urls.len() > 1 {
             left / 2
         } else {
             left
@@ -201,7 +212,7 @@ impl Endpoints {
             Ok(answer) if answer.status.is_success() => Attempt::Answered(answer),
             Ok(answer) => {
                 let mut failure = refusal(&answer);
-                if !reads && answer.status.is_server_error() && failure.kind == FOREIGN {
+                if !harmless && answer.status.is_server_error() && failure.kind == FOREIGN {
                     // A proxy may have forwarded the write before it gave up.
                     let unknown = unanswered(url, &format!("the answer was {}", answer.status));
                     return Attempt::Failed(Failure {
@@ -210,10 +221,10 @@ impl Endpoints {
                     });
                 }
                 // A node may notice such an error only after the write was done.
-                failure.unknown |= !reads && failure.kind == "internal";
+                failure.unknown |= !harmless && failure.kind == "internal";
                 let again = nothing_done(answer.status)
                     || failure.kind == "change_pending"
-                    || (reads && answer.status == StatusCode::GATEWAY_TIMEOUT);
+                    || (harmless && answer.status == StatusCode::GATEWAY_TIMEOUT);
                 let alone = self.urls.len() == 1;
                 let lasts = |kind| FINAL.contains(&kind) || (alone && OUT.contains(&kind));
                 if again && !lasts(failure.kind.as_str()) {
@@ -226,7 +237,7 @@ impl Endpoints {
                 Attempt::NotExecuted(Failure::new("unreachable", why))
             }
             Err(ClientError::Invalid(why)) => Attempt::Failed(Failure::new("bad_answer", why)),
-            Err(why) if !reads => Attempt::Failed(unanswered(url, &why.to_string())),
+            Err(why) if !harmless => Attempt::Failed(unanswered(url, &why.to_string())),
             Err(ClientError::Unknown(why)) => {
                 Attempt::NotExecuted(Failure::new("unreachable", why))
             }

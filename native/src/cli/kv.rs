@@ -41,6 +41,9 @@ pub struct PutFlags {
     /// Also print the previous value.
     #[arg(long, conflicts_with_all = ["condition", "if_absent"])]
     prev: bool,
+    /// Delete the key when this lease ends.
+    #[arg(long, value_name = "ID")]
+    lease: Option<i64>,
     /// KEY, VALUE and --if-value are in base64; standard input is not.
     #[arg(long)]
     base64: bool,
@@ -136,11 +139,15 @@ pub async fn put(to: &Endpoints, flags: &PutFlags) -> Result<Output, Failure> {
         let why = format!("the value is longer than {MAX_VALUE_BYTES} bytes");
         return Err(Failure::new("too_large", why));
     }
-    let query = match (flags.if_absent, flags.prev) {
+    let mut query = match (flags.if_absent, flags.prev) {
         (true, _) => "?if_revision=0".to_string(),
         (_, true) => "?prev=true".to_string(),
         _ => flags.condition.query(flags.base64)?,
     };
+    if let Some(lease) = flags.lease {
+        query.push(if query.is_empty() { '?' } else { '&' });
+        query.push_str(&format!("lease={lease}"));
+    }
     let path = path(&key)? + &query;
     let (_, answer) = to.ask(Method::PUT, &path, Bytes::from(value)).await?;
     written("written", &read(&answer)?, flags.prev)

@@ -9,6 +9,7 @@
 mod rig;
 
 mod between;
+mod lease;
 mod manual;
 mod running;
 mod txn;

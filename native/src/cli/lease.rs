@@ -1,0 +1,143 @@
+//! `lease`: grants, shows, keeps alive and revokes leases.
+
+mod keeper;
+
+pub use keeper::Keeper;
+
+use super::endpoints::{Endpoints, read};
+use super::output::{Failure, Kind, Output, emit};
+use super::words::{from_json, shown};
+use super::{ClientFlags, ask, follow};
+use clap::{Args, Subcommand, value_parser};
+use hyper::body::Bytes;
+use hyper::http::Method;
+use raftwerk_kv::MAX_LEASE_SECONDS;
+use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
+use serde_json::json;
+use std::process::ExitCode;
+
+pub const HELP: &str = "\
+A key that exists as long as a service runs:
+  LEASE=$(raftwerk lease grant 10)
+  raftwerk put alive/web1 10.0.0.5 --lease $LEASE
+  raftwerk lease keep $LEASE";
+
+/// The kind of error for a lease that has ended.
+pub const ENDED: &str = "unknown_lease";
+
+/// The verbs of `lease`.
+#[derive(Debug, Subcommand)]
+pub enum What {
+    /// Grant a lease, and print its id.
+    Grant {
+        /// How long it lasts unless it is kept alive.
+        #[arg(value_parser = value_parser!(u64).range(1..=MAX_LEASE_SECONDS))]
+        seconds: u64,
+        /// Its id [default: the store chooses one].
+        #[arg(long, value_parser = 1..)]
+        id: Option<i64>,
+        #[command(flatten)]
+        reach: ClientFlags,
+    },
+    /// Keep a lease alive until this command is stopped. Exit status 1: the lease has ended.
+    Keep {
+        /// Restart its time once, and exit.
+        #[arg(long)]
+        once: bool,
+        #[command(flatten)]
+        flags: LeaseFlags,
+    },
+    /// End a lease, and delete its keys.
+    Revoke(LeaseFlags),
+    /// Show the time that a lease has left, and its keys.
+    Show(LeaseFlags),
+    /// List the ids of all leases, with the seconds that they have left.
+    List(ClientFlags),
+}
+
+/// Flags of the verbs for one lease.
+#[derive(Debug, Args)]
+pub struct LeaseFlags {
+    /// The id of the lease.
+    id: i64,
+    #[command(flatten)]
+    reach: ClientFlags,
+}
+
+/// `lease ...`.
+pub fn run(what: What) -> ExitCode {
+    match what {
+        What::Grant { seconds, id, reach } => ask(&reach, Kind::Change, async |to| {
+            let lease = grant(to, &NewLease { seconds, id }).await?;
+            Ok(Output::line(json!(lease), lease.lease.to_string()))
+        }),
+        What::Keep { once, flags } => follow(&flags.reach, Kind::Question, async |to| {
+            let keeper = Keeper::start(to, flags.id).await?;
+            let line = format!("lease {} lasts {} s", flags.id, keeper.lease.seconds);
+            emit(&Output::line(json!(keeper.lease), line), flags.reach.json)?;
+            if once {
+                Ok(0)
+            } else {
+                Err(keeper.keep().await)
+            }
+        }),
+        What::Revoke(LeaseFlags { id, reach }) => ask(&reach, Kind::Change, async |to| {
+            to.ask(Method::DELETE, &path(id), Bytes::new()).await?;
+            Ok(Output::line(
+                json!({"lease": id}),
+                format!("revoked lease {id}"),
+            ))
+        }),
+        What::Show(LeaseFlags { id, reach }) => {
+            ask(&reach, Kind::Question, async |to| show(to, id).await)
+        }
+        What::List(reach) => ask(&reach, Kind::Question, list),
+    }
+}
+
+/// The route of a lease.
+pub fn path(id: i64) -> String {
+    format!("/v1/leases/{id}")
+}
+
+/// Grants a lease.
+pub async fn grant(to: &Endpoints, lease: &NewLease) -> Result<LeaseTime, Failure> {
+    let body = json!(lease).to_string();
+    let (_, answer) = to.ask(Method::POST, "/v1/leases", body.into()).await?;
+    read(&answer)
+}
+
+async fn show(to: &Endpoints, id: i64) -> Result<Output, Failure> {
+    let (_, answer) = to.ask(Method::GET, &path(id), Bytes::new()).await?;
+    let lease: LeaseDetails = read(&answer)?;
+    let mut lines = vec![format!(
+        "{} of {} s left",
+        lease.seconds, lease.granted_seconds
+    )];
+    for item in &lease.items {
+        lines.push(shown(&from_json(&item.key, item.key_base64.as_deref())?));
+    }
+    Ok(Output {
+        note: lease.more.then(|| "it has more keys".to_string()),
+        ..Output::line(json!(lease), lines.join("\n"))
+    })
+}
+
+async fn list(to: &Endpoints) -> Result<Output, Failure> {
+    let (mut leases, mut path) = (Vec::new(), Some("/v1/leases".to_string()));
+    while let Some(next) = path {
+        let (_, answer) = to.ask(Method::GET, &next, Bytes::new()).await?;
+        let page: LeaseList = read(&answer)?;
+        let last = page.leases.last().filter(|_| page.more);
+        path = last.map(|last| format!("/v1/leases?after={}", last.lease));
+        leases.extend(page.leases);
+    }
+    let lines = leases
+        .iter()
+        .map(|one| format!("{}\t{}\n", one.lease, one.seconds));
+    Ok(Output {
+        plain: lines.collect::<String>().into_bytes(),
+        json: json!({ "leases": leases }),
+        note: None,
+    })
+}
