@@ -5,10 +5,12 @@
 //! on standard output, even if the command fails. Commands that keep running print one on each line.
 
 mod backup;
+mod elect;
 mod endpoints;
 mod inspect;
 mod kv;
 mod lease;
+mod lock;
 mod member;
 mod node;
 mod output;
@@ -88,6 +90,12 @@ enum Verb {
     /// Manage leases, whose keys are deleted unless they are kept alive.
     #[command(subcommand, after_help = lease::HELP)]
     Lease(lease::What),
+    /// Wait for a lock, and hold it while a command runs.
+    #[command(after_help = lock::HELP)]
+    Lock(lock::LockFlags),
+    /// Campaign in an election among clients, or show its leader.
+    #[command(after_help = lock::HELP)]
+    Elect(elect::ElectFlags),
     /// Show the leader, and the status of every member.
     Status {
         /// Exit with status 1 unless there is a leader and every member is healthy.
@@ -207,6 +215,12 @@ pub fn main() -> ExitCode {
             watch::watch(to, &flags).await
         }),
         Verb::Lease(what) => lease::run(what),
+        Verb::Lock(flags) => follow(&flags.hold.reach, Kind::Change, async |to| {
+            lock::lock(to, &flags.name, b"", &flags.hold).await
+        }),
+        Verb::Elect(flags) => follow(&flags.hold.reach, Kind::Change, async |to| {
+            elect::elect(to, &flags).await
+        }),
         Verb::Member { what } => {
             let (reach, order) = what.split();
             let kind = order.as_ref().map_or(Kind::Question, |_| Kind::Change);

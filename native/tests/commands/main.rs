@@ -10,6 +10,7 @@ mod rig;
 
 mod between;
 mod lease;
+mod lock;
 mod manual;
 mod running;
 mod txn;

@@ -1,0 +1,70 @@
+//! `elect`: an election among clients, which has nothing to do with the leader of the cluster. The
+//! leader is the owner of a lock, and the value of its key tells the others who it is.
+
+use super::endpoints::Endpoints;
+use super::lock::{HoldFlags, Queue, lock};
+use super::output::{Failure, NO_SUCH_KEY, Output, emit};
+use super::words::{from_json, shown};
+use clap::{ArgGroup, Args};
+use raftwerk_wire::client::Item;
+use serde_json::json;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+
+/// Flags of `elect`.
+#[derive(Debug, Args)]
+#[command(group = campaign())]
+pub struct ElectFlags {
+    /// The name of the election.
+    name: OsString,
+    /// Campaign with this value, such as an address. Without it, print the value of the leader; the
+    /// exit status is 1 if there is none.
+    value: Option<OsString>,
+    /// Keep printing the value of the current leader; an empty line means that there is none.
+    #[arg(long, conflicts_with_all = ["value", "campaign"])]
+    listen: bool,
+    #[command(flatten)]
+    pub(super) hold: HoldFlags,
+}
+
+/// The flags that only a candidate has.
+fn campaign() -> ArgGroup {
+    let flags = ArgGroup::new("campaign").args(["ttl", "wait", "command"]);
+    flags.multiple(true).requires("value")
+}
+
+/// `elect NAME [VALUE]`.
+pub async fn elect(to: &Endpoints, flags: &ElectFlags) -> Result<u8, Failure> {
+    if let Some(value) = &flags.value {
+        return lock(to, &flags.name, value.as_bytes(), &flags.hold).await;
+    }
+    let queue = Queue::new(to, &flags.name)?;
+    let mut printed = None;
+    loop {
+        let (contenders, revision) = queue.contenders().await?;
+        let leader = contenders.into_iter().next();
+        if leader.is_none() && !flags.listen {
+            let why = format!(
+                "the election {} has no leader",
+                shown(flags.name.as_bytes())
+            );
+            return Err(Failure::new(NO_SUCH_KEY, why));
+        }
+        if printed.as_ref() != Some(&leader) {
+            let is_read = emit(&line(leader.as_ref())?, flags.hold.reach.json)?;
+            if !is_read || !flags.listen {
+                return Ok(0);
+            }
+            printed = Some(leader);
+        }
+        queue.change(revision).await?;
+    }
+}
+
+fn line(leader: Option<&Item>) -> Result<Output, Failure> {
+    let value = leader.map(|item| from_json(&item.value, item.value_base64.as_deref()));
+    Ok(Output::line(
+        json!(leader),
+        shown(&value.transpose()?.unwrap_or_default()),
+    ))
+}

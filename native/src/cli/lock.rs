@@ -1,0 +1,222 @@
+//! `lock`: waits for a lock, and holds it while a command runs. An election is a lock with a value.
+//!
+//! Guarantees: the command starts only while this process owns the lock. If the lease cannot be
+//! renewed, the command is killed before the lease can expire, provided that this process runs.
+
+mod job;
+mod queue;
+
+pub use queue::Queue;
+
+use super::ClientFlags;
+use super::endpoints::{Endpoints, PAUSE};
+use super::lease::{self, ENDED, Keeper};
+use super::output::{Failure, Output, complain, emit};
+use super::words::shown;
+use crate::signals::Signals;
+use clap::{Args, value_parser};
+use hyper::body::Bytes;
+use hyper::http::{Method, StatusCode};
+use job::Job;
+use raftwerk_wire::client::Item;
+use raftwerk_wire::lease::NewLease;
+use rustix::process::Signal;
+use serde_json::json;
+use std::ffi::OsString;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+
+pub const HELP: &str = "\
+Contenders take turns in the order of their arrival. As in etcd, each has the key NAME/LEASE, with
+its lease in hexadecimal; keep no other keys or locks below NAME/. Without COMMAND, the key is
+printed when its turn has come, and held until Ctrl-C or SIGTERM.
+
+If the key is deleted, or the lease is about to expire, COMMAND gets SIGTERM, and within 2 seconds
+SIGKILL. So do its children, unless standard input is a terminal. COMMAND continues if this process
+is frozen or killed with SIGKILL. To be safe then, write with a `txn` whose condition is that the
+key $RAFTWERK_LOCK_KEY has the create_revision $RAFTWERK_LOCK_REVISION, which grows with each owner.
+
+The exit status is that of COMMAND, or else:
+  1  an error or a signal came first, and COMMAND did not run
+  2  the key was lost while it was held
+  3  --wait is over, and COMMAND did not run";
+
+/// When this percentage of the lease has passed without a renewal, the command is asked to end.
+const TERM_AT: u32 = 80;
+/// And here it is killed. The rest allows for a clock of the leader that is faster.
+const KILL_AT: u32 = 90;
+/// The longest time between the two: after a deletion, the next owner has already begun.
+const GRACE: Duration = Duration::from_secs(2);
+
+/// Flags of `lock`.
+#[derive(Debug, Args)]
+pub struct LockFlags {
+    /// The name of the lock.
+    pub(super) name: OsString,
+    #[command(flatten)]
+    pub(super) hold: HoldFlags,
+}
+
+/// Flags that `lock` and `elect` share.
+#[derive(Debug, Args)]
+pub struct HoldFlags {
+    /// Time of the lease: if this process dies, the next contender waits this long.
+    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+    #[arg(value_parser = value_parser!(u64).range(2..=86_400))]
+    ttl: u64,
+    /// Wait at most this long for other contenders; 0: not at all [default: no limit].
+    #[arg(long, value_name = "SECONDS")]
+    wait: Option<u32>,
+    #[command(flatten)]
+    pub(super) reach: ClientFlags,
+    /// The program to run, and its arguments.
+    #[arg(last = true)]
+    command: Vec<OsString>,
+}
+
+/// Takes a lock, holds it and releases it. Returns the exit status.
+pub async fn lock(
+    to: &Endpoints,
+    name: &OsString,
+    value: &[u8],
+    flags: &HoldFlags,
+) -> Result<u8, Failure> {
+    // A second grant leaves an empty lease that expires. All other requests are idempotent.
+    let to = &to.repeating();
+    let queue = Queue::new(to, name)?;
+    let new = NewLease {
+        seconds: flags.ttl,
+        id: None,
+    };
+    let lease = lease::grant(to, &new).await.map_err(not_run)?.lease;
+    let signals = Signals::catch().and_then(Signals::catch_hangup);
+    let mut signals = signals.map_err(|why| Failure::new("runtime", why))?;
+    let acquired = tokio::select! {
+        acquired = acquire(to, &queue, lease, value, flags.wait) => acquired.map_err(not_run),
+        signal = signals.next() => Err(Failure::new("interrupted", format!("received {signal}"))),
+    };
+    let status = match acquired {
+        Ok((own, keeper)) => hold(&queue, &own, &keeper, flags, &mut signals).await,
+        Err(failure) => Err(failure),
+    };
+    tokio::select! {
+        () = release(to, lease) => {}
+        _ = signals.next() => {}
+    }
+    status
+}
+
+/// Whatever became of a request, the command did not run.
+fn not_run(failure: Failure) -> Failure {
+    Failure {
+        unknown: false,
+        ..failure
+    }
+}
+
+async fn acquire<'a>(
+    to: &'a Endpoints,
+    queue: &Queue<'_>,
+    lease: i64,
+    value: &[u8],
+    wait: Option<u32>,
+) -> Result<(Item, Keeper<'a>), Failure> {
+    let keeper = Keeper::start(to, lease).await?;
+    let taken = Notify::new();
+    let turn = async {
+        let key = queue.join(lease, value).await?;
+        let own = queue.turn(&key, || taken.notify_one()).await?;
+        // After an outage, the lease has to be renewed before anything relies on it.
+        while keeper.time_until(TERM_AT / 2).is_none() {
+            sleep(PAUSE).await;
+        }
+        Ok(own)
+    };
+    let too_long = async {
+        taken.notified().await;
+        let seconds = wait?;
+        sleep(Duration::from_secs(seconds.into())).await;
+        Some(Failure {
+            status: Some(StatusCode::PRECONDITION_FAILED.as_u16()),
+            ..Failure::new(
+                "locked",
+                format!("another contender is still ahead after {seconds} s"),
+            )
+        })
+    };
+    let own = tokio::select! {
+        own = turn => own,
+        ended = keeper.keep() => Err(ended),
+        Some(failure) = too_long => Err(failure),
+    };
+    Ok((own?, keeper))
+}
+
+async fn hold(
+    queue: &Queue<'_>,
+    own: &Item,
+    keeper: &Keeper<'_>,
+    flags: &HoldFlags,
+    signals: &mut Signals,
+) -> Result<u8, Failure> {
+    let mut loss = std::pin::pin!(loss(queue, own, keeper));
+    let Some((program, arguments)) = flags.command.split_first() else {
+        let key = shown(&queue::key_of(own)?);
+        emit(&Output::line(json!(own), key), flags.reach.json)?;
+        return tokio::select! {
+            biased;
+            failure = loss => Err(failure),
+            _ = signals.next() => Ok(0),
+        };
+    };
+    let mut job = Job::start(program, arguments, own)?;
+    let failure = loop {
+        tokio::select! {
+            // If this process was frozen, the command may have ended without the lock.
+            biased;
+            failure = &mut loss => break failure,
+            status = job.end() => return status,
+            signal = signals.next() => job.pass_on(signal),
+        }
+    };
+    job.signal(Signal::TERM);
+    let grace = keeper.time_until(KILL_AT).unwrap_or_default().min(GRACE);
+    let _ = timeout(grace, job.end()).await;
+    job.signal(Signal::KILL);
+    job.end().await?;
+    Err(failure)
+}
+
+/// Keeps the lock, and returns when it is lost or about to be.
+async fn loss(queue: &Queue<'_>, own: &Item, keeper: &Keeper<'_>) -> Failure {
+    let deleted = async {
+        // While no node answers, the lease decides.
+        while queue.departure(own).await.is_err() {
+            sleep(PAUSE).await;
+        }
+    };
+    let why = tokio::select! {
+        () = keeper.elapsed(TERM_AT) => "its lease could not be renewed in time",
+        _ = keeper.keep() => "its lease has ended",
+        () = deleted => "it was deleted",
+    };
+    let detail = format!("lost {}: {why}", shown(own.key.as_bytes()));
+    Failure {
+        unknown: true,
+        ..Failure::new("lock_lost", detail)
+    }
+}
+
+async fn release(to: &Endpoints, lease: i64) {
+    if let Err(failure) = to
+        .ask(Method::DELETE, &lease::path(lease), Bytes::new())
+        .await
+        && failure.kind != ENDED
+    {
+        let why = failure.detail;
+        complain(&format!(
+            "raftwerk: cannot revoke lease {lease}, which will expire: {why}"
+        ));
+    }
+}
