@@ -8,7 +8,7 @@
 //! | `/v1/watch`                         | `watch`    |
 //! | `/v1/backup`                        | `backup`   |
 //! | `/v1/sessions`, `/v1/sessions/{id}` | `sessions` |
-//! | `/v1/cluster`, `/healthz`, `/metrics` | `status` |
+//! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `status` |
 //! | `/v1/cluster/members`, `/v1/cluster/members/{id}`, `/v1/cluster/transfer` | `members` |
 //! | `/v1/observe`                       | `observe`  |
 //! | `/v1/past`                          | `past`     |
@@ -152,6 +152,7 @@ fn table() -> Vec<(&'static str, MethodRouter<Arc<Server>>)> {
         ("/v1/openapi.json", get(openapi::get)),
         ("/metrics", get(status::metrics)),
         ("/healthz", get(status::healthz)),
+        ("/readyz", get(status::readyz)),
     ]
 }
 

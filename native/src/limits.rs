@@ -134,6 +134,9 @@ pub const LAST_REQUEST: Duration = Duration::from_millis(25);
 /// `/healthz` waits this long for the loop.
 pub const HEALTH: Duration = Duration::from_secs(1);
 
+/// `/readyz` waits this long for its read: less than the second after which many probes give up.
+pub const READY: Duration = Duration::from_millis(800);
+
 /// Connections of clients and browsers; fewer where the process may open few files (`open_files`).
 pub const CONNECTIONS: usize = 2_048;
 

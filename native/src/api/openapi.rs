@@ -250,6 +250,7 @@ const OPERATIONS: &[Operation] = &[
     ("get", "/v1/openapi.json", "This description", &[], None, 200, Some(Any)),
     ("get", "/metrics", "Numbers for Prometheus", &[], None, 200, Some(Text)),
     ("get", "/healthz", "Whether the node is alive", &[], None, 200, Some(Text)),
+    ("get", "/readyz", "Whether the node has a leader and has caught up", &[], None, 200, Some(Text)),
 ];
 
 /// Answers with the description.

@@ -1,12 +1,14 @@
-//! `/v1/cluster`, `/healthz`, `/metrics`: the status of a node, for people and probes.
+//! `/v1/cluster`, `/healthz`, `/readyz`, `/metrics`: the status of a node, for people and probes.
 
-use super::{Answer, Server, json};
-use crate::inbox::Urgent;
-use crate::limits::HEALTH;
+use super::{Answer, ApiCall, Server, json};
+use crate::inbox::{Query, Urgent};
+use crate::limits::{HEALTH, JSON_BODY_BYTES, READY};
 use crate::problem::Trouble;
+use crate::stage::Stage;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderValue, Response, StatusCode, header};
+use axum::http::{HeaderValue, Request, Response, StatusCode, header};
+use raftwerk_core::ReadPath;
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::newer::LEVEL;
 use std::sync::Arc;
@@ -64,6 +66,21 @@ pub async fn healthz(State(server): State<Arc<Server>>) -> Answer {
         Ok(Ok(())) => Ok(text("ok\n".to_string())),
         _ => Err(silent()),
     }
+}
+
+/// `GET /readyz`: 200 when this node can serve a linearizable read from its own store. So it has a
+/// leader that a majority follows, and it has caught up.
+pub async fn readyz(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    if *server.stages.borrow() > Stage::Serving {
+        return Err(Trouble::stopping());
+    }
+    let read = server.read(&call, Some(ReadPath::Follower), Query::Get(Arc::default()));
+    let why = "this node has no leader with a majority, or has not caught up; ask another node";
+    timeout(READY, read)
+        .await
+        .map_err(|_| Trouble::later("not_ready", why))??;
+    Ok(text("ok\n".to_string()))
 }
 
 /// `GET /metrics`.

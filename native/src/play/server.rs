@@ -46,6 +46,7 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
         .route("/v1/txn", any(forward))
         .route("/v1/openapi.json", any(forward))
         .route("/v1/watch", get(watch))
+        .route("/readyz", get(forward))
         .route("/v1/backup", get(forward_long));
     for path in ["/v1/kv", "/v1/leases", "/v1/sessions", "/v1/cluster"] {
         passed_on = passed_on

@@ -6,6 +6,7 @@ mod conditions;
 mod documented;
 mod http;
 mod leases;
+mod ready;
 mod transactions;
 mod watch;
 
