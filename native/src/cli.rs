@@ -5,6 +5,7 @@
 //! on standard output, even if the command fails. Commands that keep running print one on each line.
 
 mod backup;
+mod config;
 mod elect;
 mod endpoints;
 mod inspect;
@@ -28,7 +29,8 @@ mod words;
 pub use node::{cluster_id, member};
 
 use crate::play::{self, DEFAULT_PORT, PlayFlags};
-use clap::{Args, Parser, Subcommand};
+use clap::error::ErrorKind;
+use clap::{Args, CommandFactory, Parser, Subcommand};
 use endpoints::Endpoints;
 use output::{Failure, Kind, Output};
 use raftwerk_wire::client::ReadMode;
@@ -70,7 +72,11 @@ enum Verb {
     /// Start a cluster of real processes on this machine, with a page to watch and break it.
     Play(PlayFlags),
     /// Run one node of a cluster.
+    #[command(after_help = config::HELP)]
     Node(Box<node::NodeFlags>),
+    /// Show the flags that `node` would get, and where each value comes from.
+    #[command(after_help = config::HELP)]
+    Config(config::ConfigFlags),
     /// Set a key.
     #[command(after_help = WRITE_HELP)]
     Put(Box<kv::PutFlags>),
@@ -189,13 +195,19 @@ fn read_mode(name: &str) -> Result<ReadMode, String> {
 /// Runs the command of this process to its end.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
+    let words: Vec<_> = std::env::args_os().collect();
+    let settings = match config::Settings::read(Cli::command(), &words) {
+        Ok(settings) => settings,
+        Err(why) => return refused(&clap::Error::raw(ErrorKind::InvalidValue, why + "\n")),
+    };
+    let cli = match Cli::try_parse_from(words.into_iter().chain(settings.words())) {
         Ok(cli) => cli,
         Err(error) => return refused(&error),
     };
     match cli.command {
         Verb::Play(flags) => serve("play", play::run(flags)),
         Verb::Node(flags) => serve("node", node::run(*flags)),
+        Verb::Config(flags) => output::print(Ok(settings.show()), flags.json, Kind::Question),
         Verb::Put(flags) => ask(&flags.reach, Kind::Change, async |to| {
             kv::put(to, &flags).await
         }),

@@ -19,6 +19,9 @@ use tokio::task::spawn_blocking;
 /// Flags of `raftwerk node`.
 #[derive(Debug, Args)]
 pub struct NodeFlags {
+    /// A TOML file with values for the other flags.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
     /// Id of this node: one of those in --initial-cluster or, to join a cluster, one that was never
     /// used. Not needed to restart a node: its data directory knows it.
     #[arg(long, value_name = "N")]

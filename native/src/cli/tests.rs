@@ -1,7 +1,6 @@
 //! What the command line takes and refuses.
 
 use super::*;
-use clap::CommandFactory;
 use raftwerk_wire::client::MemberChange;
 use std::path::Path;
 

@@ -9,6 +9,7 @@
 mod rig;
 
 mod between;
+mod config;
 mod lease;
 mod lock;
 mod manual;

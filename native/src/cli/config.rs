@@ -1,0 +1,196 @@
+//! The flags of a node from three sources: the command line before the environment before a file.
+//!
+//! Values of the other two sources are appended to the command line. So every flag of `node` can be
+//! set in all three ways, and one parser checks them.
+
+mod file;
+
+use super::node::NodeFlags;
+use super::output::Output;
+use clap::parser::ValueSource;
+use clap::{Arg, Args, Command};
+use serde_json::{Map, json};
+use std::error::Error;
+use std::ffi::OsString;
+use std::path::Path;
+
+pub const HELP: &str = "\
+Every flag of a node can also be set in the environment, such as RAFTWERK_HEARTBEAT_MS=50, or in the
+TOML file of --config:
+  data = \"n1\"    # relative to the file
+  heartbeat-ms = 50
+  join = [\"host1:7001\", \"host2:7001\"]
+  lease-reads = true
+
+A flag overrides the environment, which overrides the file. `raftwerk config` shows the result.";
+
+/// The name of the flag that names the file.
+const CONFIG: &str = "config";
+
+/// Flags of `config`.
+#[derive(Debug, Args)]
+#[command(args = flags())]
+pub struct ConfigFlags {
+    /// Print JSON.
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// The values of all flags of a node. It is empty for other commands.
+#[derive(Debug, Default)]
+pub struct Settings(Vec<Setting>);
+
+#[derive(Debug)]
+struct Setting {
+    flag: Arg,
+    /// As on the command line; a switch is `true` or `false`.
+    value: Option<OsString>,
+    source: Source,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Source {
+    Flag,
+    Environment,
+    File,
+    Default,
+}
+
+/// The documented flags of `node`, none of them required.
+fn flags() -> Vec<Arg> {
+    let node = NodeFlags::augment_args(Command::new("node"));
+    let shown = node.get_arguments().filter(|flag| !flag.is_hide_set());
+    shown.map(|flag| flag.clone().required(false)).collect()
+}
+
+fn name(flag: &Arg) -> &str {
+    flag.get_long().unwrap_or_default()
+}
+
+impl Settings {
+    /// Reads all sources, if these words run `node` or `config`.
+    ///
+    /// # Errors
+    /// A value of the environment or of the file is wrong.
+    pub fn read(program: Command, words: &[OsString]) -> Result<Settings, String> {
+        // A flag that is missing may still come from another source.
+        let matches = program.ignore_errors(true).try_get_matches_from(words);
+        let matches = matches.unwrap_or_default();
+        let given = match matches.subcommand() {
+            // The nodes of `play` must not take over what is meant for another node.
+            _ if words.iter().any(|word| word == "--exit-with-parent") => {
+                return Ok(Self::default());
+            }
+            Some(("node" | "config", given)) => given,
+            _ => return Ok(Self::default()),
+        };
+        let mut settings = Settings::default();
+        for flag in flags() {
+            let id = flag.get_id().as_str();
+            let value = given
+                .get_raw(id)
+                .map(|raw| raw.collect::<Vec<_>>().join(",".as_ref()));
+            let source = match given.value_source(id) {
+                Some(ValueSource::CommandLine) => Source::Flag,
+                _ => Source::Default,
+            };
+            let variable = format!("RAFTWERK_{}", id.to_uppercase());
+            let mut setting = Setting {
+                flag,
+                value,
+                source,
+            };
+            if let Some(value) = std::env::var_os(&variable).filter(|value| !value.is_empty()) {
+                let offered = setting.offer(value, Source::Environment);
+                offered.map_err(|why| format!("{variable}: {why}"))?;
+            }
+            settings.0.push(setting);
+        }
+        if let Some(path) = settings.find(CONFIG).and_then(|file| file.value.clone()) {
+            let read = file::read(Path::new(&path), &mut settings);
+            read.map_err(|why| format!("{}: {why}", path.display()))?;
+        }
+        Ok(settings)
+    }
+
+    fn find(&mut self, wanted: &str) -> Option<&mut Setting> {
+        self.0.iter_mut().find(|one| name(&one.flag) == wanted)
+    }
+
+    /// What the environment and the file add to the command line.
+    pub fn words(&self) -> impl Iterator<Item = OsString> {
+        let added = self
+            .0
+            .iter()
+            .filter(|one| matches!(one.source, Source::Environment | Source::File));
+        added.filter_map(Setting::word)
+    }
+
+    /// `config`: each value with its source.
+    pub fn show(&self) -> Output {
+        let (mut all, mut lines) = (Map::new(), Vec::new());
+        for Setting {
+            flag,
+            value,
+            source,
+        } in &self.0
+        {
+            let source = match source {
+                Source::Flag => "flag",
+                Source::Environment => "environment",
+                Source::File => "file",
+                Source::Default => "default",
+            };
+            let (name, value) = (
+                name(flag),
+                value.as_ref().map(|text| text.to_string_lossy()),
+            );
+            all.insert(name.into(), json!({"value": value, "source": source}));
+            lines.push(format!(
+                "{name:21}{source:13}{}",
+                value.as_deref().unwrap_or("-")
+            ));
+        }
+        Output::line(all.into(), lines.join("\n"))
+    }
+}
+
+impl Setting {
+    /// Takes a value, unless an earlier source has set one. It is checked here, where the error can
+    /// still name its source.
+    fn offer(&mut self, value: OsString, source: Source) -> Result<(), String> {
+        if self.source != Source::Default {
+            return Ok(());
+        }
+        let alone = Arg::new("value")
+            .value_parser(self.flag.get_value_parser().clone())
+            .value_delimiter(self.flag.get_value_delimiter());
+        let words = ["".into(), "--".into(), value.clone()];
+        if let Err(error) = Command::new("").arg(alone).try_get_matches_from(words) {
+            let why = match error.source() {
+                _ if self.is_switch() => "it must be true or false".to_string(),
+                Some(why) => why.to_string(),
+                None => error.kind().to_string(),
+            };
+            return Err(format!(
+                "{value:?} is not valid for {}: {why}",
+                name(&self.flag)
+            ));
+        }
+        (self.value, self.source) = (Some(value), source);
+        Ok(())
+    }
+
+    fn is_switch(&self) -> bool {
+        !self.flag.get_action().takes_values()
+    }
+
+    fn word(&self) -> Option<OsString> {
+        let value = self.value.as_deref()?;
+        let flag = OsString::from(format!("--{}", name(&self.flag)));
+        if self.is_switch() {
+            return (value == "true").then_some(flag);
+        }
+        Some([&flag, value].join("=".as_ref()))
+    }
+}
