@@ -18,6 +18,7 @@ mod output;
 mod progress;
 mod record;
 mod recover;
+mod reference;
 mod restore;
 mod status;
 mod txn;
@@ -143,6 +144,17 @@ enum Verb {
         #[command(flatten)]
         reach: ClientFlags,
     },
+    /// Print a script with which a shell completes verbs and flags.
+    #[command(after_help = "For bash, add to ~/.bashrc: source <(raftwerk completion bash)")]
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages of all verbs.
+    Man {
+        /// Their folder, such as ~/.local/share/man/man1; it is created if missing.
+        dir: std::path::PathBuf,
+    },
 }
 
 const WRITE_HELP: &str = "\
@@ -256,6 +268,8 @@ pub fn main() -> ExitCode {
             let found = answer(&reach, async |to| status::status(to).await);
             checked(found, reach.json, check)
         }
+        Verb::Completion { shell } => reference::completion(Cli::command(), shell),
+        Verb::Man { dir } => reference::man(Cli::command(), &dir),
         Verb::Health { reach } => ask(&reach, Kind::Question, async |to| status::health(to).await),
     }
 }

@@ -13,6 +13,7 @@ mod config;
 mod lease;
 mod lock;
 mod manual;
+mod reference;
 mod running;
 mod txn;
 mod watch;
