@@ -63,7 +63,7 @@ pub use limits::{
     MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_OPERATIONS, MAX_REMEMBERED_BYTES, MAX_SESSIONS,
     MAX_TRANSACTION_BYTES, MAX_VALUE_BYTES,
 };
-pub use range::{Found, Keys, Order, Range};
+pub use range::{Keys, Order, Range, RangeResult};
 pub use session::SessionInfo;
 pub use store::{Page, Store};
 pub use transaction::{Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction};

@@ -64,7 +64,7 @@ pub enum Order {
 /// What was read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Found {
+pub struct RangeResult {
     /// The keys.
     pub items: Vec<KeyValue>,
     /// Whether the limit has left out others.

@@ -8,7 +8,7 @@
 use crate::answer::KeyValue;
 use crate::command::{CommandError, Payload, check_key, check_value};
 use crate::limits::{MAX_ALL_OPERATIONS, MAX_OPERATIONS, MAX_TRANSACTION_BYTES};
-use crate::range::{Found, Keys, Range};
+use crate::range::{Keys, Range, RangeResult};
 
 /// Compares keys, and executes one of two lists of operations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -108,7 +108,7 @@ pub enum OperationAnswer {
         /// The revision of the store at this operation.
         revision: u64,
         /// What was read.
-        found: Found,
+        found: RangeResult,
     },
     /// A key was set.
     Put {

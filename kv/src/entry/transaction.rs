@@ -8,7 +8,7 @@ use super::{read_key, read_value};
 use crate::answer::KeyValue;
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::command::Payload;
-use crate::range::{Found, Keys, Order, Range};
+use crate::range::{Keys, Order, Range, RangeResult};
 use crate::transaction::{
     Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction, room_inside,
 };
@@ -276,7 +276,7 @@ pub(super) fn read_answers(
         answers.push(match from.byte()? {
             0 => OperationAnswer::Range {
                 revision: from.number()?,
-                found: Found {
+                found: RangeResult {
                     items: read_items(from)?,
                     more: from.flag("rest flag")?,
                     count: from.number()?,

@@ -7,7 +7,7 @@ use crate::answer::{KeyValue, StoreError};
 use crate::command::Payload;
 use crate::history::{Change, Changes, Compacted};
 use crate::leases::KeySet;
-use crate::range::{Found, Keys, Order, Range};
+use crate::range::{Keys, Order, Range, RangeResult};
 use crate::table::Rows;
 use crate::versions::Revision;
 
@@ -53,7 +53,7 @@ impl Store {
     ///
     /// # Errors
     /// The revision is compacted, or in the future.
-    pub fn read(&self, range: &Range) -> Result<Found, StoreError> {
+    pub fn read(&self, range: &Range) -> Result<RangeResult, StoreError> {
         let revision = match range.revision {
             0 => self.revision,
             revision => revision,
@@ -171,12 +171,12 @@ impl Store {
     }
 
     /// Reads keys at a revision that is known.
-    pub(super) fn read_at(&self, range: &Range, revision: u64) -> Found {
+    pub(super) fn read_at(&self, range: &Range, revision: u64) -> RangeResult {
         let count = self.count(&range.keys, revision);
         if range.count_only {
-            return Found {
+            return RangeResult {
                 count,
-                ..Found::default()
+                ..RangeResult::default()
             };
         }
         let limit = match range.limit {
@@ -202,7 +202,7 @@ impl Store {
             let empty = Payload::default();
             items.iter_mut().for_each(|item| item.value = empty.clone());
         }
-        Found { items, more, count }
+        RangeResult { items, more, count }
     }
 
     /// How many keys the interval contained at a revision.

@@ -5,7 +5,7 @@
 use super::{Batch, Store};
 use crate::answer::{Answer, KeyValue, StoreError};
 use crate::command::Payload;
-use crate::range::{Found, Keys, Range};
+use crate::range::{Keys, Range, RangeResult};
 use crate::transaction::{Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction};
 
 /// A transaction that cannot fail any more.
@@ -16,7 +16,7 @@ struct Plan {
 
 enum Step {
     /// The past was read when the plan was made: nothing can change it.
-    Found(Found),
+    Result(RangeResult),
     Range(Range),
     Put(Put),
     Delete {
@@ -64,7 +64,7 @@ impl Store {
         };
         let steps = branch.into_iter().map(|operation| {
             Ok(match operation {
-                Operation::Range(range) if range.revision > 0 => Step::Found(self.read(&range)?),
+                Operation::Range(range) if range.revision > 0 => Step::Result(self.read(&range)?),
                 Operation::Range(range) => Step::Range(range),
                 Operation::Put(put) => {
                     self.check_put(&put)?;
@@ -104,7 +104,7 @@ impl Store {
     fn carry_out(&mut self, batch: &mut Batch, plan: Plan) -> Vec<OperationAnswer> {
         let steps = plan.steps.into_iter();
         let answers = steps.map(|step| match step {
-            Step::Found(found) => OperationAnswer::Range {
+            Step::Result(found) => OperationAnswer::Range {
                 revision: self.revision,
                 found,
             },

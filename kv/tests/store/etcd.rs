@@ -3,9 +3,9 @@
 //! and K for compaction.
 
 use raftwerk_kv::{
-    Answer, Change, Command, CommandError, Compare, Found, KeyValue, Keys, MAX_LEASE_SECONDS,
-    MAX_OPERATIONS, Operation, OperationAnswer, Order, Put, Range, Relation, Request, Store,
-    StoreError, Target, Transaction,
+    Answer, Change, Command, CommandError, Compare, KeyValue, Keys, MAX_LEASE_SECONDS,
+    MAX_OPERATIONS, Operation, OperationAnswer, Order, Put, Range, RangeResult, Relation, Request,
+    Store, StoreError, Target, Transaction,
 };
 
 use crate::{Log, bytes, item};
@@ -83,7 +83,7 @@ impl Log {
         }
     }
 
-    fn read(&self, range: Range) -> Found {
+    fn read(&self, range: Range) -> RangeResult {
         self.store.read(&range).expect("a revision that is kept")
     }
 
@@ -118,7 +118,7 @@ fn empty() -> Log {
 #[test]
 fn r1_an_empty_store_is_at_revision_1() {
     let log = empty();
-    assert_eq!(log.read(Range::of(Keys::all())), Found::default());
+    assert_eq!(log.read(Range::of(Keys::all())), RangeResult::default());
     assert_eq!(log.store.revision(), 1);
 }
 

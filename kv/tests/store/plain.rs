@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use raftwerk_kv::{
-    Answer, Change, Command, Compare, Expect, Found, KeyValue, Keys, Operation, OperationAnswer,
-    Order, Payload, Put, Range, Relation, Request, Store, StoreError, Target, Transaction,
+    Answer, Change, Command, Compare, Expect, KeyValue, Keys, Operation, OperationAnswer, Order,
+    Payload, Put, Range, RangeResult, Relation, Request, Store, StoreError, Target, Transaction,
 };
 
 use crate::Log;
@@ -199,7 +199,7 @@ impl Plain {
         before
     }
 
-    fn read(&self, range: &Range) -> Result<Found, StoreError> {
+    fn read(&self, range: &Range) -> Result<RangeResult, StoreError> {
         let newest = self.revision();
         let revision = if range.revision == 0 {
             newest
@@ -247,7 +247,7 @@ impl Plain {
                 .iter_mut()
                 .for_each(|item| item.value = Payload::default());
         }
-        Ok(Found { items, more, count })
+        Ok(RangeResult { items, more, count })
     }
 
     fn holds(&self, compare: &Compare) -> bool {

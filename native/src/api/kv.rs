@@ -56,7 +56,7 @@ pub async fn get(State(server): State<Arc<Server>>, request: Request<Body>) -> A
     let age = found.age_ms.filter(|_| path.is_none());
     let item = match found.result {
         QueryResult::Item(item) => item,
-        QueryResult::Found(past) => past.map_err(refused)?.items.pop(),
+        QueryResult::Range(past) => past.map_err(refused)?.items.pop(),
         _ => return Err(Trouble::wrong_result()),
     };
     let Some(item) = item else {
@@ -116,7 +116,7 @@ pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> 
     };
     let page = match found.result {
         QueryResult::Page(page) => page,
-        QueryResult::Found(read) => {
+        QueryResult::Range(read) => {
             let read = read.map_err(refused)?;
             Page {
                 items: read.items,

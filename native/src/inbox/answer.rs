@@ -3,7 +3,7 @@
 use crate::members::Objection;
 use crate::watches::{WatchRefusal, Watcher};
 use raftwerk_core::{Members, Outcome, Refusal};
-use raftwerk_kv::{Answer, Found, KeyValue, Lease, Page, Store, StoreError};
+use raftwerk_kv::{Answer, KeyValue, Lease, Page, RangeResult, Store, StoreError};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::lease::LeaseList;
 use raftwerk_wire::view::NodeView;
@@ -109,7 +109,7 @@ pub enum QueryResult {
     /// A page of keys.
     Page(Page),
     /// Keys at a revision, or why it cannot be read.
-    Found(Result<Found, StoreError>),
+    Range(Result<RangeResult, StoreError>),
     /// The lease that is kept alive; `None`: it has ended.
     Kept(Option<Lease>),
     /// A lease; `None`: it has ended.

@@ -13,8 +13,8 @@
 
 use crate::shared::SharedList;
 use raftwerk_kv::{
-    Answer, Command, Compare, Expect, Found, KeyValue, Keys, MAX_SESSIONS, Operation,
-    OperationAnswer, Payload, Relation, Request, SessionTag, Store, Target, Transaction,
+    Answer, Command, Compare, Expect, KeyValue, Keys, MAX_SESSIONS, Operation, OperationAnswer,
+    Payload, RangeResult, Relation, Request, SessionTag, Store, Target, Transaction,
 };
 use std::collections::BTreeMap;
 
@@ -172,7 +172,7 @@ impl Oracle {
             }
             Operation::Range(range) => {
                 let items: Vec<KeyValue> = self.one(&range.keys).cloned().into_iter().collect();
-                let found = Found {
+                let found = RangeResult {
                     count: items.len() as u64,
                     more: false,
                     items,

@@ -49,7 +49,7 @@ impl EventLoop {
                 after,
                 limit,
             } => QueryResult::Page(self.store.range(prefix, after.as_deref(), *limit)),
-            Query::Range(range) => QueryResult::Found(self.store.read(range)),
+            Query::Range(range) => QueryResult::Range(self.store.read(range)),
             Query::KeepAlive(lease) => {
                 let lease = self.store.lease(*lease);
                 QueryResult::Kept(lease.filter(|one| self.deadlines.keep(*one, clock::now())))
