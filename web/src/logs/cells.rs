@@ -26,8 +26,8 @@ const SNAPSHOT: f64 = 64.0;
 const COMMITTED: f64 = 90.0;
 /// An audience sees no smaller cells than this many times the usual ones, and no larger ones.
 const LARGE: (f64, f64) = (1.35, 2.4);
-/// In a low frame they shrink this far, so that every log is in sight.
-const SMALLEST: f64 = 0.6;
+/// In a low frame they shrink this far before the logs are scrolled.
+const SMALLEST: f64 = 0.8;
 /// Cells drawn beyond what is in sight.
 const MARGIN: u64 = 20;
 /// Most positions the grid spans; browsers have a longest element.
