@@ -114,6 +114,10 @@ pub fn update(view: &mut NodeView, event: &Event) -> bool {
         }
         _ => return false,
     };
+    // A node that takes part in a new term no longer waits to be let in.
+    if event.term.0 > view.term {
+        view.outside = None;
+    }
     view.term = event.term.0;
     true
 }

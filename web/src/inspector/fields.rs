@@ -120,9 +120,6 @@ pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
             format!("{lost}; no votes until they are back"),
         ));
     }
-    if let Some(why) = &view.outside {
-        fields.push(field("out", why.clone()));
-    }
     if let Some(why) = &view.fenced {
         fields.push(field("stopped", why.clone()));
     }

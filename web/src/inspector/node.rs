@@ -39,6 +39,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
     memory.take(id, step, [&disk, &memory_only, &belong]);
     html! { <>
         { header(props, card, view) }
+        if let Some(why) = &view.outside { <p class="empty"><b>{ "Out: " }</b>{ why }</p> }
         <div class="two-columns">
             <div class="durable">
                 <h3>{ "Durable" }</h3>
