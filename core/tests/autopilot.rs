@@ -218,3 +218,34 @@ fn a_policy_that_makes_no_sense_keeps_a_node_from_starting() {
     let disk = Durable::bootstrap(&Members::of_voters([NodeId(1)]));
     assert!(Raft::boot(wrong, disk, Time(0)).is_err());
 }
+
+#[test]
+fn a_leader_shows_the_health_of_its_peers_and_its_last_decision() {
+    let mut c = led(5);
+    alone(&mut c, 5);
+    c.run(Policy::demo(5).stable_after);
+    assert_eq!(decided(&c, 1), [], "health counts from the first heartbeat");
+    assert!(c.view(2).autopilot().is_none());
+    let health = c.view(1).autopilot().expect("it leads").health();
+    let silent: Vec<_> = health
+        .map(|(node, health)| (node.0, health.silent.is_some()))
+        .collect();
+    assert_eq!(silent, [(2, false), (3, false), (4, false), (5, true)]);
+    c.run(config(1).timing.heartbeat);
+    let pilot = c.view(1).autopilot().expect("it leads");
+    let (at, decision) = pilot.last().expect("S4 is promoted");
+    assert_eq!((*at, vec![decision.reason]), (c.now, decided(&c, 1)));
+}
+
+#[test]
+fn the_autopilot_decides_nothing_during_a_transfer() {
+    let mut c = led(5);
+    c.run(Policy::demo(5).stable_after);
+    alone(&mut c, 2);
+    c.transfer(1, 1, Some(2)).expect("taken");
+    c.run(Span::millis(100));
+    assert_eq!(decided(&c, 1), []);
+    c.cut.clear();
+    c.run(config(1).timing.transfer_limit);
+    assert_eq!(decided(&c, 1).len(), 1, "the transfer was given up");
+}

@@ -343,3 +343,12 @@ fn what_makes_no_sense_as_a_policy_is_named() {
         nonsense.wrong(&server)
     );
 }
+
+#[test]
+fn no_voter_is_replaced_while_only_two_of_five_answer() {
+    let mut scene = Scene::new(Policy::demo(5), members(&[1, 2, 3, 4, 5], &[6]));
+    scene.silent.extend([3, 4, 5]);
+    assert_eq!(scene.run(Span::millis(5_000)), None);
+    scene.silent.remove(&3);
+    assert!(scene.look().is_some(), "three are a majority");
+}
