@@ -275,4 +275,17 @@ mod tests {
             "late echoes take nothing back"
         );
     }
+
+    #[test]
+    fn rounds_are_kept_an_eighth_of_a_heartbeat_apart_and_for_one_timeout() {
+        let timing = Config::demo(NodeId(1), ClusterId(1), 1).timing;
+        let second = Time(timing.heartbeat.0 / 8);
+        for (late, first) in [(0, Some(Time(0))), (1, None)] {
+            let mut lease = Lease::new(Time(0), Time(0), &[]);
+            lease.begin(Round(2), second, &timing);
+            lease.begin(Round(3), second + timing.election_max + Span(late), &timing);
+            assert_eq!(lease.round_start(Round(2)), Some(second));
+            assert_eq!(lease.round_start(Round(1)), first);
+        }
+    }
 }

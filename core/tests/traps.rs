@@ -8,6 +8,7 @@ mod disk;
 mod door;
 mod elections;
 mod flow;
+mod lease_ends;
 mod leases;
 mod links;
 mod log;

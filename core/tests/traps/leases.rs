@@ -4,12 +4,12 @@ use crate::kit::*;
 use raftwerk_core::trace::{FallBack, Kind, ReadProof, Role, Silence, VoteRefusal};
 use raftwerk_core::*;
 
-fn leases(config: &mut Config) {
+pub fn leases(config: &mut Config) {
     config.switches.lease_reads = true;
 }
 
 /// S1 leads at 10 s, and all know that "x" is committed at 3.
-fn with_x(size: u64) -> Cluster {
+pub fn with_x(size: u64) -> Cluster {
     let mut c = Cluster::with(size, leases);
     c.now = Time(10_000_000);
     c.elect(1);
@@ -18,11 +18,11 @@ fn with_x(size: u64) -> Cluster {
     c
 }
 
-fn timing() -> Timing {
+pub fn timing() -> Timing {
     config(1).timing
 }
 
-fn has_lease(c: &Cluster, id: u64) -> bool {
+pub fn has_lease(c: &Cluster, id: u64) -> bool {
     c.view(id).lease().is_some_and(|end| end > c.now)
 }
 
@@ -394,4 +394,15 @@ fn m4_a_lease_needs_both_halves() {
     c.heartbeat(1);
     c.settle();
     assert!(has_lease(&c, 1));
+}
+
+#[test]
+fn a_voter_repeats_its_vote_during_the_silence_that_the_vote_began() {
+    let mut c = Cluster::with(3, leases);
+    c.now = Time(10_000_000);
+    for _ in 0..2 {
+        c.mail.clear();
+        c.forge(2, 1, 1, vote((0, 1)));
+        assert!(c.on_the_way(1, 2, |body| *body == vote_reply(true)));
+    }
 }
