@@ -290,3 +290,64 @@ fn d2_a_fenced_node_tells_no_mark() {
     c.forge(2, 3, 1, Body::ReadMark { request: 5 });
     assert!(c.mail.is_empty());
 }
+
+/// S2 reads and learns of position 4, which only S1 has. Nothing is on the way.
+fn waiting_for_4() -> Cluster {
+    let mut c = Cluster::with(3, |config| config.limits.open_reads = 1);
+    c.elect(1);
+    c.commit_all(1, &["x"]);
+    c.propose(1, 1, "y").expect("accepted");
+    c.mail.clear();
+    quorum_read(&mut c, 2, 1);
+    c.settle();
+    assert_eq!(c.view(2).reads()[0].index, Some(Index(4)));
+    c
+}
+
+fn is_read_index(body: &Body) -> bool {
+    matches!(body, Body::ReadIndex { .. })
+}
+
+#[test]
+fn a_quorum_read_that_waits_for_a_commit_counts_as_open() {
+    let mut c = waiting_for_4();
+    assert_eq!(c.read(2, 2, ReadPath::Quorum), Err(Refusal::Overloaded));
+}
+
+#[test]
+fn a_waiting_quorum_read_wakes_the_host_after_a_heartbeat_to_ask_the_leader() {
+    let mut c = waiting_for_4();
+    let heartbeat = config(2).timing.heartbeat;
+    assert_eq!(c.node(2).raft.deadline(), c.now + heartbeat);
+    c.wait(heartbeat);
+    assert!(c.on_the_way(2, 1, is_read_index));
+    assert!(c.node(2).raft.deadline() > c.now);
+}
+
+#[test]
+fn a_waiting_quorum_read_asks_the_next_leader_too() {
+    let mut c = waiting_for_4();
+    c.wait(config(2).timing.heartbeat);
+    c.forge(3, 2, 2, heartbeat(2, 1, (1, 3), 3));
+    assert!(c.on_the_way(2, 3, is_read_index));
+}
+
+#[test]
+fn a_quorum_read_waits_two_election_timeouts_for_a_commit() {
+    let mut c = waiting_for_4();
+    c.wait(Span(2 * config(2).timing.election_max.0 - 1));
+    assert_eq!(c.node(2).reads, []);
+    c.wait(Span(1));
+    assert_eq!(c.node(2).reads, [(Ticket(1), Err(Refusal::TimedOut))]);
+}
+
+#[test]
+fn a_quorum_read_that_waits_only_for_the_disk_does_not_ask_the_leader() {
+    let mut c = waiting_for_4();
+    c.slow.insert(2);
+    c.forge(1, 2, 1, append(1, 1, (1, 3), &[(1, 4)], 4));
+    c.wait(config(2).timing.heartbeat);
+    assert!(!c.on_the_way(2, 1, is_read_index));
+    c.complete_writes(2);
+    assert_eq!(c.node(2).reads, [(Ticket(1), Ok(Index(4)))]);
+}

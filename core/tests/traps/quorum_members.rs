@@ -202,3 +202,12 @@ fn m4_quorum_reads_need_both_halves() {
     c.settle();
     assert_eq!(c.node(4).reads[1..], [(Ticket(2), Ok(Index(1)))]);
 }
+
+#[test]
+fn a_quorum_read_without_committed_members_or_a_leader_pauses_for_two_heartbeats() {
+    let mut c = Cluster::new(3);
+    quorum_read(&mut c, 2, 1);
+    assert!(fell_back(&c, 2));
+    let pause = Span(2 * config(2).timing.heartbeat.0);
+    assert_eq!(c.node(2).raft.deadline(), c.now + pause);
+}

@@ -252,3 +252,46 @@ fn l3_a_round_that_was_never_begun_confirms_nothing() {
     c.forge(2, 1, 1, append_reply(1, sent, accepted(3)));
     assert_eq!(c.node(1).reads, [(Ticket(9), Ok(Index(3)))]);
 }
+
+/// S2 has a confirmed read at the committed position 3, which its disk lacks.
+fn confirmed_before_the_disk() -> Cluster {
+    let mut c = Cluster::with(3, |config| config.limits.open_reads = 1);
+    c.elect(1);
+    c.slow.insert(2);
+    c.commit_all(1, &["x"]);
+    c.forge(1, 2, 1, heartbeat(1, 2, (1, 3), 3));
+    c.read(2, 1, ReadPath::Follower).expect("taken");
+    c.settle();
+    assert_eq!(c.view(2).reads()[0].index, Some(Index(3)));
+    c
+}
+
+#[test]
+fn a_confirmed_read_counts_as_open_until_it_is_served() {
+    let mut c = confirmed_before_the_disk();
+    assert_eq!(c.read(2, 2, ReadPath::Follower), Err(Refusal::Overloaded));
+    c.complete_writes(2);
+    assert_eq!(c.read(2, 2, ReadPath::Follower), Ok(()));
+}
+
+#[test]
+fn a_read_at_a_committed_position_outlives_the_leader_but_not_a_fence() {
+    let mut c = confirmed_before_the_disk();
+    c.time_out(2);
+    c.complete_writes(2);
+    assert_eq!(c.node(2).reads, [(Ticket(1), Ok(Index(3)))]);
+    let mut c = confirmed_before_the_disk();
+    c.feed(2, [Input::Forgot]);
+    assert_eq!(c.node(2).reads, [(Ticket(1), Err(Refusal::Fenced))]);
+}
+
+#[test]
+fn a_leader_at_its_limit_of_reads_refuses_those_of_followers() {
+    let mut c = Cluster::with(3, |config| config.limits.open_reads = 1);
+    c.elect(1);
+    let refusal = |body: &Body| matches!(body, Body::ReadIndexReply { index: None, .. });
+    for (from, refused) in [(2, false), (3, true)] {
+        c.forge(from, 1, 1, Body::ReadIndex { request: 5 });
+        assert_eq!(c.on_the_way(1, from, refusal), refused);
+    }
+}
