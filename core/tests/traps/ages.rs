@@ -190,3 +190,40 @@ fn l14_who_decides_alone_is_never_old() {
     c.now = c.now + Span::millis(30);
     assert!(age(&c, 1) >= Some(Span::millis(30)), "x is not applied");
 }
+
+#[test]
+fn the_age_falls_as_soon_as_the_state_machine_catches_up() {
+    let mut c = at_work();
+    c.fast_apply = false;
+    c.propose(1, 1, "x").expect("accepted");
+    c.run(Span::millis(300));
+    assert!(age(&c, 2).expect("known") >= Span::millis(300));
+    c.finish_apply(2);
+    assert!(age(&c, 2).expect("known") <= two_heartbeats());
+}
+
+#[test]
+fn a_leader_sends_each_proof_once() {
+    let mut c = at_work();
+    let proves =
+        |body: &Body| matches!(body, Body::Append { standing, .. } if standing.0.is_some());
+    for sent in [true, false] {
+        c.heartbeat(1);
+        assert_eq!(c.on_the_way(1, 2, proves), sent);
+        c.mail.clear();
+    }
+}
+
+/// Otherwise no proof would ever match on a link that is slower than the heartbeats.
+#[test]
+fn a_follower_repeats_its_token_until_a_proof_names_it() {
+    let mut c = Cluster::new(3);
+    let [first, second] = [1, 2].map(|round| {
+        c.forge(1, 2, 1, heartbeat(1, round, (0, 1), 0));
+        match c.mail.pop().expect("a reply").body {
+            Body::AppendReply { token, .. } => token,
+            other => panic!("{other:?}"),
+        }
+    });
+    assert_eq!(first, second);
+}
