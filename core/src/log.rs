@@ -340,4 +340,33 @@ mod tests {
         let left = log.membership().expect("there is one");
         assert_eq!((left.index(), &left.members), (Index(1), &voters_up_to(3)));
     }
+
+    #[test]
+    #[should_panic(expected = "a range lies inside the log")]
+    fn a_trimmed_entry_cannot_be_read() {
+        let mut log = log(&[1, 1, 1]);
+        log.trim(Index(2));
+        let _ = log.range(Index(2), Index(3));
+    }
+
+    #[test]
+    #[should_panic(expected = "what is cut is in the log")]
+    fn a_trimmed_entry_cannot_be_cut() {
+        let mut log = log(&[1, 1, 1]);
+        log.trim(Index(2));
+        log.cut(Index(2));
+    }
+
+    #[test]
+    fn a_membership_in_both_snapshot_and_log_is_not_its_own_predecessor() {
+        let (id, members) = (LogId::new(1, 2), voters_up_to(3));
+        let snapshot = SnapshotMeta {
+            last: id,
+            membership: Membership { id, members },
+            ..SnapshotMeta::default()
+        };
+        let log = Log::restore(Some(&snapshot), vec![noop(1, 1), naming(1, 2, 3)]).unwrap();
+        assert_eq!(log.membership(), Some(&snapshot.membership));
+        assert_eq!(log.membership_before(), None);
+    }
 }

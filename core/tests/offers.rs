@@ -346,3 +346,80 @@ fn the_newest_snapshot_is_sent() {
     let offered = |body: &Body| matches!(body, Body::SnapshotOffer { meta: m, .. } if **m == meta);
     assert!(c.on_the_way(1, 3, offered));
 }
+
+#[test]
+fn a_snapshot_is_large_above_16_mib() {
+    for (bytes, base) in [(16 << 20, 6), ((16 << 20) + 1, 3)] {
+        let mut c = sending();
+        c.commit_all(1, &["e", "f", "g"]);
+        c.snapshot_of(1, bytes);
+        assert_eq!(c.view(1).base().index, Index(base));
+    }
+}
+
+#[test]
+fn no_entries_are_kept_for_a_peer_that_was_silent_for_an_election_timeout() {
+    for (early, base) in [(1, 3), (0, 4)] {
+        let mut c = sending();
+        c.commit_all(1, &["e"]);
+        c.now = c.now + config(1).timing.election_max - Span(early);
+        c.snapshot(1);
+        assert_eq!(c.view(1).base().index, Index(base));
+    }
+}
+
+#[test]
+fn no_entries_are_kept_for_a_peer_whose_next_entry_is_already_trimmed() {
+    let mut c = sending();
+    for texts in [&["e", "f", "g"][..], &["h"]] {
+        c.commit_all(1, texts);
+        let taken = c.snapshot(1);
+        assert_eq!(c.view(1).base(), taken.last);
+    }
+}
+
+#[test]
+fn the_log_is_trimmed_up_to_a_snapshot_on_its_way_and_no_further() {
+    let mut c = Cluster::with(5, |config| config.limits.retained_entries = 2);
+    c.elect(1);
+    c.partition(&[4, 5], &[1]);
+    c.commit_all(1, &["a", "b", "c", "d"]);
+    let sent = c.snapshot(1).last;
+    c.cut.clear();
+    c.fast_streams = false;
+    c.beat(1);
+    assert_eq!(c.streams.len(), 2);
+    for texts in [&["e"][..], &["f", "g"]] {
+        c.commit_all(1, texts);
+        c.snapshot(1);
+    }
+    assert_eq!(c.view(1).base(), sent);
+    let trimmed = Kind::Trimmed {
+        base: sent,
+        removed: 1,
+        kept_for: Some(NodeId(4)),
+    };
+    assert!(c.saw(1, |kind| *kind == trimmed));
+}
+
+#[test]
+fn trimming_does_not_slow_down_a_peer_that_has_everything() {
+    let (c, _) = behind();
+    assert_eq!(c.peer(1, 2).pace, Pace::Replicate);
+}
+
+#[test]
+fn a_peer_that_has_the_last_trimmed_entry_gets_no_snapshot() {
+    // The leader knows that from an acknowledgement, or from the hint of the refusal.
+    for (durable, hint) in [(Index(6), 3), (Index(3), 6)] {
+        let (mut c, taken) = behind();
+        let received = taken.last.index;
+        let result = AppendResult::Accepted { durable, received };
+        c.forge(3, 1, 1, append_reply(1, 1, result));
+        c.propose(1, 1, "e").expect("accepted");
+        c.propose(1, 2, "f").expect("accepted");
+        c.forge(3, 1, 1, append_reply(1, 1, refused((1, 7), (1, hint))));
+        let peer = c.peer(1, 3);
+        assert_eq!((peer.pace, peer.next), (Pace::Probe, Index(7)));
+    }
+}

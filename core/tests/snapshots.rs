@@ -1,7 +1,7 @@
 //! Snapshots and compaction, by the ids of the traps (S, and R5, R6, R22, E18 as far as they touch
 //! snapshots). Paper 7, thesis 5.
 
-use crate::kit::{Cluster, Files, Input, no_tail, noop};
+use crate::kit::{Cluster, Files, Input, append, no_tail, noop};
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_core::*;
 
@@ -328,4 +328,34 @@ fn s6_a_snapshot_names_the_members_at_its_end() {
     assert!(newest != before && c.view(1).commit() < c.view(1).last().index);
     let meta = c.node(1).raft.snapshot_meta(c.view(1).applied());
     assert_eq!(meta.map(|meta| meta.membership), before);
+}
+
+#[test]
+fn a_node_refuses_to_start_from_a_snapshot_that_covers_no_entry() {
+    let mut empty = meta(0, 0);
+    empty.membership.id = LogId::ORIGIN;
+    let error = boot(disk(empty, Vec::new())).expect_err("refused");
+    assert_eq!(
+        error.to_string(),
+        "the data on disk is inconsistent: the snapshot that ends at 0:0 is invalid"
+    );
+}
+
+#[test]
+fn a_log_that_holds_only_the_last_entry_of_the_snapshot_is_not_cut_at_start() {
+    for (index, cut) in [(4, true), (5, false)] {
+        let disk = disk(meta(1, 5), vec![noop(1, index)]);
+        let mut raft = Raft::boot(config(1), disk, Time(0)).expect("boots");
+        assert_eq!(matches!(raft.poll(), Some(Output::Write(_))), cut);
+    }
+}
+
+#[test]
+fn an_entry_that_contradicts_the_end_of_the_snapshot_stops_the_node() {
+    let mut c = Cluster::with(3, no_tail);
+    c.elect(1);
+    c.commit_all(1, &["a"]);
+    assert_eq!(c.snapshot(2).last, LogId::new(1, 3));
+    c.forge(3, 2, 2, append(2, 1, (1, 2), &[(2, 3)], 0));
+    assert_eq!(c.node(2).fenced, Some(Fence::CommittedCut));
 }

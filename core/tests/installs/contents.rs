@@ -190,3 +190,23 @@ fn a_leader_needs_no_snapshot() {
     assert_eq!(c.node(2).discarded, [taken]);
     assert_eq!(c.view(2).role(), Role::Leader);
 }
+
+#[test]
+fn a_snapshot_that_is_newer_than_the_term_of_its_sender_is_discarded() {
+    let (mut c, taken) = behind();
+    let state = c.node(1).applied.clone();
+    c.stage(3, 0, &taken, &state);
+    assert_eq!(c.node(3).installed, []);
+    assert_eq!(c.node(3).discarded, [taken]);
+}
+
+#[test]
+fn an_install_does_not_count_trimmed_entries_as_removed() {
+    let (mut c, taken) = behind();
+    c.snapshot(3);
+    c.forge(1, 3, 1, append(1, 1, (1, 3), &[(1, 4)], 3));
+    let state = c.node(1).applied.clone();
+    c.stage(3, 1, &taken, &state);
+    let one = |kind: &Kind| matches!(kind, Kind::InstallingSnapshot { removed: 1, .. });
+    assert!(c.saw(3, one));
+}

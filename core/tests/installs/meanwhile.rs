@@ -154,3 +154,21 @@ fn e16_nobody_campaigns_while_it_installs_and_a_candidate_stops() {
     assert_eq!(c.view(3).role(), Role::Follower);
     assert_eq!(c.node(3).installed, [taken]);
 }
+
+#[test]
+fn a_leader_discards_even_a_snapshot_that_is_ahead_of_its_log() {
+    let (mut c, mut ahead) = behind();
+    ahead.last.index = Index(20);
+    c.stage(1, 1, &ahead, &[]);
+    assert_eq!(c.leaders(), [1]);
+    assert_eq!(c.node(1).discarded, [ahead]);
+}
+
+#[test]
+fn entries_are_applied_while_a_staged_snapshot_waits_for_its_term() {
+    let (mut c, taken) = behind();
+    c.stage(2, 2, &taken, &[]);
+    c.commit_all(1, &["e"]);
+    assert_eq!(c.view(2).staged(), Some(&taken));
+    assert_eq!(c.commands(2), ["a", "b", "c", "d", "e"]);
+}

@@ -154,3 +154,16 @@ fn a_newer_staged_snapshot_takes_the_place_of_one_that_waits() {
     assert_eq!(c.node(3).installed, [second]);
     assert_eq!(c.node(3).applied, newer);
 }
+
+#[test]
+fn the_write_before_an_install_does_not_answer_the_offer() {
+    let (mut c, taken) = behind();
+    c.fast_disk = false;
+    c.forge(1, 3, 1, append(1, 1, (1, 3), &[(1, 4)], 3));
+    let state = c.node(1).applied.clone();
+    c.stage(3, 1, &taken, &state);
+    c.complete_write(3);
+    assert_eq!(replies(&c, 3), []);
+    c.complete_write(3);
+    assert_eq!(replies(&c, 3), [taken.last.index]);
+}
