@@ -311,3 +311,26 @@ fn r4_a_node_added_again_starts_with_a_new_lane() {
     c.run(Span::millis(200));
     assert_eq!(matched(&c), Some(c.view(1).last().index));
 }
+
+#[test]
+fn a_new_leader_notifies_a_node_whose_removal_it_commits() {
+    let mut c = Cluster::with(4, |config| config.switches.stickiness = false);
+    c.elect(1);
+    c.reconfigure(1, 1, &voters(&[1, 2, 3])).expect("taken");
+    c.deliver_if(to(&[2, 3]));
+    c.mail.clear();
+    c.elect(2);
+    assert_eq!(c.node(4).removed, 1);
+}
+
+/// An echo of the same round may answer an append that left before the commit.
+#[test]
+fn a_removed_node_is_served_until_it_echoes_a_round_after_the_commit() {
+    let mut c = led(4);
+    c.reconfigure(1, 1, &voters(&[1, 2, 3])).expect("taken");
+    c.settle();
+    c.heartbeat(1);
+    assert!(committed(&c, 1, 1) && c.view(1).sends_removal_notices());
+    c.settle();
+    assert!(!c.view(1).sends_removal_notices());
+}

@@ -2,7 +2,7 @@
 //! learns of its removal.
 
 use super::*;
-use crate::kit::{no_tail, pre_vote};
+use crate::kit::{heartbeat, no_tail, pre_vote};
 
 /// Cuts S4 off from all others.
 fn cut_off_4(c: &mut Cluster) {
@@ -229,4 +229,22 @@ fn m7_without_the_rule_it_asks_for_ever() {
     c.run(Span::millis(5_000));
     assert_eq!(c.node(4).removed, 0);
     assert!(c.count(4, |kind| matches!(kind, Kind::StartedPreVote { .. })) > 10);
+}
+
+#[test]
+fn a_node_that_was_never_a_member_is_not_removed() {
+    let disk = Durable::bootstrap(&voters(&[1, 2, 3]));
+    let mut c = Cluster::on([(4, disk)], |_| {});
+    assert!(!c.view(4).is_leaving());
+    c.forge(1, 4, 1, heartbeat(1, 1, (0, 1), 1));
+    assert_eq!((c.view(4).commit(), c.node(4).removed), (Index(1), 0));
+}
+
+#[test]
+fn an_outsider_that_asks_twice_gets_one_session() {
+    let mut c = led(3);
+    for _ in 0..2 {
+        c.forge(4, 1, 1, pre_vote(2, (0, 1)));
+        assert_eq!(met(&c, 1), 1);
+    }
 }

@@ -1,6 +1,7 @@
 //! What keeps changes safe: one at a time, in force when appended, both halves (M1 to M4, M9, M13).
 
 use super::*;
+use crate::kit::heartbeat;
 
 /// The bug of 2015: two changes of one voter by leaders of different terms, neither of which had
 /// committed anything in its term, leave two majorities that do not meet.
@@ -281,4 +282,23 @@ fn m13_a_single_new_voter_commits_nothing_alone_in_a_joint_membership() {
     c.partition(&[1], &[2, 3]);
     c.propose(1, 3, "alone").expect("accepted");
     assert!(committed(&c, 1, 3), "after it is left, one is enough");
+}
+
+#[test]
+fn a_new_leader_leaves_a_joint_membership_after_its_first_commit_and_before_any_change() {
+    let joint = Members {
+        outgoing: voters(&[1, 2, 4, 5]).voters,
+        ..voters(&[1, 2, 3])
+    };
+    let mut c = Cluster::of(&joint, |_| {});
+    c.forge(2, 1, 1, heartbeat(1, 1, (0, 1), 1));
+    c.win(1);
+    assert_eq!((c.view(1).commit(), steps(&c, 1)), (Index(1), vec![]));
+    c.deliver_if(to(&[2, 3, 4, 5]));
+    c.deliver_if(to(&[1]));
+    assert_eq!(steps(&c, 1), [Step::Leave]);
+    let next = voters(&[1, 2]);
+    assert_eq!(c.reconfigure(1, 1, &next), Err(Refusal::ChangePending));
+    c.settle();
+    assert_eq!(c.reconfigure(1, 1, &next), Ok(()));
 }

@@ -1,6 +1,7 @@
 //! The way of a change: by one entry or two, after new voters keep up (thesis 4.1, 4.2.1, 4.3).
 
 use super::*;
+use crate::kit::heartbeat;
 
 #[test]
 fn section_t4_1_one_voter_comes_or_goes_by_one_entry() {
@@ -319,4 +320,15 @@ fn e3_the_vote_of_a_learner_does_not_count() {
         Role::Leader,
         "S4 and S5 agree, but do not vote"
     );
+}
+
+#[test]
+fn a_deposed_leader_traces_a_change_as_aborted_only_if_it_cannot_succeed() {
+    for (target, aborted) in [(voters(&[1, 2, 3, 4]), true), (voters(&[1, 2]), false)] {
+        let mut c = led(3);
+        c.reconfigure(1, 1, &target).expect("taken");
+        c.forge(2, 1, 2, heartbeat(2, 1, (1, 2), 2));
+        let traced = c.saw(1, |kind| matches!(kind, Kind::ChangeAborted { .. }));
+        assert_eq!(traced, aborted);
+    }
 }
