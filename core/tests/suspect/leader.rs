@@ -202,3 +202,24 @@ fn e16_nobody_to_hand_over_to_but_a_suspect_peer() {
     c.settle();
     assert_eq!(c.transfer(1, 5, None), Err(Refusal::NoTarget));
 }
+
+#[test]
+fn a_repeated_acknowledgement_does_not_hide_a_broken_promise() {
+    let mut c = with_a_and_b(3);
+    c.beat(1);
+    let round = c.peer(1, 2).echoed.0;
+    c.forge(2, 1, 1, append_reply(1, round, refused((1, 4), (1, 2))));
+    assert_eq!(c.view(1).broken(), [NodeId(2)]);
+}
+
+#[test]
+fn a_peer_that_reports_damage_still_counts_as_heard() {
+    let mut c = with_a_and_b(3);
+    let round = c.peer(1, 2).echoed;
+    let (probe, hint) = (LogId::new(1, 4), LogId::new(1, 2));
+    let lacking = AppendResult::Lacking { probe, hint };
+    c.forge(2, 1, 1, append_reply(1, round.0, lacking));
+    let peer = c.peer(1, 2);
+    assert!(peer.suspect);
+    assert_eq!((peer.echoed, peer.heard), (round, Some(c.now)));
+}

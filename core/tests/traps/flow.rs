@@ -274,3 +274,50 @@ fn a_probe_without_entries_is_answered_though_its_round_is_known_and_the_disk_is
     c.forge(1, 2, 1, heartbeat(1, round + 99, (1, last), 0));
     assert_eq!(replies(&c), 2, "a round not seen yet");
 }
+
+/// S1 leads, and all have acknowledged position 2 in round 1.
+fn replicating() -> Cluster {
+    let mut c = Cluster::new(3);
+    c.elect(1);
+    c
+}
+
+#[test]
+fn a_repeated_append_is_acknowledged_again() {
+    let mut c = replicating();
+    c.forge(1, 2, 1, append(1, 1, (0, 1), &[(1, 2)], 0));
+    let acknowledges =
+        |body: &Body| matches!(body, Body::AppendReply { result, .. } if *result == accepted(2));
+    assert!(c.on_the_way(2, 1, acknowledges));
+}
+
+#[test]
+fn an_acknowledgement_of_more_than_was_received_or_sent_is_ignored() {
+    for (durable, received) in [(Index(3), Index(2)), (Index(3), Index(4))] {
+        let mut c = replicating();
+        c.propose(1, 1, "x").expect("accepted");
+        let result = AppendResult::Accepted { durable, received };
+        c.forge(2, 1, 1, append_reply(1, 1, result));
+        assert_eq!(c.peer(1, 2).matched, Index(2));
+    }
+}
+
+#[test]
+fn an_overtaken_append_counts_as_lost_only_after_a_heartbeat_interval() {
+    for (late, pace) in [(0, Pace::Replicate), (1, Pace::Probe)] {
+        let mut c = replicating();
+        c.propose(1, 1, "x").expect("accepted");
+        c.heartbeat(1);
+        c.now = c.now + config(1).timing.heartbeat + Span(late);
+        c.forge(2, 1, 1, append_reply(1, 2, accepted(2)));
+        assert_eq!(c.peer(1, 2).pace, pace);
+    }
+}
+
+#[test]
+fn a_late_refusal_of_the_matched_position_changes_nothing() {
+    let mut c = replicating();
+    let before = c.peer(1, 2);
+    c.forge(2, 1, 1, append_reply(1, 1, refused((1, 2), (0, 1))));
+    assert_eq!(c.peer(1, 2), before);
+}
