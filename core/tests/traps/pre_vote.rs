@@ -151,3 +151,18 @@ fn e10e_pre_candidates_do_not_refuse_each_other() {
     c.run(Span::millis(1_000));
     assert_eq!(c.leaders().len(), 1);
 }
+
+#[test]
+fn a_pre_vote_is_answered_as_the_vote_in_that_term_would_be() {
+    let mut c = Cluster::new(3);
+    c.forge(2, 1, 5, vote((0, 1)));
+    for (from, proposed, granted) in [(2, 4, false), (2, 5, true), (3, 5, false), (3, 6, true)] {
+        c.mail.clear();
+        c.forge(from, 1, proposed - 1, pre_vote(proposed, (0, 1)));
+        let reply = pre_vote_reply(proposed, granted);
+        assert!(
+            c.on_the_way(1, from, |body| *body == reply),
+            "S{from}: {reply:?}"
+        );
+    }
+}
