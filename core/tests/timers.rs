@@ -78,3 +78,48 @@ fn d8_a_leader_waits_an_election_timeout_for_its_disk() {
     c.run(Span::millis(5));
     assert_eq!(c.count(1, stalled), 1);
 }
+
+#[test]
+fn t6_2_a_leader_steps_down_after_exactly_one_timeout_of_silence() {
+    let mut c = calm(3);
+    c.wait(Span(1_999_999));
+    assert_eq!(c.leaders(), [1]);
+    c.wait(Span(1));
+    assert_eq!(c.leaders(), []);
+}
+
+#[test]
+fn t4_2_1_the_last_round_of_a_new_voter_is_shorter_than_an_election_timeout() {
+    for (took, rounds) in [(999_999, 1), (1_000_000, 2)] {
+        let mut c = calm(3);
+        c.join(4);
+        let members = Members::of_voters([1, 2, 3, 4].map(NodeId));
+        c.reconfigure(1, 1, &members).expect("taken");
+        c.now = c.now + Span(took);
+        c.settle();
+        let done =
+            |kind: &Kind| matches!(kind, Kind::LearnerCaughtUp { round, .. } if *round == rounds);
+        assert!(c.saw(1, done), "{took}");
+    }
+}
+
+#[test]
+fn t3_10_a_voter_that_was_silent_for_an_election_timeout_is_no_successor() {
+    for (silent, answer) in [(999_999, Ok(())), (1_000_000, Err(Refusal::NoTarget))] {
+        let mut c = calm(3);
+        c.now = c.now + Span(silent);
+        assert_eq!(c.transfer(1, 1, None), answer);
+    }
+}
+
+#[test]
+fn t3_10_a_deposed_leader_waits_for_its_successor_until_the_time_limit() {
+    let mut c = calm(3);
+    c.transfer(1, 1, Some(2)).expect("taken");
+    c.deliver_if(|m| m.to == NodeId(2));
+    c.deliver_if(|m| m.to == NodeId(1));
+    c.wait(Span(config(1).timing.transfer_limit.0 - 1));
+    assert_eq!(c.ended(1), []);
+    c.wait(Span(1));
+    assert_eq!(c.ended(1), [(1, Outcome::Aborted(Abort::LeadershipLost))]);
+}
