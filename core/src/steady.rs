@@ -81,4 +81,28 @@ mod tests {
         assert!(matches!(settle(&mut raft)[..], [Output::ReadAt { .. }]));
         assert!(raft.steady.0);
     }
+
+    #[test]
+    fn a_write_that_commits_nothing_needs_no_drain() {
+        let mut raft = leading();
+        raft.config.limits.retained_entries = 0;
+        raft.applied(Time(0), Index(2));
+        raft.snapshotted(Time(0), raft.snapshot_meta(Index(2)).unwrap());
+        let Some(Output::Write(trim)) = raft.poll() else {
+            panic!("the log is trimmed");
+        };
+        assert_eq!(raft.poll(), None);
+        raft.persisted(Time(0), trim.seq);
+        assert!(raft.steady.0 && !raft.dirty);
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "a drain with an effect was skipped")]
+    fn a_steady_node_that_skips_work_is_found() {
+        let mut raft = leading();
+        raft.read(Time(0), Ticket(1), ReadPath::Leader).unwrap();
+        raft.steady.0 = true;
+        raft.poll();
+    }
 }

@@ -271,3 +271,23 @@ fn a_node_that_has_stopped_for_good_waits_for_nothing() {
     let HardState { term, .. } = raft.hard_state;
     assert_eq!((term, raft.view().fenced().is_some()), (Term(1), true));
 }
+
+#[test]
+fn an_election_timer_may_run_for_the_longest_timeout_and_no_longer() {
+    let mut raft = following();
+    raft.election.due = raft.election.set + raft.config.timing.election_max;
+    let longer = |raft: &mut Raft| raft.election.due.0 += 1;
+    let name = "a node that does not lead has an election timer";
+    assert_eq!(broken(raft, longer), name);
+}
+
+#[test]
+fn a_violation_names_the_node_the_invariant_and_the_values() {
+    let mut raft = one_of_three();
+    raft.proven.index = Index(5);
+    let text = raft.check().expect_err("broken").to_string();
+    assert_eq!(
+        text,
+        "S1: what is proven is in the log (proven 5, last 0:1)"
+    );
+}

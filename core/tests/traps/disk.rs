@@ -1,7 +1,7 @@
 //! D1 to D3, D5, D8: what the disk has, what it may have, and what it lost (thesis 3.8, 10.2.1).
 
 use crate::kit::*;
-use raftwerk_core::trace::Role;
+use raftwerk_core::trace::{Role, Timer};
 use raftwerk_core::*;
 
 #[test]
@@ -129,4 +129,15 @@ fn d5_each_life_applies_from_the_start() {
         c.run(Span::millis(100));
         assert_eq!(c.commands(3), ["a", "b"]);
     }
+}
+
+#[test]
+fn a_failed_write_drops_the_messages_that_were_not_drained_yet() {
+    let mut c = Cluster::new(3);
+    c.fast_disk = false;
+    c.forge(2, 1, 1, vote((0, 1)));
+    let seq = c.node(1).writes[0].seq;
+    c.feed(1, [Input::Fire(Timer::Election), Input::PersistFailed(seq)]);
+    assert_eq!(c.node(1).fenced, Some(Fence::Storage));
+    assert_eq!(c.mail, []);
 }

@@ -234,3 +234,13 @@ fn e20_a_fenced_node_hears_nothing() {
         }
     }
 }
+
+#[test]
+#[should_panic(expected = "drain every output before the next input")]
+fn an_input_in_the_middle_of_a_drain_is_a_bug_of_the_host() {
+    let mut raft = Cluster::new(3).node(1).raft.clone();
+    let now = raft.deadline();
+    raft.expire(now);
+    raft.poll().expect("the first of two pre-votes");
+    raft.expire(now);
+}
