@@ -201,4 +201,11 @@ mod tests {
         assert!(one != two && hash(&one) != hash(&two));
         assert_eq!(one.as_ref(), b"one");
     }
+
+    #[test]
+    fn a_command_of_a_batch_prints_only_its_own_bytes() {
+        let commands: [&[u8]; 2] = [&[1, 2], &[3]];
+        let batch: Vec<Payload> = Payload::batch(commands.into_iter()).collect();
+        assert_eq!(format!("{batch:?}"), "[[1, 2], [3]]");
+    }
 }

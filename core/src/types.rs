@@ -279,4 +279,9 @@ mod tests {
         assert_eq!(size(EntryBody::Command([0; 5].into())), 37);
         assert_eq!(size(EntryBody::Membership(members.into())), 56);
     }
+
+    #[test]
+    fn a_cluster_id_prints_as_32_hexadecimal_digits() {
+        assert_eq!(ClusterId(0xab).to_string(), "0".repeat(30) + "ab");
+    }
 }

@@ -224,3 +224,38 @@ fn t3_8_a_vote_is_held_once() {
     let granted = |m: &&Message| m.body == vote_reply(true);
     assert_eq!(c.mail.iter().filter(granted).count(), 2);
 }
+
+#[test]
+fn a_vote_is_traced_as_held_only_while_the_disk_lacks_it() {
+    let mut c = Cluster::new(3);
+    let what = Held::Vote(NodeId(2));
+    for _ in 0..2 {
+        c.forge(2, 1, 1, vote((0, 1)));
+        assert_eq!(c.count(1, |kind| *kind == Kind::HeldForDisk { what }), 1);
+    }
+}
+
+#[test]
+fn an_acknowledgement_that_was_not_held_is_not_traced_as_released() {
+    let mut c = Cluster::new(3);
+    c.forge(1, 2, 1, heartbeat(1, 1, (0, 1), 0));
+    // In a new session the follower acknowledges again, even if it refuses the probe.
+    let mut probe = heartbeat(1, 2, (1, 5), 0);
+    if let Body::Append { lane, .. } = &mut probe {
+        lane.generation += 1;
+    }
+    c.forge(1, 2, 1, probe);
+    assert!(!c.saw(2, |kind| matches!(kind, Kind::Released { .. })));
+}
+
+#[test]
+fn a_match_is_traced_only_when_it_grows() {
+    let mut c = Cluster::new(2);
+    c.elect(1);
+    c.beat(1);
+    let matched = traced(&c, 1, |kind| match kind {
+        Kind::Matched { to, .. } => Some(to.0),
+        _ => None,
+    });
+    assert_eq!(matched, [1, 2]);
+}
