@@ -92,7 +92,8 @@ async fn a_removed_node_stays_away_for_good() {
     let mut rig = three_of_four().await;
     rig.start_with(joining(&rig)).expect("it starts");
     until(&rig, 4, |status| names(status, 4)).await;
-    assert!(addresses(&rig, 1).contains_key(&4));
+    // Unless node 1 leads, it may learn of node 4 later than node 4 itself.
+    until(&rig, 1, |_| addresses(&rig, 1).contains_key(&4)).await;
     change(&rig, 1, r#"{"do":"remove","id":4}"#).await;
     let status = until(&rig, 4, |status| status.removed).await;
     assert!(!names(&status, 4), "{status:?}");
