@@ -48,7 +48,9 @@ fn t4_2_1_a_silent_new_voter_is_given_up_in_time() {
     let (began, config) = (c.now, config(1));
     let members = Members::of_voters([1, 2, 3, 4].map(NodeId));
     c.reconfigure(1, 1, &members).expect("taken");
+    let mut turns = 0..10_000;
     while c.ended(1).is_empty() {
+        turns.next().expect("the change ends");
         c.settle();
         c.now = c.node(1).raft.deadline();
         c.feed(1, [Input::Expire]);

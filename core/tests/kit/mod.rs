@@ -266,7 +266,7 @@ impl Cluster {
 
     /// Drains, and reports what disk and state machine do at once, until nothing moves.
     pub fn drain(&mut self, id: u64) {
-        loop {
+        for _ in 0..10_000 {
             self.drain_once(id);
             let node = &self.nodes[&id];
             let applied = node.at;
@@ -285,6 +285,7 @@ impl Cluster {
                 return;
             }
         }
+        panic!("node {id} never comes to rest");
     }
 
     /// One drain, checked against the contract.
