@@ -55,7 +55,7 @@ pub enum Report {
 pub trait Hears: Send + 'static {
     /// Reports to the loop what was done.
     fn report(&self, report: Report);
-    /// Tells a sender how much of its snapshot has arrived.
+    /// Reports to a sender how much of its snapshot has arrived.
     fn answer(&self, to: u64, got: Got);
 }
 

@@ -1,5 +1,5 @@
 //! `elect`: an election among clients, which has nothing to do with the leader of the cluster. The
-//! leader is the owner of a lock, and the value of its key tells the others who it is.
+//! leader is the owner of a lock, and the value of its key names it.
 
 use super::endpoints::Endpoints;
 use super::lock::{HoldFlags, Queue, lock};

@@ -132,7 +132,7 @@ pub fn print(result: Result<Output, Failure>, json: bool, kind: Kind) -> ExitCod
         Err(failure) => {
             let code = failure.code(kind);
             if json {
-                // If this fails, the exit status still tells the outcome.
+                // If this fails, the exit status still reports the outcome.
                 let _ = write(&pretty(&failure.json(kind)));
             } else {
                 complain(&format!("raftwerk: {}", failure.detail));

@@ -87,7 +87,7 @@ fn a_node_is_described_by_its_flags() {
     assert!(parse("node --id 1 --data d --cluster xyz --initial-cluster 1=http://h:1").is_err());
 }
 
-/// Wherever a node is named, `host:port` is enough; the node itself is told whole URLs.
+/// Wherever a node is named, `host:port` is enough; the node itself gets whole URLs.
 #[test]
 fn a_host_and_a_port_name_a_node() {
     let line =

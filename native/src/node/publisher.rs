@@ -4,7 +4,7 @@
 //! the rest of the trace is dropped at once. Causes are linked as far as this node knows them:
 //! events of one input follow each other, and a report of the disk or the state machine is linked to
 //! the last event before the write or the apply. The cause of a message is on another node: serial
-//! and boot in `Received` name it. The first who watches gets the start event, too, with its
+//! and boot in `Received` name it. The first observer gets the start event, too, with its
 //! original time and state.
 
 use crate::limits::OBSERVE_VIEW_PAUSE;

@@ -2,7 +2,7 @@
 //!
 //! Ids are never used again, so nodes that are gone for good would in the end fill every list, and
 //! be dialled for ever. A link is kept while its node is *served*: while it is a member, or while
-//! this node, as the leader, still tells it that it was removed. All others are forgotten whenever
+//! this node, as the leader, still notifies it that it was removed. All others are forgotten whenever
 //! the loop says which nodes it serves ([`Peers::serve_only`]): they are not dialled any more,
 //! their own connections are closed, and their addresses are dropped. A forgotten node that greets
 //! again is known until its connection ends, so that it can be answered: it may soon become a

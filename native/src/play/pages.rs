@@ -1,7 +1,7 @@
 //! Pages that follow the cluster: `GET /v1/observe` of the supervisor, a WebSocket with
 //! [`FromSupervisor`] items as JSON.
 //!
-//! Guarantees: a page that is too slow is told so and disconnected. It never holds up a node, the
+//! Guarantees: a page that is too slow is notified and disconnected. It never holds up a node, the
 //! supervisor, or another page.
 //!
 //! [`FromSupervisor`]: raftwerk_wire::observe::FromSupervisor

@@ -77,7 +77,7 @@ fn an_end_is_read_as_what_it_proves() {
     assert!(matches!(read, Attempt::Unknown(trouble) if trouble.kind() == "timeout"));
 }
 
-/// A member is no key that could be read.
+/// A member is not a key that could be read.
 #[test]
 fn what_is_unknown_is_named() {
     for (path, what) in [

@@ -48,7 +48,7 @@ pub fn not_transferred(outcome: Outcome) -> Trouble {
             "suspect",
             "the log of that node is damaged. The leader has not changed",
         ),
-        // The target may have been told to campaign, and win after this.
+        // The target may have been asked to campaign, and win after this.
         _ => Trouble::change_unknown("the old leader stepped down before it knew the new one"),
     }
 }
@@ -111,7 +111,7 @@ pub fn objection(why: Objection) -> Trouble {
 mod tests {
     use super::*;
 
-    /// A change that was not in the log yet is over when the leader is lost. A target that was told
+    /// A change that was not in the log yet is over when the leader is lost. A target that was asked
     /// to campaign is not.
     #[test]
     fn who_takes_over_is_unknown_when_the_old_leader_steps_down_first() {

@@ -74,7 +74,7 @@ async fn a_node_that_takes_no_part_says_why() {
     );
 }
 
-/// While members run different versions, the ones to upgrade are named. That is no trouble.
+/// While members run different versions, the ones to upgrade are named. That is not an error.
 #[tokio::test]
 async fn an_upgrade_under_way_is_told() {
     let to = Endpoints::new(&["http://h:1".to_string()], 1).unwrap();

@@ -63,7 +63,7 @@ fn events_are_linked_to_what_led_to_them() {
             _ => None,
         })
         .collect();
-    // The start is told as it was, although the first write came before anybody watched.
+    // The start is reported as it was, although the first write came before anybody watched.
     let begun = &events[0].event;
     assert!(
         matches!(begun.kind, Kind::Booted { term: Term(0), last, .. } if last.index == Index(1)),
@@ -90,7 +90,7 @@ fn events_are_linked_to_what_led_to_them() {
 }
 
 /// Trap L6: the clock is looked at again after the value was read, and a read that comes too late
-/// is asked for again: this node still leads, so its client is told the value and no trouble.
+/// is asked for again: this node still leads, so its client gets the value and no error.
 #[test]
 fn a_lease_that_is_over_when_the_value_is_there_is_not_served_from() {
     let (mut event_loop, rig) = leading(true);
