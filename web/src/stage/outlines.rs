@@ -80,7 +80,7 @@ fn buttons() -> Option<Vec<Area>> {
         )
     };
     let board = place(".board")?;
-    let buttons = [".tools", "#"].into_iter().filter_map(place);
+    let buttons = [".tools", "#time-open"].into_iter().filter_map(place);
     let on_board = buttons.map(|button| Area {
         left: button.left() - board.left(),
         top: button.top() - board.top(),
