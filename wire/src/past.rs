@@ -74,6 +74,8 @@ pub fn worth(kind: &Kind) -> Worth {
             was: Role::Leader | Role::Candidate,
             ..
         } => Worth::Turn,
+        // Otherwise the voters of a new leader would still be shown in the old term.
+        Kind::BecameFollower { .. } => Worth::Detail,
         Kind::Committed { .. }
         | Kind::CommitWithheld { .. }
         | Kind::AcceptedAppend { .. }

@@ -84,7 +84,10 @@ fn moment(reel: &Reel) -> Html {
         return html! { <strong>{ "Live" }</strong> };
     };
     let (class, note) = match (cursor < reel.events_from, cursor < reel.messages_from) {
-        (true, _) => ("note", "Only events that matter are kept from then."),
+        (true, _) => (
+            "note",
+            "Only main events are kept; logs may lag by seconds.",
+        ),
         (false, true) => ("note", "Messages are not kept from then."),
         (false, false) if reel.taken.is_some() => ("note soft", ""),
         (false, false) => ("note soft", "The cluster runs on."),
