@@ -106,7 +106,7 @@ fn keep_memory() {
 fn options(args: impl Iterator<Item = String>) -> Result<Options, String> {
     let mut options = Options {
         quick: false,
-        rounds: 9,
+        rounds: 15,
         only: None,
         cell: None,
     };
