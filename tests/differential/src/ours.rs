@@ -1,6 +1,6 @@
 //! Our core as a [`Replica`]: its disk is done at once, and no timer fires by itself.
 
-use crate::{Entry, Replica, NodeState};
+use crate::{Entry, NodeState, Replica};
 use raftwerk_core::trace::{Role, Timer};
 use raftwerk_core::{
     ClusterId, Config, Durable, EntryBody, Limits, Members, Message, NodeId, Output, Raft,

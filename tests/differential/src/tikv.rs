@@ -5,7 +5,7 @@
 //! request of an older term answers with its own. Without time nobody would ever learn, so the
 //! answer is given here in its stead, by its own types ([`Tikv::outdated`]).
 
-use crate::{Entry, Replica, NodeState};
+use crate::{Entry, NodeState, Replica};
 use raft::eraftpb::{EntryType, Message, MessageType};
 use raft::storage::MemStorage;
 use raft::{Config, GetEntriesContext, RawNode, StateRole, Storage};
@@ -123,8 +123,11 @@ impl Replica for Tikv {
         let end = store.last_index().expect("memory") + 1;
         // Asked for nothing at all, an empty storage panics.
         let context = GetEntriesContext::empty(false);
-        let entries = if first == end { Vec::new() } else {
- store.entries(first, end, None, context).expect("memory") };
+        let entries = if first == end {
+            Vec::new()
+        } else {
+            store.entries(first, end, None, context).expect("memory")
+        };
         let log = entries.iter().map(|entry| Entry {
             term: entry.term,
             command: entry.data.to_vec(),

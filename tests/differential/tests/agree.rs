@@ -50,9 +50,12 @@ fn compare(what: &str, size: u64, acts: &[Act], met: &mut Met) {
                 ..mine.clone()
             };
             assert_eq!(told, *other, "S{}: {}", node + 1, place());
-            let agree = if mine.leads { mine.commit == other.commit } else {
+            let agree = if mine.leads {
+                mine.commit == other.commit
+            } else {
                 // Theirs keeps it on disk, and sends it with votes, too.
- mine.commit <= other.commit };
+                mine.commit <= other.commit
+            };
             assert!(
                 agree,
                 "S{}: committed {} here, {} there: {}",
@@ -77,7 +80,8 @@ fn compare(what: &str, size: u64, acts: &[Act], met: &mut Met) {
 }
 
 fn note(before: &[Option<NodeState>], now: &[Option<NodeState>], met: &mut Met) {
-    let leaders = |seen: &[Option<NodeState>]| seen.iter().flatten().filter(|one| one.leads).count();
+    let leaders =
+        |seen: &[Option<NodeState>]| seen.iter().flatten().filter(|one| one.leads).count();
     met.two_leaders += u64::from(leaders(now) > 1);
     for (before, now) in before.iter().zip(now) {
         let (Some(before), Some(now)) = (before, now) else {

@@ -228,8 +228,11 @@ impl Raft {
         }
         let hint = self.leader().filter(|leader| *leader != self.config.id);
         let term = self.term();
-        if self.is_leader() { Ok(()) } else {
- Err(Refusal::NotLeader { hint, term }) }
+        if self.is_leader() {
+            Ok(())
+        } else {
+            Err(Refusal::NotLeader { hint, term })
+        }
     }
 
     /// A client wants to read.

@@ -60,8 +60,11 @@ pub(crate) fn ours(entry: &raft::eraftpb::Entry) -> Entry {
     );
     Entry {
         id: LogId::new(entry.term, entry.index),
-        body: if entry.data.is_empty() { EntryBody::Noop } else {
- EntryBody::Command(entry.data.as_ref().into()) },
+        body: if entry.data.is_empty() {
+            EntryBody::Noop
+        } else {
+            EntryBody::Command(entry.data.as_ref().into())
+        },
     }
 }
 

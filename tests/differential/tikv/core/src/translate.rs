@@ -7,7 +7,7 @@
 use crate::storage::{ours, theirs};
 use raft::eraftpb::{Entry, Message as Theirs, MessageType};
 use raftwerk_core::{
-    AppendResult, Body, ClusterId, Index, Lane, LogId, Message, NodeId, AgeToken, Round, Standing,
+    AgeToken, AppendResult, Body, ClusterId, Index, Lane, LogId, Message, NodeId, Round, Standing,
     Term,
 };
 
