@@ -101,11 +101,16 @@ impl Sink for Vec<u8> {
 /// Reads values from the beginning of some bytes.
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
+    /// Whether a value above [`crate::MAX_VALUE_BYTES`] was read, which older formats do not allow.
+    pub long_value: bool,
 }
 
 impl<'a> Reader<'a> {
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes }
+        Self {
+            rest: bytes,
+            long_value: false,
+        }
     }
 
     pub fn byte(&mut self) -> Result<u8, DecodeError> {

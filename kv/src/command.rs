@@ -7,8 +7,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::limits::{
-    MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_OPERATIONS, MAX_TRANSACTION_BYTES,
-    MAX_VALUE_BYTES,
+    MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES, MAX_OPERATIONS,
+    MAX_TRANSACTION_BYTES,
 };
 use crate::transaction::{Operation, Transaction};
 
@@ -84,6 +84,14 @@ pub enum Command {
         /// The leases. Those that do not exist are ignored.
         leases: Vec<i64>,
     },
+    /// Replace the [settings](crate::Store::settings), if nobody else has. The answer is
+    /// [`crate::Answer::Compared`], without a key.
+    SetSettings {
+        /// The revision that the settings must have.
+        expect: u64,
+        /// The new settings.
+        value: Payload,
+    },
 }
 
 /// Marks a request as number `sequence` of a session, so that a retry is not executed again.
@@ -131,7 +139,7 @@ pub enum CommandError {
         /// How long it is.
         bytes: usize,
     },
-    /// A value, new or expected, is longer than [`MAX_VALUE_BYTES`].
+    /// A value, new or expected, is longer than [`MAX_LONG_VALUE_BYTES`].
     ValueTooLong {
         /// How long it is.
         bytes: usize,
@@ -160,7 +168,7 @@ impl fmt::Display for CommandError {
             Self::ValueTooLong { bytes } => {
                 write!(
                     f,
-                    "the value has {bytes} bytes, the limit is {MAX_VALUE_BYTES}"
+                    "the value has {bytes} bytes, the limit is {MAX_LONG_VALUE_BYTES}"
                 )
             }
             Self::TooManyOperations => write!(
@@ -215,6 +223,7 @@ impl Command {
                 value.as_deref().map_or(Ok(()), check_value)
             }
             Self::Transaction(transaction) => transaction.validate(),
+            Self::SetSettings { value, .. } => check_value(value),
             Self::GrantLease { seconds, .. } if !(1..=MAX_LEASE_SECONDS).contains(seconds) => {
                 Err(CommandError::BadLeaseTime)
             }
@@ -277,6 +286,8 @@ impl Request {
                 [only] => format!("revoke lease {only}"),
                 more => format!("revoke {} leases", more.len()),
             },
+            // They contain secrets.
+            Command::SetSettings { .. } => "change settings".to_owned(),
         }
     }
 }
@@ -328,7 +339,7 @@ pub(crate) fn check_key(key: &[u8]) -> Result<(), CommandError> {
 
 pub(crate) fn check_value(value: &[u8]) -> Result<(), CommandError> {
     match value.len() {
-        bytes if bytes > MAX_VALUE_BYTES => Err(CommandError::ValueTooLong { bytes }),
+        bytes if bytes > MAX_LONG_VALUE_BYTES => Err(CommandError::ValueTooLong { bytes }),
         _ => Ok(()),
     }
 }
@@ -404,7 +415,7 @@ mod tests {
     #[test]
     fn validate_names_the_broken_limit() {
         let key = vec![b'k'; MAX_KEY_BYTES];
-        let value = vec![0; MAX_VALUE_BYTES];
+        let value = vec![0; MAX_LONG_VALUE_BYTES];
         assert_eq!(Command::put(&key, &value).validate(), Ok(()));
         assert_eq!(Command::put("k", "").validate(), Ok(()));
         assert_eq!(Command::delete("").validate(), Err(CommandError::EmptyKey));
@@ -416,9 +427,9 @@ mod tests {
                 bytes: MAX_KEY_BYTES + 1
             })
         );
-        let long: Payload = vec![0; MAX_VALUE_BYTES + 1].into();
+        let long: Payload = vec![0; MAX_LONG_VALUE_BYTES + 1].into();
         let too_long = Err(CommandError::ValueTooLong {
-            bytes: MAX_VALUE_BYTES + 1,
+            bytes: MAX_LONG_VALUE_BYTES + 1,
         });
         assert_eq!(Command::put("k", &long).validate(), too_long);
         let key: Payload = b"k".as_slice().into();

@@ -23,13 +23,15 @@ use crate::command::{
     Command, Detail, Expect, Payload, Request, SessionTag, check_key, check_value,
 };
 use crate::digest::Digest;
-use crate::limits::MAX_OPERATIONS;
+use crate::limits::{MAX_OPERATIONS, MAX_VALUE_BYTES};
 pub(crate) use answer::{Form, read_answer, read_key_value, write_answer, write_key_value};
 use transaction::{read_transaction, write_transaction};
 
-/// The newest version of the request format: transactions, leases and compaction. From the first
-/// request of this version on, the store keeps past versions.
-pub const REQUEST_VERSION: u8 = 4;
+/// The newest version of the request format: settings, and values above [`MAX_VALUE_BYTES`].
+pub const REQUEST_VERSION: u8 = 5;
+/// The version with transactions, leases and compaction. From the first request of this or a later
+/// version on, the store keeps past versions.
+pub const TRANSACTION_VERSION: u8 = 4;
 /// The one before it contains the detail that the answer needs.
 const DETAIL_VERSION: u8 = 3;
 /// The one before that, for answers of unbounded detail.
@@ -55,22 +57,28 @@ impl Request {
                 | Command::GrantLease { .. }
                 | Command::RevokeLeases { .. },
                 _,
-            ) => REQUEST_VERSION,
+            ) => TRANSACTION_VERSION,
+            (Command::SetSettings { .. }, _) => REQUEST_VERSION,
             (_, Detail::Unbounded) => UNBOUNDED_VERSION,
             _ => DETAIL_VERSION,
         };
-        self.encode_as(version, detail)
+        let entry = self.encode_as(version, detail);
+        // The decoder finds a value that is too long for this version, wherever it lies.
+        if entry.len() > MAX_VALUE_BYTES && Request::decode(&entry).is_err() {
+            return self.encode_as(REQUEST_VERSION, detail);
+        }
+        entry
     }
 
-    /// The same request in the newest version, so that the store keeps past versions from there on.
-    /// `None`: it has that version, or cannot be read.
+    /// The same request in version 4, so that the store keeps past versions from there on.
+    /// `None`: it has at least that version, or cannot be read.
     #[must_use]
     pub fn raised(entry: &[u8]) -> Option<Vec<u8>> {
-        if Request::version_of(entry) >= REQUEST_VERSION {
+        if Request::version_of(entry) >= TRANSACTION_VERSION {
             return None;
         }
         let (request, detail) = Request::decode_with_detail(entry).ok()?;
-        Some(request.encode_as(REQUEST_VERSION, detail))
+        Some(request.encode_as(TRANSACTION_VERSION, detail))
     }
 
     fn encode_as(&self, version: u8, detail: Detail) -> Vec<u8> {
@@ -168,6 +176,10 @@ impl Request {
             DETAIL_VERSION.. => read_detail(&mut from, version)?,
             _ => Detail::Unbounded,
         };
+        let needs_newest = from.long_value || matches!(command, Command::SetSettings { .. });
+        if needs_newest != (version == REQUEST_VERSION) {
+            return Err(DecodeError::Inconsistent("format version"));
+        }
         from.end()?;
         Ok((Self { session, command }, detail))
     }
@@ -233,6 +245,11 @@ fn write_command(out: &mut impl Sink, command: &Command) {
             out.number(leases.len() as u64);
             leases.iter().for_each(|lease| out.signed(*lease));
         }
+        Command::SetSettings { expect, value } => {
+            out.byte(10);
+            out.number(*expect);
+            out.string(value);
+        }
     }
 }
 
@@ -269,27 +286,31 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
         5 => Command::CloseSession {
             session: from.number()?,
         },
-        6 if version >= REQUEST_VERSION => {
+        6 if version >= TRANSACTION_VERSION => {
             let transaction = read_transaction(from, MAX_OPERATIONS)?;
             transaction.validate()?;
             Command::Transaction(transaction)
         }
-        7 if version >= REQUEST_VERSION => Command::Compact {
+        7 if version >= TRANSACTION_VERSION => Command::Compact {
             revision: from.number()?,
         },
-        8 if version >= REQUEST_VERSION => {
+        8 if version >= TRANSACTION_VERSION => {
             let (lease, seconds) = (from.signed()?, from.number()?);
             let grant = Command::GrantLease { lease, seconds };
             grant.validate()?;
             grant
         }
-        9 if version >= REQUEST_VERSION => {
+        9 if version >= TRANSACTION_VERSION => {
             let mut leases = Vec::new();
             for _ in 0..from.number()? {
                 leases.push(from.signed()?);
             }
             Command::RevokeLeases { leases }
         }
+        10 if version >= REQUEST_VERSION => Command::SetSettings {
+            expect: from.number()?,
+            value: read_value(from)?,
+        },
         found => {
             return Err(DecodeError::Choice {
                 of: "command",
@@ -322,5 +343,6 @@ pub(crate) fn read_key(from: &mut Reader) -> Result<Payload, DecodeError> {
 pub(crate) fn read_value(from: &mut Reader) -> Result<Payload, DecodeError> {
     let value = from.string()?;
     check_value(value)?;
+    from.long_value |= value.len() > MAX_VALUE_BYTES;
     Ok(value.into())
 }

@@ -55,13 +55,13 @@ pub use codec::DecodeError;
 pub const SABOTAGE: bool = cfg!(feature = "sabotage");
 
 pub use command::{Command, CommandError, Detail, Expect, Payload, Request, SessionTag};
-pub use entry::REQUEST_VERSION;
+pub use entry::{REQUEST_VERSION, TRANSACTION_VERSION};
 pub use history::{Change, Changes, Compacted};
 pub use leases::Lease;
 pub use limits::{
     MAX_ALL_OPERATIONS, MAX_HISTORY_BYTES, MAX_HISTORY_CHANGES, MAX_KEPT_BYTES, MAX_KEPT_CHANGES,
-    MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_OPERATIONS, MAX_REMEMBERED_BYTES, MAX_SESSIONS,
-    MAX_TRANSACTION_BYTES, MAX_VALUE_BYTES,
+    MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES, MAX_OPERATIONS, MAX_REMEMBERED_BYTES,
+    MAX_SESSIONS, MAX_TRANSACTION_BYTES, MAX_VALUE_BYTES,
 };
 pub use range::{Keys, Order, Range, RangeResult};
 pub use session::SessionInfo;

@@ -4,8 +4,11 @@
 /// Longest key, in bytes. A key has at least one byte.
 pub const MAX_KEY_BYTES: usize = 1024;
 
-/// Longest value, in bytes: 1 MiB. A value may be empty.
+/// Longest value that every request format allows, in bytes: 1 MiB. A value may be empty.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
+
+/// Longest value from request format 5 on: 1.5 MiB, as in etcd. The settings have the same limit.
+pub const MAX_LONG_VALUE_BYTES: usize = 3 << 19;
 
 /// Most comparisons, and most operations in each branch, of a transaction. One inside another has
 /// only as many as the outer one leaves over, which also limits how deep they can lie.
@@ -32,7 +35,7 @@ pub const MAX_SESSIONS: usize = 4096;
 pub const MAX_REMEMBERED_BYTES: u64 = 8 << 20;
 
 // The newest answer about one key must always fit, otherwise a request could not be answered again.
-const _: () = assert!(MAX_VALUE_BYTES as u64 <= MAX_REMEMBERED_BYTES);
+const _: () = assert!(MAX_LONG_VALUE_BYTES as u64 <= MAX_REMEMBERED_BYTES);
 
 /// Most changes kept for readers of the past. Beyond that the store compacts itself, revision by
 /// revision. Only the newest revision may be larger.

@@ -4,11 +4,13 @@
 //! **To change the format**: older members load the snapshots of newer ones, so a new version may
 //! be written only when all members can read it. That is so once the store has met a request of
 //! format 4, which is proposed only when all members understand it. Until then, version 1 is written.
+//! Version 3 follows the first request of format 5 in the same way.
 //!
 //! | version | after applied, time, revision and digest                | file       |
 //! |---------|----------------------------------------------------------|------------|
 //! | 1       | keys, sessions, latest changes                           | `latest`   |
 //! | 2       | sessions, leases, state at the compaction, changes since | `versions` |
+//! | 3       | settings, then as version 2; values may be longer        | `versions` |
 //!
 //! All in ascending order, sessions with their kept answers. Guarantees: equal stores give equal
 //! bytes. Decoding accepts only bytes that are encoded to the same bytes again, checks that the parts
@@ -19,7 +21,7 @@ mod versions;
 
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::digest::Digest;
-use crate::entry::{Form, read_answer, write_answer};
+use crate::entry::{Form, read_answer, read_value, write_answer};
 use crate::limits::MAX_SESSIONS;
 use crate::session::{Session, SessionInfo, Sessions};
 use crate::store::{Past, Store};
@@ -28,6 +30,8 @@ use crate::store::{Past, Store};
 const LATEST_VERSION: u8 = 1;
 /// Version of a store that keeps versions.
 const VERSIONS_VERSION: u8 = 2;
+/// Version of a store that has settings, too.
+const SETTINGS_VERSION: u8 = 3;
 
 /// No store gets this far: etcd counts revisions in signed numbers. The limit keeps forged bytes
 /// from preparing an overflow.
@@ -55,7 +59,7 @@ impl Store {
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut from = Reader::new(bytes);
         let version = from.byte()?;
-        if ![LATEST_VERSION, VERSIONS_VERSION].contains(&version) {
+        if !(LATEST_VERSION..=SETTINGS_VERSION).contains(&version) {
             return Err(DecodeError::Version { found: version });
         }
         let mut store = Self::new();
@@ -68,9 +72,15 @@ impl Store {
         if !revisions.contains(&revision) {
             return Err(DecodeError::Inconsistent("revision of the store"));
         }
+        if version == SETTINGS_VERSION {
+            store.settings = Some((from.number()?, read_value(&mut from)?));
+        }
         match version {
             LATEST_VERSION => store.read_latest(&mut from, revision)?,
             _ => store.read_versions(&mut from, revision)?,
+        }
+        if from.long_value && version < SETTINGS_VERSION {
+            return Err(DecodeError::Inconsistent("format version"));
         }
         from.end()?;
         Ok(store)
@@ -79,12 +89,17 @@ impl Store {
     fn write(&self, out: &mut impl Sink) {
         out.byte(match self.past {
             Past::Changes(_) => LATEST_VERSION,
+            Past::Versions(_) if self.settings.is_some() => SETTINGS_VERSION,
             Past::Versions(_) => VERSIONS_VERSION,
         });
         out.number(self.applied);
         out.number(self.time);
         out.number(self.revision);
         out.number(self.digest);
+        if let Some((revision, value)) = &self.settings {
+            out.number(*revision);
+            out.string(value);
+        }
         match &self.past {
             Past::Changes(history) => self.write_latest(history, out),
             Past::Versions(versions) => self.write_versions(versions, out),

@@ -18,7 +18,7 @@ use crate::answer::{Answer, KeyValue, StoreError};
 use crate::codec::Sink;
 use crate::command::{Command, Detail, Expect, Payload, Request};
 use crate::digest::Digest;
-use crate::entry::{Form, REQUEST_VERSION, write_answer};
+use crate::entry::{Form, REQUEST_VERSION, TRANSACTION_VERSION, write_answer};
 use crate::history::{Change, History};
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_REMEMBERED_BYTES;
@@ -37,6 +37,7 @@ pub struct Store {
     pub(crate) sessions: Sessions,
     pub(crate) leases: Leases,
     pub(crate) past: Past,
+    pub(crate) settings: Option<(u64, Payload)>,
 }
 
 /// What the store knows about the past.
@@ -89,6 +90,7 @@ impl Store {
             sessions: Sessions::new(),
             leases: Leases::new(),
             past: Past::Changes(History::new(0)),
+            settings: None,
         }
     }
 
@@ -105,8 +107,11 @@ impl Store {
         self.time = self.time.max(stamp);
         let answer = match Request::decode_with_detail(entry) {
             Ok((request, detail)) => {
-                if Request::version_of(entry) >= REQUEST_VERSION {
+                if Request::version_of(entry) >= TRANSACTION_VERSION {
                     self.keep_versions();
+                }
+                if Request::version_of(entry) >= REQUEST_VERSION {
+                    self.settings.get_or_insert_default();
                 }
                 self.answer(index, request, detail)
             }
@@ -166,6 +171,12 @@ impl Store {
     /// The keys that are removed when this lease ends, in ascending order.
     pub fn keys_of_lease(&self, id: i64) -> impl Iterator<Item = &Payload> {
         self.leases.keys(id)
+    }
+
+    /// Bytes that the host keeps beside the keys, behind a revision of their own, which counts their
+    /// changes. `None` until the first request of format 5; then they begin empty, at revision 0.
+    pub fn settings(&self) -> Option<&(u64, Payload)> {
+        self.settings.as_ref()
     }
 
     /// How many keys exist.
@@ -266,6 +277,17 @@ impl Store {
                 granted.unwrap_or_else(Answer::Refused)
             }
             Command::RevokeLeases { leases } => self.revoke(&mut batch, &leases),
+            Command::SetSettings { expect, value } => {
+                let succeeded = matches!(self.settings, Some((found, _)) if found == expect);
+                if succeeded {
+                    self.settings = Some((expect.saturating_add(1), value));
+                }
+                Answer::Compared {
+                    succeeded,
+                    revision: self.revision,
+                    current: None,
+                }
+            }
         };
         self.end(batch);
         answer

@@ -40,6 +40,7 @@ pub mod query;
 mod reads;
 mod relay;
 mod sessions;
+mod settings;
 mod socket;
 mod status;
 mod txn;

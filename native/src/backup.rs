@@ -24,7 +24,7 @@ pub use serve::Copy;
 #[doc(hidden)]
 pub use sha2::{Digest, Sha256};
 
-use raftwerk_kv::{KeyValue, MAX_KEY_BYTES, MAX_VALUE_BYTES, Payload};
+use raftwerk_kv::{KeyValue, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES, Payload};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::io::{self, Read};
@@ -209,7 +209,7 @@ impl<R: Read> Reader<R> {
         let mut fixed = [0; RECORD - 1];
         self.take(&mut fixed)?;
         let (key, value) = (number(&fixed[24..]), number(&fixed[28..]));
-        if key == 0 || key > MAX_KEY_BYTES || value > MAX_VALUE_BYTES {
+        if key == 0 || key > MAX_KEY_BYTES || value > MAX_LONG_VALUE_BYTES {
             return Err(Bad::Damaged("a record has an impossible length"));
         }
         let (key, value) = (self.bytes(key)?, self.bytes(value)?);

@@ -15,6 +15,7 @@
 //! | log lines       | `logbook`              | standard error                          |
 
 // What every part may need.
+pub mod access;
 pub mod admission;
 pub mod budget;
 pub mod clock;
@@ -30,6 +31,7 @@ pub mod metrics;
 pub mod open_files;
 pub mod peer_url;
 pub mod problem;
+pub mod settings;
 pub mod signals;
 pub mod stage;
 

@@ -208,8 +208,8 @@ pub const BODY_DRAIN_BYTES: usize = 8 << 20;
 /// Longest JSON body of a request.
 pub const JSON_BODY_BYTES: usize = 64 << 10;
 
-/// Longest transaction in JSON.
-pub const TXN_BYTES: usize = 1 << 20;
+/// Longest transaction in JSON: the longest value fits in base64.
+pub const TXN_BYTES: usize = 3 << 20;
 
 /// Keys in one page of a list, unless asked for fewer.
 pub const LIST_DEFAULT: usize = 100;

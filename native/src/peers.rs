@@ -67,6 +67,8 @@ const MAX_REASONS: usize = 16;
 
 /// The peers of a node and its connections to them.
 pub struct Peers {
+    /// The settings of the cluster, as far as this node knows them.
+    pub settings: crate::settings::LocalSettings,
     /// This node's greeting; `to` is set for each peer.
     hello: PeerHello,
     /// This node's flags that must be the same at all nodes.
@@ -185,6 +187,7 @@ impl Peers {
             contacts,
             streams: Mutex::default(),
             chunks: OnceLock::new(),
+            settings: Default::default(),
             held: Mutex::new(level::of_layout(disks.layout())),
             disks,
             inbox,

@@ -10,6 +10,7 @@ mod past;
 mod plain;
 mod revisions;
 mod sessions;
+mod settings;
 mod watch;
 
 use raftwerk_kv::{Answer, Command, Detail, Expect, KeyValue, Payload, Request, Store};

@@ -396,6 +396,7 @@ impl Plain {
                     }
                 }
             }
+            Command::SetSettings { .. } => unreachable!("not among the generated commands"),
             Command::Compact { revision } => {
                 let (newest, compacted) = (self.revision(), self.compacted);
                 if *revision > newest {

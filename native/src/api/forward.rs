@@ -296,7 +296,8 @@ impl Server {
         let limits = Limits {
             connect: CONNECT,
             total: until.saturating_duration_since(Instant::now()),
-            body: 2 * LIST_BYTES,
+            // One long value alone may need that much: escaped, and in base64 beside it.
+            body: 3 * LIST_BYTES,
         };
         let url = format!("{url}{}", call.target);
         let (method, body) = (call.method.clone(), call.body.clone());

@@ -20,8 +20,8 @@ use axum::http::{
 use raftwerk_core::ReadPath;
 use raftwerk_kv::Payload;
 use raftwerk_kv::{
-    Answer as Stored, Command, CommandError, Detail, Expect, KeyValue, Keys, MAX_VALUE_BYTES, Page,
-    Put, Range, SessionTag,
+    Answer as Stored, Command, CommandError, Detail, Expect, KeyValue, Keys, MAX_LONG_VALUE_BYTES,
+    MAX_VALUE_BYTES, Page, Put, Range, SessionTag,
 };
 use raftwerk_wire::client::{
     HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ListPage, ReadMode, WriteResult,
@@ -226,7 +226,7 @@ async fn change(server: &Server, mut call: ApiCall, command: Command, prev: bool
         Some(_) => Detail::Revisions,
     };
     // Before the write: afterwards it would be too late to refuse for lack of memory.
-    call.room = room(if prev { MAX_VALUE_BYTES } else { 0 }).await?;
+    call.room = room(if prev { MAX_LONG_VALUE_BYTES } else { 0 }).await?;
     let request = raftwerk_kv::Request { session, command }.encode_with(detail);
     let (answer, term) = match server.write(&call, request.into()).await? {
         ServedBy::ThisNode(answered) => answered,

@@ -5,16 +5,18 @@
 //! write depends on the state that was compared, so the command may be repeated at any time.
 
 use super::ClientFlags;
-use super::endpoints::{Endpoints, encode};
+use super::endpoints::{Endpoints, encode, read};
 use super::output::{Failure, NO_SUCH_KEY, Output};
 use super::progress::Progress;
 use super::words;
 use crate::backup::{Bad, Head, Reader};
 use crate::client::stream::ResponseStream;
+use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::Method;
-use raftwerk_kv::{KeyValue, MAX_KEY_BYTES};
+use raftwerk_kv::{KeyValue, MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use raftwerk_wire::transaction::TxnResult;
 use serde_json::json;
 use std::ffi::OsString;
 use std::fs::File;
@@ -333,12 +335,17 @@ impl Writer {
     /// unknown outcome is repeated, since its condition prevents it from being executed twice.
     async fn write(&mut self, key: &[u8], value: &[u8], over: u64) -> Result<bool, Failure> {
         let path = format!("/v1/kv/{}", encode(key));
-        let conditional = format!("{path}?if_revision={over}");
-        let (value, since) = (Bytes::copy_from_slice(value), Instant::now());
+        let (method, target, body) = conditional_write(key, value, over);
+        let since = Instant::now();
         loop {
             let through = self.near.as_ref().unwrap_or(&self.to);
-            let put = through.ask(Method::PUT, &conditional, value.clone());
+            let put = through.ask(method.clone(), &target, body.clone());
             let failure = match put.await {
+                Ok((_, answer))
+                    if method == Method::POST && !read::<TxnResult>(&answer)?.succeeded =>
+                {
+                    break;
+                }
                 Ok((url, _)) => {
                     let url = [url.to_string()];
                     if self.near.is_none() {
@@ -346,14 +353,7 @@ impl Writer {
                     }
                     return Ok(true);
                 }
-                Err(failure) if failure.status == Some(412) => {
-                    // The change may come from an earlier attempt whose answer was lost.
-                    return match self.to.ask(Method::GET, &path, Bytes::new()).await {
-                        Ok((_, found)) => Ok(found.body == value),
-                        Err(failure) if failure.kind == NO_SUCH_KEY => Ok(false),
-                        Err(failure) => Err(failure),
-                    };
-                }
+                Err(failure) if failure.status == Some(412) => break,
                 Err(failure) => failure,
             };
             if self.near.take().is_some() {
@@ -365,7 +365,28 @@ impl Writer {
             }
             tokio::time::sleep(PAUSE).await;
         }
+        // The change may come from an earlier attempt whose answer was lost.
+        match self.to.ask(Method::GET, &path, Bytes::new()).await {
+            Ok((_, found)) => Ok(found.body == value),
+            Err(failure) if failure.kind == NO_SUCH_KEY => Ok(false),
+            Err(failure) => Err(failure),
+        }
     }
+}
+
+/// The request that writes a key if it has the revision `over`. Only a transaction takes the longest
+/// values, and only `PUT` is known to all versions.
+fn conditional_write(key: &[u8], value: &[u8], over: u64) -> (Method, String, Bytes) {
+    if value.len() <= MAX_VALUE_BYTES {
+        let target = format!("/v1/kv/{}?if_revision={over}", encode(key));
+        return (Method::PUT, target, Bytes::copy_from_slice(value));
+    }
+    let (key, value) = (BASE64_STANDARD.encode(key), BASE64_STANDARD.encode(value));
+    let txn = json!({
+        "if": [{ "key_base64": key, "mod_revision": over }],
+        "then": [{ "do": "put", "key_base64": key, "value_base64": value }],
+    });
+    (Method::POST, "/v1/txn".into(), txn.to_string().into())
 }
 
 /// Bytes that arrive in pieces, as a reader.

@@ -6,6 +6,7 @@
 //! | 2     | everything in the first release                                                     |
 //! | 3     | request format 3: a session keeps no more of an answer than its client asked for    |
 //! | 4     | request format 4: transactions, leases, compaction; the store keeps past versions   |
+//! | 5     | request format 5: settings (users, alarms, names of members), values of 1.5 MiB     |
 //!
 //! Each node sends its level in a header when a connection is opened, in the request and in the
 //! response; a node of the first release sends none. The last known level of each peer is kept in
@@ -26,7 +27,7 @@ use super::{Link, Peers};
 use crate::identity::{FIRST_LEVEL, Levels};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_core::{Entry, EntryBody, Members, NodeId, Payload};
-use raftwerk_kv::{REQUEST_VERSION, Request, Store};
+use raftwerk_kv::{REQUEST_VERSION, Request, Store, TRANSACTION_VERSION};
 use raftwerk_wire::newer::LEVEL;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -111,7 +112,7 @@ impl Peers {
     }
 
     /// Converts a request to a form that all members understand. The older form has the same
-    /// effect, but a session keeps more of the answer. `raise` asks for the newest form if possible:
+    /// effect, but a session keeps more of the answer. `raise` asks for format 4 if possible:
     /// with the first request of that form, the store begins to keep past versions.
     ///
     /// # Errors
@@ -123,7 +124,7 @@ impl Peers {
         raise: bool,
     ) -> Result<Payload, u64> {
         if raise
-            && self.all_understand(REQUEST_VERSION, members)
+            && self.all_understand(TRANSACTION_VERSION, members)
             && let Some(raised) = Request::raised(&request)
         {
             return Ok(raised.into());
@@ -140,11 +141,14 @@ impl Peers {
         }
     }
 
-    /// Notes that the store holds what older versions cannot load from a snapshot.
+    /// Notes that the store holds what older versions cannot load from a snapshot, and its settings.
     pub fn note_store(&self, store: &Store) {
-        if store.keeps_versions() {
-            let mut held = self.held();
+        self.settings.publish(store);
+        let mut held = self.held();
+        if store.settings().is_some() {
             *held = held.max(REQUEST_VERSION);
+        } else if store.keeps_versions() {
+            *held = held.max(TRANSACTION_VERSION);
         }
     }
 
@@ -276,6 +280,10 @@ mod tests {
         assert_eq!(form(transaction(), false), Ok(4));
         assert_eq!(form(Command::put("x", "1"), false), Ok(2));
         assert_eq!(form(Command::put("x", "1"), true), Ok(4));
+        let long = || Command::put("x", vec![0; raftwerk_kv::MAX_LONG_VALUE_BYTES]);
+        assert_eq!(form(long(), true), Err(2));
+        peers.note_level(2, &headers("5")).unwrap();
+        assert_eq!(form(long(), true), Ok(5));
     }
 
     /// This holds from the first newer entry on, even if that is only proposed and not written yet.

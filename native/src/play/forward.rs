@@ -20,14 +20,13 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::try_unfold;
-use raftwerk_kv::MAX_VALUE_BYTES;
 use raftwerk_wire::view::NodeCondition;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Largest body that is forwarded; the node checks the exact limit.
-const BODY_BYTES: usize = MAX_VALUE_BYTES + (64 << 10);
+const BODY_BYTES: usize = crate::limits::TXN_BYTES + (64 << 10);
 /// How many nodes are tried for one request.
 const TRIES: usize = 3;
 /// Time limit for all tries together: a little more than a node takes to report a timeout.

@@ -143,7 +143,10 @@ impl Oracle {
                 None => Answer::UnknownSession,
             },
             Command::Transaction(transaction) => self.transact(index, transaction),
-            Command::Compact { .. } | Command::GrantLease { .. } | Command::RevokeLeases { .. } => {
+            Command::Compact { .. }
+            | Command::GrantLease { .. }
+            | Command::RevokeLeases { .. }
+            | Command::SetSettings { .. } => {
                 panic!("no client of the simulator sends {command:?}")
             }
         }

@@ -76,6 +76,7 @@ impl EventLoop {
                 self.answers.insert(entry.id.index, answer);
             }
         }
+        self.parts.peers.settings.publish(&self.store);
         if let Some(newer) = newer {
             return self.end(NodeError::Newer(newer));
         }

@@ -1,0 +1,94 @@
+//! What a cluster agrees on beside its keys: users, alarms, and the names of its members.
+//!
+//! The store replicates all of it as one piece of JSON that it does not read, so none of these rules
+//! has to be deterministic. A node drops fields that it does not know when it writes the settings:
+//! a new field needs a feature level (`peers::level`).
+
+use crate::access::Access;
+use raftwerk_kv::Store;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// The settings of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Settings {
+    /// Counts their changes.
+    #[serde(skip)]
+    pub revision: u64,
+    /// Users and roles.
+    pub access: Access,
+    /// The raised alarms, each behind the id of its member.
+    pub alarms: BTreeSet<(u64, Alarm)>,
+    /// What etcd's clients learn about each member.
+    pub members: BTreeMap<u64, Member>,
+}
+
+/// An alarm of the etcd API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Alarm {
+    /// The store is above its quota.
+    NoSpace,
+    /// The stores of the members differ.
+    Corrupt,
+}
+
+/// A member, as the etcd API describes it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Member {
+    /// Its name.
+    pub name: String,
+    /// Where clients reach it.
+    pub client_urls: Vec<String>,
+    /// Where other members reach it.
+    pub peer_urls: Vec<String>,
+}
+
+impl Settings {
+    /// The settings in a store.
+    #[must_use]
+    pub fn of(store: &Store) -> Settings {
+        match store.settings() {
+            None | Some((0, _)) => Settings::default(),
+            Some((revision, json)) => Settings::read(*revision, json),
+        }
+    }
+
+    /// Settings that cannot be read admit nobody, rather than everybody.
+    fn read(revision: u64, json: &[u8]) -> Settings {
+        let mut closed = Settings::default();
+        closed.access.enabled = true;
+        Settings {
+            revision,
+            ..serde_json::from_slice(json).unwrap_or(closed)
+        }
+    }
+}
+
+/// The settings as one node knows them: its event loop publishes them, and all its tasks read them.
+#[derive(Debug, Default)]
+pub struct LocalSettings {
+    applied: watch::Sender<Arc<Settings>>,
+}
+
+impl LocalSettings {
+    /// The settings as they are applied here.
+    #[must_use]
+    pub fn get(&self) -> Arc<Settings> {
+        Arc::clone(&self.applied.borrow())
+    }
+
+    /// For the loop, before it answers anything from this store.
+    pub fn publish(&self, store: &Store) {
+        let known = self.applied.borrow().revision;
+        if store
+            .settings()
+            .is_some_and(|(revision, _)| *revision > known)
+        {
+            self.applied.send_replace(Arc::new(Settings::of(store)));
+        }
+    }
+}
