@@ -24,6 +24,7 @@
 mod backup;
 mod chaos;
 pub(crate) mod connection;
+pub(crate) mod door;
 pub(crate) mod forward;
 mod forwarded;
 mod kv;
@@ -76,7 +77,6 @@ use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any, delete, get, post};
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_NODE, HEADER_REVISION, HEADER_TERM};
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use websocket::Upgrade;
@@ -167,12 +167,7 @@ pub fn paths() -> Vec<&'static str> {
 impl Server {
     /// Prepares the routes.
     #[must_use]
-    pub fn new(
-        options: &NodeOptions,
-        checked: &ValidOptions,
-        address: SocketAddr,
-        shared: Shared,
-    ) -> Server {
+    pub fn new(options: &NodeOptions, checked: &ValidOptions, shared: Shared) -> Server {
         let Shared {
             inbox,
             peers,
@@ -185,7 +180,9 @@ impl Server {
         let client = Client::default();
         let own_url = checked.urls[&options.id].clone();
         let names = checked.urls.values().map(|url| url.host().to_string());
-        let names = names.chain(options.allowed_hosts.iter().cloned());
+        let names = names.chain(options.own_hosts(checked));
+        let exposed = options.exposed_urls().next();
+        let address = exposed.map_or(options.listen, |url| url.address);
         let guard = Guard::new(address.ip(), names);
         Server {
             id: options.id,
@@ -210,9 +207,9 @@ impl Server {
     }
 
     /// Serves until the node stops, then finishes the requests in progress.
-    pub async fn serve(self, listener: tokio::net::TcpListener) {
+    pub async fn serve(self, listeners: Vec<listener::Listener>) {
         let stages = self.stages.clone();
-        listener::serve(listener, self.routes(), stages).await;
+        listener::serve(listeners, self.routes(), stages).await;
     }
 
     fn routes(self) -> Router {

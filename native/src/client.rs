@@ -12,9 +12,12 @@
 //! It supports neither TLS nor redirects, since it talks only to nodes.
 
 pub mod connect;
+mod dial;
 pub mod events;
 pub mod line;
 pub mod stream;
+
+pub use dial::Stream;
 
 use crate::budget::{ANSWERS, Part};
 use connect::Patience;

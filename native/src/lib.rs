@@ -52,6 +52,7 @@ pub mod observe;
 pub mod options;
 pub mod past;
 pub mod peers;
+pub mod tls;
 pub mod ui;
 pub mod watches;
 

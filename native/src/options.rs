@@ -3,6 +3,10 @@
 //! Guarantee: [`NodeOptions::check`] finds every error that shows without disk or network, and
 //! describes each in one sentence that names the flag.
 
+mod listen;
+
+pub use listen::ListenUrl;
+
 use crate::limits::{RESERVE_BYTES, RESERVE_RECORDS};
 use crate::peer_url::PeerUrl;
 use axum::http::HeaderMap;
@@ -71,6 +75,18 @@ pub struct NodeOptions {
     pub snapshot_keep: Option<u64>,
     /// `--disk-reserve`: bytes kept for a disk that runs full; 0: none; `None`: 24 MiB.
     pub disk_reserve: Option<u64>,
+    /// `--etcd-listen`: further addresses for clients. They do not serve the routes for nodes.
+    pub etcd_listen: Vec<ListenUrl>,
+    /// `--etcd-advertise`: the client URLs of this node in etcd's member list.
+    pub etcd_advertise: Vec<String>,
+    /// `--name`: its name in that list.
+    pub name: Option<String>,
+    /// `--etcd-version`: the version that etcd's clients are told.
+    pub etcd_version: Option<String>,
+    /// `--quota-bytes`: the size of the store above which it takes no more data.
+    pub quota_bytes: Option<u64>,
+    /// `--token-seconds`: how long the token of a user is valid.
+    pub token_seconds: Option<u64>,
     /// The embedded page, served for paths outside `/v1/`; `None`: there is none.
     pub page: Option<PageFn>,
 }
@@ -125,6 +141,12 @@ impl NodeOptions {
             snapshot_bytes: None,
             snapshot_keep: None,
             disk_reserve: None,
+            etcd_listen: Vec::new(),
+            etcd_advertise: Vec::new(),
+            name: None,
+            etcd_version: None,
+            quota_bytes: None,
+            token_seconds: None,
             page: None,
         }
     }

@@ -30,7 +30,7 @@ pub use folder::{Cluster, DEFAULT_NODES, MAX_NODES};
 #[doc(hidden)]
 pub use forward::take_node;
 
-use crate::api::listener;
+use crate::api::{door::Door, listener};
 use crate::client::Client;
 use crate::open_files;
 use crate::signals::Signals;
@@ -80,7 +80,8 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     relay::start(&board);
     let routes = server::routes(&board, &client);
     let (stage, stages) = tokio::sync::watch::channel(Stage::default());
-    let mut serving = tokio::spawn(listener::serve(listener, routes, stages));
+    let listeners = vec![(listener, Door { nodes: true })];
+    let mut serving = tokio::spawn(listener::serve(listeners, routes, stages));
     say(&describe(&fleet, &folder, port, new));
     if let Some(warning) = few_files {
         say(&warning);

@@ -3,13 +3,14 @@
 //!
 //! [`places`]: super::places
 
+use super::door::Door;
 use super::forwarded;
 use super::places::{Place, Places, Seat};
-use super::socket::Socket;
 use super::unread::{ExplainErrors, Phase};
 use crate::limits::{FIRST_WORD, LAST_REQUEST, PLACE_WAIT, REQUEST_HEAD, REQUEST_HEAD_BYTES};
 use crate::problem::Trouble;
 use crate::stage::{Stage, Stages, reached};
+use crate::tls::Remote;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
@@ -52,10 +53,19 @@ pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
     request.headers().contains_key(HEADER_FORWARDED) || RESERVED.into_iter().any(below)
 }
 
+/// Whether only another node may send this request.
+fn is_for_nodes<T>(request: &Request<T>) -> bool {
+    matches!(
+        request.uri().path(),
+        "/v1/forward" | "/v1/peer" | "/v1/propose"
+    ) || request.headers().contains_key(HEADER_FORWARDED)
+}
+
 /// What the requests of one connection share.
 struct Context {
     places: Arc<Places>,
     seat: Arc<Seat>,
+    remote: Arc<Remote>,
     /// All places of clients were taken when it was opened.
     crowded: bool,
     routes: Router,
@@ -64,14 +74,21 @@ struct Context {
 }
 
 /// Serves a connection until it ends, its place is needed for another one, or the node stops.
-pub async fn connection(stream: TcpStream, place: Place, routes: Router, stages: Stages) {
-    // Frames and answers are flushed whole; waiting for more would only add delay.
-    if stream.set_nodelay(true).is_err() {
-        return;
-    }
+pub async fn connection(
+    stream: TcpStream,
+    place: Place,
+    door: Door,
+    routes: Router,
+    stages: Stages,
+) {
     let seat = Arc::clone(place.seat());
+    let places = Arc::clone(place.places());
+    let Some((stream, remote)) = door.enter(stream, place).await else {
+        return;
+    };
     let context = Context {
-        places: Arc::clone(place.places()),
+        places,
+        remote,
         crowded: seat.is_reserved(),
         seat: Arc::clone(&seat),
         routes,
@@ -89,10 +106,7 @@ pub async fn connection(stream: TcpStream, place: Place, routes: Router, stages:
         // A client that has finished sending may still wait for its answer.
         .half_close(true)
         .serve_connection(
-            TokioIo::new(ExplainErrors::new(
-                Socket::new(stream, place),
-                phase.clone(),
-            )),
+            TokioIo::new(ExplainErrors::new(stream, phase.clone())),
             service_fn(|request| phase.answer(request, |request| context.answer(request))),
         )
         .with_upgrades();
@@ -116,7 +130,7 @@ pub async fn connection(stream: TcpStream, place: Place, routes: Router, stages:
     }
     let upgrade = context.forwards().take();
     if let Some(upgrade) = upgrade {
-        forwarded::serve(upgrade, context.routes.clone(), stages).await;
+        forwarded::serve(upgrade, context.routes.clone(), &context.remote, stages).await;
     }
 }
 
@@ -125,12 +139,17 @@ impl Context {
         self.forwards.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn answer(&self, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+    async fn answer(&self, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
         self.seat.set_busy(true);
+        request.extensions_mut().insert(Arc::clone(&self.remote));
         let welcome =
             !self.crowded || is_reserved_for(&request) || self.places.make_room(&self.seat).await;
         let mut response = if !welcome {
             refuse(request).await
+        } else if !self.remote.node_routes && is_for_nodes(&request) {
+            let why = "only nodes may send this request: to the port of --listen and, with TLS, \
+                       with the certificate of a node. Nothing was done";
+            Trouble::new(StatusCode::FORBIDDEN, "nodes_only", why).into_response()
         } else if forwarded::is_wanted(&request) {
             *self.forwards() = Some(hyper::upgrade::on(request));
             forwarded::agree()

@@ -5,6 +5,7 @@ use crate::limits::{
     FORWARD_LIVE, FORWARD_SILENCE, FORWARD_WINDOW_BYTES, FORWARDED_REQUESTS, REQUEST_HEAD_BYTES,
 };
 use crate::stage::{Stage, Stages, reached};
+use crate::tls::Remote;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
@@ -43,13 +44,14 @@ pub fn agree() -> Response<Body> {
 }
 
 /// Serves its requests until the other side or this node stops. Those in progress are finished.
-pub async fn serve(upgrade: OnUpgrade, routes: Router, stages: Stages) {
+pub async fn serve(upgrade: OnUpgrade, routes: Router, remote: &Arc<Remote>, stages: Stages) {
     let Ok(upgraded) = upgrade.await else {
         return;
     };
     let requests = Arc::new(());
     let routes = TowerToHyperService::new(routes);
-    let service = service_fn(|request| {
+    let service = service_fn(|mut request: Request<Incoming>| {
+        request.extensions_mut().insert(Arc::clone(remote));
         let (under_way, answer) = (Arc::clone(&requests), routes.call(request));
         async move {
             let answer: Response<Body> = answer.await?;

@@ -1,11 +1,13 @@
-//! The listening socket: each connection gets a place (`places`) and is served (`connection`).
+//! The listening sockets: each connection gets a place (`places`) and is served (`connection`).
 
 use super::connection::connection;
+use super::door::Door;
 use super::places::Places;
 use crate::open_files::Shares;
 use crate::stage::{Stage, Stages, last_answer, reached};
 use axum::Router;
 use axum::middleware::map_response_with_state;
+use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -15,10 +17,25 @@ use tokio::time::sleep;
 /// Pause after an error such as "too many open files".
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// A listening socket with its rules.
+pub type Listener = (TcpListener, Door);
+
 /// Serves until the node stops, then lets the requests in progress finish.
-pub async fn serve(listener: TcpListener, routes: Router, stages: Stages) {
+pub async fn serve(listeners: Vec<Listener>, routes: Router, stages: Stages) {
     let routes = routes.layer(map_response_with_state(stages.clone(), last_answer));
     let places = Arc::new(Places::new(Shares::now()));
+    let accept = |listener| accept(listener, &places, &routes, &stages);
+    join_all(listeners.into_iter().map(accept)).await;
+}
+
+async fn accept(
+    (listener, door): Listener,
+    places: &Arc<Places>,
+    routes: &Router,
+    stages: &Stages,
+) {
+    let serve =
+        |stream, place| connection(stream, place, door.clone(), routes.clone(), stages.clone());
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -29,7 +46,7 @@ pub async fn serve(listener: TcpListener, routes: Router, stages: Stages) {
         match accepted {
             Ok((stream, _)) => {
                 let place = places.enter().await;
-                connections.spawn(connection(stream, place, routes.clone(), stages.clone()));
+                connections.spawn(serve(stream, place));
             }
             Err(_) => sleep(PAUSE).await,
         }
@@ -41,7 +58,7 @@ pub async fn serve(listener: TcpListener, routes: Router, stages: Stages) {
             let adopted = stream.set_nonblocking(true);
             if let Ok(stream) = adopted.and_then(|()| TcpStream::from_std(stream)) {
                 let place = places.enter().await;
-                connections.spawn(connection(stream, place, routes.clone(), stages.clone()));
+                connections.spawn(serve(stream, place));
             }
         }
     }

@@ -105,6 +105,26 @@ pub struct NodeFlags {
     /// 25165824; 20971520 at least].
     #[arg(long, value_name = "BYTES")]
     disk_reserve: Option<u64>,
+    /// Further addresses for clients, each http:// or https://. Without a value: etcd's usual
+    /// address, 127.0.0.1:2379.
+    #[arg(long, value_name = "URLS", value_delimiter = ',')]
+    #[arg(num_args = 0..=1, default_missing_value = "127.0.0.1:2379")]
+    etcd_listen: Vec<Listen>,
+    /// URLs at which etcd's clients reach this node, for the member list.
+    #[arg(long, value_name = "URLS", value_delimiter = ',', value_parser = url)]
+    etcd_advertise: Vec<String>,
+    /// Name of this node in etcd's member list.
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// Version to report to etcd's clients.
+    #[arg(long, value_name = "VERSION")]
+    etcd_version: Option<String>,
+    /// Size of the store above which it takes no more data.
+    #[arg(long, value_name = "BYTES")]
+    quota_bytes: Option<u64>,
+    /// How long the token of a user is valid.
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
+    token_seconds: Option<u64>,
     /// Exit when standard input closes; `raftwerk play` uses this.
     #[arg(long, hide = true)]
     exit_with_parent: bool,
@@ -116,7 +136,12 @@ impl NodeFlags {
     /// # Errors
     /// A flag is missing, and neither a default nor the data directory can replace it.
     pub fn options(mut self) -> Result<NodeOptions, String> {
-        let listen = self.listen.address()?;
+        let listen = self.listen.resolve("--listen")?.address;
+        let etcd_listen = self
+            .etcd_listen
+            .iter()
+            .map(|url| url.resolve("--etcd-listen"));
+        let etcd_listen = etcd_listen.collect::<Result<_, _>>()?;
         let previous = PreviousRun::read(&self.data)?;
         let (id, cluster) = match &previous {
             Some(previous) => (
@@ -160,6 +185,12 @@ impl NodeFlags {
             snapshot_bytes: self.snapshot_bytes,
             snapshot_keep: self.snapshot_keep,
             disk_reserve: self.disk_reserve,
+            etcd_listen,
+            etcd_advertise: self.etcd_advertise,
+            name: self.name,
+            etcd_version: self.etcd_version,
+            quota_bytes: self.quota_bytes,
+            token_seconds: self.token_seconds,
             page: Some(ui::page),
         })
     }

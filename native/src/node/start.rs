@@ -1,6 +1,9 @@
 //! Starts a node, in a safe order. `stop` stops it.
 
+mod listeners;
 mod stop;
+
+pub use listeners::listen;
 
 use crate::admission::REMOVED;
 use crate::api;
@@ -19,7 +22,7 @@ use crate::node::event_loop::{EventLoop, Parts};
 use crate::node::join;
 use crate::node::publisher::Publisher;
 use crate::observe::Observer;
-use crate::options::{NodeOptions, ValidOptions};
+use crate::options::{ListenUrl, NodeOptions, ValidOptions};
 use crate::peer_url::PeerUrl;
 use crate::peers::{self, Peers};
 use crate::snapshots::{Hears, Report, SnapshotDisk, Snapshots};
@@ -38,7 +41,7 @@ use tokio::task::JoinHandle;
 
 /// A running node.
 pub struct Node {
-    address: SocketAddr,
+    listens: Vec<ListenUrl>,
     inbox: Arc<Inbox>,
     end: End,
     event_loop: Option<std::thread::JoinHandle<()>>,
@@ -52,18 +55,6 @@ pub struct Node {
     lines: Option<LogThread>,
 }
 
-/// Listens on an address, before anything else is touched.
-///
-/// # Errors
-/// The address is in use, or not allowed.
-pub fn listen(address: SocketAddr) -> Result<TcpListener, NodeError> {
-    TcpListener::bind(address).map_err(|error| {
-        NodeError::Listen(format!(
-            "cannot listen on {address}: {error}. Choose another address with --listen"
-        ))
-    })
-}
-
 impl Node {
     /// Starts a node on a listening socket; must be called inside a tokio runtime.
     ///
@@ -72,16 +63,19 @@ impl Node {
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
-    pub fn start(options: NodeOptions, listener: TcpListener) -> Result<Node, NodeError> {
+    pub fn start(mut options: NodeOptions, listener: TcpListener) -> Result<Node, NodeError> {
         let checked = options.check().map_err(NodeError::Options)?;
-        let (listener, address) = listening(listener)?;
+        let listeners = listeners::open(&mut options, listener)?;
+        let listens: Vec<ListenUrl> = options.listen_urls().collect();
         let disk = Disk::open(&options, &checked)?;
         let drawn = || new_id().map_err(NodeError::Fenced);
         let (boot, seed) = (drawn()?, drawn()?);
         let snapshots_path = disk.dir.snapshots_path();
         let (log, lines) = Logbook::start(options.id);
         disk.say(&log);
-        warn_if_open(&log, address);
+        for url in &listens {
+            warn_if_open(&log, url.address);
+        }
         let common = Common::new(&options, boot, log);
         let status = constant_status(&options, &disk);
         let hello = disk.hello(&options, &checked, boot);
@@ -139,8 +133,8 @@ impl Node {
         let (event_loop, end) = start_loop(parts);
         let (stage, stages) = watch::channel(Stage::default());
         let shared = common.shared(&peers, leaderships, stages);
-        let server = api::Server::new(&options, &checked, address, shared);
-        let server = tokio::spawn(server.serve(listener));
+        let server = api::Server::new(&options, &checked, shared);
+        let server = tokio::spawn(server.serve(listeners));
         let log = common.log;
         let (refuse, refused) = oneshot::channel();
         let (join_peers, join_log) = (Arc::clone(&peers), log.clone());
@@ -150,12 +144,14 @@ impl Node {
             }
         };
         let joining = joins.then(|| tokio::spawn(enter));
-        log.line(format!("listens on http://{address}"));
+        for url in &listens {
+            log.line(format!("listens on {url}"));
+        }
         if removed {
             log.line(REMOVED);
         }
         Ok(Node {
-            address,
+            listens,
             inbox: common.inbox,
             end,
             event_loop: Some(event_loop),
@@ -172,7 +168,13 @@ impl Node {
     /// The address on which it listens.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
-        self.address
+        self.listens[0].address
+    }
+
+    /// The URLs of `--etcd-listen`, with the ports that they got.
+    #[must_use]
+    pub fn etcd_urls(&self) -> &[ListenUrl] {
+        &self.listens[1..]
     }
 
     /// Waits until the node has to stop by itself.
@@ -323,15 +325,6 @@ impl Hears for SnapshotListener {
     fn answer(&self, to: u64, got: Got) {
         self.peers.answer(to, got);
     }
-}
-
-fn listening(listener: TcpListener) -> Result<(tokio::net::TcpListener, SocketAddr), NodeError> {
-    let adopt = || {
-        listener.set_nonblocking(true)?;
-        let address = listener.local_addr()?;
-        Ok((tokio::net::TcpListener::from_std(listener)?, address))
-    };
-    adopt().map_err(|error: std::io::Error| NodeError::Listen(format!("cannot listen: {error}")))
 }
 
 type End = oneshot::Receiver<Result<(), NodeError>>;

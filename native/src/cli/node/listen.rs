@@ -1,5 +1,6 @@
-//! `--listen`: an address, a name or only a port.
+//! `--listen` and `--etcd-listen`: a URL, an address, a name or only a port.
 
+use crate::options::ListenUrl;
 use std::fmt::{self, Display, Formatter};
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::str::FromStr;
@@ -14,7 +15,9 @@ impl FromStr for Listen {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Listen, String> {
-        // Without a host only this machine can connect, because there is no authentication.
+        let text = text.trim().trim_end_matches('/');
+        let text = text.strip_prefix("http://").unwrap_or(text);
+        // Without a host only this machine can connect: opening a node is a deliberate step.
         let full = match text.strip_prefix(':') {
             Some(port) => format!("127.0.0.1:{port}"),
             None => text.to_string(),
@@ -45,14 +48,18 @@ impl Listen {
     ///
     /// # Errors
     /// What is wrong, and what it must look like.
-    pub fn address(&self) -> Result<SocketAddr, String> {
-        let wrong = |why: &dyn Display| format!("--listen {}: {why}; {FORM}", self.0);
+    pub fn resolve(&self, flag: &str) -> Result<ListenUrl, String> {
+        let wrong = |why: &dyn Display| format!("{flag} {}: {why}; {FORM}", self.0);
         let found = self.0.to_socket_addrs();
         let mut addresses: Vec<SocketAddr> = found.map_err(|why| wrong(&why))?.collect();
         addresses.sort_by_key(SocketAddr::is_ipv6);
         let own = |address: &&SocketAddr| TcpListener::bind((address.ip(), 0)).is_ok();
         let first = addresses.iter().find(own).or(addresses.first());
-        first.copied().ok_or_else(|| wrong(&"it has no address"))
+        let address = *first.ok_or_else(|| wrong(&"it has no address"))?;
+        Ok(ListenUrl {
+            address,
+            tls: false,
+        })
     }
 }
 
@@ -61,7 +68,7 @@ mod tests {
     use super::*;
 
     fn listen(text: &str) -> Result<SocketAddr, String> {
-        text.parse::<Listen>()?.address()
+        Ok(text.parse::<Listen>()?.resolve("--listen")?.address)
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::api::connection::connection;
+use crate::api::door::Door;
 use crate::api::places::Places;
 use crate::open_files::Shares;
 use crate::stage::Stage;
@@ -28,7 +29,13 @@ async fn server(knows_the_path: bool) -> (String, Arc<AtomicUsize>) {
             count.fetch_add(1, Relaxed);
             if knows_the_path {
                 let place = places.enter().await;
-                tokio::spawn(connection(stream, place, routes.clone(), stages.clone()));
+                tokio::spawn(connection(
+                    stream,
+                    place,
+                    Door { nodes: true },
+                    routes.clone(),
+                    stages.clone(),
+                ));
             } else {
                 let service = hyper_util::service::TowerToHyperService::new(routes.clone());
                 let http = hyper::server::conn::http1::Builder::new();

@@ -1,0 +1,50 @@
+//! Where a node listens, and the names under which it is reached.
+
+use super::{NodeOptions, ValidOptions};
+use crate::peer_url::PeerUrl;
+use std::fmt::{self, Display, Formatter};
+use std::net::SocketAddr;
+
+/// An address to listen on, with its protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ListenUrl {
+    /// The address.
+    pub address: SocketAddr,
+    /// It is `https://`.
+    pub tls: bool,
+}
+
+impl Display for ListenUrl {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let scheme = if self.tls { "https" } else { "http" };
+        write!(f, "{scheme}://{}", self.address)
+    }
+}
+
+impl NodeOptions {
+    /// `--listen`, then `--etcd-listen`.
+    pub fn listen_urls(&self) -> impl Iterator<Item = ListenUrl> {
+        let own = ListenUrl {
+            address: self.listen,
+            tls: false,
+        };
+        [own].into_iter().chain(self.etcd_listen.iter().copied())
+    }
+
+    /// Those of [`Self::listen_urls`] that other machines can reach.
+    pub fn exposed_urls(&self) -> impl Iterator<Item = ListenUrl> {
+        self.listen_urls()
+            .filter(|url| !url.address.ip().is_loopback())
+    }
+
+    /// The hosts by which the flags name this node.
+    #[must_use]
+    pub fn own_hosts(&self, checked: &ValidOptions) -> Vec<String> {
+        let first = self.initial_cluster.iter().filter(|(id, _)| *id == self.id);
+        let urls = first.map(|(_, url)| url).chain(&self.etcd_advertise);
+        let urls = urls.filter_map(|url| PeerUrl::parse(url).ok());
+        let urls = urls.chain(checked.urls.get(&self.id).cloned());
+        let hosts = urls.map(|url| url.host().to_string());
+        hosts.chain(self.allowed_hosts.iter().cloned()).collect()
+    }
+}
