@@ -23,6 +23,13 @@ pub struct KeyValue {
     pub lease: i64,
 }
 
+impl KeyValue {
+    /// The length of its key and value.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.key.len() as u64 + self.value.len() as u64
+    }
+}
+
 /// Why the store refuses a request. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]

@@ -72,7 +72,7 @@ impl Change {
     /// What the change counts towards [`MAX_HISTORY_BYTES`].
     fn bytes(&self) -> u64 {
         match self {
-            Self::Put(item) => item.key.len() as u64 + item.value.len() as u64,
+            Self::Put(item) => item.bytes(),
             Self::Deleted { key, .. } => key.len() as u64,
         }
     }

@@ -8,6 +8,7 @@
 //! `read` has the reads, `transaction` the transactions.
 
 mod read;
+mod records;
 mod transaction;
 
 pub use read::Page;
@@ -34,6 +35,8 @@ pub struct Store {
     pub(crate) revision: u64,
     pub(crate) digest: u64,
     pub(crate) keys: Table<KeyValue>,
+    /// The length of the keys and values in `keys`.
+    pub(crate) bytes: u64,
     pub(crate) sessions: Sessions,
     pub(crate) leases: Leases,
     pub(crate) past: Past,
@@ -87,6 +90,7 @@ impl Store {
             revision: 1,
             digest: 0,
             keys: Table::new(),
+            bytes: 0,
             sessions: Sessions::new(),
             leases: Leases::new(),
             past: Past::Changes(History::new(0)),
@@ -308,6 +312,7 @@ impl Store {
             None => (revision, 1, 0),
         };
         self.leases.hold(&key, held, lease);
+        self.bytes += key.len() as u64 + value.len() as u64;
         let previous = self.keys.insert(KeyValue {
             key,
             value,
@@ -331,6 +336,7 @@ impl Store {
 
     /// Keeps the version of a key that this revision has replaced or removed.
     fn keep(&mut self, old: Option<&KeyValue>, until: u64) {
+        self.bytes -= old.map_or(0, KeyValue::bytes);
         if let (Past::Versions(versions), Some(old)) = (&mut self.past, old) {
             versions.replace(old.clone(), until);
         }

@@ -85,11 +85,25 @@ impl Replaced {
     }
 }
 
+/// The position of a put among the changes of its revision. etcd's hash of a store includes it, even
+/// after that revision is compacted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Position(pub Payload, pub u64);
+
+impl Row for Position {
+    type Key = Payload;
+    fn key(&self) -> &Payload {
+        &self.0
+    }
+}
+
 /// The past of the keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Versions {
     revisions: Table<Revision>,
     replaced: Table<Replaced>,
+    /// For the keys as they were at the compaction revision, unless it is 0.
+    pub positions: Table<Position>,
     /// All changes in `revisions`.
     changes: usize,
     /// Keys and values in `replaced`.
@@ -104,6 +118,7 @@ impl Versions {
         let mut versions = Self {
             revisions: Table::new(),
             replaced: Table::new(),
+            positions: Table::new(),
             changes: 0,
             bytes: 0,
             compacted,
@@ -117,6 +132,16 @@ impl Versions {
     /// The oldest revision that can be read, and whose changes are known; 0 if that is true of all.
     pub fn compacted(&self) -> u64 {
         self.compacted
+    }
+
+    /// The length of the keys and values of all versions that are not current.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// The [`Position`] of the put that left a key as it was at the compaction revision.
+    pub fn position(&self, key: &[u8]) -> u64 {
+        self.positions.get(key).map_or(0, |position| position.1)
     }
 
     /// Keeps a version that `until` has replaced or removed.
@@ -155,8 +180,13 @@ impl Versions {
         {
             // What the changes at the last compaction revision had replaced was forgotten then.
             if oldest.number > before {
-                for change in &*oldest.changes {
-                    self.forget(&change.key, oldest.number);
+                for (position, KeyChange { key, difference }) in (0..).zip(&*oldest.changes) {
+                    self.forget(key, oldest.number);
+                    if position > 0 && *difference >= 0 {
+                        self.positions.insert(Position(key.clone(), position));
+                    } else {
+                        self.positions.remove(key);
+                    }
                 }
             }
             if oldest.number == revision {

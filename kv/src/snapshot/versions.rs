@@ -12,7 +12,8 @@ use crate::leases::{KeySet, Lease};
 use crate::limits::MAX_LEASE_SECONDS;
 use crate::range::Keys;
 use crate::store::{Batch, Past, Store};
-use crate::versions::{KeyChange, Revision, Versions};
+use crate::table::Table;
+use crate::versions::{KeyChange, Position, Revision, Versions};
 
 impl Store {
     pub(super) fn write_versions(&self, versions: &Versions, out: &mut impl Sink) {
@@ -26,10 +27,10 @@ impl Store {
         out.number(compacted);
         if compacted > 0 {
             for item in self.items_at(&Keys::all(), compacted, false) {
-                out.flag(true);
+                out.number(1 + versions.position(&item.key));
                 write_key_value(out, &item, Form::Leases);
             }
-            out.flag(false);
+            out.number(0);
             let changes = versions.changes_of(compacted);
             let changes = changes.map_or(&[][..], |newest| &newest.changes);
             out.number(changes.len() as u64);
@@ -62,12 +63,15 @@ impl Store {
         if compacted > revision {
             return Err(DecodeError::Inconsistent("compaction revision"));
         }
+        let mut positions = Table::new();
         let newest = if compacted > 0 {
-            self.read_compacted(from, compacted)?
+            self.read_compacted(from, compacted, &mut positions)?
         } else {
             Vec::new()
         };
-        self.past = Past::Versions(Versions::new(compacted, self.changes_of(newest)));
+        let mut versions = Versions::new(compacted, self.changes_of(newest));
+        versions.positions = positions;
+        self.past = Past::Versions(versions);
         self.revision = compacted.max(1);
         while self.revision < revision {
             self.read_changes(from)?;
@@ -100,9 +104,10 @@ impl Store {
         &mut self,
         from: &mut Reader,
         compacted: u64,
+        positions: &mut Table<Position>,
     ) -> Result<Vec<Payload>, DecodeError> {
         let mut changed = 0;
-        while from.flag("key flag")? {
+        while let Some(position) = from.number()?.checked_sub(1) {
             let item = read_key_value(from, Form::Leases)?;
             if item.mod_revision > compacted {
                 let what = "a key is newer than the compaction";
@@ -113,6 +118,10 @@ impl Store {
             }
             changed += usize::from(item.mod_revision == compacted);
             self.leases.hold(&item.key, 0, item.lease);
+            if position > 0 {
+                positions.insert(Position(item.key.clone(), position));
+            }
+            self.bytes += item.bytes();
             self.keys.insert(item);
         }
         let (mut keys, mut seen) = (Vec::new(), KeySet::new());

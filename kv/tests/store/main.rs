@@ -8,6 +8,7 @@ mod history;
 mod model;
 mod past;
 mod plain;
+mod records;
 mod revisions;
 mod sessions;
 mod settings;

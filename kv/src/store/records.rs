@@ -1,0 +1,46 @@
+//! The store as etcd would keep it: how large it is, and the records that its hash covers.
+
+use super::{Past, Store};
+use crate::history::Change;
+use crate::range::Keys;
+
+impl Store {
+    /// The length of all keys and values, with the past versions that can be read.
+    pub fn bytes(&self) -> u64 {
+        match &self.past {
+            Past::Changes(_) => self.bytes,
+            Past::Versions(versions) => self.bytes + versions.bytes(),
+        }
+    }
+
+    /// The changes that etcd's `HashKV` covers at a revision that can be read, oldest first, each
+    /// behind its position in its revision: the compacted puts that still hold then, and all later
+    /// changes.
+    pub fn records(&self, revision: u64) -> impl Iterator<Item = (u64, Change)> {
+        let versions = match &self.past {
+            Past::Changes(_) => None,
+            Past::Versions(versions) => Some(versions),
+        };
+        let (all, oldest) = (Keys::all(), self.oldest_revision());
+        // A quirk of etcd: if no key exists at the revision, it leaves no compacted put out.
+        let any_key = self.items_at(&all, revision, false).next().is_some();
+        let mut compacted: Vec<_> = self
+            .items_at(&all, if any_key { revision } else { oldest }, false)
+            .filter(|item| item.mod_revision <= oldest)
+            .map(|item| {
+                let position = versions.map_or(0, |versions| versions.position(&item.key));
+                (position, Change::Put(item))
+            })
+            .collect();
+        compacted.sort_unstable_by_key(|(position, put)| (put.revision(), *position));
+        let later = versions
+            .into_iter()
+            .flat_map(move |versions| versions.after(oldest))
+            .take_while(move |later| later.number <= revision)
+            .flat_map(|later| {
+                let changes = later.changes.iter();
+                (0..).zip(changes.map(|change| self.change(&change.key, later.number)))
+            });
+        compacted.into_iter().chain(later)
+    }
+}
