@@ -15,6 +15,7 @@
 //! | `/v1/chaos`                         | `chaos`    |
 //! | `/v1/peer`                          | here, then `peers::accept` |
 //! | `/v1/openapi.json`                  | `openapi`  |
+//! | gRPC, `/v3/`                        | `etcd`     |
 //! | anything outside `/v1/`             | the embedded page |
 //!
 //! Guarantees: every error is `application/problem+json`; every wait and every body has a limit;
@@ -25,6 +26,8 @@ mod backup;
 mod chaos;
 pub(crate) mod connection;
 pub(crate) mod door;
+mod errands;
+mod etcd;
 pub(crate) mod forward;
 mod forwarded;
 mod kv;
@@ -55,6 +58,7 @@ pub use kv::session;
 
 use crate::budget::{ANSWERS, Part};
 use crate::client::{Client, line::Line};
+use crate::errands::Errands;
 use crate::guard::Guard;
 use crate::inbox::Inbox;
 use crate::leadership::Leaderships;
@@ -78,6 +82,7 @@ use axum::routing::{MethodRouter, any, delete, get, post};
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_NODE, HEADER_REVISION, HEADER_TERM};
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use tokio::sync::Semaphore;
 use websocket::Upgrade;
 
@@ -101,6 +106,8 @@ pub struct Shared {
 pub struct Server {
     id: u64,
     cluster: String,
+    /// The id of the cluster in the 64 bits of the etcd API.
+    short_cluster_id: u64,
     /// The URL of this node.
     own_url: PeerUrl,
     chaos: bool,
@@ -115,6 +122,10 @@ pub struct Server {
     client: Client,
     /// The connection over which requests are forwarded to the leader.
     line: Line,
+    /// The connection over which writes go to the leader.
+    errands: Errands,
+    /// The last entry that this node has acknowledged on the leader's word.
+    acknowledged: AtomicU64,
     /// Permits for requests of clients.
     requests: Semaphore,
     /// Permits for requests of other nodes, probes and operators.
@@ -187,6 +198,9 @@ impl Server {
         Server {
             id: options.id,
             cluster: options.cluster.to_string(),
+            short_cluster_id: (options.cluster.0 ^ (options.cluster.0 >> 64)) as u64,
+            errands: Errands::default(),
+            acknowledged: AtomicU64::new(0),
             own_url,
             chaos: options.enable_chaos,
             lease_reads: options.lease_reads,
@@ -209,16 +223,24 @@ impl Server {
     /// Serves until the node stops, then finishes the requests in progress.
     pub async fn serve(self, listeners: Vec<listener::Listener>) {
         let stages = self.stages.clone();
-        listener::serve(listeners, self.routes(), stages).await;
+        let server = Arc::new(self);
+        listener::serve(
+            listeners,
+            Server::routes(Arc::clone(&server)),
+            Some(server),
+            stages,
+        )
+        .await;
     }
 
-    fn routes(self) -> Router {
-        let server = Arc::new(self);
+    fn routes(server: Arc<Server>) -> Router {
         let mut routes = Router::new();
         for (path, route) in table() {
             routes = routes.route(path, route);
         }
         routes
+            .route("/v3/{*method}", any(etcd::gateway::serve))
+            .route("/v3beta/{*method}", any(etcd::gateway::serve))
             .fallback(elsewhere)
             .method_not_allowed_fallback(wrong_method)
             .layer(axum::middleware::from_fn_with_state(

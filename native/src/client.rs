@@ -16,6 +16,7 @@ mod dial;
 pub mod events;
 pub mod line;
 pub mod stream;
+mod upgrade;
 
 pub use dial::Stream;
 

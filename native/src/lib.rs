@@ -21,6 +21,7 @@ pub mod budget;
 pub mod clock;
 pub mod entries;
 pub mod error;
+pub mod grpc;
 pub mod guard;
 pub mod intake;
 pub mod leadership;
@@ -46,6 +47,7 @@ pub mod wal;
 
 // The parts of a node, and how they reach its event loop.
 pub mod client;
+pub mod errands;
 pub mod inbox;
 pub mod members;
 pub mod observe;

@@ -187,6 +187,48 @@ pub const FORWARD_LIVE: Duration = Duration::from_secs(1);
 /// The other side must answer a ping within this time.
 pub const FORWARD_SILENCE: Duration = Duration::from_secs(2);
 
+/// Errands, or replies to them, that are sent with one write.
+pub const ERRAND_BATCH: usize = 256;
+
+/// Longest reply to an errand; the answer of the store in it has half of that at most.
+pub const ERRAND_REPLY_BYTES: usize = 512 << 20;
+
+/// Calls in progress on one gRPC connection.
+pub const GRPC_STREAMS: usize = 32_768;
+
+/// Longest message of a gRPC client, as in etcd.
+pub const GRPC_MESSAGE_BYTES: usize = 2 << 20;
+
+/// Bytes that the calls of one connection have received and not read yet.
+pub const GRPC_WINDOW_BYTES: usize = 8 << 20;
+
+/// Bytes that wait to be sent on one connection before its calls have to wait.
+pub const GRPC_BUFFER_BYTES: usize = 64 << 10;
+
+/// Interval of the pings on a gRPC connection.
+pub const GRPC_PING: Duration = Duration::from_secs(120);
+
+/// Calls of the etcd API in progress at the same time, streams included.
+pub const ETCD_CALLS: usize = 65_536;
+
+/// Longest request of the etcd API, as in etcd.
+pub const ETCD_REQUEST_BYTES: usize = 3 << 19;
+
+/// Longest body of a request to its JSON gateway.
+pub const GATEWAY_BODY_BYTES: usize = 4 << 20;
+
+/// No further attempt of a call that needs a leader begins after this time.
+pub const ETCD_PATIENCE: Duration = Duration::from_millis(6_500);
+
+/// A stream that asks for a leader ends after this time without one.
+pub const ETCD_LEADERLESS: Duration = Duration::from_secs(3);
+
+/// A response of a watch takes no further revision when its events have this many bytes.
+pub const ETCD_WATCH_BYTES: usize = 512 << 10;
+
+/// A watch that asks for it reports its progress after at most this time without an event.
+pub const ETCD_WATCH_PROGRESS: Duration = Duration::from_secs(10);
+
 /// Bodies of requests in memory, all together.
 pub const BODIES_BYTES: usize = 64 << 20;
 

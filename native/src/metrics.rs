@@ -90,6 +90,8 @@ impl PerKind {
 pub struct Metrics {
     /// Messages handed to connections.
     pub sent: PerKind,
+    /// Calls of the etcd API.
+    pub calls: crate::grpc::CallCounts,
     /// Messages that arrived.
     pub received: PerKind,
     /// Messages that were not handed over, or not taken.
@@ -184,6 +186,7 @@ impl Metrics {
                  raftwerk_{name}{{node=\"{node}\"}} {value}\n"
             );
         }
+        self.calls.render(&mut text);
         self.render_syncs(&mut text, node);
         self.render_messages(&mut text, node);
         self.render_http(&mut text, node);

@@ -81,7 +81,7 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     let routes = server::routes(&board, &client);
     let (stage, stages) = tokio::sync::watch::channel(Stage::default());
     let listeners = vec![(listener, Door { nodes: true })];
-    let mut serving = tokio::spawn(listener::serve(listeners, routes, stages));
+    let mut serving = tokio::spawn(listener::serve(listeners, routes, None, stages));
     say(&describe(&fleet, &folder, port, new));
     if let Some(warning) = few_files {
         say(&warning);

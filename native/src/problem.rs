@@ -162,6 +162,12 @@ impl Trouble {
         &self.problem.kind
     }
 
+    /// What its body says.
+    #[must_use]
+    pub fn problem(&self) -> &Problem {
+        &self.problem
+    }
+
     /// Its body.
     #[must_use]
     pub fn json(&self) -> String {

@@ -150,6 +150,11 @@ impl Watcher {
         }
     }
 
+    /// Returns when there may be a new update, or the watch has ended. For a task with many watches.
+    pub fn woken(&self) -> impl Future<Output = ()> + use<> {
+        Arc::clone(&self.wake).notified_owned()
+    }
+
     /// The revision up to which all events were returned, as of the last read.
     #[must_use]
     pub fn progress(&self) -> u64 {
@@ -162,6 +167,7 @@ impl Drop for Watcher {
         let mut shared = self.all.lock();
         shared.waiting.resume(self.id, &mut self.watch);
         shared.readers.remove(&self.id);
+        self.wake.notify_one();
     }
 }
 

@@ -19,6 +19,25 @@ pub(crate) enum Form {
     Digest,
 }
 
+impl Answer {
+    /// The bytes of an answer, for a leader that sends it to another node.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(64);
+        write_answer(&mut out, self, Form::Leases);
+        out
+    }
+
+    /// Reads what [`Answer::encode`] wrote.
+    ///
+    /// # Errors
+    /// Anything else is refused.
+    pub fn decode(bytes: &[u8]) -> Result<Answer, DecodeError> {
+        let mut from = Reader::new(bytes);
+        let answer = read_answer(&mut from, Form::Leases)?;
+        from.end().map(|()| answer)
+    }
+}
+
 pub(crate) fn write_key_value(out: &mut impl Sink, item: &KeyValue, form: Form) {
     out.string(&item.key);
     match form {

@@ -4,13 +4,15 @@
 //! [`places`]: super::places
 
 use super::door::Door;
-use super::forwarded;
 use super::places::{Place, Places, Seat};
 use super::unread::{ExplainErrors, Phase};
+use super::{Server, etcd, forwarded};
+use crate::client::line;
 use crate::limits::{FIRST_WORD, LAST_REQUEST, PLACE_WAIT, REQUEST_HEAD, REQUEST_HEAD_BYTES};
 use crate::problem::Trouble;
 use crate::stage::{Stage, Stages, reached};
 use crate::tls::Remote;
+use crate::{errands, grpc};
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
@@ -24,6 +26,7 @@ use hyper_util::service::TowerToHyperService;
 use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::watch::EVENT_STREAM;
 use std::convert::Infallible;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -33,7 +36,7 @@ use tokio::time::{sleep, timeout};
 const LEAVE: Duration = Duration::from_millis(100);
 
 /// Paths of the cluster itself, of probes and of operators.
-const RESERVED: [&str; 7] = [
+const RESERVED: [&str; 8] = [
     "/healthz",
     "/metrics",
     "/readyz",
@@ -41,6 +44,13 @@ const RESERVED: [&str; 7] = [
     "/v1/cluster",
     "/v1/forward",
     "/v1/peer",
+    "/v1/propose",
+];
+
+/// The paths and protocols with which other nodes pass requests on.
+const UPGRADES: [(&str, &str); 2] = [
+    (line::PATH, line::PROTOCOL),
+    (errands::PATH, errands::PROTOCOL),
 ];
 
 /// Whether a reserved place may serve this request.
@@ -70,7 +80,7 @@ struct Context {
     crowded: bool,
     routes: Router,
     /// Another node has upgraded this connection, to forward requests over it.
-    forwards: Mutex<Option<OnUpgrade>>,
+    forwards: Mutex<Option<(&'static str, OnUpgrade)>>,
 }
 
 /// Serves a connection until it ends, its place is needed for another one, or the node stops.
@@ -79,6 +89,7 @@ pub async fn connection(
     place: Place,
     door: Door,
     routes: Router,
+    node: Option<Arc<Server>>,
     stages: Stages,
 ) {
     let seat = Arc::clone(place.seat());
@@ -95,7 +106,7 @@ pub async fn connection(
         forwards: Mutex::default(),
     };
     let phase = Phase::default();
-    let connection = Builder::new()
+    let mut http = Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(if context.crowded {
             FIRST_WORD
@@ -110,14 +121,14 @@ pub async fn connection(
             service_fn(|request| phase.answer(request, |request| context.answer(request))),
         )
         .with_upgrades();
-    tokio::pin!(connection);
+    let (mut connection, mut is_grpc) = (Pin::new(&mut http), false);
     let closing = async {
         reached(stages.clone(), Stage::Closing).await;
         sleep(LAST_REQUEST).await;
     };
     // Errors are the other side's: it went away or does not speak HTTP.
     tokio::select! {
-        ended = connection.as_mut() => drop(ended),
+        ended = connection.as_mut() => is_grpc = ended.is_err_and(|error| error.is_parse_version_h2()),
         () = closing => {
             connection.as_mut().graceful_shutdown();
             drop(connection.await);
@@ -129,13 +140,34 @@ pub async fn connection(
         }
     }
     let upgrade = context.forwards().take();
-    if let Some(upgrade) = upgrade {
-        forwarded::serve(upgrade, context.routes.clone(), &context.remote, stages).await;
+    match (upgrade, node, http.into_parts()) {
+        (Some((line::PROTOCOL, upgrade)), ..) => {
+            forwarded::serve(upgrade, context.routes.clone(), &context.remote, stages).await;
+        }
+        (Some((_, upgrade)), Some(server), _) => drop(server.serve_errands(upgrade).await),
+        (None, Some(server), Some(parts)) if is_grpc => {
+            if context.crowded && !context.places.make_room(&seat).await {
+                return;
+            }
+            let service = etcd::Connection {
+                server,
+                seat: Arc::clone(&seat),
+            };
+            let closing = async {
+                tokio::select! {
+                    () = reached(stages, Stage::Closing) => {}
+                    () = seat.dismissed() => {}
+                }
+            };
+            let socket = parts.io.into_inner().into_inner();
+            let _ = grpc::serve(socket, parts.read_buf.into(), service, closing).await;
+        }
+        _ => {}
     }
 }
 
 impl Context {
-    fn forwards(&self) -> MutexGuard<'_, Option<OnUpgrade>> {
+    fn forwards(&self) -> MutexGuard<'_, Option<(&'static str, OnUpgrade)>> {
         self.forwards.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -150,9 +182,12 @@ impl Context {
             let why = "only nodes may send this request: to the port of --listen and, with TLS, \
                        with the certificate of a node. Nothing was done";
             Trouble::new(StatusCode::FORBIDDEN, "nodes_only", why).into_response()
-        } else if forwarded::is_wanted(&request) {
-            *self.forwards() = Some(hyper::upgrade::on(request));
-            forwarded::agree()
+        } else if let Some((_, protocol)) = UPGRADES
+            .iter()
+            .find(|(path, to)| forwarded::is_wanted(&request, path, to))
+        {
+            *self.forwards() = Some((protocol, hyper::upgrade::on(request)));
+            forwarded::agree(protocol)
         } else {
             let routes = TowerToHyperService::new(self.routes.clone());
             routes.call(request).await?
@@ -160,7 +195,11 @@ impl Context {
         // A WebSocket keeps its place and is never idle.
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
             let form = response.headers().get(header::CONTENT_TYPE);
-            let watch = form.is_some_and(|form| form == EVENT_STREAM);
+            let watch = form.is_some_and(|form| form == EVENT_STREAM)
+                || response
+                    .extensions()
+                    .get::<etcd::gateway::Endless>()
+                    .is_some();
             self.seat.set_busy(watch);
             if watch {
                 self.places.begin_stream(&self.seat);

@@ -28,9 +28,9 @@
 
 use super::{ApiCall, Server};
 use crate::client::{ClientError, Limits, Response as Reply};
-use crate::inbox::answer::{EndedOrder, OrderOutcome, WriteOutcome};
+use crate::inbox::answer::{AppliedWrite, EndedOrder, OrderOutcome, WriteOutcome};
 use crate::inbox::{Order, Request};
-use crate::leadership::{self, Leaderships};
+use crate::leadership::{self, Leadership, Leaderships};
 use crate::limits::{AGAIN, FORWARD, GRACE, LEADERLESS, LIST_BYTES, REQUEST};
 use crate::problem::Trouble;
 use axum::body::Body;
@@ -64,9 +64,13 @@ pub(super) enum Attempt<T> {
 }
 
 impl<T> Attempt<T> {
-    fn map<U>(self, change: impl FnOnce(T) -> U) -> Attempt<U> {
+    pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Attempt<U> {
+        self.and_then(|answer| Ok(change(answer)))
+    }
+
+    pub fn and_then<U>(self, change: impl FnOnce(T) -> Result<U, Trouble>) -> Attempt<U> {
         match self {
-            Attempt::Answered(answer) => Attempt::Answered(answer.map(change)),
+            Attempt::Answered(answer) => Attempt::Answered(answer.and_then(change)),
             Attempt::NotLeader { leader, term } => Attempt::NotLeader { leader, term },
             Attempt::NotExecuted(trouble) => Attempt::NotExecuted(trouble),
             Attempt::Unknown(trouble) => Attempt::Unknown(trouble),
@@ -74,8 +78,35 @@ impl<T> Attempt<T> {
     }
 }
 
+/// What the rule has to know about a request.
+#[derive(Clone, Copy)]
+pub(super) struct Rule {
+    /// It may be executed twice.
+    repeatable: bool,
+    /// Another node has forwarded it.
+    forwarded: bool,
+}
+
+impl Rule {
+    pub const ONCE: Rule = Rule {
+        repeatable: false,
+        forwarded: false,
+    };
+    pub const REPEATABLE: Rule = Rule {
+        repeatable: true,
+        forwarded: false,
+    };
+
+    fn of(call: &ApiCall) -> Rule {
+        Rule {
+            repeatable: call.is_idempotent(),
+            forwarded: call.forwarded(),
+        }
+    }
+}
+
 /// Longest wait for a connection to the leader.
-const CONNECT: Duration = Duration::from_secs(1);
+pub(super) const CONNECT: Duration = Duration::from_secs(1);
 
 /// Headers of the leader's answer that the client gets.
 const BACK: [HeaderName; 5] = [
@@ -107,10 +138,35 @@ impl Server {
         call: &ApiCall,
         command: Payload,
     ) -> Result<ServedBy<(Answer, u64)>, Trouble> {
-        self.takes_part(call)?;
         let until = Instant::now() + REQUEST;
-        self.at_leader(call, || self.propose(command.clone(), until))
-            .await
+        let here = || async {
+            let attempt = self.propose(command.clone(), until).await;
+            attempt.map(|applied| (applied.answer, applied.term))
+        };
+        self.at_leader(call, here).await
+    }
+
+    /// The same for one key. Its answer is short, so it can go to the leader as an errand.
+    pub(super) async fn write_key(
+        &self,
+        call: &ApiCall,
+        command: Payload,
+    ) -> Result<ServedBy<AppliedWrite>, Trouble> {
+        let (command, until) = (&command, Instant::now() + REQUEST);
+        let here = || async {
+            self.propose(command.clone(), until)
+                .await
+                .map(ServedBy::ThisNode)
+        };
+        let there = |leader, term, until| async move {
+            if self.peers.level(leader) < Some(crate::errands::LEVEL) {
+                return Box::pin(self.forward(call, leader, term, until)).await;
+            }
+            self.propose_at(leader, term, until, command.clone())
+                .await
+                .map(ServedBy::ThisNode)
+        };
+        self.by_rule(Rule::of(call), here, there).await
     }
 
     /// Asks the leader to change the cluster itself.
@@ -122,7 +178,6 @@ impl Server {
         call: &ApiCall,
         what: Order,
     ) -> Result<ServedBy<EndedOrder>, Trouble> {
-        self.takes_part(call)?;
         let until = Instant::now() + REQUEST;
         let here = || async {
             let outcome = self.give_order(what.clone(), until).await;
@@ -135,68 +190,95 @@ impl Server {
     ///
     /// # Errors
     /// Why it does not. A node that took this one for the leader gets 421, and looks for another.
-    pub(super) fn takes_part(&self, call: &ApiCall) -> Result<(), Trouble> {
+    pub(super) fn takes_part(&self, forwarded: bool) -> Result<(), Trouble> {
         match self.peers.outside() {
             None => Ok(()),
-            Some(_) if call.forwarded() => Err(Trouble::not_leader()),
+            Some(_) if forwarded => Err(Trouble::not_leader()),
             Some(why) => Err(Trouble::outside(&why)),
         }
     }
 
-    /// The rule; `here` makes an attempt at this node's own core.
+    /// The rule for a request that is forwarded as it is.
     pub(super) async fn at_leader<T, F: Future<Output = Attempt<T>>>(
         &self,
         call: &ApiCall,
         here: impl Fn() -> F,
     ) -> Result<ServedBy<T>, Trouble> {
-        let (until, soon) = (Instant::now() + FORWARD, Instant::now() + LEADERLESS);
-        let mut news = self.leader.clone();
+        let here = || async { here().await.map(ServedBy::ThisNode) };
+        let there = |leader, term, until| Box::pin(self.forward(call, leader, term, until));
+        self.by_rule(Rule::of(call), here, there).await
+    }
+
+    /// The rule. `here` makes an attempt at this node's own core; `there` makes one at the leader of a
+    /// term, until a time.
+    pub(super) async fn by_rule<T, H, L>(
+        &self,
+        rule: Rule,
+        here: impl Fn() -> H,
+        there: impl Fn(u64, u64, Instant) -> L,
+    ) -> Result<T, Trouble>
+    where
+        H: Future<Output = Attempt<T>>,
+        L: Future<Output = Attempt<T>>,
+    {
+        self.takes_part(rule.forwarded)?;
+        let now = Instant::now();
+        let (until, soon) = (now + FORWARD, now + LEADERLESS);
         // Term of the last leader tried, and the error of the first attempt that may have been
         // executed.
         let (mut tried, mut unknown) = (0, None);
         loop {
-            let before = news.borrow().term;
-            let ended = match here().await {
-                Attempt::NotLeader { leader, term } => match self.leader_url(call, leader) {
-                    Err(trouble) => Attempt::NotExecuted(trouble),
-                    Ok(url) => {
-                        tried = tried.max(term);
-                        self.forward(call, &url, tried, until)
-                            .await
-                            .map(ServedBy::Leader)
+            let Leadership { leader, term } = *self.leader.borrow();
+            let ended = match leader {
+                // The core would say the same, two changes of thread later.
+                Some(other) if other != self.id && !rule.forwarded => {
+                    Attempt::NotLeader { leader, term }
+                }
+                _ => here().await,
+            };
+            let ended = match ended {
+                Attempt::NotLeader { leader, term } => match leader.filter(|id| *id != self.id) {
+                    other if rule.forwarded => {
+                        let url = other.and_then(|id| self.url(id));
+                        Attempt::NotExecuted(Trouble::not_leader().leader(url))
                     }
+                    Some(other) => {
+                        tried = tried.max(term);
+                        there(other, tried, until).await
+                    }
+                    None => Attempt::NotExecuted(Trouble::no_leader()),
                 },
                 ended => {
-                    tried = tried.max(before);
-                    ended.map(ServedBy::ThisNode)
+                    tried = tried.max(term);
+                    ended
                 }
             };
             let trouble = match ended {
                 Attempt::Answered(Ok(answer)) => return Ok(answer),
                 // A refusal proves nothing about an earlier attempt.
                 Attempt::Answered(Err(trouble)) => return Err(unknown.unwrap_or(trouble)),
-                Attempt::Unknown(trouble) if !call.is_idempotent() => return Err(trouble),
+                Attempt::Unknown(trouble) if !rule.repeatable => return Err(trouble),
                 Attempt::Unknown(trouble) => unknown.get_or_insert(trouble).clone(),
                 Attempt::NotExecuted(trouble) => unknown.clone().unwrap_or(trouble),
                 Attempt::NotLeader { .. } => Trouble::no_leader(),
             };
             let end = if tried == 0 { soon } else { until };
-            if call.forwarded() || Instant::now() >= end {
+            if rule.forwarded || Instant::now() >= end {
                 return Err(trouble);
             }
             let pause = end.min(Instant::now() + AGAIN);
-            let _ = timeout_at(pause, leadership::after(&mut news, tried)).await;
+            let _ = timeout_at(pause, leadership::after(&mut self.leader.clone(), tried)).await;
         }
     }
 
     /// An attempt of a write at this node's core.
-    async fn propose(&self, command: Payload, until: Instant) -> Attempt<(Answer, u64)> {
+    pub(super) async fn propose(&self, command: Payload, until: Instant) -> Attempt<AppliedWrite> {
         let (reply, answer) = oneshot::channel();
         if let Err(trouble) = self.enqueue(Request::Write { command, reply }) {
             return Attempt::Answered(Err(trouble));
         }
         match timeout_at(until, answer).await {
-            Ok(Ok(WriteOutcome::Applied { answer, term })) => Attempt::Answered(Ok((answer, term))),
+            Ok(Ok(WriteOutcome::Applied(applied))) => Attempt::Answered(Ok(applied)),
             Ok(Ok(WriteOutcome::Refused(why))) => refused(why),
             // These bytes stay damaged: the client has to send them again.
             Ok(Ok(WriteOutcome::Damaged)) => Attempt::Answered(Err(Trouble::later(
@@ -265,24 +347,17 @@ impl Server {
             .map_err(|_| trouble(Refusal::Overloaded))
     }
 
-    /// The URL of the leader, if the request may be forwarded to it.
-    fn leader_url(&self, call: &ApiCall, leader: Option<u64>) -> Result<String, Trouble> {
-        let other = leader.filter(|id| *id != self.id);
-        let url = other.and_then(|id| self.url(id));
-        if call.forwarded() {
-            return Err(Trouble::not_leader().leader(url));
-        }
-        url.ok_or_else(Trouble::no_leader)
-    }
-
     /// An attempt at another node, given up when a leader of a later term than `term` is known.
-    async fn forward(
+    async fn forward<T>(
         &self,
         call: &ApiCall,
-        url: &str,
+        leader: u64,
         term: u64,
         until: Instant,
-    ) -> Attempt<Response<Body>> {
+    ) -> Attempt<ServedBy<T>> {
+        let Some(url) = self.url(leader) else {
+            return Attempt::NotExecuted(Trouble::no_leader());
+        };
         self.metrics.forwarded.fetch_add(1, Relaxed);
         let mut headers = HeaderMap::new();
         let mark = HeaderName::from_static(HEADER_FORWARDED);
@@ -304,7 +379,7 @@ impl Server {
         let room = call.room.clone();
         let answer = self.line.request(method, &url, headers, body, limits, room);
         tokio::select! {
-            answer = answer => judge(call, answer),
+            answer = answer => judge(call, answer).map(ServedBy::Leader),
             () = overtaken(self.leader.clone(), term) => {
                 Attempt::Unknown(silent(call, "a newer leader was elected meanwhile"))
             }
@@ -313,7 +388,7 @@ impl Server {
 }
 
 /// Returns when the leader of `term` was replaced, and an answer on its way would have arrived.
-async fn overtaken(mut news: Leaderships, term: u64) {
+pub(super) async fn overtaken(mut news: Leaderships, term: u64) {
     leadership::after(&mut news, term).await;
     sleep(GRACE).await;
 }
@@ -323,8 +398,7 @@ fn judge(call: &ApiCall, answer: Result<Reply, ClientError>) -> Attempt<Response
     let reply = match answer {
         Ok(reply) => reply,
         Err(ClientError::NotSent(why) | ClientError::Invalid(why)) => {
-            let why = format!("cannot reach the leader ({why}). Nothing was done; try again");
-            return Attempt::NotExecuted(Trouble::later("no_leader", why));
+            return unreachable(&why);
         }
         Err(ClientError::Unknown(why)) => {
             let why =
@@ -359,7 +433,26 @@ fn leader_error<T>(call: &ApiCall, reply: &Reply) -> Attempt<T> {
         );
         return Attempt::Unknown(silent(call, &why));
     };
-    match reply.status {
+    meaning(problem)
+}
+
+/// The end of an attempt of which not a byte was sent.
+pub(super) fn unreachable<T>(why: &str) -> Attempt<T> {
+    let why = format!("cannot reach the leader ({why}). Nothing was done; try again");
+    Attempt::NotExecuted(Trouble::later("no_leader", why))
+}
+
+/// Whether a request had no effect, and this node may be able to serve it soon.
+pub(super) fn may_pass(trouble: &Trouble) -> bool {
+    matches!(
+        trouble.kind(),
+        "leader_lost" | "lost" | "no_leader" | "starting" | "too_old" | "transferring"
+    )
+}
+
+/// What the leader's explanation of an error means.
+pub(super) fn meaning<T>(problem: Problem) -> Attempt<T> {
+    match StatusCode::from_u16(problem.status).unwrap_or_default() {
         // The leader has changed, and this node did not know.
         StatusCode::MISDIRECTED_REQUEST => Attempt::NotExecuted(Trouble::no_leader()),
         StatusCode::GATEWAY_TIMEOUT => Attempt::Unknown(Trouble::from_problem(problem)),

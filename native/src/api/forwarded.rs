@@ -1,6 +1,5 @@
 //! The server side of `client::line`: the connection over which another node forwards requests.
 
-use crate::client::line::{PATH, PROTOCOL};
 use crate::limits::{
     FORWARD_LIVE, FORWARD_SILENCE, FORWARD_WINDOW_BYTES, FORWARDED_REQUESTS, REQUEST_HEAD_BYTES,
 };
@@ -24,19 +23,19 @@ use tokio::time::timeout;
 /// How long the other side may take to confirm the end of the connection: it is one round trip.
 const AGREE: Duration = Duration::from_millis(500);
 
-/// Whether a request asks for such a connection.
+/// Whether a request asks for this protocol at this path.
 #[must_use]
-pub fn is_wanted(request: &Request<Incoming>) -> bool {
+pub fn is_wanted(request: &Request<Incoming>, path: &str, protocol: &str) -> bool {
     let upgrade = request.headers().get(header::UPGRADE);
-    request.uri().path() == PATH && upgrade.is_some_and(|to| to == PROTOCOL)
+    request.uri().path() == path && upgrade.is_some_and(|to| to == protocol)
 }
 
 /// The response that accepts the upgrade.
 #[must_use]
-pub fn agree() -> Response<Body> {
+pub fn agree(protocol: &'static str) -> Response<Body> {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-    for (name, value) in [(header::CONNECTION, "upgrade"), (header::UPGRADE, PROTOCOL)] {
+    for (name, value) in [(header::CONNECTION, "upgrade"), (header::UPGRADE, protocol)] {
         let value = HeaderValue::from_static(value);
         response.headers_mut().insert(name, value);
     }

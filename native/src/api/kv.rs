@@ -9,7 +9,7 @@ use super::txn::refused;
 use super::{Answer, ApiCall, Server, json_in, leases, room, stamped};
 use crate::budget::Part;
 use crate::inbox;
-use crate::inbox::answer::QueryResult;
+use crate::inbox::answer::{AppliedWrite, QueryResult};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
 use crate::problem::Trouble;
 use axum::body::Body;
@@ -62,7 +62,7 @@ pub async fn get(State(server): State<Arc<Server>>, request: Request<Body>) -> A
     let Some(item) = item else {
         let trouble = Trouble::new(StatusCode::NOT_FOUND, "not_found", "there is no such key");
         return Ok(aged(
-            stamp(&server, trouble.at_revision(found.revision), found.term),
+            stamp(server.id, trouble.at_revision(found.revision), found.term),
             age,
         ));
     };
@@ -219,16 +219,21 @@ async fn change(server: &Server, mut call: ApiCall, command: Command, prev: bool
         _ => None,
     };
     let session = session(&call.headers)?;
-    // The session keeps the answer, so it holds no more than the client gets.
+    // Sessions keep answers and leaders pass them on, so they hold no more than the client gets.
     let detail = match session {
+        _ if !prev => Detail::Revisions,
+        Some(_) => Detail::Value,
         None => Detail::Unbounded,
-        Some(_) if prev => Detail::Value,
-        Some(_) => Detail::Revisions,
     };
     // Before the write: afterwards it would be too late to refuse for lack of memory.
     call.room = room(if prev { MAX_LONG_VALUE_BYTES } else { 0 }).await?;
     let request = raftwerk_kv::Request { session, command }.encode_with(detail);
-    let (answer, term) = match server.write(&call, request.into()).await? {
+    let AppliedWrite {
+        answer,
+        term,
+        leader,
+        ..
+    } = match server.write_key(&call, request.into()).await? {
         ServedBy::ThisNode(answered) => answered,
         ServedBy::Leader(response) => return Ok(response),
     };
@@ -249,7 +254,7 @@ async fn change(server: &Server, mut call: ApiCall, command: Command, prev: bool
             current,
         } => {
             let trouble = not_as_expected(current.as_ref()).at_revision(revision);
-            return Ok(stamp(server, trouble, term));
+            return Ok(stamp(leader, trouble, term));
         }
         Stored::StaleSequence { last } if session.is_some_and(|tag| tag.sequence == last) => {
             let why = "this write was already executed, but its answer is no longer kept: too many \
@@ -267,7 +272,7 @@ async fn change(server: &Server, mut call: ApiCall, command: Command, prev: bool
     };
     Ok(stamped(
         json_in(call.room, StatusCode::OK, &written),
-        server.id,
+        leader,
         term,
         revision,
     ))
@@ -491,11 +496,11 @@ fn json_length(item: &Item) -> usize {
 }
 
 /// An error, with node and term in its headers.
-fn stamp(server: &Server, trouble: Trouble, term: u64) -> Response<Body> {
+fn stamp(node: u64, trouble: Trouble, term: u64) -> Response<Body> {
     use axum::response::IntoResponse;
     let mut response = trouble.into_response();
     for (name, value) in [
-        (raftwerk_wire::client::HEADER_NODE, server.id),
+        (raftwerk_wire::client::HEADER_NODE, node),
         (raftwerk_wire::client::HEADER_TERM, term),
     ] {
         response

@@ -1,5 +1,6 @@
 //! The listening sockets: each connection gets a place (`places`) and is served (`connection`).
 
+use super::Server;
 use super::connection::connection;
 use super::door::Door;
 use super::places::Places;
@@ -20,11 +21,17 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// A listening socket with its rules.
 pub type Listener = (TcpListener, Door);
 
-/// Serves until the node stops, then lets the requests in progress finish.
-pub async fn serve(listeners: Vec<Listener>, routes: Router, stages: Stages) {
+/// Serves until the node stops, then lets the requests in progress finish. `node` serves what is
+/// not HTTP/1; the supervisor of `raftwerk play` has none.
+pub async fn serve(
+    listeners: Vec<Listener>,
+    routes: Router,
+    node: Option<Arc<Server>>,
+    stages: Stages,
+) {
     let routes = routes.layer(map_response_with_state(stages.clone(), last_answer));
     let places = Arc::new(Places::new(Shares::now()));
-    let accept = |listener| accept(listener, &places, &routes, &stages);
+    let accept = |listener| accept(listener, &places, &routes, node.as_ref(), &stages);
     join_all(listeners.into_iter().map(accept)).await;
 }
 
@@ -32,10 +39,19 @@ async fn accept(
     (listener, door): Listener,
     places: &Arc<Places>,
     routes: &Router,
+    node: Option<&Arc<Server>>,
     stages: &Stages,
 ) {
-    let serve =
-        |stream, place| connection(stream, place, door.clone(), routes.clone(), stages.clone());
+    let serve = |stream, place| {
+        connection(
+            stream,
+            place,
+            door.clone(),
+            routes.clone(),
+            node.cloned(),
+            stages.clone(),
+        )
+    };
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {

@@ -115,7 +115,6 @@ pub async fn transfer(State(server): State<Arc<Server>>, request: Request<Body>)
 impl Server {
     async fn change(self: &Arc<Self>, call: &ApiCall, wish: ChangeRequest) -> Answer {
         self.check(&wish.change)?;
-        self.takes_part(call)?;
         let until = Instant::now() + REQUEST;
         let done = self
             .at_leader(call, || self.try_change(&wish, until))

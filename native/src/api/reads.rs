@@ -13,12 +13,14 @@
 
 use super::forward::{Attempt, ServedBy, refused, trouble};
 use super::{ApiCall, Server};
-use crate::inbox::answer::{ReadOutcome, ReadResult};
+use crate::inbox::answer::{QueryResult, ReadOutcome, ReadResult};
 use crate::inbox::{Query, Request};
 use crate::leadership::{self, Leaderships};
 use crate::limits::{FORWARD, LEADERLESS, REQUEST};
 use crate::problem::Trouble;
 use raftwerk_core::{ReadPath, Refusal};
+use raftwerk_kv::Store;
+use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
@@ -33,7 +35,7 @@ impl Server {
         path: Option<ReadPath>,
         what: Query,
     ) -> Result<ServedBy<ReadResult>, Trouble> {
-        self.takes_part(call)?;
+        self.takes_part(call.forwarded())?;
         if !matches!(path, Some(ReadPath::Leader | ReadPath::Lease)) {
             let look = || self.look(path, what.clone());
             return again(self.leader.clone(), look)
@@ -41,16 +43,51 @@ impl Server {
                 .map(ServedBy::ThisNode);
         }
         let until = Instant::now() + REQUEST;
-        let here = || async {
-            match timeout_at(until, self.look(path, what.clone())).await {
-                Ok(Ok(ReadOutcome::Served(found))) => Attempt::Answered(Ok(found)),
-                Ok(Ok(ReadOutcome::Refused(why))) => refused(why),
-                Ok(Ok(ReadOutcome::Starting)) => Attempt::Answered(Err(Trouble::starting())),
-                Ok(Err(trouble)) => Attempt::Answered(Err(trouble)),
-                Err(_) => Attempt::Unknown(Trouble::read_timeout()),
-            }
-        };
-        self.at_leader(call, here).await
+        self.at_leader(call, || self.read_as_leader(path, what.clone(), until))
+            .await
+    }
+
+    /// An attempt of a read that only the leader serves.
+    pub(super) async fn read_as_leader(
+        &self,
+        path: Option<ReadPath>,
+        what: Query,
+        until: Instant,
+    ) -> Attempt<ReadResult> {
+        match timeout_at(until, self.look(path, what)).await {
+            Ok(Ok(ReadOutcome::Served(found))) => Attempt::Answered(Ok(found)),
+            Ok(Ok(ReadOutcome::Refused(why))) => refused(why),
+            Ok(Ok(ReadOutcome::Starting)) => Attempt::Answered(Err(Trouble::starting())),
+            Ok(Err(trouble)) => Attempt::Answered(Err(trouble)),
+            Err(_) => Attempt::Unknown(Trouble::read_timeout()),
+        }
+    }
+
+    /// Reads the store of this node. If `fresh`, it has every write that ended before this call, and
+    /// otherwise those that this node has acknowledged.
+    pub(super) async fn read_here(&self, fresh: bool, what: Query) -> Result<ReadResult, Trouble> {
+        self.takes_part(false)?;
+        if !fresh {
+            self.catch_up().await;
+        }
+        let look = || self.look(fresh.then_some(ReadPath::Follower), what.clone());
+        again(self.leader.clone(), look).await
+    }
+
+    /// A copy of the store, as [`Server::read_here`] reads it.
+    pub(super) async fn store(&self, fresh: bool) -> Result<Store, Trouble> {
+        match self.read_here(fresh, Query::All).await?.result {
+            QueryResult::All(store) => Ok(*store),
+            _ => Err(Trouble::wrong_result()),
+        }
+    }
+
+    /// Waits a while for this node to apply the writes that it has acknowledged on the leader's word.
+    pub(super) async fn catch_up(&self) {
+        if self.metrics.applied.load(Relaxed) < self.acknowledged.load(Relaxed) {
+            let look = self.look(Some(ReadPath::Follower), Query::All);
+            let _ = timeout_at(Instant::now() + LEADERLESS, look).await;
+        }
     }
 
     /// One attempt of a read at this node's core.

@@ -114,6 +114,11 @@ impl<S> ExplainErrors<S> {
         }
     }
 
+    /// The stream itself, for another protocol.
+    pub fn into_inner(self) -> S {
+        self.stream
+    }
+
     /// Whether these bytes are an error that hyper answers itself; then it is replaced.
     fn replaces(&mut self, bytes: &[u8]) -> bool {
         let head = bytes.strip_prefix(b"HTTP/1.");

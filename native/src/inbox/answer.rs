@@ -24,12 +24,7 @@ pub type ViewReply = oneshot::Sender<Box<NodeView>>;
 #[derive(Debug)]
 pub enum WriteOutcome {
     /// Committed and applied.
-    Applied {
-        /// The answer of the store.
-        answer: Answer,
-        /// The term of its entry.
-        term: u64,
-    },
+    Applied(AppliedWrite),
     /// Nothing was done.
     Refused(Refusal),
     /// Nothing was done: the command was damaged in memory.
@@ -42,6 +37,19 @@ pub enum WriteOutcome {
     Lost,
     /// Leadership was lost while it was in the log: it may or may not be committed.
     Unknown,
+}
+
+/// A write that the leader has applied.
+#[derive(Debug)]
+pub struct AppliedWrite {
+    /// The answer of the store.
+    pub answer: Answer,
+    /// The term of its entry.
+    pub term: u64,
+    /// The index of its entry.
+    pub index: u64,
+    /// The node that proposed it.
+    pub leader: u64,
 }
 
 /// How an order ended.

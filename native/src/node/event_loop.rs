@@ -16,7 +16,8 @@ use crate::error::NodeError;
 use crate::flusher::{DiskReport, Flusher};
 use crate::identity::applied;
 use crate::inbox::answer::{
-    EndedOrder, OrderOutcome, OrderReply, ReadOutcome, ReadReply, WriteOutcome, WriteReply,
+    AppliedWrite, EndedOrder, OrderOutcome, OrderReply, ReadOutcome, ReadReply, WriteOutcome,
+    WriteReply,
 };
 use crate::inbox::{Batch, Inbox, Query, Request, Urgent};
 use crate::leadership::Leadership;
@@ -453,10 +454,12 @@ impl EventLoop {
         };
         let written = match outcome {
             Outcome::Committed(id) => match self.answers.remove(&id.index) {
-                Some(answer) => WriteOutcome::Applied {
+                Some(answer) => WriteOutcome::Applied(AppliedWrite {
                     answer,
                     term: id.term.0,
-                },
+                    index: id.index.0,
+                    leader: self.parts.status.node,
+                }),
                 None => WriteOutcome::Unknown,
             },
             Outcome::Lost => WriteOutcome::Lost,

@@ -34,6 +34,7 @@ async fn server(knows_the_path: bool) -> (String, Arc<AtomicUsize>) {
                     place,
                     Door { nodes: true },
                     routes.clone(),
+                    None,
                     stages.clone(),
                 ));
             } else {

@@ -19,10 +19,11 @@ fn it_writes_reads_and_ends() {
     let rig = start();
     assert!(matches!(
         rig.put("1"),
-        WriteOutcome::Applied {
+        WriteOutcome::Applied(AppliedWrite {
             answer: Answer::Put { revision: 2, .. },
-            term: 1
-        }
+            term: 1,
+            ..
+        })
     ));
     let (reply, answer) = oneshot::channel();
     let what = Query::Get((*b"x").into());

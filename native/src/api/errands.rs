@@ -1,0 +1,207 @@
+//! Writes and questions about leases from any node: by the rule of `forward`, as `crate::errands`.
+
+use super::forward::{Attempt, CONNECT, Rule, meaning, overtaken, unreachable};
+use super::{Server, closed};
+use crate::client::ClientError;
+use crate::errands::{self, Errand, Reply};
+use crate::inbox::Query;
+use crate::inbox::answer::{AppliedWrite, QueryResult};
+use crate::limits::{ERRAND_BATCH, ERRAND_REPLY_BYTES, FORWARDED_REQUESTS, REQUEST};
+use crate::problem::Trouble;
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use hyper::upgrade::OnUpgrade;
+use hyper_util::rt::TokioIo;
+use raftwerk_core::{Payload, ReadPath};
+use raftwerk_kv::{Answer, Command, Request};
+use raftwerk_wire::frame::MAX_FRAME_BYTES;
+use std::pin::pin;
+use std::sync::atomic::Ordering::Relaxed;
+use tokio::time::{Instant, sleep_until};
+
+impl Server {
+    /// Executes a valid command, and waits until this node has applied it, too.
+    ///
+    /// # Errors
+    /// What happened instead, and whether the write may still happen.
+    pub async fn execute(&self, command: Command) -> Result<Answer, Trouble> {
+        let applied = self.submit(Request::from(command).encode().into()).await?;
+        self.catch_up().await;
+        Ok(applied.answer)
+    }
+
+    /// Puts an encoded request into the log, at most once.
+    pub(super) async fn submit(&self, request: Payload) -> Result<AppliedWrite, Trouble> {
+        let until = Instant::now() + REQUEST;
+        let here = || self.propose(request.clone(), until);
+        let there = |leader, term, until| self.propose_at(leader, term, until, request.clone());
+        self.by_rule(Rule::ONCE, here, there).await
+    }
+
+    /// An attempt of a write at another node.
+    pub(super) async fn propose_at(
+        &self,
+        leader: u64,
+        term: u64,
+        until: Instant,
+        request: Payload,
+    ) -> Attempt<AppliedWrite> {
+        let command = Bytes::from_owner(request);
+        let sent = self.send(
+            leader,
+            term,
+            until,
+            Errand {
+                command,
+                ..Errand::default()
+            },
+        );
+        sent.await.and_then(
+            |Reply {
+                 answer,
+                 term,
+                 index,
+                 ..
+             }| {
+                self.acknowledged.fetch_max(index, Relaxed);
+                let broken =
+                    |_| Trouble::outcome_unknown("the answer of the leader cannot be read");
+                let answer = Answer::decode(&answer).map_err(broken)?;
+                Ok(AppliedWrite {
+                    answer,
+                    term,
+                    index,
+                    leader,
+                })
+            },
+        )
+    }
+
+    /// The revision of the leader, and the seconds that a lease has left there, if it exists.
+    pub(super) async fn lease_time(
+        &self,
+        lease: i64,
+        renew: bool,
+    ) -> Result<(u64, Option<u64>), Trouble> {
+        let errand = || Errand {
+            lease,
+            renew,
+            ..Errand::default()
+        };
+        let there = |leader, term, until| self.send(leader, term, until, errand());
+        let reply = self
+            .by_rule(Rule::REPEATABLE, || self.run(errand()), there)
+            .await?;
+        Ok((reply.revision, reply.seconds))
+    }
+
+    /// An attempt at another node, given up when a leader of a later term than `term` is known.
+    async fn send(&self, leader: u64, term: u64, until: Instant, errand: Errand) -> Attempt<Reply> {
+        self.metrics.forwarded.fetch_add(1, Relaxed);
+        let open = || {
+            let (client, url) = (self.client.clone(), self.peers.url(leader));
+            async move {
+                let url = url.ok_or("its address is not known")?;
+                let opened = client
+                    .upgrade(&url, errands::PATH, errands::PROTOCOL, CONNECT)
+                    .await?;
+                opened.ok_or_else(|| format!("node {leader} has to be upgraded"))
+            }
+        };
+        let unknown = |why| Attempt::Unknown(Trouble::outcome_unknown(why));
+        tokio::select! {
+            biased;
+            reply = self.errands.send(term, errand, open) => match reply {
+                Ok(Reply { problem: Some(json), .. }) => match serde_json::from_str(&json) {
+                    Ok(problem) => meaning(problem),
+                    Err(_) => unknown("the answer of the leader cannot be read"),
+                },
+                Ok(reply) => Attempt::Answered(Ok(reply)),
+                Err(ClientError::NotSent(why)) => unreachable(&why),
+                Err(_) => unknown("the request was sent to the leader, and no answer came back"),
+            },
+            () = overtaken(self.leader.clone(), term) => unknown("a newer leader was elected meanwhile"),
+            () = sleep_until(until) => {
+                self.errands.distrust();
+                unknown("the leader did not answer within the time limit")
+            }
+        }
+    }
+
+    /// Serves the errands of another node until it or this one stops.
+    pub(super) async fn serve_errands(&self, upgrade: OnUpgrade) -> Option<()> {
+        let (reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
+        let replies = errands::messages(reader, MAX_FRAME_BYTES)
+            .take_until(closed(self))
+            .map(|errand| self.reply(errand))
+            .buffer_unordered(FORWARDED_REQUESTS as usize)
+            .chain(stream::iter([Reply::default()]));
+        let mut batches = pin!(replies.ready_chunks(ERRAND_BATCH));
+        loop {
+            errands::write(&mut writer, &errands::encode(batches.next().await?)).await?;
+        }
+    }
+
+    async fn reply(&self, errand: Errand) -> Reply {
+        let id = errand.id;
+        let trouble = match self.run(errand).await {
+            Attempt::Answered(Ok(reply)) if reply.answer.len() < ERRAND_REPLY_BYTES / 2 => {
+                return Reply { id, ..reply };
+            }
+            Attempt::Answered(Ok(_)) => {
+                Trouble::outcome_unknown("the answer is too large to be passed on")
+            }
+            Attempt::NotLeader { .. } => Trouble::not_leader(),
+            Attempt::Answered(Err(trouble))
+            | Attempt::NotExecuted(trouble)
+            | Attempt::Unknown(trouble) => trouble,
+        };
+        Reply {
+            id,
+            problem: Some(trouble.json()),
+            ..Reply::default()
+        }
+    }
+
+    /// An attempt at this node's core.
+    async fn run(&self, errand: Errand) -> Attempt<Reply> {
+        let until = Instant::now() + REQUEST;
+        if errand.command.is_empty() {
+            return Box::pin(self.count_lease(errand, until)).await;
+        }
+        // An entry that the members cannot read would stop them all.
+        if let Err(why) = Request::decode(&errand.command) {
+            let why = format!("the leader cannot read this write: {why}. Nothing was done");
+            return Attempt::Answered(Err(Trouble::later("damaged", why)));
+        }
+        let command = errand.command[..].into();
+        drop(errand);
+        self.propose(command, until).await.map(|applied| Reply {
+            answer: applied.answer.encode().into(),
+            term: applied.term,
+            index: applied.index,
+            ..Reply::default()
+        })
+    }
+
+    async fn count_lease(&self, errand: Errand, until: Instant) -> Attempt<Reply> {
+        let query = if errand.renew {
+            Query::KeepAlive
+        } else {
+            Query::Lease
+        };
+        let read = self.read_as_leader(Some(ReadPath::Leader), query(errand.lease), until);
+        read.await.and_then(|found| {
+            let seconds = match found.result {
+                QueryResult::Kept(lease) => lease.map(|lease| lease.seconds),
+                QueryResult::Lease(state) => state.map(|state| state.seconds_left),
+                _ => return Err(Trouble::wrong_result()),
+            };
+            Ok(Reply {
+                seconds,
+                revision: found.revision,
+                ..Reply::default()
+            })
+        })
+    }
+}

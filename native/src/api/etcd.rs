@@ -1,0 +1,168 @@
+//! The etcd v3 API, over gRPC and as JSON (`gateway`). It has no state of its own, and any node
+//! serves any request.
+//!
+//! `methods` lists what is served; the messages are made from `native/proto`. Every method reaches
+//! the store through [`Call`].
+
+mod errors;
+pub(super) mod gateway;
+mod kv;
+mod lease;
+mod lock;
+mod methods;
+mod requests;
+mod responses;
+mod watch;
+
+#[allow(clippy::all, dead_code, reason = "generated code")]
+mod proto {
+    include!(concat!(env!("OUT_DIR"), "/proto.rs"));
+}
+
+use super::places::Seat;
+use super::{Server, forward};
+use crate::grpc::{self, Head, Messages, Status};
+use crate::inbox::Query;
+use crate::inbox::answer::QueryResult;
+use crate::limits::{AGAIN, ETCD_PATIENCE, LIST_MAX};
+use crate::problem::Trouble;
+use crate::watches::{WatchRefusal, Watcher};
+use proto::etcdserverpb as pb;
+use raftwerk_kv::{Answer, Command, Compacted, Detail, Keys, Range, RangeResult};
+use raftwerk_kv::{Request, Store, Transaction, Watch};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+/// A connection of a gRPC client.
+pub(super) struct Connection {
+    pub server: Arc<Server>,
+    pub seat: Arc<Seat>,
+}
+
+impl grpc::Service for Connection {
+    fn call(&self, head: Head, requests: Messages) -> Messages {
+        let server = Arc::clone(&self.server);
+        methods::run(Call { server, head }, requests)
+    }
+
+    fn set_busy(&self, busy: bool) {
+        self.seat.set_busy(busy);
+    }
+}
+
+/// One call of a method.
+#[derive(Clone)]
+struct Call {
+    server: Arc<Server>,
+    head: Head,
+}
+
+impl Call {
+    /// The header of a response.
+    fn header(&self, revision: u64) -> Option<pb::ResponseHeader> {
+        Some(pb::ResponseHeader {
+            cluster_id: self.server.short_cluster_id,
+            member_id: self.server.id,
+            revision: revision.cast_signed(),
+            raft_term: self.server.leader.borrow().term,
+        })
+    }
+
+    /// The revision of this node's store after the last turn of its loop.
+    fn revision(&self) -> u64 {
+        self.server.metrics.revision.load(Relaxed)
+    }
+
+    fn has_leader(&self) -> bool {
+        self.server.leader.borrow().leader.is_some()
+    }
+
+    /// Executes a command. What the store refuses is an error.
+    async fn write(&self, command: Command) -> Result<Answer, Status> {
+        command.validate()?;
+        let request: raftwerk_core::Payload =
+            Request::from(command).encode_with(Detail::Revisions).into();
+        let applied = self.patiently(|| self.server.submit(request.clone()));
+        match applied.await?.answer {
+            Answer::Refused(error) => Err(error.into()),
+            answer => Ok(answer),
+        }
+    }
+
+    /// A copy of the store; if `fresh`, it has every write that ended before this call.
+    async fn store(&self, fresh: bool) -> Result<Store, Status> {
+        self.patiently(|| self.server.store(fresh)).await
+    }
+
+    /// Reads keys. Returns them behind the revision of the store.
+    async fn range(&self, range: Range, fresh: bool) -> Result<(u64, RangeResult), Status> {
+        let store = self.store(fresh).await?;
+        let revision = store.revision();
+        let count = || {
+            let count_only = true;
+            store.read(&Range {
+                count_only,
+                ..Range::of(range.keys.clone())
+            })
+        };
+        let found = if matches!(range.keys, Keys::One(_)) || count()?.count <= LIST_MAX as u64 {
+            store.read(&range)
+        } else {
+            spawn_blocking(move || store.read(&range)).await?
+        };
+        Ok((revision, found?))
+    }
+
+    /// Executes a transaction; one that only reads needs no entry in the log.
+    async fn transact(&self, transaction: Transaction, fresh: bool) -> Result<Answer, Status> {
+        if !transaction.only_reads() {
+            return self.write(Command::Transaction(transaction)).await;
+        }
+        transaction.validate()?;
+        let store = self.store(fresh).await?;
+        Ok(spawn_blocking(move || store.look(transaction)).await??)
+    }
+
+    /// Opens a watch. Returns it behind the revision of the store.
+    async fn watch(
+        &self,
+        watch: Watch,
+        from_now: bool,
+    ) -> Result<(u64, Result<Watcher, Compacted>), Status> {
+        let query = Query::Watch { watch, from_now };
+        let found = self
+            .patiently(|| self.server.read_here(false, query.clone()))
+            .await?;
+        let watcher = match found.result {
+            QueryResult::Watcher(Ok(watcher)) => Ok(watcher),
+            QueryResult::Watcher(Err(WatchRefusal::Compacted(compacted))) => Err(compacted),
+            QueryResult::Watcher(Err(WatchRefusal::TooMany(_))) => return Err(errors::BUSY),
+            _ => return Err(errors::WRONG_ANSWER),
+        };
+        Ok((found.revision, watcher))
+    }
+
+    /// Repeats what was not executed. The clients of etcd never repeat a write: they expect the
+    /// server to wait for an election.
+    async fn patiently<T, F: Future<Output = Result<T, Trouble>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, Status> {
+        let began = Instant::now();
+        loop {
+            let trouble = match attempt().await {
+                Ok(done) => return Ok(done),
+                Err(trouble) => trouble,
+            };
+            if !forward::may_pass(&trouble) || began.elapsed() >= ETCD_PATIENCE {
+                return Err(trouble.into());
+            }
+            if self.head.needs_leader && !self.has_leader() {
+                return Err(errors::NO_LEADER);
+            }
+            sleep(AGAIN / 10).await;
+        }
+    }
+}

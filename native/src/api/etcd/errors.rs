@@ -1,0 +1,80 @@
+//! The errors of etcd, word by word: its clients look the texts up in tables. They try another
+//! member only after `Unavailable`.
+
+use crate::grpc::Code::{
+    FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
+    Unavailable,
+};
+use crate::grpc::Status;
+use crate::problem::Trouble;
+use raftwerk_kv::{CommandError, StoreError};
+use tokio::task::JoinError;
+
+pub const BUSY: Status = ResourceExhausted.says("etcdserver: too many requests");
+pub const COMPACTED: Status =
+    OutOfRange.says("etcdserver: mvcc: required revision has been compacted");
+pub const NO_LEADER: Status = Unavailable.says("etcdserver: no leader");
+pub const NO_SPACE: Status = ResourceExhausted.says("etcdserver: mvcc: database space exceeded");
+pub const STOPPED: Status = Unavailable.says("etcdserver: server stopped");
+pub const TIMED_OUT: Status = Unavailable.says("etcdserver: request timed out");
+pub const TOO_LARGE: Status = InvalidArgument.says("etcdserver: request is too large");
+pub const WRONG_ANSWER: Status = Internal.says("a bug: the answer does not fit the request");
+
+impl From<CommandError> for Status {
+    fn from(error: CommandError) -> Status {
+        match error {
+            CommandError::EmptyKey => InvalidArgument.says("etcdserver: key is not provided"),
+            CommandError::KeyTooLong { .. } => InvalidArgument.because(error),
+            CommandError::ValueTooLong { .. } | CommandError::TransactionTooLong { .. } => {
+                TOO_LARGE
+            }
+            CommandError::TooManyOperations => {
+                InvalidArgument.says("etcdserver: too many operations in txn request")
+            }
+            CommandError::KeyChangedTwice => {
+                InvalidArgument.says("etcdserver: duplicate key given in txn request")
+            }
+            CommandError::BadLeaseTime => OutOfRange.says("etcdserver: too large lease TTL"),
+        }
+    }
+}
+
+impl From<StoreError> for Status {
+    fn from(error: StoreError) -> Status {
+        match error {
+            StoreError::Compacted { .. } => COMPACTED,
+            StoreError::Future { .. } => {
+                OutOfRange.says("etcdserver: mvcc: required revision is a future revision")
+            }
+            StoreError::NoSuchKey => InvalidArgument.says("etcdserver: key not found"),
+            StoreError::NoSuchLease => NotFound.says("etcdserver: requested lease not found"),
+            StoreError::LeaseExists => FailedPrecondition.says("etcdserver: lease already exists"),
+        }
+    }
+}
+
+impl From<Trouble> for Status {
+    fn from(trouble: Trouble) -> Status {
+        match trouble.kind() {
+            "no_leader" | "no_majority" | "outcome_unknown" | "timeout" => TIMED_OUT,
+            "leader_lost" | "lost" | "transferring" => {
+                Unavailable.says("etcdserver: leader changed")
+            }
+            "fenced" | "stopping" => STOPPED,
+            "no_space" => NO_SPACE,
+            "overloaded" => BUSY,
+            "too_large" => TOO_LARGE,
+            // etcd has no words for the rest.
+            _ if trouble.problem().status < 500 => {
+                FailedPrecondition.because(&trouble.problem().detail)
+            }
+            _ => Unavailable.because(&trouble.problem().detail),
+        }
+    }
+}
+
+impl From<JoinError> for Status {
+    fn from(_: JoinError) -> Status {
+        STOPPED
+    }
+}

@@ -1,0 +1,251 @@
+//! etcd's JSON gateway under `/v3/`: translates JSON into the messages of gRPC and back, by their
+//! descriptions. A stream is a line of JSON for each message, or a WebSocket.
+
+use super::Call;
+use super::errors::TIMED_OUT;
+use super::methods::{self, METHODS};
+use crate::api::Server;
+use crate::api::websocket::{Upgrade, hang_up};
+use crate::budget::ANSWERS;
+use crate::grpc::{Code, Head, Messages, Status};
+use crate::limits::{BUDGET_SMALL, GATEWAY_BODY_BYTES};
+use axum::body::{Body, Bytes};
+use axum::extract::State;
+use axum::extract::ws::{Message, WebSocket};
+use axum::http::{HeaderMap, Method, Request, Response, StatusCode, header};
+use axum::response::IntoResponse;
+use futures_util::{SinkExt, Stream, StreamExt, stream};
+use prost::Message as _;
+use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage};
+use prost_reflect::{MessageDescriptor, MethodDescriptor, SerializeOptions};
+use serde::de::IgnoredAny;
+use serde_json::json;
+use std::convert::Infallible;
+use std::sync::{Arc, LazyLock};
+use tokio::task::spawn_blocking;
+
+static DESCRIPTIONS: LazyLock<DescriptorPool> = LazyLock::new(|| {
+    let bytes = include_bytes!(concat!(env!("OUT_DIR"), "/proto.bin"));
+    DescriptorPool::decode(&bytes[..]).expect("the build has made them")
+});
+
+/// Marks a response that may go on for ever.
+#[derive(Clone, Copy)]
+pub struct Endless;
+
+/// `POST /v3/...` and `/v3beta/...`.
+pub async fn serve(
+    State(server): State<Arc<Server>>,
+    upgrade: Upgrade,
+    request: Request<Body>,
+) -> Response<Body> {
+    let Some((path, method)) = find(request.uri().path()) else {
+        return (StatusCode::NOT_FOUND, "Not Found\n").into_response();
+    };
+    let head = head(path, request.headers());
+    let call = Call { server, head };
+    if let Ok(upgrade) = upgrade {
+        let upgrade = upgrade
+            .protocols(["Bearer"])
+            .max_message_size(GATEWAY_BODY_BYTES);
+        return upgrade.on_upgrade(|socket| converse(call, method, socket));
+    }
+    let allow = [(header::ALLOW, "POST")];
+    match *request.method() {
+        Method::POST => {}
+        Method::OPTIONS => return allow.into_response(),
+        _ => {
+            return (
+                StatusCode::METHOD_NOT_ALLOWED,
+                allow,
+                "Method Not Allowed\n",
+            )
+                .into_response();
+        }
+    }
+    let body = crate::intake::whole(request.into_body(), GATEWAY_BODY_BYTES).await;
+    let requests = match body {
+        Ok(body) => requests(&method, body),
+        Err(trouble) => stream::iter([Err(trouble.into())]).boxed(),
+    };
+    let streams = method.is_server_streaming();
+    let mut lines = responses(call, method, requests).boxed();
+    let (status, first) = lines.next().await.unwrap_or_default();
+    let form = [
+        ("content-type", "application/json"),
+        ("grpc-metadata-content-type", "application/grpc"),
+    ];
+    if !streams || !status.is_success() {
+        // Its end counts the call.
+        lines.next().await;
+        return (status, form, first).into_response();
+    }
+    let lines = stream::iter([first]).chain(lines.map(|(_, line)| line));
+    let mut response = (form, Body::from_stream(lines.map(Ok::<_, Infallible>))).into_response();
+    // Patroni keeps its lease alive with one request after the other, on one connection.
+    if !path.ends_with("KeepAlive") {
+        response.extensions_mut().insert(Endless);
+    }
+    response
+}
+
+/// The gRPC path and the description of a method.
+fn find(path: &str) -> Option<(&'static str, MethodDescriptor)> {
+    let name = path.splitn(3, '/').nth(2).filter(|name| !name.is_empty())?;
+    let old = name
+        .strip_prefix("kv/")
+        .filter(|rest| rest.starts_with("lease/"));
+    let path = METHODS
+        .iter()
+        .find(|method| method.gateway == old.unwrap_or(name))?
+        .path;
+    let (service, method) = path[1..].split_once('/')?;
+    let service = DESCRIPTIONS.get_service_by_name(service)?;
+    let method = service.methods().find(|one| one.name() == method)?;
+    Some((path, method))
+}
+
+fn head(path: &'static str, headers: &HeaderMap) -> Head {
+    let get = |name| headers.get(name).map(|value| value.as_bytes());
+    // A browser can set no other header of a WebSocket.
+    let of_socket = || get("sec-websocket-protocol")?.strip_prefix(b"Bearer,");
+    let token = get("authorization").or_else(of_socket).unwrap_or_default();
+    Head {
+        path: path.into(),
+        token: Bytes::copy_from_slice(token.trim_ascii()),
+        needs_leader: get("grpc-metadata-hasleader") == Some(b"true"),
+    }
+}
+
+/// Serves a call on a WebSocket.
+async fn converse(call: Call, method: MethodDescriptor, mut socket: WebSocket) {
+    let (mut sink, mut source) = (&mut socket).split();
+    let (give, mut given) = tokio::sync::mpsc::channel(1);
+    let texts = stream::poll_fn(move |context| given.poll_recv(context));
+    let mut lines = responses(call, method.clone(), texts.flatten().boxed()).boxed();
+    let read = async {
+        while let Some(Ok(message)) = source.next().await {
+            if let Message::Text(_) | Message::Binary(_) = message {
+                let _ = give.send(requests(&method, message.into_data())).await;
+            }
+        }
+    };
+    let write = async {
+        while let Some((_, line)) = lines.next().await
+            && let Ok(text) = line.slice_ref(line.trim_ascii_end()).try_into()
+            && sink.send(Message::Text(text)).await.is_ok()
+        {}
+    };
+    tokio::select! {
+        () = read => {}
+        () = write => {}
+    }
+    drop((sink, source));
+    hang_up(&mut socket, Some((1_000, ""))).await;
+}
+
+/// The messages in a text of JSON objects.
+fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
+    let (input, streams) = (method.input(), method.is_client_streaming());
+    let code = if streams {
+        Code::Unknown
+    } else {
+        Code::InvalidArgument
+    };
+    if text.trim_ascii().is_empty() && !streams {
+        text = Bytes::from_static(b"{}");
+    }
+    let next = move || {
+        let mut objects = serde_json::Deserializer::from_slice(&text).into_iter::<IgnoredAny>();
+        let length = objects
+            .next()?
+            .map_or(text.len(), |_| objects.byte_offset());
+        let object = text.split_to(length);
+        let options = DeserializeOptions::new().deny_unknown_fields(false);
+        let mut json = serde_json::Deserializer::from_slice(&object);
+        let message = DynamicMessage::deserialize_with_options(input.clone(), &mut json, &options);
+        Some(
+            message
+                .map(|message| message.encode_to_vec().into())
+                .map_err(|error| code.because(error)),
+        )
+    };
+    stream::iter(std::iter::from_fn(next)).boxed()
+}
+
+/// Runs a call. Each response comes with the HTTP status that it has if it is the first.
+fn responses(
+    call: Call,
+    method: MethodDescriptor,
+    requests: Messages,
+) -> impl Stream<Item = (StatusCode, Bytes)> {
+    let start = Some((methods::run(call, requests), method));
+    let lines = stream::unfold(start, async |state| {
+        let (mut messages, method) = state?;
+        let streams = method.is_server_streaming();
+        Some(
+            match line(messages.next().await?, method.output(), streams).await {
+                Ok(line) => ((StatusCode::OK, line), Some((messages, method))),
+                Err(status) => (error(&status, streams), None),
+            },
+        )
+    });
+    lines.fuse()
+}
+
+async fn line(
+    message: Result<Bytes, Status>,
+    output: MessageDescriptor,
+    streams: bool,
+) -> Result<Bytes, Status> {
+    let message = message?;
+    if message.len() <= BUDGET_SMALL {
+        return Ok(to_json(message, output, streams).into());
+    }
+    let text = spawn_blocking(move || to_json(message, output, streams)).await?;
+    Ok(ANSWERS.take(text.len()).await.ok_or(TIMED_OUT)?.hold(text))
+}
+
+/// Default values are left out: Patroni takes any `TTL` for a lease that is alive.
+fn to_json(message: Bytes, output: MessageDescriptor, streams: bool) -> Vec<u8> {
+    let (before, after) = if streams {
+        ("{\"result\":", "}\n")
+    } else {
+        ("", "")
+    };
+    let message = DynamicMessage::decode(output, message).expect("this node has encoded it");
+    let mut text = Vec::from(before);
+    let options = SerializeOptions::new().use_proto_field_name(true);
+    let written =
+        message.serialize_with_options(&mut serde_json::Serializer::new(&mut text), &options);
+    written.expect("every message has a form in JSON");
+    text.extend_from_slice(after.as_bytes());
+    text
+}
+
+/// An error with the fields of etcd 3.5, in their order, and those of later versions.
+fn error(status: &Status, streams: bool) -> (StatusCode, Bytes) {
+    let http = match status.code {
+        Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => {
+            StatusCode::BAD_REQUEST
+        }
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unknown | Code::Internal | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    let (code, text) = (status.code as u8, json!(status.message));
+    let body = if streams {
+        let error = json!({
+            "grpc_code": code, "http_code": http.as_u16(), "http_status": http.canonical_reason(),
+            "code": code, "message": text, "details": [],
+        });
+        format!("{{\"error\":{error}}}\n")
+    } else {
+        format!(r#"{{"error":{text},"message":{text},"code":{code},"details":[]}}"#)
+    };
+    (http, body.into())
+}

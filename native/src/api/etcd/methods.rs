@@ -1,0 +1,233 @@
+//! All methods, with their paths in gRPC and in the gateway, and what holds for each call.
+
+use super::errors::{BUSY, NO_LEADER, STOPPED, TIMED_OUT, TOO_LARGE};
+use super::proto::grpc::health::v1::health_check_response::ServingStatus;
+use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
+use super::{Call, kv, lease, lock, watch};
+use crate::api::closed;
+use crate::budget::ANSWERS;
+use crate::grpc::{Code, Messages, Status};
+use crate::limits::{BUDGET_SMALL, ETCD_CALLS, ETCD_LEADERLESS, ETCD_REQUEST_BYTES};
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt, TryStreamExt};
+use prost::Message;
+use std::sync::Arc;
+use std::task::{Poll, ready};
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+/// A method of the API.
+pub struct Method {
+    /// Its path in gRPC.
+    pub path: &'static str,
+    /// Its path in the gateway, below `/v3/`; empty if it has none.
+    pub gateway: &'static str,
+    run: fn(Call, Messages) -> Messages,
+}
+
+/// The decoded messages of a client's stream.
+pub type Requests<Q> = BoxStream<'static, Result<Q, Status>>;
+
+macro_rules! methods {
+    ($($path:literal, $gateway:literal, $form:ident($handler:path);)*) => {
+        /// All methods; the frequent ones come first.
+        pub const METHODS: &[Method] = &[$(Method {
+            path: $path,
+            gateway: $gateway,
+            run: |call, requests| $form(call, requests, $handler),
+        }),*];
+    };
+}
+
+methods! {
+    "/etcdserverpb.KV/Range", "kv/range", unary(kv::range);
+    "/etcdserverpb.KV/Put", "kv/put", unary(kv::put);
+    "/etcdserverpb.KV/Txn", "kv/txn", unary(kv::txn);
+    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", unary(kv::delete);
+    "/etcdserverpb.KV/Compact", "kv/compaction", unary(kv::compact);
+    "/etcdserverpb.Watch/Watch", "watch", streaming(watch::watch);
+    "/etcdserverpb.Lease/LeaseGrant", "lease/grant", unary(lease::grant);
+    "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", unary(lease::revoke);
+    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", streaming(lease::keep_alive);
+    "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", unary(lease::time_to_live);
+    "/etcdserverpb.Lease/LeaseLeases", "lease/leases", unary(lease::list);
+    "/v3lockpb.Lock/Lock", "lock/lock", waiting(lock::lock);
+    "/v3lockpb.Lock/Unlock", "lock/unlock", unary(lock::unlock);
+    "/v3electionpb.Election/Campaign", "election/campaign", waiting(lock::campaign);
+    "/v3electionpb.Election/Proclaim", "election/proclaim", unary(lock::proclaim);
+    "/v3electionpb.Election/Leader", "election/leader", unary(lock::leader);
+    "/v3electionpb.Election/Observe", "election/observe", feed(lock::observe);
+    "/v3electionpb.Election/Resign", "election/resign", unary(lock::resign);
+    "/grpc.health.v1.Health/Check", "", unary(health);
+    "/grpc.health.v1.Health/Watch", "", feed(watch_health);
+}
+
+static CALLS: Semaphore = Semaphore::const_new(ETCD_CALLS);
+
+/// The responses of a call.
+pub fn run(call: Call, requests: Messages) -> Messages {
+    let refuse = |status| stream::iter([Err(status)]).boxed();
+    let Some(method) = METHODS.iter().find(|method| call.head.path == method.path) else {
+        let path = call.head.path.escape_ascii();
+        return refuse(Code::Unimplemented.because(format!("unknown method {path}")));
+    };
+    let (metrics, permit) = (Arc::clone(&call.server.metrics), CALLS.try_acquire());
+    let mut responses = if permit.is_err() {
+        refuse(BUSY)
+    } else if call.head.needs_leader && !call.has_leader() {
+        refuse(NO_LEADER)
+    } else {
+        (method.run)(call, requests)
+    };
+    let mut running = Some(permit);
+    let counted = stream::poll_fn(move |context| {
+        if running.is_none() {
+            return Poll::Ready(None);
+        }
+        let response = ready!(responses.poll_next_unpin(context));
+        let code = match &response {
+            Some(Ok(_)) => return Poll::Ready(response),
+            Some(Err(status)) => Some(status.code),
+            None => None,
+        };
+        running = None;
+        metrics.calls.count(method.path, code);
+        Poll::Ready(response)
+    });
+    counted.boxed()
+}
+
+/// One request, and soon one response.
+fn unary<Q, R, F>(call: Call, mut requests: Messages, handler: fn(Call, Q) -> F) -> Messages
+where
+    Q: Message + Default + 'static,
+    R: Message + 'static,
+    F: Future<Output = Result<R, Status>> + Send + 'static,
+{
+    let response = async move {
+        // It keeps its part of the budget until it is answered.
+        let request = only(&mut requests).await?;
+        let response = handler(call, decode(request.clone())?).await?;
+        encode(response).await
+    };
+    stream::once(response).boxed()
+}
+
+/// One request, and one response that may take any time.
+fn waiting<Q, R, F>(call: Call, requests: Messages, handler: fn(Call, Q) -> F) -> Messages
+where
+    Q: Message + Default + 'static,
+    R: Message + 'static,
+    F: Future<Output = Result<R, Status>> + Send + 'static,
+{
+    interruptible(call.clone(), unary(call, requests, handler))
+}
+
+/// One request, and a stream of responses.
+fn feed<Q, R, S>(call: Call, mut requests: Messages, handler: fn(Call, Q) -> S) -> Messages
+where
+    Q: Message + Default + 'static,
+    R: Message + 'static,
+    S: Stream<Item = Result<R, Status>> + Send + 'static,
+{
+    let own = call.clone();
+    let begun = async move { decode(only(&mut requests).await?).map(|one| handler(own, one)) };
+    let responses = stream::once(begun).try_flatten();
+    interruptible(call, responses.and_then(encode).boxed())
+}
+
+/// A stream in both directions.
+fn streaming<Q, R, S>(
+    call: Call,
+    requests: Messages,
+    handler: fn(Call, Requests<Q>) -> S,
+) -> Messages
+where
+    Q: Message + Default + 'static,
+    R: Message + 'static,
+    S: Stream<Item = Result<R, Status>> + Send + 'static,
+{
+    let requests = requests.map(|request| decode(request?)).fuse().boxed();
+    let responses = handler(call.clone(), requests);
+    interruptible(call, responses.and_then(encode).boxed())
+}
+
+/// Ends a long call when its client should go to another node.
+fn interruptible(call: Call, mut responses: Messages) -> Messages {
+    let mut end = Box::pin(async move {
+        tokio::select! {
+            () = closed(&call.server) => STOPPED,
+            () = leaderless(&call), if call.head.needs_leader => NO_LEADER,
+        }
+    });
+    let responses = stream::poll_fn(move |context| match end.as_mut().poll(context) {
+        Poll::Ready(status) => Poll::Ready(Some(Err(status))),
+        Poll::Pending => responses.poll_next_unpin(context),
+    });
+    responses.boxed()
+}
+
+/// Returns when this node has been without a leader for longer than an election takes.
+async fn leaderless(call: &Call) {
+    let mut news = call.server.leader.clone();
+    while news.wait_for(|now| now.leader.is_none()).await.is_ok() {
+        if timeout(ETCD_LEADERLESS, crate::leadership::any(&mut news))
+            .await
+            .is_err()
+        {
+            return;
+        }
+    }
+}
+
+async fn only(requests: &mut Messages) -> Result<Bytes, Status> {
+    let missing = Code::Internal.says("the call has no request");
+    requests.next().await.ok_or(missing)?
+}
+
+fn decode<Q: Message + Default>(request: Bytes) -> Result<Q, Status> {
+    if request.len() > ETCD_REQUEST_BYTES {
+        return Err(TOO_LARGE);
+    }
+    Q::decode(request).map_err(|error| Code::InvalidArgument.because(error))
+}
+
+async fn encode<R: Message + 'static>(response: R) -> Result<Bytes, Status> {
+    match response.encoded_len() {
+        ..=BUDGET_SMALL => Ok(response.encode_to_vec().into()),
+        length => encode_large(length, Box::new(move || response.encode_to_vec())).await,
+    }
+}
+
+async fn encode_large(
+    length: usize,
+    encode: Box<dyn FnOnce() -> Vec<u8> + Send>,
+) -> Result<Bytes, Status> {
+    if i32::try_from(length).is_err() {
+        return Err(Code::ResourceExhausted.says("the response is longer than 2 GiB; set a limit"));
+    }
+    // Not "too many requests": a write has been executed by now.
+    let part = ANSWERS.take(length).await.ok_or(TIMED_OUT)?;
+    Ok(part.hold(spawn_blocking(encode).await?))
+}
+
+async fn health(_: Call, request: HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
+    if !request.service.is_empty() {
+        return Err(Code::NotFound.says("unknown service"));
+    }
+    let status = ServingStatus::Serving.into();
+    Ok(HealthCheckResponse { status })
+}
+
+fn watch_health(
+    call: Call,
+    request: HealthCheckRequest,
+) -> impl Stream<Item = Result<HealthCheckResponse, Status>> {
+    let status = ServingStatus::ServiceUnknown.into();
+    let first = stream::once(health(call, request));
+    first
+        .map(move |known| known.or(Ok(HealthCheckResponse { status })))
+        .chain(stream::pending())
+}

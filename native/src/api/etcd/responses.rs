@@ -1,0 +1,95 @@
+//! The answers of the store as responses of etcd. Keys and values are shared, not copied.
+
+use super::pb::{self, response_op::Response};
+use super::proto::mvccpb::{self, event::EventType};
+use bytes::Bytes;
+use raftwerk_kv::{Change, Event, KeyValue, OperationAnswer, RangeResult};
+
+type Header = Option<pb::ResponseHeader>;
+
+pub fn key_value(item: KeyValue) -> mvccpb::KeyValue {
+    mvccpb::KeyValue {
+        key: Bytes::from_owner(item.key),
+        create_revision: item.create_revision.cast_signed(),
+        mod_revision: item.mod_revision.cast_signed(),
+        version: item.version.cast_signed(),
+        value: Bytes::from_owner(item.value),
+        lease: item.lease,
+    }
+}
+
+pub fn range(header: Header, found: RangeResult) -> pb::RangeResponse {
+    pb::RangeResponse {
+        header,
+        kvs: found.items.into_iter().map(key_value).collect(),
+        more: found.more,
+        count: found.count.cast_signed(),
+    }
+}
+
+pub fn transaction(
+    header: Header,
+    succeeded: bool,
+    answers: Vec<OperationAnswer>,
+) -> pb::TxnResponse {
+    let responses = answers.into_iter().map(|answer| pb::ResponseOp {
+        response: Some(operation(answer)),
+    });
+    pb::TxnResponse {
+        header,
+        succeeded,
+        responses: responses.collect(),
+    }
+}
+
+fn operation(answer: OperationAnswer) -> Response {
+    let header = |revision: u64| {
+        Some(pb::ResponseHeader {
+            revision: revision.cast_signed(),
+            ..Default::default()
+        })
+    };
+    match answer {
+        OperationAnswer::Range { revision, found } => {
+            Response::ResponseRange(range(header(revision), found))
+        }
+        OperationAnswer::Put { revision, previous } => Response::ResponsePut(pb::PutResponse {
+            header: header(revision),
+            prev_kv: previous.map(key_value),
+        }),
+        OperationAnswer::Deleted {
+            revision,
+            count,
+            previous,
+        } => Response::ResponseDeleteRange(pb::DeleteRangeResponse {
+            header: header(revision),
+            deleted: count.cast_signed(),
+            prev_kvs: previous.into_iter().map(key_value).collect(),
+        }),
+        OperationAnswer::Transaction { succeeded, answers } => {
+            Response::ResponseTxn(transaction(header(0), succeeded, answers))
+        }
+    }
+}
+
+pub fn event(event: Event) -> mvccpb::Event {
+    let (kind, item) = match event.change {
+        Change::Put(item) => (EventType::Put, key_value(item)),
+        Change::Deleted { key, revision } => {
+            let (key, mod_revision) = (Bytes::from_owner(key), revision.cast_signed());
+            (
+                EventType::Delete,
+                mvccpb::KeyValue {
+                    key,
+                    mod_revision,
+                    ..Default::default()
+                },
+            )
+        }
+    };
+    mvccpb::Event {
+        r#type: kind.into(),
+        kv: Some(item),
+        prev_kv: event.previous.map(key_value),
+    }
+}

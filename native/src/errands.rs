@@ -1,0 +1,255 @@
+//! What a node asks the leader to do for its clients, and the connection that carries it.
+//!
+//! It begins as an HTTP request for [`PATH`]. After the upgrade, each side sends protobuf messages
+//! behind their lengths, and all that have gathered go with one write. The node that got a request has
+//! parsed it and will word the answer, so the leader does little more than propose.
+
+use crate::client::ClientError;
+use crate::limits::{ERRAND_BATCH, ERRAND_REPLY_BYTES, FORWARDED_REQUESTS, REQUEST};
+use bytes::{Buf, Bytes, BytesMut};
+use futures_util::{Stream, StreamExt, stream};
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
+use prost::Message;
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::{Mutex, PoisonError};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+
+/// The path of the request that opens the connection.
+pub const PATH: &str = "/v1/propose";
+
+/// The protocol to which it is upgraded.
+pub const PROTOCOL: &str = "raftwerk-propose";
+
+/// The feature level from which a leader takes errands.
+pub const LEVEL: u8 = 5;
+
+/// A write, or a question about a lease.
+#[derive(Clone, PartialEq, Message)]
+pub struct Errand {
+    /// Counts the errands of a connection, from 1.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// An encoded request of the store; empty for a question about a lease.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub command: Bytes,
+    /// The lease.
+    #[prost(int64, tag = "3")]
+    pub lease: i64,
+    /// Its time begins again.
+    #[prost(bool, tag = "4")]
+    pub renew: bool,
+}
+
+/// How an errand has ended.
+#[derive(Clone, PartialEq, Message)]
+pub struct Reply {
+    /// The errand. 0 ends the connection: those without a reply were not executed.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// The error in JSON, if it failed.
+    #[prost(string, optional, tag = "2")]
+    pub problem: Option<String>,
+    /// The encoded answer of the store.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub answer: Bytes,
+    /// The term of the write's entry.
+    #[prost(uint64, tag = "4")]
+    pub term: u64,
+    /// The index of that entry.
+    #[prost(uint64, tag = "5")]
+    pub index: u64,
+    /// The time that the lease has left, if it exists.
+    #[prost(uint64, optional, tag = "6")]
+    pub seconds: Option<u64>,
+    /// The revision at that moment.
+    #[prost(uint64, tag = "7")]
+    pub revision: u64,
+}
+
+type Waiter = oneshot::Sender<Result<Reply, ClientError>>;
+type Queued = (Errand, Waiter);
+
+/// The connection to the leader, behind the term in which it was opened.
+#[derive(Default)]
+pub struct Errands(Mutex<Option<(u64, mpsc::Sender<Queued>)>>);
+
+impl Errands {
+    /// Sends an errand to the leader of a term, with no time limit. `open` connects to it if needed.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn send<F>(
+        &self,
+        term: u64,
+        errand: Errand,
+        open: impl FnOnce() -> F,
+    ) -> Result<Reply, ClientError>
+    where
+        F: Future<Output = Result<Upgraded, String>> + Send + 'static,
+    {
+        let (waiter, reply) = oneshot::channel();
+        {
+            let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            current.take_if(|(since, queue)| *since != term || queue.is_closed());
+            let (_, queue) = current.get_or_insert_with(|| {
+                let (queue, queued) = mpsc::channel(FORWARDED_REQUESTS as usize);
+                tokio::spawn(connection(open(), queued));
+                (term, queue)
+            });
+            let queued = queue.try_send((errand, waiter));
+            queued.map_err(|why| ClientError::NotSent(why.to_string()))?;
+        }
+        let broken = |_| Err(ClientError::Unknown("the connection broke".to_string()));
+        reply.await.unwrap_or_else(broken)
+    }
+
+    /// An errand got no reply in time. The connection may be dead, so the next one opens another.
+    pub fn distrust(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+}
+
+async fn connection(
+    open: impl Future<Output = Result<Upgraded, String>>,
+    mut queue: mpsc::Receiver<Queued>,
+) {
+    let why = match open.await {
+        Err(why) => why,
+        Ok(socket) => {
+            exchange(TokioIo::new(socket), &mut queue).await;
+            "the connection has ended".to_string()
+        }
+    };
+    queue.close();
+    while let Some((_, waiter)) = queue.recv().await {
+        let _ = waiter.send(Err(ClientError::NotSent(why.clone())));
+    }
+}
+
+async fn exchange(socket: impl AsyncRead + AsyncWrite, queue: &mut mpsc::Receiver<Queued>) {
+    let (reader, mut writer) = tokio::io::split(socket);
+    let waiters = Mutex::new(BTreeMap::<u64, Waiter>::new());
+    let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
+    let send = async {
+        let (mut id, mut batch) = (0, Vec::new());
+        // An idle connection ends before a firewall can forget it.
+        while timeout(4 * REQUEST, queue.recv_many(&mut batch, ERRAND_BATCH))
+            .await
+            .ok()?
+            > 0
+        {
+            let wanted = batch.drain(..).filter(|(_, waiter)| !waiter.is_closed());
+            let errands = encode(wanted.map(|(errand, waiter)| {
+                id += 1;
+                waiters().insert(id, waiter);
+                Errand { id, ..errand }
+            }));
+            write(&mut writer, &errands).await?;
+        }
+        // Replies may still come.
+        sleep(REQUEST).await;
+        Some(())
+    };
+    let receive = async {
+        let mut replies = pin!(messages::<Reply>(reader, ERRAND_REPLY_BYTES));
+        while let Some(reply) = replies.next().await {
+            if reply.id == 0 {
+                for waiter in std::mem::take(&mut *waiters()).into_values() {
+                    let _ = waiter.send(Err(ClientError::NotSent("it is stopping".to_string())));
+                }
+                return;
+            }
+            if let Some(waiter) = waiters().remove(&reply.id) {
+                let _ = waiter.send(Ok(reply));
+            }
+        }
+    };
+    tokio::select! {
+        // What is not sent into a closed connection can be sent to the next leader.
+        biased;
+        () = receive => {}
+        _ = send => {}
+    }
+}
+
+/// The messages of the other side, until one is broken or longer than `limit`.
+pub fn messages<M: Message + Default>(
+    reader: impl AsyncRead + Unpin,
+    limit: usize,
+) -> impl Stream<Item = M> {
+    stream::unfold(
+        (reader, BytesMut::new()),
+        move |(mut reader, mut input)| async move {
+            loop {
+                if let Some((length, rest)) = input.split_first_chunk() {
+                    let length = u32::from_be_bytes(*length) as usize;
+                    if length > limit {
+                        return None;
+                    }
+                    if length <= rest.len() {
+                        input.advance(4);
+                        let message = M::decode(input.split_to(length).freeze()).ok()?;
+                        return Some((message, (reader, input)));
+                    }
+                }
+                input.reserve(16 << 10);
+                reader
+                    .read_buf(&mut input)
+                    .await
+                    .ok()
+                    .filter(|read| *read > 0)?;
+            }
+        },
+    )
+}
+
+/// The bytes of these messages.
+pub fn encode(messages: impl IntoIterator<Item = impl Message>) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(1_024);
+    for message in messages {
+        bytes.extend((message.encoded_len() as u32).to_be_bytes());
+        message.encode(&mut bytes).expect("a vector grows");
+    }
+    bytes
+}
+
+/// Sends bytes. `None`: the connection is broken, or the other side does not read.
+pub async fn write(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> Option<()> {
+    let sent = async { writer.write_all(bytes).await.and(writer.flush().await) };
+    timeout(REQUEST, sent).await.ok()?.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_farewell_proves_that_an_errand_was_not_executed() {
+        for ids in [vec![2, 0], vec![2]] {
+            let (near, mut far) = tokio::io::duplex(7);
+            let (queue, mut queued) = mpsc::channel(2);
+            let [first, second] = [(); 2].map(|()| {
+                let (waiter, reply) = oneshot::channel();
+                queue.try_send((Errand::default(), waiter)).unwrap();
+                reply
+            });
+            tokio::spawn(async move { exchange(near, &mut queued).await });
+            assert_eq!(messages::<Errand>(&mut far, 9).take(2).count().await, 2);
+            let replies = ids.iter().map(|&id| Reply {
+                id,
+                ..Reply::default()
+            });
+            write(&mut far, &encode(replies)).await.unwrap();
+            drop(far);
+            assert_eq!(second.await.unwrap().unwrap().id, 2);
+            assert_eq!(
+                matches!(first.await, Ok(Err(ClientError::NotSent(_)))),
+                ids.contains(&0)
+            );
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! One call on its stream: each message follows a flag and its length, and trailers carry the status.
+
+use super::frames::{END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
+use super::streams::SharedStreams;
+use super::{Code, Messages, Status, hpack};
+use crate::budget::{ANSWERS, BODIES};
+use crate::limits::{BUDGET_SMALL, GRPC_MESSAGE_BYTES, REQUEST, SLOW_TIME_SHORT};
+use bytes::{Buf, Bytes, BytesMut};
+use futures_util::{StreamExt, stream};
+use std::future::poll_fn;
+use tokio::time::timeout;
+
+/// No dynamic table, `:status: 200`, and the content type.
+const RESPONSE: &[u8] = b"\x20\x88\x0f\x10\x10application/grpc";
+
+/// The trailers of a call that succeeded.
+const SUCCESS: &[u8] = b"\0\x0bgrpc-status\x010";
+
+/// Longest text of an error; escaped, it still fits into a frame.
+const TEXT_BYTES: usize = 2_048;
+
+const CUT_OFF: Status = Code::Internal.says("the request ended in the middle of a message");
+
+/// The messages that the client sends.
+pub fn requests(streams: SharedStreams, id: u32) -> Messages {
+    let next = move |streams| async move {
+        let message = receive(&streams, id).await?;
+        Ok(message.map(|message| (message, streams)))
+    };
+    stream::try_unfold(streams, next).boxed()
+}
+
+async fn receive(streams: &SharedStreams, id: u32) -> Result<Option<Bytes>, Status> {
+    let length = match take(streams, id, 5, 5).await[..] {
+        [] => return Ok(None),
+        [0, a, b, c, d] => u32::from_be_bytes([a, b, c, d]) as usize,
+        [_, _, _, _, _] => return Err(Code::Unimplemented.says("send messages uncompressed")),
+        _ => return Err(CUT_OFF),
+    };
+    let message = match length {
+        ..=BUDGET_SMALL => take(streams, id, length, length).await.freeze(),
+        _ => Box::pin(receive_large(streams, id, length)).await?,
+    };
+    if message.len() < length {
+        return Err(CUT_OFF);
+    }
+    Ok(Some(message))
+}
+
+async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Result<Bytes, Status> {
+    if length > GRPC_MESSAGE_BYTES {
+        return Err(Code::ResourceExhausted.because(format!(
+            "grpc: received message larger than max ({length} vs. {GRPC_MESSAGE_BYTES})"
+        )));
+    }
+    let busy = Code::ResourceExhausted.says("etcdserver: too many requests");
+    let part = BODIES.take(length).await.ok_or(busy)?;
+    let mut message = Vec::with_capacity(length);
+    let read = async {
+        while message.len() < length {
+            match take(streams, id, 1, length - message.len()).await {
+                piece if piece.is_empty() => break,
+                piece => message.extend_from_slice(&piece),
+            }
+        }
+    };
+    let late = Code::Unavailable.says("the request did not arrive in time. Nothing was done");
+    timeout(REQUEST, read).await.or(Err(late))?;
+    Ok(part.hold(message))
+}
+
+async fn take(streams: &SharedStreams, id: u32, least: usize, most: usize) -> BytesMut {
+    poll_fn(|context| streams.lock().take(id, least, most, context.waker())).await
+}
+
+/// Sends the responses, and how they ended.
+pub async fn respond(streams: SharedStreams, id: u32, mut responses: Messages) {
+    let mut headers = Some(RESPONSE);
+    let error = loop {
+        let message = match responses.next().await {
+            Some(Ok(message)) => message,
+            end => break end.and_then(Result::err),
+        };
+        if let Some(headers) = headers.take() {
+            streams.lock().frame(HEADERS, END_HEADERS, id, headers);
+        }
+        if !send(&streams, id, &message).await {
+            return streams.lock().reset(id, INTERNAL_ERROR);
+        }
+    };
+    let mut trailers = headers.unwrap_or_default().to_vec();
+    match error {
+        None => trailers.extend_from_slice(SUCCESS),
+        Some(Status { code, message }) => {
+            hpack::encode(&mut trailers, "grpc-status", &(code as u8).to_string());
+            hpack::encode(&mut trailers, "grpc-message", &escaped(&message));
+        }
+    }
+    let mut streams = streams.lock();
+    streams.frame(HEADERS, END_HEADERS | END_STREAM, id, &trailers);
+    if streams.close(id).is_some_and(|stream| !stream.ended) {
+        streams.reset(id, 0);
+    }
+}
+
+/// Sends a message. False: the client does not read it, and others wait for its memory.
+async fn send(streams: &SharedStreams, id: u32, message: &[u8]) -> bool {
+    let prefix = (message.len() as u64).to_be_bytes();
+    let mut data = prefix[3..].chain(message);
+    loop {
+        let before = data.remaining();
+        let sent = poll_fn(|context| streams.lock().send(id, &mut data, context.waker()));
+        if message.len() <= BUDGET_SMALL {
+            sent.await;
+            return true;
+        }
+        if timeout(SLOW_TIME_SHORT, sent).await.is_ok() {
+            return true;
+        }
+        if data.remaining() == before && ANSWERS.is_short() {
+            return false;
+        }
+    }
+}
+
+fn escaped(text: &str) -> String {
+    let escape = |byte| match byte {
+        b' '..=b'~' if byte != b'%' => char::from(byte).to_string(),
+        _ => format!("%{byte:02X}"),
+    };
+    text.bytes().take(TEXT_BYTES).map(escape).collect()
+}

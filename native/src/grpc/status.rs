@@ -1,0 +1,50 @@
+//! How a gRPC call fails.
+
+use std::borrow::Cow;
+
+/// The error codes of gRPC that are used here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(missing_docs, reason = "gRPC defines them")]
+pub enum Code {
+    Unknown = 2,
+    InvalidArgument = 3,
+    NotFound = 5,
+    PermissionDenied = 7,
+    ResourceExhausted = 8,
+    FailedPrecondition = 9,
+    OutOfRange = 11,
+    Unimplemented = 12,
+    Internal = 13,
+    Unavailable = 14,
+    DataLoss = 15,
+    Unauthenticated = 16,
+}
+
+/// The error that ends a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Status {
+    /// Clients decide by it whether to try again.
+    pub code: Code,
+    /// The text.
+    pub message: Cow<'static, str>,
+}
+
+impl Code {
+    /// An error with a fixed text.
+    #[must_use]
+    pub const fn says(self, message: &'static str) -> Status {
+        Status {
+            code: self,
+            message: Cow::Borrowed(message),
+        }
+    }
+
+    /// An error with this reason as its text.
+    #[must_use]
+    pub fn because(self, why: impl ToString) -> Status {
+        Status {
+            code: self,
+            message: why.to_string().into(),
+        }
+    }
+}
