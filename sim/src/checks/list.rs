@@ -67,7 +67,7 @@ pub(super) const ALL: [(Check, &str, &str); 35] = [
     ),
     (
         Check::DurableFirst,
-        "Durable before told",
+        "On disk before sent",
         "A vote, a candidacy or an acknowledgement leaves only when the disk holds what it \
          promises.",
     ),

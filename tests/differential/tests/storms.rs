@@ -82,5 +82,5 @@ fn a_careless_host_is_found_out() {
         .filter_map(|seed| theirs(seed).violation.map(|found| found.check))
         .collect();
     careless::switch(false);
-    assert_eq!(found, ["Durable before told"; 10]);
+    assert_eq!(found, ["On disk before sent"; 10]);
 }

@@ -63,7 +63,7 @@ pub(super) const ROWS: [Row; 14] = [
         EVERYBODY,
         ["Election safety"],
         [
-            ("Durable before told", 5),
+            ("On disk before sent", 5),
             ("Monotonic terms", 9),
             ("One vote per term", 17),
             ("Election safety", 19)
@@ -77,7 +77,7 @@ pub(super) const ROWS: [Row; 14] = [
         0b100,
         ["Monotonic terms", "Election safety"],
         [
-            ("Durable before told", 5),
+            ("On disk before sent", 5),
             ("Monotonic terms", 8),
             ("One vote per term", 17),
             ("Election safety", 18)
@@ -103,7 +103,7 @@ pub(super) const ROWS: [Row; 14] = [
         EVERYBODY,
         ["Acknowledged writes survive"],
         [
-            ("Durable before told", 10),
+            ("On disk before sent", 10),
             ("Committed on a majority of disks", 48),
             ("Leader completeness", 61),
             ("Committed entries stay", 66),
