@@ -183,15 +183,16 @@ fn what_all_sessions_remember_together_is_bounded() {
     assert!((log.store.encode().len() as u64) < 3 * MAX_REMEMBERED_BYTES);
     for (at, session) in (0..).zip(&sessions) {
         let answer = retry(&mut log, *session);
-        match at < 2 {
-            true => assert_eq!(answer, Answer::StaleSequence { last: 1 }),
-            false => assert!(matches!(
+        if at < 2 {
+            assert_eq!(answer, Answer::StaleSequence { last: 1 });
+        } else {
+            assert!(matches!(
                 answer,
                 Answer::Put {
                     previous: Some(_),
                     ..
                 }
-            )),
+            ));
         }
     }
     // A store that was read from a snapshot continues with the same count.

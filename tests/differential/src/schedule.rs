@@ -1,6 +1,6 @@
 //! What is done to a cluster: by hand, or drawn from a seed.
 
-use crate::luck::Luck;
+use raftwerk_core::rng::Rng;
 
 /// One act.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,16 +29,16 @@ pub enum Act {
 /// majority begins one is each one's own affair.
 #[must_use]
 pub fn draw(seed: u64, length: usize) -> (u64, Vec<Act>) {
-    let mut luck = Luck(seed);
-    let size = [3, 3, 4, 5, 5, 7][luck.below(6) as usize];
+    let mut rng = Rng::new(seed);
+    let size = [3, 3, 4, 5, 5, 7][rng.below(6) as usize];
     let mut value = 0;
     let acts = (0..length).map(|_| {
-        let node = luck.below(size) + 1;
-        let other = (node + luck.below(size - 1)) % size + 1;
-        match luck.below(19) {
+        let node = rng.below(size) + 1;
+        let other = (node + rng.below(size - 1)) % size + 1;
+        match rng.below(19) {
             0..=3 => Act::Campaign(node),
             4..=10 => {
-                let count = 1 + luck.below(4);
+                let count = 1 + rng.below(4);
                 let commands = (0..count).map(|_| {
                     value += 1;
                     format!("{value}").into_bytes()
@@ -49,7 +49,7 @@ pub fn draw(seed: u64, length: usize) -> (u64, Vec<Act>) {
             13 | 14 => Act::Restart(node),
             15 => Act::Cut(node, other),
             16 => Act::Restore(node, other),
-            17 => Act::Split((1..=size).filter(|_| luck.below(2) == 0).collect()),
+            17 => Act::Split((1..=size).filter(|_| rng.below(2) == 0).collect()),
             _ => Act::Heal,
         }
     });

@@ -8,7 +8,7 @@
 //! its term with it here and not there. What hangs on a disk that hangs is left out, too: how much is
 //! sent meanwhile is each one's own affair. Storms have all of that.
 
-use crate::luck::Luck;
+use raftwerk_core::rng::Rng;
 use raftwerk_sim::{Intervention, Op};
 
 /// One act.
@@ -28,21 +28,21 @@ pub const CLIENTS: u64 = 4;
 /// How many nodes, and what is done to them.
 #[must_use]
 pub fn draw(seed: u64, length: usize) -> (u64, Vec<Act>) {
-    let mut luck = Luck(seed);
-    let nodes = [3, 3, 4, 5, 5, 7][luck.below(6) as usize];
+    let mut rng = Rng::new(seed);
+    let nodes = [3, 3, 4, 5, 5, 7][rng.below(6) as usize];
     let mut value = 0;
     let acts = (0..length).map(|_| {
-        let node = luck.below(nodes) + 1;
-        let other = (node + luck.below(nodes - 1)) % nodes + 1;
+        let node = rng.below(nodes) + 1;
+        let other = (node + rng.below(nodes - 1)) % nodes + 1;
         let one = |what| Act::Do(vec![what]);
-        match luck.below(22) {
+        match rng.below(22) {
             0..=5 => one(Intervention::TimeOut(node)),
             6 => one(Intervention::Ask {
-                client: 1 + luck.below(CLIENTS),
+                client: 1 + rng.below(CLIENTS),
                 node,
-                op: put(&mut luck, &mut value),
+                op: put(&mut rng, &mut value),
             }),
-            7..=10 => Act::Burst((0..CLIENTS).map(|_| put(&mut luck, &mut value)).collect()),
+            7..=10 => Act::Burst((0..CLIENTS).map(|_| put(&mut rng, &mut value)).collect()),
             11 => one(Intervention::Crash(node)),
             12 | 13 => one(Intervention::Restart(node)),
             14 => one(Intervention::Freeze(node)),
@@ -58,7 +58,7 @@ pub fn draw(seed: u64, length: usize) -> (u64, Vec<Act>) {
                 },
             ]),
             17..=19 => {
-                let left = (1..=nodes).filter(|_| luck.below(2) == 0).collect();
+                let left = (1..=nodes).filter(|_| rng.below(2) == 0).collect();
                 Act::Open(Intervention::Partition(vec![left]))
             }
             20 => one(Intervention::Isolate(node)),
@@ -68,10 +68,10 @@ pub fn draw(seed: u64, length: usize) -> (u64, Vec<Act>) {
     (nodes, acts.collect())
 }
 
-fn put(luck: &mut Luck, value: &mut u64) -> Op {
+fn put(rng: &mut Rng, value: &mut u64) -> Op {
     *value += 1;
     Op::Put {
-        key: format!("k{}", luck.below(3)),
+        key: format!("k{}", rng.below(3)),
         value: value.to_string(),
     }
 }

@@ -146,10 +146,12 @@ impl Raft {
         let (leads, term) = (self.is_leader() && self.fenced.is_none(), self.term());
         let applying = self.applying;
         self.proposals.retain(|(ticket, id)| {
-            let outcome = match leads && id.term == term {
-                true if id.index.0 > applying => return true,
-                true => Outcome::Committed(*id),
-                false => Outcome::Unknown,
+            let outcome = if !leads || id.term != term {
+                Outcome::Unknown
+            } else if id.index.0 > applying {
+                return true;
+            } else {
+                Outcome::Committed(*id)
             };
             let ticket = *ticket;
             out.push_back(Output::Settled { ticket, outcome });

@@ -4,6 +4,7 @@ use crate::storage::Image;
 use crate::translate::to_theirs;
 use raft::eraftpb::{Message as Theirs, MessageType};
 use raft::{RawNode, StateRole};
+use raftwerk_core::rng::Rng;
 use raftwerk_core::trace::{Role, Timer};
 use raftwerk_core::{
     Body, BootError, Config, Durable, Entry, EntryBody, Fence, HardState, Index, LogId, Membership,
@@ -48,7 +49,7 @@ pub struct Raft {
     period: Span,
     /// Where election timeouts come from, the present one in ticks, and what shows that `raft` has
     /// begun to wait anew.
-    luck: u64,
+    rng: Rng,
     timeout: usize,
     waited: usize,
     stood: (Role, u64),
@@ -113,7 +114,7 @@ impl Raft {
         let node = RawNode::new(&settings(&config, period), image, &logger);
         let node = node.map_err(|why| BootError::Config(vec![why.to_string()]))?;
         let mut raft = Raft {
-            luck: config.seed,
+            rng: Rng::new(config.seed),
             config,
             node,
             now,
@@ -309,17 +310,10 @@ impl Raft {
         if self.timeout == 0 || waited < self.waited || stands != self.stood {
             let least = ticks(self.config.timing.election_min, self.period);
             let most = ticks(self.config.timing.election_max, self.period).max(least + 1);
-            self.timeout = least + (self.lucky_number() % (most - least) as u64) as usize;
+            self.timeout = self.rng.between(least as u64, most as u64) as usize;
         }
         (self.waited, self.stood) = (waited, stands);
         self.node.raft.set_randomized_election_timeout(self.timeout);
-    }
-
-    fn lucky_number(&mut self) -> u64 {
-        self.luck = self.luck.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut hasher = StableHasher::new();
-        hasher.write_u64(self.luck);
-        hasher.finish()
     }
 
     // ------------------------------------------------------------------ looking

@@ -63,15 +63,16 @@ pub(crate) fn to_ours(cluster: ClusterId, message: &Theirs) -> Message {
     let reply = |kind| Body::AppendReply {
         lane: lane(kind),
         round: Round(number(&message.context)),
-        result: match message.reject {
-            false => AppendResult::Accepted {
-                durable: Index(message.index),
-                received: Index(message.index),
-            },
-            true => AppendResult::Refused {
+        result: if message.reject {
+            AppendResult::Refused {
                 probe: LogId::new(0, message.index),
                 hint: LogId::new(message.log_term, message.reject_hint),
-            },
+            }
+        } else {
+            AppendResult::Accepted {
+                durable: Index(message.index),
+                received: Index(message.index),
+            }
         },
         token: AgeToken::default(),
     };
