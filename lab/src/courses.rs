@@ -8,6 +8,7 @@ mod calm;
 mod commit_notice;
 mod hard;
 mod late;
+mod store;
 
 use crate::storm::{Effort, Judges, Report, rage, report, settle};
 use raftwerk_sim::{Churn, Clocks, FaultPlan, Purpose, Setup, Stream, Watch, Workload, World};
@@ -27,7 +28,7 @@ pub struct Course {
 }
 
 /// All of them.
-pub static COURSES: [Course; 18] = [
+pub static COURSES: [Course; 19] = [
     Course {
         name: "storm",
         about: "A random world with random faults, then healing and proof of life.",
@@ -156,6 +157,12 @@ pub static COURSES: [Course; 18] = [
                 was taken: the first to arrive is enough.",
         setup: hard::often,
         play: hard::overtaken_snapshots,
+    },
+    Course {
+        name: "store",
+        about: "A storm with transactions of several keys, leases of keys, and compaction.",
+        setup: store::setup,
+        play: store::play,
     },
 ];
 

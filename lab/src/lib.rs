@@ -5,10 +5,11 @@
 //!
 //! | file       | content                                                          |
 //! |------------|------------------------------------------------------------------|
-//! | `storm`    | a random phase, healing, and a service check; its two judges     |
+//! | `storm`    | a random phase, healing, and a service check; its judges         |
 //! | `courses`  | other ways to look for violations                                |
 //! | `linear`   | the first judge: linearizability of what clients saw             |
 //! | `refine`   | the second judge: whether Figure 2 of the paper allows a trace   |
+//! | `watches`  | the third judge: clients that watch keys, against a plain model  |
 //! | `scenario` | scripts as golden tests                                          |
 //! | `explore`  | every schedule of small worlds                                   |
 //! | `figures`  | the paper's own experiment: time without a leader                |
@@ -23,6 +24,8 @@ pub mod refine;
 pub mod sabotage;
 pub mod scenario;
 mod storm;
+mod watches;
 
 pub use courses::{COURSES, Course};
 pub use storm::{Effort, Judgement, Report, replay, storm, storm_in, storm_of};
+pub use watches::WatchCounts;

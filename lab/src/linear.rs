@@ -46,6 +46,7 @@ mod words;
 
 pub use raftwerk_kv::{Expect, Payload};
 pub use record::Recorder;
+pub(crate) use record::UNRECORDED;
 pub use state::Detail;
 
 use prepare::KeyHistory;

@@ -2,7 +2,7 @@
 //! all nodes, and the verdict of the judges.
 //!
 //! The random phase shows that nothing wrong happens; the rest shows that the cluster still works.
-//! Meanwhile, two judges watch that share nothing with the checks of the world (`judges`).
+//! Meanwhile, judges watch from outside the world (`judges`).
 
 mod judges;
 

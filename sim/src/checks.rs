@@ -36,6 +36,7 @@ use ledger::Ledger;
 use list::ALL;
 pub(crate) use list::Check;
 pub(crate) use node::NodeSummary;
+pub use oracle::ModelChange;
 use oracle::Oracle;
 use raftwerk_core::{LogId, Members, NodeId, Output, Time};
 use raftwerk_wire::view::{CheckView, ViolationView};

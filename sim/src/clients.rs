@@ -150,12 +150,23 @@ impl Client {
 
     /// Starts an operation at a node. The client must be idle.
     pub fn start(&mut self, env: &mut Env, node: u64, op: Op) -> NextRequest {
-        assert!(self.current.is_none(), "a client does one thing at a time");
         let command = if env.setup.workload.transactions {
             transact::command(&op)
         } else {
             op.command()
         };
+        self.start_with(env, node, op, command)
+    }
+
+    /// The same with the command that it sends; `None` for a read.
+    pub fn start_with(
+        &mut self,
+        env: &mut Env,
+        node: u64,
+        op: Op,
+        command: Option<Command>,
+    ) -> NextRequest {
+        assert!(self.current.is_none(), "a client does one thing at a time");
         let opening = command.is_some() && self.session.is_none();
         self.current = Some(Operation {
             op,

@@ -68,7 +68,7 @@ mod world;
 
 #[cfg(feature = "sabotage")]
 pub use checks::statements;
-pub use checks::{HARM, Violation};
+pub use checks::{HARM, ModelChange, Violation};
 pub use clients::{Ending, FinishedOperation};
 #[cfg(feature = "sabotage")]
 pub use experiment::{EXPERIMENTS, Edit, Experiment, Tried, before_harm, shorten};

@@ -61,6 +61,8 @@ pub enum Purpose {
     Clog = 25,
     /// The path of a random walk through a scope of the explorer.
     Walk = 40,
+    /// What a client watches, where, and when it reads.
+    Watch = 41,
 }
 
 /// The random numbers for one purpose at one place.

@@ -199,6 +199,17 @@ pub const STEPS: &[Step] = &[
             )
         },
     ),
+    step(
+        "storm-store",
+        When::Full,
+        "300 seeds with transactions, leases and compaction",
+        |workspace| {
+            cargo(
+                workspace,
+                &format!("{STORM} --course store --seeds 300 --order 10 --json"),
+            )
+        },
+    ),
     // The search for an order notices no broken rule that cheaper judges miss.
     step(
         "storm-order",

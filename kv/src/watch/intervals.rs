@@ -10,10 +10,10 @@ use crate::codec::Sink;
 use crate::digest::Digest;
 
 /// Intervals, each with an id of its own.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Intervals<K>(Option<Box<Node<K>>>);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Node<K> {
     id: u64,
     interval: Range<K>,

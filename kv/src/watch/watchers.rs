@@ -19,7 +19,7 @@ enum Bound {
     AboveAll,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum State {
     /// None of its keys has changed. Its interval begins here.
     Quiet(Bound),
@@ -28,7 +28,7 @@ enum State {
 }
 
 /// The waiting watches of one replica, under ids that the host chooses.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Watchers {
     /// The newest revision that was noted.
     revision: u64,

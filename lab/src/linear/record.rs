@@ -5,7 +5,11 @@
 #[cfg(test)]
 use super::Observation;
 use super::{Action, Operation, Outcome, Response};
-use raftwerk_sim::{Ending, FinishedOperation, World};
+use raftwerk_sim::{Ending, FinishedOperation, Op, World};
+
+/// Keys with this prefix are left out. Leases and transactions change several of them at once, and
+/// the search knows only single keys.
+pub(crate) const UNRECORDED: &str = "shared/";
 
 /// The operations recorded so far.
 #[derive(Clone, Debug, Default)]
@@ -42,7 +46,7 @@ impl Recorder {
             Some(Operation {
                 client,
                 key: op.key().as_bytes().into(),
-                action: Action::of(op)?,
+                action: action(op)?,
                 called,
                 outcome: Outcome::Unknown,
             })
@@ -66,8 +70,12 @@ impl Recorder {
     }
 }
 
+fn action(op: &Op) -> Option<Action> {
+    Action::of(op).filter(|_| !op.key().starts_with(UNRECORDED))
+}
+
 fn operation(client: u64, done: &FinishedOperation) -> Option<Operation> {
-    let action = Action::of(&done.op)?;
+    let action = action(&done.op)?;
     let answered = |response| Outcome::Answered {
         at: done.ended,
         response,

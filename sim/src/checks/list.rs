@@ -35,6 +35,7 @@ pub(crate) enum Check {
     Linearizable,
     History,
     Refinement,
+    Watches,
     Tickets,
     Progress,
     Availability,
@@ -43,12 +44,12 @@ pub(crate) enum Check {
 impl Check {
     /// Whether it applies to every world, after every event or when a run is healed.
     pub fn is_everywhere(self) -> bool {
-        !matches!(self, Check::History | Check::Refinement)
+        !matches!(self, Check::History | Check::Refinement | Check::Watches)
     }
 }
 
 /// Every check with its name and its statement.
-pub(super) const ALL: [(Check, &str, &str); 35] = [
+pub(super) const ALL: [(Check, &str, &str); 36] = [
     (
         Check::Node,
         "Node invariants",
@@ -228,6 +229,11 @@ pub(super) const ALL: [(Check, &str, &str); 35] = [
         "Refinement of Figure 2",
         "Every event of a node's trace is allowed by a machine written from the paper; checked in \
          some storms.",
+    ),
+    (
+        Check::Watches,
+        "Complete watches",
+        "A watch returns every change once, in order; checked in storms.",
     ),
     (
         Check::Tickets,

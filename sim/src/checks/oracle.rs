@@ -11,12 +11,19 @@
 //! Written independently of `raftwerk_kv` on purpose; only the types of requests and answers are
 //! shared. The past is kept, so that a read can be compared with the state it was served from.
 
+mod laboratory;
+
+pub use laboratory::ModelChange;
+
 use crate::shared::SharedList;
 use raftwerk_kv::{
     Answer, Command, Compare, Expect, KeyValue, Keys, MAX_SESSIONS, Operation, OperationAnswer,
-    Payload, RangeResult, Relation, Request, SessionTag, Store, Target, Transaction,
+    Payload, RangeResult, Relation, Request, SessionTag, Store, StoreError, Target, Transaction,
 };
 use std::collections::BTreeMap;
+
+/// The page has no laboratory, so it need not contain what only that sends.
+const LABORATORY: bool = cfg!(not(target_family = "wasm"));
 
 /// One change of one key.
 #[derive(Clone, Debug)]
@@ -62,6 +69,9 @@ pub(super) struct Oracle {
     /// Number of the newest change of each key.
     newest: BTreeMap<Payload, usize>,
     sessions: BTreeMap<u64, Session>,
+    leases: Vec<i64>,
+    /// The oldest revision that can be read; `None` until the store keeps past versions.
+    compacted: Option<u64>,
 }
 
 impl Default for Oracle {
@@ -71,6 +81,8 @@ impl Default for Oracle {
             changes: SharedList::default(),
             newest: BTreeMap::new(),
             sessions: BTreeMap::new(),
+            leases: Vec::new(),
+            compacted: None,
         }
     }
 }
@@ -78,6 +90,9 @@ impl Default for Oracle {
 impl Oracle {
     /// Executes the next command of the committed log.
     pub fn execute(&mut self, index: u64, request: Request) -> ExpectedAnswer {
+        if LABORATORY {
+            self.begin_versions(&request.command);
+        }
         let Some(tag) = request.session else {
             return ExpectedAnswer::First(self.perform(index, &request.command));
         };
@@ -111,12 +126,12 @@ impl Oracle {
         let next = self.revision + 1;
         match command {
             Command::Put { key, value } => {
-                let previous = self.change(index, next, key, Some(value));
+                let previous = self.change(index, next, key, Some(value), 0);
                 let revision = self.revision;
                 Answer::Put { revision, previous }
             }
             Command::Delete { key } => {
-                let previous = self.change(index, next, key, None);
+                let previous = self.change(index, next, key, None, 0);
                 let revision = self.revision;
                 Answer::Deleted { revision, previous }
             }
@@ -128,7 +143,7 @@ impl Oracle {
                     (_, None) => false,
                 };
                 if succeeded {
-                    self.change(index, next, key, value.as_ref());
+                    self.change(index, next, key, value.as_ref(), 0);
                 }
                 let (revision, current) = (self.revision, self.item(key).cloned());
                 Answer::Compared {
@@ -143,6 +158,9 @@ impl Oracle {
                 None => Answer::UnknownSession,
             },
             Command::Transaction(transaction) => self.transact(index, transaction),
+            Command::Compact { revision } if LABORATORY => self.compact(*revision),
+            Command::GrantLease { lease, .. } if LABORATORY => self.grant(*lease),
+            Command::RevokeLeases { leases } if LABORATORY => self.revoke(index, leases),
             Command::Compact { .. }
             | Command::GrantLease { .. }
             | Command::RevokeLeases { .. }
@@ -152,8 +170,8 @@ impl Oracle {
         }
     }
 
-    /// Transactions have the parts that the simulator's clients use: single keys, and no other
-    /// transactions inside.
+    /// Transactions have the parts that the simulator's clients use: they compare and read single
+    /// keys, and have no other transactions inside.
     fn transact(&mut self, index: u64, transaction: &Transaction) -> Answer {
         let next = self.revision + 1;
         let succeeded = transaction
@@ -165,9 +183,13 @@ impl Oracle {
         } else {
             &transaction.failure
         };
+        if LABORATORY && self.lacks_lease(operations) {
+            return Answer::Refused(StoreError::NoSuchLease);
+        }
         let answers = operations.iter().map(|operation| match operation {
             Operation::Put(put) => {
-                let previous = self.change(index, next, &put.key, put.value.as_ref());
+                let lease = put.lease.unwrap_or(0);
+                let previous = self.change(index, next, &put.key, put.value.as_ref(), lease);
                 OperationAnswer::Put {
                     revision: self.revision,
                     previous: previous.filter(|_| put.previous),
@@ -182,6 +204,14 @@ impl Oracle {
                 };
                 let revision = self.revision;
                 OperationAnswer::Range { revision, found }
+            }
+            Operation::Delete { keys, previous } if LABORATORY => {
+                let gone = self.remove(index, next, |item| keys.contains(&item.key));
+                OperationAnswer::Deleted {
+                    revision: self.revision,
+                    count: gone.len() as u64,
+                    previous: if *previous { gone } else { Vec::new() },
+                }
             }
             other => panic!("no client of the simulator sends {other:?}"),
         });
@@ -230,6 +260,7 @@ impl Oracle {
         revision: u64,
         key: &Payload,
         value: Option<&Payload>,
+        lease: i64,
     ) -> Option<KeyValue> {
         let previous = self.item(key).cloned();
         if value.is_none() && previous.is_none() {
@@ -242,7 +273,7 @@ impl Oracle {
             create_revision: previous.as_ref().map_or(revision, |p| p.create_revision),
             mod_revision: revision,
             version: previous.as_ref().map_or(0, |p| p.version) + 1,
-            lease: 0,
+            lease,
         });
         let before = self.newest.insert(key.clone(), self.changes.len());
         self.changes.push(Change {

@@ -2,12 +2,13 @@
 //! forges messages, lets disks lie, and reports what its own checks found.
 
 use super::World;
-use crate::checks::Check;
-use crate::clients::FinishedOperation;
+use crate::checks::{Check, ModelChange};
+use crate::clients::{Env, FinishedOperation};
 use crate::intervention::Op;
 use crate::network::Content;
 use crate::watch::Onlooker;
 use raftwerk_core::{Message, Raft, Time};
+use raftwerk_kv::{Command, Store};
 
 impl World {
     /// The core of a node, while it runs.
@@ -15,6 +16,38 @@ impl World {
     pub fn raft(&self, node: u64) -> Option<&Raft> {
         let place = usize::try_from(node.checked_sub(1)?).ok()?;
         self.nodes.get(place)?.raft.as_deref()
+    }
+
+    /// The store of a node, while it runs.
+    #[must_use]
+    pub fn store(&self, node: u64) -> Option<&Store> {
+        self.raft(node)
+            .map(|_| &self.nodes[node as usize - 1].store)
+    }
+
+    /// The change that the plain state machine made after so many others.
+    #[must_use]
+    pub fn model_change(&self, number: usize) -> Option<ModelChange<'_>> {
+        self.checks.model_change(number)
+    }
+
+    /// A client sends a command that no [`Op`] stands for, with the same session, retries and
+    /// checks. Among its operations it appears as a put of `label`. No journal records it.
+    ///
+    /// # Panics
+    /// If there is no such client, or it is not idle.
+    pub fn submit(&mut self, client: u64, node: u64, label: &str, command: Command) {
+        let at = client as usize - 1;
+        let op = Op::Put {
+            key: label.to_string(),
+            value: String::new(),
+        };
+        let (now, setup, checks) = (self.now, &*self.setup, &mut self.checks);
+        let env = &mut Env { now, setup, checks };
+        if let Some((node, request)) = self.clients[at].start_with(env, node, op, Some(command)) {
+            self.send_request(at, node, request);
+        }
+        self.arrange_client(at);
     }
 
     /// What a node's own clock shows at a moment of the world.
@@ -99,6 +132,11 @@ impl World {
     /// Reports that the answers of the clients contradict each other.
     pub fn report_history(&mut self, detail: String) {
         self.checks.fail(Check::History, detail);
+    }
+
+    /// Reports that a watch returned something wrong.
+    pub fn report_watch(&mut self, detail: String) {
+        self.checks.fail(Check::Watches, detail);
     }
 
     /// Reports that the paper does not allow an event of the trace.

@@ -1,0 +1,94 @@
+//! A storm in which clients use the whole store: transactions of several keys, leases, compaction.
+//!
+//! The plain state machine of the world decides every answer. A lease that expires is the same entry
+//! as one that is revoked; when it is due is a matter of the server, and is not simulated.
+
+use crate::linear::UNRECORDED;
+use crate::storm::{rage, settle};
+use raftwerk_kv::{
+    Command, Compare, Keys, Operation, Payload, Put, Range, Relation, Target, Transaction,
+};
+use raftwerk_sim::{Purpose, Setup, Stream, Watch, World};
+
+/// Few keys and leases collide often.
+const KEYS: u64 = 5;
+const LEASES: u64 = 3;
+
+pub(super) fn setup(seed: u64) -> Setup {
+    let mut setup = Setup::storm(seed);
+    setup.workload.transactions = true;
+    setup
+}
+
+pub(super) fn play(world: &mut World, steps: u64) {
+    let draw = Stream::new(world.setup().seed, Purpose::Course, 20);
+    rage(world, steps, &mut Commands(draw));
+    settle(world, &mut ());
+}
+
+/// Gives commands to clients that pause.
+struct Commands(Stream);
+
+impl Watch for Commands {
+    fn look(&mut self, world: &mut World) {
+        let client = self.0.within(1, world.setup().clients);
+        if world.is_idle(client) && self.0.below(8) == 0 {
+            let node = self.0.within(1, world.setup().nodes);
+            let revision = world.store(node).map_or(1, |store| store.revision());
+            world.submit(client, node, UNRECORDED, self.command(revision));
+        }
+    }
+}
+
+impl Commands {
+    fn command(&mut self, revision: u64) -> Command {
+        match self.0.below(12) {
+            0 => Command::Compact {
+                revision: self.0.within(revision.saturating_sub(8), revision + 1),
+            },
+            1 => Command::RevokeLeases {
+                leases: vec![self.lease(), self.lease()],
+            },
+            2..=5 => Command::GrantLease {
+                lease: self.lease(),
+                seconds: 5,
+            },
+            _ => Command::Transaction(Transaction {
+                compares: vec![Compare {
+                    keys: Keys::One(key(self.0.below(KEYS))),
+                    relation: Relation::Equal,
+                    target: Target::Version(0),
+                }],
+                success: self.branch(),
+                failure: self.branch(),
+            }),
+        }
+    }
+
+    /// Deletes the first keys, and puts or reads the others, in any order. No key changes twice.
+    fn branch(&mut self) -> Vec<Operation> {
+        let first = self.0.below(KEYS);
+        let (keys, previous) = (Keys::Between(key(0), key(first)), true);
+        let mut operations = vec![Operation::Delete { keys, previous }];
+        for key in (first..KEYS).map(key) {
+            let put = Put::new(&key, self.0.below(1_000).to_string());
+            let lease = Some(self.lease());
+            let operation = match self.0.below(3) {
+                0 => Operation::Range(Range::of(Keys::One(key))),
+                1 => Operation::Put(Put { lease, ..put }),
+                _ => Operation::Put(Put { previous, ..put }),
+            };
+            let place = self.0.within(0, operations.len() as u64);
+            operations.insert(place as usize, operation);
+        }
+        operations
+    }
+
+    fn lease(&mut self) -> i64 {
+        self.0.within(1, LEASES) as i64
+    }
+}
+
+fn key(number: u64) -> Payload {
+    format!("{UNRECORDED}{number}").as_bytes().into()
+}

@@ -1,0 +1,118 @@
+//! What a watch must return, according to the plain state machine of the world.
+//!
+//! An update must equal the next events of the model that the client asked for. That one comparison
+//! covers etcd's guarantees: ordered, unique, no gap, whole revisions, resumable, the right previous
+//! version and create revision, filters respected. A report of progress moves the client on, so no
+//! event may be missing before it or arrive after it. Only how far a node has compacted is taken
+//! from its store.
+
+use raftwerk_kv::{Change, Event, Store, Update, Watch};
+use raftwerk_sim::World;
+
+/// Every change of the run, oldest first.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Model {
+    events: Vec<Event>,
+    /// The entry that made the last one.
+    index: u64,
+}
+
+impl Model {
+    /// Adds the new changes. Those of one entry make one revision.
+    pub fn follow(&mut self, world: &World) {
+        while let Some(next) = world.model_change(self.events.len()) {
+            let last = self.events.last().map_or(1, |last| last.change.revision());
+            let revision = last + u64::from(next.index != self.index);
+            self.index = next.index;
+            let change = match next.after {
+                Some(item) => Change::Put(item.clone()),
+                None => Change::Deleted {
+                    key: next.before.expect("a deleted key existed").key.clone(),
+                    revision,
+                },
+            };
+            let previous = next.before.cloned();
+            self.events.push(Event { change, previous });
+        }
+    }
+}
+
+/// How far a client has come.
+#[derive(Clone, Debug)]
+pub(super) struct Position {
+    /// What it would ask for to resume. This watch never reads.
+    pub request: Watch,
+    /// The events of the next revision that came in fragments.
+    received: usize,
+}
+
+impl Position {
+    pub fn new(request: Watch) -> Position {
+        Position {
+            request,
+            received: 0,
+        }
+    }
+
+    /// The events up to a revision that the client still has to get.
+    fn missing<'a>(&'a self, model: &'a Model, until: u64) -> impl Iterator<Item = &'a Event> {
+        let (request, events) = (&self.request, &model.events);
+        let first = events.partition_point(|event| event.change.revision() <= request.progress());
+        events[first..]
+            .iter()
+            .take_while(move |event| event.change.revision() <= until)
+            .filter(|event| match &event.change {
+                Change::Put(item) => request.puts && request.keys.contains(&item.key),
+                Change::Deleted { key, .. } => request.deletes && request.keys.contains(key),
+            })
+            .skip(self.received)
+    }
+
+    /// The client gets events.
+    pub fn update(&mut self, model: &Model, update: &Update, store: &Store) -> Result<(), String> {
+        let (revision, events) = (update.revision, &update.events);
+        let mut right: Vec<Event> = self.missing(model, revision).cloned().collect();
+        if !self.request.previous || revision <= store.oldest_revision() {
+            right.iter_mut().for_each(|event| event.previous = None);
+        }
+        let is_right = events.first().map(|first| first.change.revision()) == Some(revision)
+            && right.starts_with(events)
+            && update.fragment == (events.len() < right.len());
+        if !is_right {
+            return Err(format!("returns {update:?}, not {right:?}"));
+        }
+        self.received += events.len();
+        if !update.fragment {
+            self.received = 0;
+            self.request.skip_to(revision);
+        }
+        Ok(())
+    }
+
+    /// The node has nothing more for the client up to a revision.
+    pub fn progress(&mut self, model: &Model, revision: u64) -> Result<(), String> {
+        if let Some(event) = self.missing(model, revision).next() {
+            return Err(format!("reaches revision {revision} without {event:?}"));
+        }
+        self.request.skip_to(revision);
+        Ok(())
+    }
+
+    /// The watch has read everything in this store, and reports this revision.
+    pub fn caught_up(&mut self, model: &Model, revision: u64, store: &Store) -> Result<(), String> {
+        let right = store.revision().max(self.request.progress());
+        if revision != right {
+            return Err(format!("stops at revision {revision}, not {right}"));
+        }
+        self.progress(model, revision)
+    }
+
+    /// The watch ends because the changes up to a revision are gone. The client goes on from there.
+    pub fn compacted(&mut self, revision: u64, store: &Store) -> Result<(), String> {
+        if revision <= self.request.progress() || revision != store.compacted_revision() {
+            return Err(format!("wrongly ends as compacted up to {revision}"));
+        }
+        self.request.skip_to(revision);
+        Ok(())
+    }
+}
