@@ -22,6 +22,7 @@
 //! whatever needs the leader follows one rule (`forward`); pages of other servers are refused
 //! (`crate::guard`).
 
+mod alarms;
 mod backup;
 mod chaos;
 pub(crate) mod connection;
@@ -63,6 +64,7 @@ use crate::guard::Guard;
 use crate::inbox::Inbox;
 use crate::leadership::Leaderships;
 use crate::limits::{FORWARDED_REQUESTS, HTTP_REQUESTS};
+use crate::logbook::Logbook;
 use crate::metrics::Metrics;
 use crate::observe::Observer;
 use crate::open_files::Shares;
@@ -110,6 +112,10 @@ pub struct Server {
     short_cluster_id: u64,
     /// The URL of this node.
     own_url: PeerUrl,
+    profile: etcd::Profile,
+    /// The version that etcd's clients are told.
+    etcd_version: String,
+    quota_bytes: Option<u64>,
     chaos: bool,
     lease_reads: bool,
     page: Option<PageFn>,
@@ -201,6 +207,9 @@ impl Server {
             short_cluster_id: (options.cluster.0 ^ (options.cluster.0 >> 64)) as u64,
             errands: Errands::default(),
             acknowledged: AtomicU64::new(0),
+            profile: etcd::Profile::new(options, &own_url),
+            etcd_version: options.etcd_version.clone().unwrap_or(etcd::VERSION.into()),
+            quota_bytes: options.quota_bytes,
             own_url,
             chaos: options.enable_chaos,
             lease_reads: options.lease_reads,
@@ -221,16 +230,14 @@ impl Server {
     }
 
     /// Serves until the node stops, then finishes the requests in progress.
-    pub async fn serve(self, listeners: Vec<listener::Listener>) {
+    pub async fn serve(self, listeners: Vec<listener::Listener>, log: Logbook) {
         let stages = self.stages.clone();
         let server = Arc::new(self);
-        listener::serve(
-            listeners,
-            Server::routes(Arc::clone(&server)),
-            Some(server),
-            stages,
-        )
-        .await;
+        let routes = Server::routes(Arc::clone(&server));
+        tokio::select! {
+            () = listener::serve(listeners, routes, Some(Arc::clone(&server)), stages) => {}
+            () = server.keep_member_list(&log) => {}
+        }
     }
 
     fn routes(server: Arc<Server>) -> Router {
@@ -241,6 +248,9 @@ impl Server {
         routes
             .route("/v3/{*method}", any(etcd::gateway::serve))
             .route("/v3beta/{*method}", any(etcd::gateway::serve))
+            .route("/version", get(etcd::probes::version))
+            .route("/health", get(etcd::probes::health))
+            .route("/livez", get(status::healthz))
             .fallback(elsewhere)
             .method_not_allowed_fallback(wrong_method)
             .layer(axum::middleware::from_fn_with_state(

@@ -69,7 +69,13 @@ impl Head {
     /// The bytes in front of the first record.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let json = serde_json::to_vec(self).expect("strings and numbers can be written");
+        self.encode_padded(0)
+    }
+
+    /// The same with blanks after the JSON, which every reader skips.
+    fn encode_padded(&self, blanks: u64) -> Vec<u8> {
+        let mut json = serde_json::to_vec(self).expect("strings and numbers can be written");
+        json.extend((0..blanks).map(|_| b' '));
         let length = u32::try_from(json.len()).expect("a prefix is short");
         let mut bytes = MAGIC.to_vec();
         bytes.extend(FORMAT.to_le_bytes());

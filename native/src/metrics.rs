@@ -47,6 +47,8 @@ const SINGLE: &[Single] = &[
     ("applied_index", false, "Applied index.", |m| &m.applied),
     ("store_revision", false, "Revision of the store.", |m| &m.revision),
     ("store_keys", false, "Keys in the store.", |m| &m.keys),
+    ("store_bytes", false, "Keys and values, with their past versions.", |m| &m.bytes),
+    ("learner", false, "1 while the node is a learner.", |m| &m.learner),
     ("open_requests", false, "Requests that wait for the core.", |m| &m.open),
     ("fenced", false, "1 when the node has stopped for good.", |m| &m.fenced),
     ("suspect", false, "1 while the node is recovering what its log lost.", |m| &m.suspect),
@@ -114,6 +116,10 @@ pub struct Metrics {
     pub revision: AtomicU64,
     /// Keys in the store.
     pub keys: AtomicU64,
+    /// Size of the keys and values, with their past versions.
+    pub bytes: AtomicU64,
+    /// 1 while the node is a learner.
+    pub learner: AtomicU64,
     /// Requests that wait for the core.
     pub open: AtomicU64,
     /// Proposals taken into the log.

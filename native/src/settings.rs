@@ -45,6 +45,25 @@ pub struct Member {
     pub client_urls: Vec<String>,
     /// Where other members reach it.
     pub peer_urls: Vec<String>,
+    /// It was added as a voter, and the leader has yet to promote it.
+    pub promote: bool,
+}
+
+impl Member {
+    /// A member without an entry in the settings. Empty lists stand for the URL of its node.
+    #[must_use]
+    pub fn plain(id: u64) -> Member {
+        Member {
+            name: format!("node-{id}"),
+            ..Member::default()
+        }
+    }
+
+    /// As in etcd, a member that was added has no name until it runs.
+    #[must_use]
+    pub fn has_started(&self) -> bool {
+        !self.name.is_empty()
+    }
 }
 
 impl Settings {

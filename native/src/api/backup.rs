@@ -15,12 +15,13 @@ use crate::problem::Trouble;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, header};
+use raftwerk_kv::{Payload, Store};
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::time::{Instant, timeout_at};
 
 /// Backups that a process makes at the same time.
@@ -42,12 +43,7 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = Query::parse(call.query(), &["read", "prefix"])?;
     let path = own_path(&query, "a backup")?;
-    let Ok(place) = PLACES.try_acquire() else {
-        let why = format!(
-            "this node is already making {BACKUPS} backups; try again later, or ask another"
-        );
-        return Err(Trouble::later("overloaded", why));
-    };
+    let place = place()?;
     let found = match server.read(&call, path, inbox::Query::All).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(response),
@@ -55,15 +51,8 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
     let QueryResult::All(store) = found.result else {
         return Err(Trouble::wrong_result());
     };
-    let head = Head {
-        cluster: server.cluster.clone(),
-        node: server.id,
-        version: env!("CARGO_PKG_VERSION").to_string(),
-        ..Head::default()
-    };
     let prefix = query.bytes("prefix").unwrap_or_default().into();
-    let copy = tokio::task::spawn_blocking(move || Copy::new(*store, prefix, head)).await;
-    let copy = copy.map_err(|_| Trouble::stopping())?;
+    let copy = copy(&server, *store, prefix).await?;
     let (length, revision) = (copy.length(), copy.revision());
     let body = match call.method {
         Method::HEAD => Body::empty(),
@@ -79,10 +68,32 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
     Ok(stamped(response, server.id, found.term, revision))
 }
 
+/// The right to make a backup.
+pub(super) fn place() -> Result<SemaphorePermit<'static>, Trouble> {
+    PLACES.try_acquire().map_err(|_| {
+        let why = format!(
+            "this node is already making {BACKUPS} backups; try again later, or ask another"
+        );
+        Trouble::later("overloaded", why)
+    })
+}
+
+/// Prepares a backup of the keys with a prefix.
+pub(super) async fn copy(server: &Server, store: Store, prefix: Payload) -> Result<Copy, Trouble> {
+    let head = Head {
+        cluster: server.cluster.clone(),
+        node: server.id,
+        version: env!("CARGO_PKG_VERSION").to_string(),
+        ..Head::default()
+    };
+    let copy = tokio::task::spawn_blocking(move || Copy::new(store, prefix, head)).await;
+    copy.map_err(|_| Trouble::stopping())
+}
+
 /// The pieces of a backup, made no faster than the client reads them.
-fn stream(
+pub(super) fn stream(
     copy: Copy,
-    place: tokio::sync::SemaphorePermit<'static>,
+    place: SemaphorePermit<'static>,
 ) -> impl futures_util::Stream<Item = Result<Bytes, Infallible>> {
     let (give, pieces) = mpsc::channel(PIECES);
     let runtime = Handle::current();

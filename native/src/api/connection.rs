@@ -36,8 +36,10 @@ use tokio::time::{sleep, timeout};
 const LEAVE: Duration = Duration::from_millis(100);
 
 /// Paths of the cluster itself, of probes and of operators.
-const RESERVED: [&str; 8] = [
+const RESERVED: [&str; 10] = [
+    "/health",
     "/healthz",
+    "/livez",
     "/metrics",
     "/readyz",
     "/v1/chaos",

@@ -4,12 +4,16 @@
 //! `methods` lists what is served; the messages are made from `native/proto`. Every method reaches
 //! the store through [`Call`].
 
+mod cluster;
 mod errors;
 pub(super) mod gateway;
 mod kv;
 mod lease;
 mod lock;
+mod maintenance;
 mod methods;
+pub(super) mod probes;
+mod profile;
 mod requests;
 mod responses;
 mod watch;
@@ -18,6 +22,8 @@ mod watch;
 mod proto {
     include!(concat!(env!("OUT_DIR"), "/proto.rs"));
 }
+
+pub(super) use profile::Profile;
 
 use super::places::Seat;
 use super::{Server, forward};
@@ -34,6 +40,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
+
+/// The default of `--etcd-version`. Kubernetes asks for the progress of watches from 3.5.13 on.
+pub(super) const VERSION: &str = "3.5.21";
 
 /// A connection of a gRPC client.
 pub(super) struct Connection {
@@ -79,11 +88,24 @@ impl Call {
         self.server.leader.borrow().leader.is_some()
     }
 
+    /// Whether this node is a learner, and not just on its way to becoming a voter.
+    fn at_learner(&self) -> bool {
+        let Server { id, metrics, .. } = &*self.server;
+        metrics.learner.load(Relaxed) != 0
+            && !self
+                .server
+                .settings()
+                .members
+                .get(id)
+                .is_some_and(|own| own.promote)
+    }
+
     /// Executes a command. What the store refuses is an error.
     async fn write(&self, command: Command) -> Result<Answer, Status> {
         command.validate()?;
         let request: raftwerk_core::Payload =
             Request::from(command).encode_with(Detail::Revisions).into();
+        self.server.check_alarms(&request).await?;
         let applied = self.patiently(|| self.server.submit(request.clone()));
         match applied.await?.answer {
             Answer::Refused(error) => Err(error.into()),

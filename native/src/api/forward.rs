@@ -138,6 +138,7 @@ impl Server {
         call: &ApiCall,
         command: Payload,
     ) -> Result<ServedBy<(Answer, u64)>, Trouble> {
+        self.check_alarms(&command).await?;
         let until = Instant::now() + REQUEST;
         let here = || async {
             let attempt = self.propose(command.clone(), until).await;
@@ -152,6 +153,7 @@ impl Server {
         call: &ApiCall,
         command: Payload,
     ) -> Result<ServedBy<AppliedWrite>, Trouble> {
+        self.check_alarms(&command).await?;
         let (command, until) = (&command, Instant::now() + REQUEST);
         let here = || async {
             self.propose(command.clone(), until)

@@ -5,6 +5,7 @@
 //! changes nothing, and gets the same answer as the first.
 
 mod outlook;
+mod own;
 mod words;
 
 use super::forward::{Attempt, ServedBy, ordered};
@@ -21,7 +22,7 @@ use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, Outcome, Refusal};
-use raftwerk_wire::client::{MemberChange, MemberList, TransferTo, Transferred};
+use raftwerk_wire::client::{MemberChange, MemberList, Status, TransferTo, Transferred};
 use raftwerk_wire::view::NodeView;
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,17 +38,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 
 /// `GET /v1/cluster/members`: the members as this node knows them.
 pub async fn list(State(server): State<Arc<Server>>) -> Answer {
-    let status = server.status().await?;
-    if let Some(why) = server.peers.outside()
-        && server.peers.has_forgotten()
-    {
-        // It would list the members of a new cluster.
-        return Err(Trouble::outside(&why));
-    }
-    if status.members.is_empty() {
-        let why = "this node does not know the members yet; try again shortly, or ask another node";
-        return Err(Trouble::later("starting", why));
-    }
+    let status = server.status_with_members().await?;
     let list = MemberList {
         leader: status.leader,
         members: status.members,
@@ -99,21 +90,42 @@ pub async fn transfer(State(server): State<Arc<Server>>, request: Request<Body>)
         let detail = format!(r#"this is not a transfer: {error}. Example: {{"to":2}}"#);
         Trouble::bad("bad_transfer", detail)
     })?;
-    server.check_transfer(to).await?;
-    match server.order(&call, Order::Transfer(to)).await? {
-        ServedBy::Leader(response) => Ok(response),
-        ServedBy::ThisNode(ended) => match ended.outcome {
-            Outcome::HandedOver(leader) => {
-                let answer = json(StatusCode::OK, &Transferred { leader: leader.0 });
-                Ok(stamped(answer, server.id, ended.term, 0))
-            }
-            outcome => Err(words::not_transferred(outcome)),
-        },
-    }
+    server.transfer(&call, to).await
 }
 
 impl Server {
-    async fn change(self: &Arc<Self>, call: &ApiCall, wish: ChangeRequest) -> Answer {
+    /// The status of this node, if it knows the members of its cluster.
+    pub(super) async fn status_with_members(&self) -> Result<Status, Trouble> {
+        let status = self.status().await?;
+        if let Some(why) = self.peers.outside()
+            && self.peers.has_forgotten()
+        {
+            // It would list the members of a new cluster.
+            return Err(Trouble::outside(&why));
+        }
+        if status.members.is_empty() {
+            let why =
+                "this node does not know the members yet; try again shortly, or ask another node";
+            return Err(Trouble::later("starting", why));
+        }
+        Ok(status)
+    }
+
+    async fn transfer(&self, call: &ApiCall, to: Option<u64>) -> Answer {
+        self.check_transfer(to).await?;
+        match self.order(call, Order::Transfer(to)).await? {
+            ServedBy::Leader(response) => Ok(response),
+            ServedBy::ThisNode(ended) => match ended.outcome {
+                Outcome::HandedOver(leader) => {
+                    let answer = json(StatusCode::OK, &Transferred { leader: leader.0 });
+                    Ok(stamped(answer, self.id, ended.term, 0))
+                }
+                outcome => Err(words::not_transferred(outcome)),
+            },
+        }
+    }
+
+    async fn change(&self, call: &ApiCall, wish: ChangeRequest) -> Answer {
         self.check(&wish.change)?;
         let until = Instant::now() + REQUEST;
         let done = self

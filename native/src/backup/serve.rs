@@ -19,6 +19,7 @@ pub struct Copy {
     prefix: Payload,
     head: Head,
     length: u64,
+    padding: u64,
 }
 
 impl Copy {
@@ -40,13 +41,22 @@ impl Copy {
             prefix,
             head,
             length,
+            padding: 0,
         }
+    }
+
+    /// `etcdctl snapshot save` keeps only a file of whole sectors and a SHA-256.
+    #[must_use]
+    pub fn padded(mut self) -> Copy {
+        let contents = self.length - Sha256::output_size() as u64;
+        self.padding = contents.next_multiple_of(512) - contents;
+        self
     }
 
     /// Length of the whole backup in bytes.
     #[must_use]
     pub fn length(&self) -> u64 {
-        self.length
+        self.length + self.padding
     }
 
     /// The revision of the store in it.
@@ -57,7 +67,7 @@ impl Copy {
 
     /// Passes the backup on piece by piece, until it is complete or `to` breaks off.
     pub fn write(self, mut to: impl FnMut(Bytes) -> ControlFlow<()>) {
-        let (mut sum, mut piece) = (Sha256::new(), self.head.encode());
+        let (mut sum, mut piece) = (Sha256::new(), self.head.encode_padded(self.padding));
         let mut give = |piece: &mut Vec<u8>| {
             sum.update(&piece);
             to(std::mem::take(piece).into())

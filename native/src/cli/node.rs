@@ -116,8 +116,8 @@ pub struct NodeFlags {
     /// Name of this node in etcd's member list.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Version to report to etcd's clients.
-    #[arg(long, value_name = "VERSION")]
+    /// Version to report to etcd's clients [default: 3.5.21].
+    #[arg(long, value_name = "VERSION", value_parser = version)]
     etcd_version: Option<String>,
     /// Size of the store above which it takes no more data.
     #[arg(long, value_name = "BYTES")]
@@ -128,6 +128,15 @@ pub struct NodeFlags {
     /// Exit when standard input closes; `raftwerk play` uses this.
     #[arg(long, hide = true)]
     exit_with_parent: bool,
+}
+
+/// Clients such as Patroni fail on any other form.
+fn version(text: &str) -> Result<String, &'static str> {
+    let numbers: Result<Vec<u16>, _> = text.split('.').map(str::parse).collect();
+    match numbers.as_deref() {
+        Ok([major, minor, patch]) => Ok(format!("{major}.{minor}.{patch}")),
+        _ => Err("it must be three numbers, such as 3.5.21"),
+    }
 }
 
 impl NodeFlags {

@@ -69,6 +69,9 @@ pub fn gauges(metrics: &Metrics, raft: &Raft, store: &Store, waiting: usize) {
         Role::Leader => 3,
     };
     let snapshot = view.snapshot();
+    let learner = view
+        .membership()
+        .is_some_and(|now| now.members.learners.contains(&view.id()));
     for (gauge, value) in [
         (&metrics.role, role),
         (&metrics.term, view.term().0),
@@ -79,6 +82,8 @@ pub fn gauges(metrics: &Metrics, raft: &Raft, store: &Store, waiting: usize) {
         (&metrics.applied, view.applied().0),
         (&metrics.revision, store.revision()),
         (&metrics.keys, store.keys() as u64),
+        (&metrics.bytes, store.bytes()),
+        (&metrics.learner, u64::from(learner)),
         (&metrics.open, waiting as u64),
         (
             &metrics.snapshot,

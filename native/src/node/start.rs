@@ -134,7 +134,7 @@ impl Node {
         let (stage, stages) = watch::channel(Stage::default());
         let shared = common.shared(&peers, leaderships, stages);
         let server = api::Server::new(&options, &checked, shared);
-        let server = tokio::spawn(server.serve(listeners));
+        let server = tokio::spawn(server.serve(listeners, common.log.clone()));
         let log = common.log;
         let (refuse, refused) = oneshot::channel();
         let (join_peers, join_log) = (Arc::clone(&peers), log.clone());

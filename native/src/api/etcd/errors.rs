@@ -2,8 +2,8 @@
 //! member only after `Unavailable`.
 
 use crate::grpc::Code::{
-    FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange, ResourceExhausted,
-    Unavailable,
+    DataLoss, FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange,
+    ResourceExhausted, Unavailable,
 };
 use crate::grpc::Status;
 use crate::problem::Trouble;
@@ -13,6 +13,7 @@ use tokio::task::JoinError;
 pub const BUSY: Status = ResourceExhausted.says("etcdserver: too many requests");
 pub const COMPACTED: Status =
     OutOfRange.says("etcdserver: mvcc: required revision has been compacted");
+pub const LEARNER: Status = FailedPrecondition.says("etcdserver: rpc not supported for learner");
 pub const NO_LEADER: Status = Unavailable.says("etcdserver: no leader");
 pub const NO_SPACE: Status = ResourceExhausted.says("etcdserver: mvcc: database space exceeded");
 pub const STOPPED: Status = Unavailable.says("etcdserver: server stopped");
@@ -61,6 +62,7 @@ impl From<Trouble> for Status {
                 Unavailable.says("etcdserver: leader changed")
             }
             "fenced" | "stopping" => STOPPED,
+            "corrupt" => DataLoss.says("etcdserver: corrupt cluster"),
             "no_space" => NO_SPACE,
             "overloaded" => BUSY,
             "too_large" => TOO_LARGE,

@@ -1,12 +1,15 @@
 //! The service `KV`.
 
-use super::errors::{COMPACTED, WRONG_ANSWER};
+use super::errors::{COMPACTED, LEARNER, WRONG_ANSWER};
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, requests, responses};
 use crate::grpc::Status;
 use raftwerk_kv::{Answer, Command, Operation, Put, Transaction};
 
 pub async fn range(call: Call, request: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
+    if !request.serializable && call.at_learner() {
+        return Err(LEARNER);
+    }
     let range = requests::range(&request)?;
     let (revision, found) = call.range(range, !request.serializable).await?;
     Ok(responses::range(call.header(revision), found))

@@ -1,9 +1,9 @@
 //! All methods, with their paths in gRPC and in the gateway, and what holds for each call.
 
-use super::errors::{BUSY, NO_LEADER, STOPPED, TIMED_OUT, TOO_LARGE};
+use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TIMED_OUT, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
-use super::{Call, kv, lease, lock, watch};
+use super::{Call, cluster, kv, lease, lock, maintenance, watch};
 use crate::api::closed;
 use crate::budget::ANSWERS;
 use crate::grpc::{Code, Messages, Status};
@@ -53,6 +53,18 @@ methods! {
     "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", streaming(lease::keep_alive);
     "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", unary(lease::time_to_live);
     "/etcdserverpb.Lease/LeaseLeases", "lease/leases", unary(lease::list);
+    "/etcdserverpb.Cluster/MemberList", "cluster/member/list", unary(cluster::list);
+    "/etcdserverpb.Cluster/MemberAdd", "cluster/member/add", unary(cluster::add);
+    "/etcdserverpb.Cluster/MemberRemove", "cluster/member/remove", unary(cluster::remove);
+    "/etcdserverpb.Cluster/MemberUpdate", "cluster/member/update", unary(cluster::update);
+    "/etcdserverpb.Cluster/MemberPromote", "cluster/member/promote", unary(cluster::promote);
+    "/etcdserverpb.Maintenance/Status", "maintenance/status", unary(maintenance::status);
+    "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm", unary(maintenance::alarm);
+    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment", unary(maintenance::defragment);
+    "/etcdserverpb.Maintenance/Hash", "maintenance/hash", unary(maintenance::hash);
+    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv", unary(maintenance::hash_kv);
+    "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", feed(maintenance::snapshot);
+    "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", unary(maintenance::move_leader);
     "/v3lockpb.Lock/Lock", "lock/lock", waiting(lock::lock);
     "/v3lockpb.Lock/Unlock", "lock/unlock", unary(lock::unlock);
     "/v3electionpb.Election/Campaign", "election/campaign", waiting(lock::campaign);
@@ -63,6 +75,9 @@ methods! {
     "/grpc.health.v1.Health/Check", "", unary(health);
     "/grpc.health.v1.Health/Watch", "", feed(watch_health);
 }
+
+/// What a learner serves; of ranges only the serializable ones.
+const AT_LEARNERS: [&str; 5] = ["/Range", "/Status", "/Snapshot", "/Authenticate", "/Check"];
 
 static CALLS: Semaphore = Semaphore::const_new(ETCD_CALLS);
 
@@ -76,6 +91,8 @@ pub fn run(call: Call, requests: Messages) -> Messages {
     let (metrics, permit) = (Arc::clone(&call.server.metrics), CALLS.try_acquire());
     let mut responses = if permit.is_err() {
         refuse(BUSY)
+    } else if call.at_learner() && !AT_LEARNERS.iter().any(|name| method.path.ends_with(name)) {
+        refuse(LEARNER)
     } else if call.head.needs_leader && !call.has_leader() {
         refuse(NO_LEADER)
     } else {

@@ -1,0 +1,140 @@
+//! How a node presents itself to etcd's clients, and the task that keeps the member list true.
+//!
+//! A node without a name or client URLs of its own needs no entry in the settings. So a cluster that
+//! uses none of these flags writes nothing.
+
+use crate::api::Server;
+use crate::logbook::Logbook;
+use crate::options::{ListenUrl, NodeOptions};
+use crate::peer_url::PeerUrl;
+use crate::problem::Trouble;
+use crate::settings::{Member, Settings};
+use raftwerk_wire::client::MemberChange;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// Pause between two looks at the list.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The name and the client URLs of this node.
+pub struct Profile {
+    name: String,
+    /// Empty: the URL of the node.
+    client_urls: Vec<String>,
+}
+
+impl Profile {
+    /// Clients replace their endpoints by these URLs. So a listener on loopback is listed only if the
+    /// whole node is on loopback.
+    pub fn new(options: &NodeOptions, own: &PeerUrl) -> Profile {
+        let reachable = |url: &ListenUrl| match (url.address.ip(), url.address.port()) {
+            (_, 0) => None,
+            (ip, _) if ip.is_loopback() && !options.listen.ip().is_loopback() => None,
+            (ip, port) if ip.is_unspecified() => {
+                let scheme = if url.tls { "https" } else { "http" };
+                Some(format!("{scheme}://{}:{port}", own.host()))
+            }
+            _ => Some(url.to_string()),
+        };
+        let name = options.name.clone().filter(|name| !name.is_empty());
+        Profile {
+            name: name.unwrap_or_else(|| Member::plain(options.id).name),
+            client_urls: match &options.etcd_advertise[..] {
+                [] => options.etcd_listen.iter().filter_map(reachable).collect(),
+                urls => urls.to_vec(),
+            },
+        }
+    }
+
+    fn matches(&self, member: &Member) -> bool {
+        member.name == self.name && member.client_urls == self.client_urls
+    }
+}
+
+impl Server {
+    /// Runs as long as the node does. Whatever fails is tried again in the next round.
+    pub(in crate::api) async fn keep_member_list(&self, log: &Logbook) {
+        let mut news = self.leader.clone();
+        loop {
+            let leader = news.borrow_and_update().leader;
+            if leader.is_some() && matches!(self.publish().await, Ok(true)) {
+                log.line(format!(
+                    "is in etcd's member list as {:?}",
+                    self.profile.name
+                ));
+            }
+            if leader == Some(self.id) {
+                let _ = self.follow_up().await;
+            }
+            if let Ok(Err(_ended)) = timeout(PAUSE, news.changed()).await {
+                sleep(PAUSE).await;
+            }
+        }
+    }
+
+    /// Enters this node's profile into the settings. Returns whether that was needed.
+    async fn publish(&self) -> Result<bool, Trouble> {
+        let (settings, plain) = (self.settings(), Member::plain(self.id));
+        let listed = settings.members.get(&self.id).unwrap_or(&plain);
+        if self.profile.matches(listed) {
+            return Ok(false);
+        }
+        self.change_settings(|settings: &mut Settings| {
+            let member = settings.members.entry(self.id).or_default();
+            member.name.clone_from(&self.profile.name);
+            member.client_urls.clone_from(&self.profile.client_urls);
+            Ok(true)
+        })
+        .await
+    }
+
+    /// At the leader: forgets removed members, and promotes those that were added as voters.
+    async fn follow_up(&self) -> Result<(), Trouble> {
+        // Read first: a member is added before its entry is, so a new entry never looks left over.
+        let listed = self.settings();
+        if listed.members.is_empty() {
+            return Ok(());
+        }
+        let members = self.status().await?.members;
+        for (&id, entry) in &listed.members {
+            let member = members.iter().find(|member| member.id == id);
+            match member {
+                Some(member) if entry.promote && entry.has_started() && member.connected => {
+                    self.change_members(MemberChange::Promote { id }).await?;
+                }
+                Some(_) => continue,
+                None => {}
+            }
+            self.change_settings(|settings: &mut Settings| {
+                match settings.members.get_mut(&id) {
+                    Some(entry) if member.is_some() => entry.promote = false,
+                    _ => drop(settings.members.remove(&id)),
+                }
+                Ok::<_, Trouble>(())
+            })
+            .await?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_core::ClusterId;
+
+    #[test]
+    fn only_urls_that_other_machines_reach_are_listed() {
+        let mut options = NodeOptions::new(1, "data".into(), ClusterId(1), Vec::new());
+        options.listen = "0.0.0.0:7001".parse().unwrap();
+        for address in ["127.0.0.1:1", "0.0.0.0:2", "192.0.2.1:3", "0.0.0.0:0"] {
+            let address = address.parse().unwrap();
+            options.etcd_listen.push(ListenUrl {
+                address,
+                tls: false,
+            });
+        }
+        let profile = Profile::new(&options, &PeerUrl::parse("http://one:7001").unwrap());
+        assert_eq!(profile.client_urls, ["http://one:2", "http://192.0.2.1:3"]);
+    }
+}

@@ -1,0 +1,54 @@
+//! Changes that this node requests itself, for the etcd API. They take the way of an HTTP request,
+//! so the leader checks them alike.
+
+use crate::api::{Answer, ApiCall, Server};
+use crate::budget::Part;
+use crate::limits::LIST_BYTES;
+use crate::members::ChangeRequest;
+use crate::problem::Trouble;
+use axum::http::{HeaderMap, Method};
+use raftwerk_wire::client::{MemberChange, MemberList, TransferTo, Transferred};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+impl Server {
+    /// Returns the members after the change.
+    pub(in crate::api) async fn change_members(
+        &self,
+        change: MemberChange,
+    ) -> Result<MemberList, Trouble> {
+        let wish = ChangeRequest {
+            change,
+            force: false,
+        };
+        read(self.change(&post("/v1/cluster/members", &wish), wish).await).await
+    }
+
+    /// Makes this voter the leader.
+    pub(in crate::api) async fn transfer_to(&self, id: u64) -> Result<Transferred, Trouble> {
+        let call = post("/v1/cluster/transfer", &TransferTo { to: Some(id) });
+        read(self.transfer(&call, Some(id)).await).await
+    }
+}
+
+fn post(path: &str, body: &impl Serialize) -> ApiCall {
+    ApiCall {
+        method: Method::POST,
+        target: path.to_string(),
+        headers: HeaderMap::new(),
+        body: serde_json::to_vec(body).expect("numbers and texts").into(),
+        room: Part::default(),
+    }
+}
+
+async fn read<T: DeserializeOwned>(answer: Answer) -> Result<T, Trouble> {
+    let (head, body) = answer?.into_parts();
+    let body = axum::body::to_bytes(body, LIST_BYTES)
+        .await
+        .unwrap_or_default();
+    let unreadable = |_| Trouble::change_unknown("the answer of the leader cannot be read");
+    if head.status.is_success() {
+        return serde_json::from_slice(&body).map_err(unreadable);
+    }
+    Err(serde_json::from_slice(&body).map_or_else(unreadable, Trouble::from_problem))
+}
