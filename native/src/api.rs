@@ -28,7 +28,7 @@ mod chaos;
 pub(crate) mod connection;
 pub(crate) mod door;
 mod errands;
-mod etcd;
+pub(crate) mod etcd;
 pub(crate) mod forward;
 mod forwarded;
 mod kv;

@@ -5,6 +5,7 @@
 //! on standard output, even if the command fails. Commands that keep running print one on each line.
 
 mod backup;
+mod bench;
 mod config;
 mod elect;
 mod endpoints;
@@ -144,6 +145,9 @@ enum Verb {
         #[command(flatten)]
         reach: ClientFlags,
     },
+    /// Put load on a cluster of Raftwerk or etcd, and measure speed and latency.
+    #[command(after_help = bench::HELP)]
+    Bench(bench::BenchFlags),
     /// Print a script with which a shell completes verbs and flags.
     #[command(after_help = "For bash, add to ~/.bashrc: source <(raftwerk completion bash)")]
     Completion {
@@ -268,6 +272,9 @@ pub fn main() -> ExitCode {
             let found = answer(&reach, async |to| status::status(to).await);
             checked(found, reach.json, check)
         }
+        Verb::Bench(flags) => ask(&flags.reach, Kind::Change, async |to| {
+            bench::bench(to, &flags).await
+        }),
         Verb::Completion { shell } => reference::completion(Cli::command(), shell),
         Verb::Man { dir } => reference::man(Cli::command(), &dir),
         Verb::Health { reach } => ask(&reach, Kind::Question, async |to| status::health(to).await),

@@ -19,7 +19,7 @@ mod responses;
 mod watch;
 
 #[allow(clippy::all, dead_code, reason = "generated code")]
-mod proto {
+pub(crate) mod proto {
     include!(concat!(env!("OUT_DIR"), "/proto.rs"));
 }
 

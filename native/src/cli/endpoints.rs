@@ -94,6 +94,11 @@ impl Endpoints {
         &self.urls
     }
 
+    /// What connects to them.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
     /// How long a command may take.
     pub fn patience(&self) -> Duration {
         self.limits.total

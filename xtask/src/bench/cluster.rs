@@ -1,0 +1,127 @@
+//! Three processes of etcd or of Raftwerk on this machine, each with its default settings.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::thread::sleep;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+
+/// Whose servers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum System {
+    Etcd,
+    Raftwerk,
+}
+
+/// A running cluster; it ends when this is dropped.
+pub struct Cluster {
+    /// Where clients connect.
+    pub addresses: Vec<SocketAddr>,
+    processes: Vec<Child>,
+    folder: PathBuf,
+}
+
+impl Cluster {
+    /// Starts an empty cluster, and waits for its leader.
+    pub fn start(system: System, raftwerk: &Path, folder: PathBuf) -> Result<Cluster> {
+        let _ = fs::remove_dir_all(&folder);
+        let taken = [(); 6].map(|()| TcpListener::bind("127.0.0.1:0"));
+        let free = taken.into_iter().map(|listener| listener?.local_addr());
+        let mut addresses = free.collect::<std::io::Result<Vec<_>>>()?;
+        let mut peers = addresses.split_off(3);
+        if system == System::Raftwerk {
+            peers.clone_from(&addresses);
+        }
+        let members = [1, 2, 3].map(|id| format!("{id}=http://{}", peers[id - 1]));
+        let mut cluster = Cluster { addresses, processes: Vec::new(), folder };
+        for (id, (own, peer)) in (1..).zip(cluster.addresses.iter().zip(peers)) {
+            let (program, flags) = match system {
+                System::Raftwerk => (raftwerk, format!("node --cluster b --id {id} --listen {own} --data")),
+                System::Etcd => (
+                    Path::new("etcd"),
+                    format!(
+                        "--name {id} --listen-client-urls http://{own} --advertise-client-urls \
+                         http://{own} --listen-peer-urls http://{peer} \
+                         --initial-advertise-peer-urls http://{peer} --data-dir"
+                    ),
+                ),
+            };
+            let started = Command::new(program)
+                .args(flags.split(' '))
+                .arg(cluster.folder.join(id.to_string()))
+                .args(["--initial-cluster", &members.join(",")])
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn();
+            cluster.processes.push(started.with_context(|| format!("cannot start {program:?}"))?);
+        }
+        for _ in 0..100 {
+            sleep(Duration::from_millis(100));
+            if cluster.metric("etcd_server_has_leader").is_ok_and(|all| all == [1.0; 3]) {
+                return Ok(cluster);
+            }
+        }
+        bail!("{system:?} has no leader after ten seconds")
+    }
+
+    /// A metric of each node. Raftwerk reports those that are needed here under etcd's names, too.
+    pub fn metric(&self, name: &str) -> Result<Vec<f64>> {
+        let of = |address| {
+            let (mut stream, mut text) = (TcpStream::connect(address)?, String::new());
+            stream.set_read_timeout(Some(Duration::from_secs(10)))?;
+            stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
+            stream.read_to_string(&mut text)?;
+            let line = text.lines().find(|line| line.split([' ', '{']).next() == Some(name));
+            let value = line.and_then(|line| line.rsplit(' ').next());
+            Ok(value.with_context(|| format!("there is no metric {name}"))?.parse()?)
+        };
+        self.addresses.iter().map(of).collect()
+    }
+
+    /// Microseconds of CPU that all nodes have used.
+    pub fn cpu(&self) -> Result<f64> {
+        self.processes.iter().map(|process| cpu(process.id(), 14)).sum()
+    }
+
+    /// The largest number of MiB that the system reports for a node under this name.
+    pub fn memory(&self, name: &str) -> Result<f64> {
+        self.processes.iter().try_fold(0.0_f64, |most, process| {
+            let status = fs::read_to_string(format!("/proc/{}/status", process.id()))?;
+            let mut words = status.split_whitespace().skip_while(|word| *word != name);
+            let kib: f64 = words.nth(1).context("the node has ended")?.parse()?;
+            Ok(most.max(kib / 1024.0))
+        })
+    }
+
+    pub fn kill_leader(&mut self) -> Result<()> {
+        let leads = self.metric("etcd_server_is_leader")?;
+        let leader = leads.iter().position(|leads| *leads > 0.0);
+        Ok(self.processes[leader.context("there is no leader")?].kill()?)
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for process in &mut self.processes {
+            let _ = process.kill().and_then(|()| process.wait());
+        }
+        let _ = fs::remove_dir_all(&self.folder);
+    }
+}
+
+/// Microseconds of CPU that the ended children of this process have used.
+pub fn children_cpu() -> Result<f64> {
+    cpu(std::process::id(), 16)
+}
+
+/// The user time in this field of `/proc/ID/stat`, and the system time after it.
+fn cpu(process: u32, field: usize) -> Result<f64> {
+    let stat = fs::read_to_string(format!("/proc/{process}/stat"))?;
+    let (_, from_third) = stat.rsplit_once(") ").context("the name ends there")?;
+    let ticks = from_third.split(' ').skip(field - 3).take(2);
+    ticks.map(|ticks| Ok(ticks.parse::<f64>()? * 1e4)).sum()
+}
