@@ -268,6 +268,12 @@ pub const WATCHES: usize = 16_384;
 /// Bytes of events that a watch takes from the store at a time, and one event more.
 pub const WATCH_UPDATE_BYTES: usize = 8 << 10;
 
+/// An open watch can still read what this many compactions by clients have removed.
+pub const WATCH_COMPACTIONS: usize = 64;
+
+/// It can until this many bytes of entries have followed the compaction.
+pub const WATCH_GRACE_BYTES: u64 = 32 << 20;
+
 /// A watch without events reports its progress this often, which also finds clients that are gone.
 pub const WATCH_PROGRESS: Duration = Duration::from_secs(3);
 

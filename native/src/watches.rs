@@ -5,12 +5,17 @@
 //! which shares its contents, and wakes their readers. Each reader takes its events from the newest
 //! copy, on its own thread and at its own pace. So there is no queue, and the loop never waits for
 //! a client. Only applied entries are seen, on leaders and followers alike.
+//!
+//! A compaction does not overtake a reader that is only a little behind: see `uncompacted`.
+
+mod uncompacted;
 
 use crate::limits::WATCH_UPDATE_BYTES;
 use raftwerk_kv::{Compacted, Store, Update, Watch, Watchers};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
+use uncompacted::Uncompacted;
 
 /// All watches of a node.
 #[derive(Clone, Debug)]
@@ -23,6 +28,7 @@ pub struct Watches {
 struct Shared {
     /// Empty while all watches are quiet: as long as a copy exists, writes have to copy tree nodes.
     store: Arc<Store>,
+    uncompacted: Uncompacted,
     waiting: Watchers,
     readers: BTreeMap<u64, Arc<Notify>>,
     last_id: u64,
@@ -85,6 +91,15 @@ impl Watches {
         })
     }
 
+    /// For the loop: this entry is about to be applied.
+    pub fn prepare(&self, store: &Store, index: u64, entry: &[u8]) {
+        let shared = &mut *self.lock();
+        if shared.readers.len() > shared.waiting.quiet() {
+            shared.uncompacted.keep(store, entry, shared.last_id);
+        }
+        shared.uncompacted.count(index, entry);
+    }
+
     /// For the loop: an entry was applied.
     pub fn note(&self, store: &Store) {
         self.lock().waiting.note(store);
@@ -94,7 +109,9 @@ impl Watches {
     pub fn publish(&self, store: &Store) {
         let mut shared = self.lock();
         shared.waiting.note(store);
-        let copy = if shared.readers.len() == shared.waiting.quiet() {
+        let all_quiet = shared.readers.len() == shared.waiting.quiet();
+        let _expired = shared.uncompacted.expire(store, all_quiet);
+        let copy = if all_quiet {
             (shared.store.applied() > 0).then(Store::new)
         } else {
             (shared.store.applied() != store.applied()).then(|| store.clone())
@@ -122,14 +139,17 @@ impl Watcher {
         let mut shared = self.all.lock();
         shared.waiting.resume(self.id, &mut self.watch);
         loop {
-            let store = Arc::clone(&shared.store);
+            let older = shared
+                .uncompacted
+                .find(self.id, self.watch.progress(), &shared.store);
+            let store = Arc::clone(older.unwrap_or(&shared.store));
             drop(shared);
             if let Some(update) = self.watch.read(&store, WATCH_UPDATE_BYTES)? {
                 return Ok(Some(update));
             }
             drop(store);
             shared = self.all.lock();
-            // Otherwise a newer copy was published meanwhile, and no turn may follow soon.
+            // Otherwise there is a newer copy, and no turn may follow soon.
             if self.watch.progress() >= shared.store.revision() {
                 shared.waiting.wait(self.id, &self.watch);
                 return Ok(None);

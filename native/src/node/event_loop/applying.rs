@@ -62,6 +62,7 @@ impl EventLoop {
                 }
                 EntryBody::Noop => continue,
             };
+            self.watches.prepare(&self.store, entry.id.index.0, bytes);
             let answer = self.store.apply(entry.id.index.0, 0, bytes);
             self.watches.note(&self.store);
             if let Answer::LeaseGranted { lease, .. } = answer {

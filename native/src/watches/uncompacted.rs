@@ -1,0 +1,75 @@
+//! Copies of the store from just before the latest compactions.
+//!
+//! A client may write and at once compact at the newest revision. By then etcd has queued the events
+//! for its watchers. Ours have no queue, so they read them from a copy. The copies share their
+//! contents: together they hold at most the oldest one and what was written since.
+
+use crate::limits::{WATCH_COMPACTIONS, WATCH_GRACE_BYTES};
+use raftwerk_kv::{Command, Request, Store};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// No compaction is longer, so most writes need not be decoded twice.
+const COMPACTION_BYTES: usize = 64;
+
+/// What an entry counts beside its length, for the tree nodes that it copies.
+const ENTRY_BYTES: u64 = 1 << 10;
+
+/// The copies, oldest first.
+#[derive(Debug, Default)]
+pub(super) struct Uncompacted {
+    copies: VecDeque<StoreCopy>,
+    /// The bytes of all entries so far, and the index of the last.
+    written: u64,
+    applied: u64,
+}
+
+#[derive(Debug)]
+struct StoreCopy {
+    store: Arc<Store>,
+    written: u64,
+    /// Later watches were opened after the compaction, and must not see what it removed.
+    last_watch: u64,
+}
+
+impl Uncompacted {
+    /// Keeps the store if this entry is going to compact it.
+    pub fn keep(&mut self, store: &Store, entry: &[u8], last_watch: u64) {
+        if entry.len() <= COMPACTION_BYTES
+            && let Ok(request) = Request::decode(entry)
+            && let Command::Compact { revision } = request.command
+            && (store.compacted_revision() + 1..=store.revision()).contains(&revision)
+        {
+            self.copies.push_back(StoreCopy {
+                store: Arc::new(store.clone()),
+                written: self.written,
+                last_watch,
+            });
+        }
+    }
+
+    /// Every entry makes the copies older.
+    pub fn count(&mut self, index: u64, entry: &[u8]) {
+        self.written += ENTRY_BYTES + entry.len() as u64;
+        self.applied = index;
+    }
+
+    /// Removes the copies that are beyond the limits or of no use. The caller frees them.
+    pub fn expire(&mut self, store: &Store, all_quiet: bool) -> Vec<Arc<Store>> {
+        // A store that came as a snapshot shares nothing with them.
+        let all = all_quiet || store.applied() != self.applied;
+        let is_old = |copy: &StoreCopy| all || self.written - copy.written > WATCH_GRACE_BYTES;
+        let surplus = self.copies.len().saturating_sub(WATCH_COMPACTIONS);
+        let count = self.copies.partition_point(is_old).max(surplus);
+        self.copies.drain(..count).map(|copy| copy.store).collect()
+    }
+
+    /// The copy in which a watch finds what follows a revision; none that is newer than `published`.
+    pub fn find(&self, watch: u64, after: u64, published: &Store) -> Option<&Arc<Store>> {
+        let allowed = self.copies.iter().filter(|copy| watch <= copy.last_watch);
+        allowed
+            .map(|copy| &copy.store)
+            .take_while(|store| store.applied() < published.applied())
+            .find(|store| (store.compacted_revision()..store.revision()).contains(&after))
+    }
+}
