@@ -1,15 +1,15 @@
 //! Tests the program as installed without a checkout: by cargo from the repository, and from the
-//! archive of `cargo xtask package`. Each must show its page in a browser.
+//! archive of `cargo xtask package` and the Debian package. Each must show its page in a browser.
 
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result};
 
-use crate::package;
 use crate::workspace::{Workspace, must};
+use crate::{deb, package};
 
-/// Installs both ways into folders below `target/`, and opens the page of each.
+/// Installs each way into folders below `target/`, and opens the page of each.
 pub fn check(workspace: &Workspace) -> Result<()> {
     let place = workspace.target.join("installed");
     fs::create_dir_all(&place)?;
@@ -23,7 +23,12 @@ pub fn check(workspace: &Workspace) -> Result<()> {
     let unpacked = place.join("package");
     fs::create_dir_all(&unpacked)?;
     must(tar.arg("--directory").arg(&unpacked))?;
-    shows_its_page(workspace, &unpacked.join("raftwerk"))
+    shows_its_page(workspace, &unpacked.join("raftwerk"))?;
+
+    let package = deb::run(workspace, &unpacked.join("raftwerk"))?;
+    let mut dpkg = workspace.command("dpkg-deb");
+    must(dpkg.arg("--extract").arg(package).arg(place.join("deb")))?;
+    shows_its_page(workspace, &place.join("deb/usr/bin/raftwerk"))
 }
 
 /// `cargo install --git` of the last commit, called from outside the checkout.

@@ -7,6 +7,7 @@ mod arrange;
 mod bench;
 mod bundle;
 mod chart;
+mod deb;
 mod figures;
 mod html;
 mod image;
@@ -53,6 +54,7 @@ Build and test commands of Raftwerk
                                --program builds only the static program that goes into it
   cargo xtask package          build target/package/raftwerk-VERSION-ARCH-linux.tar.gz, a server
                                that runs on every Linux
+  cargo xtask deb [program]    build a Debian package in target/package, of that server or this program
   cargo xtask figures [--json] repeat the paper's experiment; writes lab/FIGURES.md
 ";
 
@@ -105,6 +107,15 @@ fn run(args: &[String]) -> Result<()> {
         "package" => {
             only(rest, &[])?;
             println!("{}", package::run(&workspace)?.display());
+            Ok(())
+        }
+        "deb" => {
+            let program = match rest {
+                [] => image::program(&workspace)?,
+                [program] if !program.starts_with('-') => program.into(),
+                _ => bail!("`cargo xtask deb` takes at most the path of a program"),
+            };
+            println!("{}", deb::run(&workspace, &program)?.display());
             Ok(())
         }
         "ui" => {

@@ -12,7 +12,7 @@ use crate::image;
 use crate::workspace::{Workspace, must};
 
 /// Files and whole folders next to the program.
-const CONTENT: [&str; 10] = [
+pub const CONTENT: [&str; 10] = [
     "README.md",
     "ARCHITECTURE.md",
     "CONTRIBUTING.md",

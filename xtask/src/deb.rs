@@ -1,0 +1,124 @@
+//! `cargo xtask deb`: the server as a Debian package, with its service, configuration, man pages
+//! and shell completion. The program is static, so one package suits every release.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail};
+
+use crate::package::CONTENT;
+use crate::workspace::{Workspace, must};
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const CONFIG: &str = "etc/raftwerk/raftwerk.toml";
+
+/// The files of `native/service`, their places, and their modes.
+const SERVICE: [(&str, &str, &str); 5] = [
+    ("raftwerk.toml", CONFIG, "644"),
+    (
+        "raftwerk.service",
+        "usr/lib/systemd/system/raftwerk.service",
+        "644",
+    ),
+    ("sysusers.conf", "usr/lib/sysusers.d/raftwerk.conf", "644"),
+    ("postinst", "DEBIAN/postinst", "755"),
+    ("prerm", "DEBIAN/prerm", "755"),
+];
+
+/// Shells, and where in `usr/share` they look for completions.
+const SHELLS: [(&str, &str, &str); 3] = [
+    ("bash", "bash-completion/completions", "raftwerk"),
+    ("fish", "fish/vendor_completions.d", "raftwerk.fish"),
+    ("zsh", "zsh/vendor-completions", "_raftwerk"),
+];
+
+/// Builds the package around a program for this machine; returns its path.
+pub fn run(workspace: &Workspace, program: &Path) -> Result<PathBuf> {
+    let found = program.canonicalize();
+    let program = found.with_context(|| format!("no program at {}", program.display()))?;
+    let arch = match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        other => bail!("there is no Debian package for {other}; use `cargo xtask package`"),
+    };
+    let root = workspace.target.join("package/deb");
+    if root.exists() {
+        fs::remove_dir_all(&root)?;
+    }
+    let install = |from: &Path, to: &str, mode: &str| {
+        let mut install = workspace.command("install");
+        must(
+            install
+                .args(["-D", "--mode", mode])
+                .arg(from)
+                .arg(root.join(to)),
+        )
+    };
+    install(&program, "usr/bin/raftwerk", "755")?;
+    for (name, to, mode) in SERVICE {
+        install(&Path::new("native/service").join(name), to, mode)?;
+    }
+    add_manuals(workspace, &program, &root.join("usr/share"))?;
+    fs::write(root.join("DEBIAN/conffiles"), format!("/{CONFIG}\n"))?;
+    fs::write(root.join("DEBIAN/control"), control(arch))?;
+    // Readable for all users, whatever the umask was.
+    must(
+        workspace
+            .command("chmod")
+            .args(["-R", "u+rwX,go+rX,go-ws"])
+            .arg(&root),
+    )?;
+    let package = root.with_file_name(format!("raftwerk_{VERSION}_{arch}.deb"));
+    let mut build = workspace.command("dpkg-deb");
+    build.args(["--root-owner-group", "-Zgzip", "-z6", "--build"]);
+    must(build.arg(&root).arg(&package).stdout(std::io::stderr()))?;
+    Ok(package)
+}
+
+/// The documentation, and the man pages and completions that the program writes.
+fn add_manuals(workspace: &Workspace, program: &Path, share: &Path) -> Result<()> {
+    let (docs, pages) = (share.join("doc/raftwerk"), share.join("man/man1"));
+    fs::create_dir_all(&docs)?;
+    must(
+        workspace
+            .command("cp")
+            .args(["-R", "--parents"])
+            .args(CONTENT)
+            .arg(&docs),
+    )?;
+    fs::copy(docs.join("LICENSE-MIT"), docs.join("copyright"))?;
+    must(
+        workspace
+            .command(program)
+            .arg("man")
+            .arg(&pages)
+            .stdout(std::io::stderr()),
+    )?;
+    must(workspace.command("gzip").arg("-9nr").arg(&pages))?;
+    for (shell, folder, name) in SHELLS {
+        fs::create_dir_all(share.join(folder))?;
+        let file = File::create(share.join(folder).join(name))?;
+        must(
+            workspace
+                .command(program)
+                .args(["completion", shell])
+                .stdout(file),
+        )?;
+    }
+    Ok(())
+}
+
+fn control(arch: &str) -> String {
+    format!(
+        "Package: raftwerk
+Version: {VERSION}
+Architecture: {arch}
+Maintainer: The Raftwerk authors
+Depends: systemd | systemd-sysusers
+Section: database
+Priority: optional
+Description: replicated key-value store built on Raft
+ A node, its command line, and a web page that shows the cluster at work.
+"
+    )
+}
