@@ -120,6 +120,8 @@ pub struct Server {
     lease_reads: bool,
     page: Option<PageFn>,
     guard: Guard,
+    /// The warning of a node that is open to other machines: without users, and with them.
+    unguarded: [Option<String>; 2],
     inbox: Arc<Inbox>,
     peers: Arc<Peers>,
     observer: Arc<Observer>,
@@ -194,7 +196,7 @@ impl Server {
             stages,
         } = shared;
         let shares = Shares::now();
-        let client = Client::default();
+        let client = peers.client.clone();
         let own_url = checked.urls[&options.id].clone();
         let names = checked.urls.values().map(|url| url.host().to_string());
         let names = names.chain(options.own_hosts(checked));
@@ -215,6 +217,7 @@ impl Server {
             lease_reads: options.lease_reads,
             page: options.page,
             guard,
+            unguarded: [false, true].map(|users| options.unguarded(users)),
             inbox,
             peers,
             observer,

@@ -31,6 +31,7 @@ mod words;
 pub use node::{cluster_id, member};
 
 use crate::play::{self, DEFAULT_PORT, PlayFlags};
+use crate::tls::ClientTlsOptions;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use endpoints::Endpoints;
@@ -184,6 +185,8 @@ struct ClientFlags {
     /// Print JSON.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    tls: ClientTlsOptions,
 }
 
 impl ClientFlags {
@@ -197,7 +200,7 @@ impl ClientFlags {
                 return Err(Failure::new("bad_endpoint", format!("{ENDPOINT}: {why}")));
             }
         };
-        Endpoints::new(&named, self.timeout)
+        Endpoints::new(&named, self.timeout)?.secured(&self.tls)
     }
 }
 

@@ -9,7 +9,7 @@
 //!   executed twice (a read, or a write in a session) may be repeated.
 //! - Every wait and every body has a limit. No request is repeated after it was sent.
 //!
-//! It supports neither TLS nor redirects, since it talks only to nodes.
+//! It follows no redirects, since it talks only to nodes.
 
 pub mod connect;
 mod dial;
@@ -18,9 +18,10 @@ pub mod line;
 pub mod stream;
 mod upgrade;
 
-pub use dial::Stream;
+pub use dial::{Stream, address};
 
 use crate::budget::{ANSWERS, Part};
+use crate::peer_url::PeerUrl;
 use connect::Patience;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Body, Bytes, Incoming};
@@ -77,7 +78,7 @@ pub struct Response {
 /// Why there is no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientError {
-    /// The URL or a header cannot be used; nothing was sent.
+    /// The URL, a header or a certificate cannot be used; nothing was executed.
     Invalid(String),
     /// There was no connection, and nothing was sent: another node may be asked.
     NotSent(String),
@@ -122,12 +123,13 @@ impl std::error::Error for ClientError {}
 type Connection = SendRequest<Full<Bytes>>;
 
 /// Connections without a request, by address, and since when.
-type Idle = BTreeMap<String, Vec<(Instant, Connection)>>;
+type Idle = BTreeMap<PeerUrl, Vec<(Instant, Connection)>>;
 
 /// A client that keeps idle connections; cheap to clone, all clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct Client {
     idle: Arc<Mutex<Idle>>,
+    trust: dial::Trust,
 }
 
 /// Sends one request on a connection of its own.
@@ -159,19 +161,20 @@ impl Client {
         body: impl Into<Bytes>,
         limits: Limits,
     ) -> Result<Response, ClientError> {
-        let (authority, mut request) = build(method, url, headers, body.into())?;
+        let (node, mut request) = build(method, url, headers, body.into())?;
+        let authority = &node.authority;
         let end = Instant::now() + limits.total;
         loop {
-            let (mut connection, place) = match self.take_idle(&authority) {
+            let (mut connection, place) = match self.take_idle(&node) {
                 Some(connection) => (connection, None),
-                None => open(&authority, end, limits).await?,
+                None => open(self, &node, end, limits).await?,
             };
             let sent = timeout_at(end, connection.try_send_request(request)).await;
             if let (Some(place), false) = (place, matches!(sent, Ok(Ok(_)))) {
-                connect::distrust(&authority, place);
+                connect::distrust(authority, place);
             }
             let answer = match sent {
-                Err(_) => return Err(late(&authority, limits)),
+                Err(_) => return Err(late(authority, limits)),
                 Ok(Ok(answer)) => answer,
                 Ok(Err(mut error)) => match error.take_message() {
                     // An idle connection had ended. Nothing was sent, so a new connection is tried.
@@ -183,18 +186,15 @@ impl Client {
                         let why = format!("{authority} closed the connection before the request");
                         return Err(ClientError::NotSent(why));
                     }
-                    None => {
-                        let why = format!("no answer from {authority}: {}", error.error());
-                        return Err(ClientError::Unknown(why));
-                    }
+                    None => return Err(unanswered(authority, error.error())),
                 },
             };
             let response =
-                match timeout_at(end, read(&authority, answer, limits, Part::default())).await {
-                    Err(_) => return Err(late(&authority, limits)),
+                match timeout_at(end, read(authority, answer, limits, Part::default())).await {
+                    Err(_) => return Err(late(authority, limits)),
                     Ok(response) => response?,
                 };
-            self.keep(authority, connection);
+            self.keep(node, connection);
             return Ok(response);
         }
     }
@@ -204,9 +204,9 @@ impl Client {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn take_idle(&self, authority: &str) -> Option<Connection> {
+    fn take_idle(&self, node: &PeerUrl) -> Option<Connection> {
         let mut idle = self.lock();
-        let list = idle.get_mut(authority)?;
+        let list = idle.get_mut(node)?;
         while let Some((since, connection)) = list.pop() {
             if connection.is_ready() && since.elapsed() < MAX_IDLE_TIME {
                 return Some(connection);
@@ -215,12 +215,12 @@ impl Client {
         None
     }
 
-    fn keep(&self, authority: String, connection: Connection) {
+    fn keep(&self, node: PeerUrl, connection: Connection) {
         let mut idle = self.lock();
-        if idle.len() >= MAX_IDLE_ADDRESSES && !idle.contains_key(&authority) {
+        if idle.len() >= MAX_IDLE_ADDRESSES && !idle.contains_key(&node) {
             idle.clear();
         }
-        let list = idle.entry(authority).or_default();
+        let list = idle.entry(node).or_default();
         if list.len() < MAX_IDLE && !connection.is_closed() {
             list.push((Instant::now(), connection));
         }
@@ -233,8 +233,8 @@ fn build(
     url: &str,
     headers: HeaderMap,
     body: Bytes,
-) -> Result<(String, Request<Full<Bytes>>), ClientError> {
-    let (authority, path) = split(url).map_err(ClientError::Invalid)?;
+) -> Result<(PeerUrl, Request<Full<Bytes>>), ClientError> {
+    let (tls, authority, path) = split(url).map_err(ClientError::Invalid)?;
     let mut request = Request::new(Full::new(body));
     *request.method_mut() = method;
     *request.uri_mut() = Uri::from(path);
@@ -242,8 +242,9 @@ fn build(
     let host = HeaderValue::from_str(authority.as_str())
         .map_err(|_| ClientError::Invalid(format!("\"{url}\" has no usable host")))?;
     request.headers_mut().insert(header::HOST, host);
-    let port = authority.port_u16().unwrap_or(80);
-    Ok((format!("{}:{port}", authority.host()), request))
+    let port = authority.port_u16().unwrap_or(if tls { 443 } else { 80 });
+    let authority = format!("{}:{port}", authority.host());
+    Ok((PeerUrl { authority, tls }, request))
 }
 
 /// Checks the URL of a server: scheme, host and port, nothing after them.
@@ -251,7 +252,7 @@ fn build(
 /// # Errors
 /// What is wrong with it and what it should look like.
 pub fn check(url: &str) -> Result<(), String> {
-    let (_, path) = split(url)?;
+    let (_, _, path) = split(url)?;
     if path == "/" {
         return Ok(());
     }
@@ -259,21 +260,25 @@ pub fn check(url: &str) -> Result<(), String> {
     Err(format!("\"{url}\" has {path} after the host; {form}"))
 }
 
-/// Authority and path of a URL.
+/// Whether a URL is `https://`, its authority and its path.
 ///
 /// # Errors
 /// What is wrong with it and what it should look like.
-fn split(url: &str) -> Result<(Authority, PathAndQuery), String> {
+fn split(url: &str) -> Result<(bool, Authority, PathAndQuery), String> {
     let form = "it must look like http://host:port";
     let uri: Uri = url
         .parse()
         .map_err(|why| format!("\"{url}\" is not a URL ({why}); {form}"))?;
     let parts = uri.into_parts();
-    match parts.scheme.as_ref().map(|scheme| scheme.as_str()) {
-        Some("http") => {}
-        Some("https") => return Err(format!("\"{url}\": https is not supported; {form}")),
-        _ => return Err(format!("\"{url}\" does not begin with http://; {form}")),
-    }
+    let tls = match parts.scheme.as_ref().map(|scheme| scheme.as_str()) {
+        Some("http") => false,
+        Some("https") => true,
+        _ => {
+            return Err(format!(
+                "\"{url}\" does not begin with http:// or https://; {form}"
+            ));
+        }
+    };
     let Some(authority) = parts.authority else {
         return Err(format!("\"{url}\" has no host; {form}"));
     };
@@ -284,6 +289,7 @@ fn split(url: &str) -> Result<(Authority, PathAndQuery), String> {
     }
     let path = parts.path_and_query;
     Ok((
+        tls,
         authority,
         path.unwrap_or_else(|| PathAndQuery::from_static("/")),
     ))
@@ -291,25 +297,25 @@ fn split(url: &str) -> Result<(Authority, PathAndQuery), String> {
 
 /// A new connection, and the address it was made to.
 async fn open(
-    authority: &str,
+    client: &Client,
+    node: &PeerUrl,
     end: Instant,
     limits: Limits,
 ) -> Result<(Connection, Option<SocketAddr>), ClientError> {
+    let authority = &node.authority;
     let not_sent = |why: String| ClientError::NotSent(format!("cannot reach {authority}: {why}"));
     let patience = Patience {
         name: limits.total,
         connect: limits.connect,
     };
-    let stream = match timeout_at(end, connect::connect(authority, patience)).await {
+    let stream = match timeout_at(end, client.try_dial(node, patience)).await {
         Err(_) => return Err(not_sent("no connection in time".to_string())),
-        Ok(stream) => stream.map_err(not_sent)?,
+        Ok(Err(ClientError::Invalid(why))) => {
+            return Err(ClientError::Invalid(format!("cannot use {node}: {why}")));
+        }
+        Ok(stream) => stream.map_err(|why| not_sent(why.to_string()))?,
     };
-    // Requests are small, and somebody waits for each: sending at once matters more than full
-    // packets.
-    stream
-        .set_nodelay(true)
-        .map_err(|why| not_sent(why.to_string()))?;
-    let place = stream.peer_addr().ok();
+    let place = address(&stream);
     let (connection, driver) = handshake(TokioIo::new(stream))
         .await
         .map_err(|why| not_sent(why.to_string()))?;
@@ -350,6 +356,13 @@ async fn read(
         Err(why) => Err(ClientError::Unknown(format!(
             "the answer of {authority} broke off: {why}"
         ))),
+    }
+}
+
+fn unanswered(authority: &str, error: &hyper::Error) -> ClientError {
+    match dial::refusal(error) {
+        Some(why) => ClientError::Invalid(format!("{authority} refuses the connection: {why}")),
+        None => ClientError::Unknown(format!("no answer from {authority}: {error}")),
     }
 }
 

@@ -153,6 +153,9 @@ pub const PLACE_WAIT: Duration = Duration::from_millis(200);
 /// time.
 pub const FIRST_WORD: Duration = Duration::from_secs(1);
 
+/// A connection to a port with TLS is closed unless its handshake ends within this time.
+pub const TLS_HANDSHAKE: Duration = Duration::from_secs(5);
+
 /// A connection is closed if its client reads less than [`SLOW_BYTES`] in this time, although there
 /// is more.
 pub const SLOW_TIME: Duration = Duration::from_secs(10);

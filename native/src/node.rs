@@ -14,6 +14,7 @@ pub mod start;
 
 pub use start::Node;
 
+use crate::client::Client;
 use crate::error::NodeError;
 use crate::limits::LAST_LINES;
 use crate::logbook::Logbook;
@@ -61,10 +62,11 @@ pub async fn run(options: NodeOptions, mut signals: Signals) -> Result<(), NodeE
 /// Starts a node. Reading the log may take long and must not delay signals; it may be interrupted
 /// at any moment.
 async fn begin(mut options: NodeOptions) -> Result<Node, NodeError> {
-    options.check().map_err(NodeError::Options)?;
+    let checked = options.check().map_err(NodeError::Options)?;
     let listener = start::listen(options.listen)?;
     if !options.join.is_empty() {
-        options.cluster_info = join::ask(&options).await?;
+        let client = Client::of_node(options.certificates(&checked)?);
+        options.cluster_info = join::ask(&options, &client).await?;
     }
     let started = spawn_blocking(move || Node::start(options, listener)).await;
     started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))

@@ -4,11 +4,13 @@
 //! describes each in one sentence that names the flag.
 
 mod listen;
+mod tls;
 
 pub use listen::ListenUrl;
 
 use crate::limits::{RESERVE_BYTES, RESERVE_RECORDS};
 use crate::peer_url::PeerUrl;
+use crate::tls::TlsOptions;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use raftwerk_core::autopilot::Policy;
@@ -30,6 +32,10 @@ pub struct NodeOptions {
     pub data: PathBuf,
     /// `--listen`: where clients, peers and browsers connect. Default [`DEFAULT_LISTEN`].
     pub listen: SocketAddr,
+    /// `--listen https://`: that port speaks only TLS, and so does this node to all others.
+    pub listen_tls: bool,
+    /// The files with certificates.
+    pub tls: TlsOptions,
     /// `--advertise`: URL at which others reach it; `None`: what `initial_cluster` says.
     pub advertise: Option<String>,
     /// `--cluster`: the cluster's id. Nodes of another cluster are refused.
@@ -122,6 +128,8 @@ impl NodeOptions {
             id,
             data,
             listen: DEFAULT_LISTEN,
+            listen_tls: false,
+            tls: TlsOptions::default(),
             advertise: None,
             cluster,
             initial_cluster: members,
@@ -160,11 +168,12 @@ impl NodeOptions {
         if self.id == 0 || self.initial_cluster.iter().any(|(id, _)| *id == 0) {
             wrong.push("0 is not a node id; ids are numbers from 1".to_string());
         }
-        let urls = if self.join.is_empty() && self.cluster_info.is_none() {
+        let mut urls = if self.join.is_empty() && self.cluster_info.is_none() {
             self.check_first(&mut wrong)
         } else {
             self.check_joining(&mut wrong)
         };
+        self.check_tls(&mut urls, &mut wrong);
         if let Some(id) = self.beyond_json() {
             wrong.push(format!(
                 "node id {id} is too large; the largest is 2^53 - 1"

@@ -1,11 +1,13 @@
 //! The URL of a node, as flags, peers and the data directory name it.
 
-/// The URL of a node: `http://host:port`, with nothing after it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The URL of a node: `http://host:port` or `https://host:port`, with nothing after it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PeerUrl {
     /// `host:port`, for the `Host` header and for connecting; names are resolved afresh at every
     /// connect.
     pub authority: String,
+    /// It is `https://`.
+    pub tls: bool,
 }
 
 /// Longest `host:port`: names of hosts have 253 characters at most (RFC 1035).
@@ -18,8 +20,10 @@ impl PeerUrl {
     /// What is wrong with it and what it should look like.
     pub fn parse(text: &str) -> Result<PeerUrl, String> {
         let form = "it must look like http://host:port";
-        let Some(rest) = text.strip_prefix("http://") else {
-            return Err(format!("\"{text}\" does not begin with http://; {form}"));
+        let Some((scheme @ ("http" | "https"), rest)) = text.split_once("://") else {
+            return Err(format!(
+                "\"{text}\" does not begin with http:// or https://; {form}"
+            ));
         };
         let authority = rest.strip_suffix('/').unwrap_or(rest);
         let Some((host, port)) = authority.rsplit_once(':') else {
@@ -41,6 +45,7 @@ impl PeerUrl {
         match port.parse::<u16>() {
             Ok(port) if port != 0 => Ok(PeerUrl {
                 authority: authority.to_string(),
+                tls: scheme == "https",
             }),
             _ => Err(format!("\"{text}\" has no usable port; {form}")),
         }
@@ -57,7 +62,8 @@ impl PeerUrl {
 
 impl std::fmt::Display for PeerUrl {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "http://{}", self.authority)
+        let scheme = if self.tls { "https" } else { "http" };
+        write!(f, "{scheme}://{}", self.authority)
     }
 }
 
@@ -77,7 +83,7 @@ mod tests {
         );
         for bad in [
             "a:1",
-            "https://a:1",
+            "ftp://a:1",
             "http://a",
             "http://:1",
             "http://a:0",

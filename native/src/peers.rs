@@ -38,6 +38,7 @@ mod place;
 pub mod queue;
 pub mod seek;
 
+use crate::client::Client;
 use crate::identity::{Addresses, PeerDisks};
 use crate::inbox::{Inbox, Urgent};
 use crate::logbook::Logbook;
@@ -67,6 +68,8 @@ const MAX_REASONS: usize = 16;
 
 /// The peers of a node and its connections to them.
 pub struct Peers {
+    /// Connects to other nodes, with the certificate of this one.
+    pub client: Client,
     /// The settings of the cluster, as far as this node knows them.
     pub settings: crate::settings::LocalSettings,
     /// This node's greeting; `to` is set for each peer.
@@ -123,6 +126,8 @@ pub struct Link {
 
 /// The arguments of [`Peers::new`].
 pub struct Parts {
+    /// Connects to other nodes.
+    pub client: Client,
     /// This node's greeting.
     pub hello: PeerHello,
     /// Timing of the core, from which pauses and limits are taken.
@@ -150,6 +155,7 @@ impl Peers {
     #[must_use]
     pub fn new(parts: Parts) -> Peers {
         let Parts {
+            client,
             hello,
             timing,
             urls,
@@ -178,6 +184,7 @@ impl Peers {
         let (cuts, dialers) = (Mutex::default(), Mutex::default());
         let contacts = Mutex::new(Contacts::new(disks.used()));
         Peers {
+            client,
             hello,
             flags,
             timing,

@@ -80,7 +80,7 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     relay::start(&board);
     let routes = server::routes(&board, &client);
     let (stage, stages) = tokio::sync::watch::channel(Stage::default());
-    let listeners = vec![(listener, Door { nodes: true })];
+    let listeners = vec![(listener, Door::OPEN)];
     let mut serving = tokio::spawn(listener::serve(listeners, routes, None, stages));
     say(&describe(&fleet, &folder, port, new));
     if let Some(warning) = few_files {

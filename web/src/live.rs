@@ -280,6 +280,7 @@ impl Live {
                 recorded.map_or_else(String::new, Recorded::words)
             }
             Some((at, why)) if page_now().saturating_sub(at) < REFUSAL_SHOWN => why,
+            _ if self.0.message.borrow().is_empty() => fold.unguarded.clone(),
             _ => self.0.message.borrow().clone(),
         };
         LiveStatus {

@@ -218,6 +218,9 @@ pub struct Status {
     /// Why it takes no part in the cluster, in words, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outside: Option<String>,
+    /// A warning, in words: other machines can reach it, and it lacks TLS or users.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unguarded: Option<String>,
     /// Ids that members ever had, as ranges, each from its first to its last id. A new node gets
     /// another one.
     #[serde(default)]

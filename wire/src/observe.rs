@@ -39,6 +39,9 @@ pub enum ReportKind {
         members: Vec<(u64, String)>,
         /// Whether `/v1/chaos` is open.
         chaos: bool,
+        /// A warning if other machines can reach the node and it lacks TLS or users.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        unguarded: String,
     },
     /// The whole state of the node, sent at the start and after changes, at most 20 a second.
     View(Box<NodeView>),

@@ -96,7 +96,7 @@ pub async fn connection(
 ) {
     let seat = Arc::clone(place.seat());
     let places = Arc::clone(place.places());
-    let Some((stream, remote)) = door.enter(stream, place).await else {
+    let Some((stream, remote)) = door.enter(stream, place, &stages).await else {
         return;
     };
     let context = Context {

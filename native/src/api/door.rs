@@ -1,33 +1,130 @@
-//! Decides who may come in through a listening socket.
+//! Decides who may come in through a listening socket, and shakes hands with those that use TLS.
 
 use super::places::Place;
 use super::socket::Socket;
-use crate::tls::Remote;
+use super::unread::last_answer;
+use crate::limits::{FIRST_WORD, LAST_REQUEST, TLS_HANDSHAKE};
+use crate::stage::{Stage, Stages, reached};
+use crate::tls::{NODE_PROTOCOL, Remote, Tls, common_name};
+use axum::http::StatusCode;
 use std::sync::Arc;
+use tokio::io::{AsyncWriteExt, copy, sink};
 use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::rustls::server::Acceptor;
+use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
+
+/// The first byte of a TLS connection (RFC 8446, section 5.1).
+const HANDSHAKE_RECORD: u8 = 22;
+
+/// An incoming connection.
+pub(super) type Stream = Either<Socket, Box<TlsStream<Socket>>>;
 
 /// The rules of one listening socket.
 #[derive(Clone)]
 pub struct Door {
     /// Other nodes connect here.
     pub nodes: bool,
+    /// It serves `http://`.
+    pub plain: bool,
+    /// It serves `https://`, with these certificates.
+    pub tls: Option<Arc<Tls>>,
 }
 
 impl Door {
-    /// Lets a new connection in; `None`: it has ended.
+    /// For everyone, without TLS.
+    pub const OPEN: Door = Door {
+        nodes: true,
+        plain: true,
+        tls: None,
+    };
+
+    /// Lets a new connection in; `None`: it was refused, or has ended.
     pub(super) async fn enter(
         &self,
         stream: TcpStream,
         place: Place,
-    ) -> Option<(Socket, Arc<Remote>)> {
+        stages: &Stages,
+    ) -> Option<(Stream, Arc<Remote>)> {
         // Frames and answers are flushed whole; waiting for more would only add delay.
         stream.set_nodelay(true).ok()?;
-        let remote = Remote {
+        let mut remote = Remote {
             address: stream.peer_addr().ok()?,
             common_name: None,
             is_node: false,
-            node_routes: self.nodes,
+            node_routes: self.nodes && self.tls.is_none(),
         };
-        Some((Socket::new(stream, place), Arc::new(remote)))
+        let Some(tls) = &self.tls else {
+            return Some((Either::Left(Socket::new(stream, place)), Arc::new(remote)));
+        };
+        let seat = Arc::clone(place.seat());
+        let limit = if seat.is_reserved() {
+            FIRST_WORD
+        } else {
+            TLS_HANDSHAKE
+        };
+        // It is large, and would otherwise be part of the task of every plain connection.
+        let handshake = Box::pin(self.shake_hands(tls, stream, place, &mut remote));
+        let closing = async {
+            reached(stages.clone(), Stage::Closing).await;
+            sleep(LAST_REQUEST).await;
+        };
+        let stream = tokio::select! {
+            stream = timeout(limit, handshake) => stream.ok()??,
+            () = seat.dismissed() => return None,
+            () = closing => return None,
+        };
+        Some((stream, Arc::new(remote)))
     }
+
+    async fn shake_hands(
+        &self,
+        tls: &Tls,
+        stream: TcpStream,
+        place: Place,
+        remote: &mut Remote,
+    ) -> Option<Stream> {
+        let mut first = [0];
+        stream.peek(&mut first).await.ok()?;
+        let socket = Socket::new(stream, place);
+        if first != [HANDSHAKE_RECORD] {
+            if self.plain {
+                return Some(Either::Left(socket));
+            }
+            let why = "this port speaks only TLS: use https:// in the URL";
+            let answer = last_answer(StatusCode::BAD_REQUEST, "bad_request", why)?;
+            return refuse(socket, &answer).await;
+        }
+        let start = LazyConfigAcceptor::new(Acceptor::default(), socket)
+            .await
+            .ok()?;
+        let as_node = start
+            .client_hello()
+            .alpn()
+            .is_some_and(|names| names.eq([NODE_PROTOCOL]));
+        let configs = tls.current();
+        let nodes = configs.nodes.as_ref().filter(|_| as_node && self.nodes);
+        let config = nodes.map_or(&configs.clients, |nodes| &nodes.accept);
+        let stream = match start.into_stream(Arc::clone(config)).into_fallible().await {
+            Ok(stream) => stream,
+            // rustls has sent the reason.
+            Err((_, socket)) => return refuse(socket, b"").await,
+        };
+        if nodes.is_some() {
+            (remote.is_node, remote.node_routes) = (true, true);
+        } else if let Some([certificate, ..]) = stream.get_ref().1.peer_certificates() {
+            remote.common_name = common_name(certificate);
+        }
+        Some(Either::Right(Box::new(stream)))
+    }
+}
+
+/// Ends a connection. Closing it with unread bytes would reset it, and the reason would be lost.
+async fn refuse(mut socket: Socket, reason: &[u8]) -> Option<Stream> {
+    socket.write_all(reason).await.ok()?;
+    socket.shutdown().await.ok()?;
+    let _ = timeout(FIRST_WORD, copy(&mut socket, &mut sink())).await;
+    None
 }

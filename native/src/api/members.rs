@@ -132,7 +132,7 @@ impl Server {
             .at_leader(call, || self.try_change(&wish, until))
             .await?;
         if let MemberChange::Add { id, url } = &wish.change
-            && let Ok(url) = PeerUrl::parse(url)
+            && let Ok(url) = self.member_url(url)
             && !matches!(&done, ServedBy::Leader(response) if !response.status().is_success())
         {
             // The change is done even if there is no room for the address: the new node announces
@@ -241,6 +241,13 @@ impl Server {
         (view.role == Role::Leader).then_some(view)
     }
 
+    /// The URL of a new member. With TLS it is `https://`, however it was written.
+    fn member_url(&self, text: &str) -> Result<PeerUrl, String> {
+        let mut url = PeerUrl::parse(text)?;
+        url.tls |= self.own_url.tls;
+        Ok(url)
+    }
+
     /// The checks that do not depend on the current members.
     fn check(&self, change: &MemberChange) -> Result<(), Trouble> {
         let ids = match change {
@@ -257,7 +264,9 @@ impl Server {
         let MemberChange::Add { id, url } = change else {
             return Ok(());
         };
-        let url = PeerUrl::parse(url).map_err(|why| Trouble::bad("bad_url", why))?;
+        let url = self
+            .member_url(url)
+            .map_err(|why| Trouble::bad("bad_url", why))?;
         if let Some(known) = self.url(*id).filter(|known| *known != url.to_string()) {
             let why = format!(
                 "there already is a node {id}, at {known}; a new node needs an id that was never \

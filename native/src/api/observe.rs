@@ -91,6 +91,7 @@ impl Server {
             cluster: self.cluster.clone(),
             members: self.known_nodes(),
             chaos: self.chaos,
+            unguarded: self.unguarded().unwrap_or_default(),
         }];
         let (reply, answer) = oneshot::channel();
         self.inbox.urgent(Urgent::View(reply));

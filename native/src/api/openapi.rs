@@ -28,7 +28,7 @@ use std::sync::Arc;
 use utoipa::OpenApi;
 
 /// The URL of a node: a host, and a port up to 65535.
-const URL: &str = "^http://[A-Za-z0-9.-]+:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|\
+const URL: &str = "^https?://[A-Za-z0-9.-]+:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|\
                    65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])$";
 
 /// OpenAPI 3.1 has no schema for the events of a stream.

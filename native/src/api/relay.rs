@@ -10,7 +10,7 @@
 
 use super::websocket::{GOING, TOO_SLOW, hang_up};
 use super::{Answer, Server, closed};
-use crate::client::connect::{Patience, connect};
+use crate::client::{Stream, connect::Patience};
 use crate::limits::{
     HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_ITEM_BYTES, OBSERVE_WRITE, PEER_CONNECT, REQUEST,
 };
@@ -19,13 +19,12 @@ use axum::extract::ws::{Message as Ws, Utf8Bytes, WebSocket, WebSocketUpgrade};
 use axum::http::StatusCode;
 use futures_util::StreamExt;
 use std::sync::Arc;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-type Theirs = WebSocketStream<TcpStream>;
+type Theirs = WebSocketStream<Stream>;
 
 /// Where a stream continues: a run of the process, and the number of its last item that is known.
 #[derive(Clone, Copy, Debug)]
@@ -81,7 +80,7 @@ async fn dial(server: &Server, node: u64, place: Place) -> Result<Theirs, Troubl
         name: REQUEST,
         connect: PEER_CONNECT,
     };
-    let why = match connect(&url.authority, patience).await {
+    let why = match server.client.dial(&url, patience).await {
         Err(why) => why,
         Ok(stream) => {
             let dialling = client_async_with_config(address, stream, Some(config));

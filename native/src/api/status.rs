@@ -21,6 +21,7 @@ pub async fn cluster(State(server): State<Arc<Server>>) -> Answer {
     let mut status = server.status().await?;
     status.outside = server.peers.outside().map(|why| why.to_string());
     status.disk_full = server.metrics.low.load(Relaxed) != 0;
+    status.unguarded = server.unguarded();
     status.used_ids = server.peers.used().0;
     let levels = status.members.iter().map(|member| member.level);
     let known = levels.filter(|level| *level > 0);
@@ -29,6 +30,11 @@ pub async fn cluster(State(server): State<Arc<Server>>) -> Answer {
 }
 
 impl Server {
+    /// A warning if other machines can reach this node and it lacks TLS or users.
+    pub(super) fn unguarded(&self) -> Option<String> {
+        self.unguarded[usize::from(self.settings().access.enabled)].clone()
+    }
+
     /// The status of this node, as its event loop knows it, with the connections to the members.
     ///
     /// # Errors

@@ -153,6 +153,11 @@ fn refusal(status: &[u8]) -> Option<Vec<u8>> {
         _ => return None,
     };
     let status = StatusCode::from_bytes(status).ok()?;
+    last_answer(status, kind, &detail)
+}
+
+/// An error as the bytes of an answer after which the connection closes.
+pub fn last_answer(status: StatusCode, kind: &str, detail: &str) -> Option<Vec<u8>> {
     let problem = Problem {
         status: status.as_u16(),
         kind: kind.to_string(),

@@ -13,6 +13,7 @@ use super::output::{Failure, complain};
 use crate::client::stream::{ResponseStream, begin};
 use crate::client::{Client, ClientError, Limits, Response};
 use crate::limits::LEADERLESS;
+use crate::tls::ClientTlsOptions;
 use hyper::body::Bytes;
 use hyper::http::{HeaderMap, Method, StatusCode};
 use raftwerk_wire::client::Problem;
@@ -87,6 +88,34 @@ impl Endpoints {
             client: Client::default(),
             limits,
         })
+    }
+
+    /// The same endpoints, reached with these certificates.
+    ///
+    /// # Errors
+    /// A file cannot be used, or is missing.
+    pub fn secured(self, tls: &ClientTlsOptions) -> Result<Endpoints, Failure> {
+        let https = self.urls.iter().find(|url| url.starts_with("https://"));
+        let client = match (https, &tls.cacert) {
+            (Some(url), None) => Err(format!("{url} needs --cacert: the authority to trust")),
+            _ => Client::of_command(tls),
+        };
+        let client = client.map_err(|why| Failure::new("bad_endpoint", why))?;
+        Ok(Endpoints { client, ..self })
+    }
+
+    /// Only one of them, with another time limit.
+    pub fn only(&self, url: &str, total: Duration) -> Endpoints {
+        Endpoints {
+            urls: vec![url.to_string()],
+            first: None,
+            repeats: false,
+            limits: Limits {
+                total,
+                ..self.limits
+            },
+            ..self.clone()
+        }
     }
 
     /// All of them.
@@ -185,7 +214,14 @@ impl Endpoints {
                     .await
                     .map_err(|reasons| Failure::new("unreachable", reasons))?,
             };
-            let why = match begin(&format!("{url}{path}"), HeaderMap::new(), self.limits).await {
+            let why = match begin(
+                &self.client,
+                &format!("{url}{path}"),
+                HeaderMap::new(),
+                self.limits,
+            )
+            .await
+            {
                 Ok(Ok(answer)) => return Ok(answer),
                 Ok(Err(answer))
                     if nothing_done(answer.status)
@@ -194,6 +230,9 @@ impl Endpoints {
                     format!("{url}: {}", refusal(&answer).detail)
                 }
                 Ok(Err(answer)) => return Err(refusal(&answer)),
+                Err(ClientError::Invalid(why)) if self.urls.len() == 1 => {
+                    return Err(Failure::new("bad_endpoint", why));
+                }
                 Err(why) => why.to_string(),
             };
             if Instant::now() + PAUSE >= until {

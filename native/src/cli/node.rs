@@ -8,6 +8,7 @@ use super::output::complain;
 use crate::identity::private;
 use crate::options::{DEFAULT_LISTEN, NodeOptions};
 use crate::signals::Signals;
+use crate::tls::TlsOptions;
 use crate::ui;
 use clap::Args;
 use listen::Listen;
@@ -30,7 +31,8 @@ pub struct NodeFlags {
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
     /// Address to listen on, for clients, other nodes and browsers. With a port alone, such as
-    /// :7001, only this machine can connect.
+    /// :7001, only this machine can connect. With https:// in front, it speaks only TLS, and nodes
+    /// show certificates to each other; that must be the same for all nodes.
     #[arg(long, value_name = "ADDR", default_value_t = DEFAULT_LISTEN.into())]
     listen: Listen,
     /// URL at which other nodes reach this one [default: that of --initial-cluster, else that of
@@ -125,6 +127,8 @@ pub struct NodeFlags {
     /// How long the token of a user is valid.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
     token_seconds: Option<u64>,
+    #[command(flatten)]
+    tls: TlsOptions,
     /// Exit when standard input closes; `raftwerk play` uses this.
     #[arg(long, hide = true)]
     exit_with_parent: bool,
@@ -145,7 +149,7 @@ impl NodeFlags {
     /// # Errors
     /// A flag is missing, and neither a default nor the data directory can replace it.
     pub fn options(mut self) -> Result<NodeOptions, String> {
-        let listen = self.listen.resolve("--listen")?.address;
+        let listen = self.listen.resolve("--listen")?;
         let etcd_listen = self
             .etcd_listen
             .iter()
@@ -165,16 +169,24 @@ impl NodeFlags {
         };
         let previous = previous.filter(|_| again);
         if previous.is_some() && self.advertise.is_none() {
-            self.advertise = Some(previous_run::url_of(listen)?);
+            self.advertise = Some(previous_run::url_of(listen.address)?);
         }
         if let Some(previous) = previous.as_ref().filter(|run| run.still_joins) {
             let others = previous.cluster_info.urls.iter();
             self.join = others.map(|(_, url)| url.clone()).collect();
         }
+        if listen.tls {
+            // `host:port` was completed before the protocol was known.
+            for url in self.advertise.iter_mut().chain(&mut self.join) {
+                *url = url.replacen("http://", "https://", 1);
+            }
+        }
         Ok(NodeOptions {
             id,
             data: self.data,
-            listen,
+            listen: listen.address,
+            listen_tls: listen.tls,
+            tls: self.tls,
             advertise: self.advertise,
             cluster,
             initial_cluster: self.initial_cluster,

@@ -40,8 +40,8 @@ pub const HELP: &str = "\
 The whole file is checked, and compared with the keys of the cluster, before anything is written.
 Keys get new revisions. If the command ends early, run it again: it continues from there.";
 
-/// Seconds to wait for the node that accepted the last write, before all others are asked.
-const NEAR_SECONDS: i64 = 2;
+/// How long to wait for the node that accepted the last write, before all others are asked.
+const NEAR: Duration = Duration::from_secs(2);
 
 /// Flags of `raftwerk restore`.
 #[derive(Debug, Args)]
@@ -347,9 +347,8 @@ impl Writer {
                     break;
                 }
                 Ok((url, _)) => {
-                    let url = [url.to_string()];
                     if self.near.is_none() {
-                        self.near = Endpoints::new(&url, NEAR_SECONDS).ok();
+                        self.near = Some(self.to.only(url, NEAR));
                     }
                     return Ok(true);
                 }

@@ -6,19 +6,18 @@
 //! memory delays all others on its connection. A leader of an earlier version does not know the
 //! path. Then each request uses a connection of its own, and their number is limited.
 
-use super::connect::{Patience, connect, distrust};
 use super::{Client, ClientError, Limits, Response, build, late, read};
 use crate::budget::Part;
 use crate::limits::{FORWARD_LIVE, FORWARD_SILENCE, FORWARD_WINDOW_BYTES};
-use http_body_util::{Empty, Full};
+use crate::peer_url::PeerUrl;
+use http_body_util::Full;
 use hyper::body::Bytes;
-use hyper::client::conn::{http1, http2};
-use hyper::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper::client::conn::http2;
+use hyper::http::{HeaderMap, Method};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::sync::{Mutex, Semaphore};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 /// The path of the request that opens the connection.
 pub const PATH: &str = "/v1/forward";
@@ -78,13 +77,14 @@ impl Line {
         room: Part,
     ) -> Result<Response, ClientError> {
         let end = Instant::now() + limits.total;
-        let (authority, mut request) = build(method.clone(), url, headers.clone(), body.clone())?;
+        let (node, mut request) = build(method.clone(), url, headers.clone(), body.clone())?;
+        let authority = &node.authority;
         loop {
             let route = match method {
                 Method::GET => &self.reads,
                 _ => &self.writes,
             };
-            let mut sender = match reach(route, &authority, end, limits).await? {
+            let mut sender = match reach(&self.client, route, &node, end, limits).await? {
                 Route::Shared(sender) => sender,
                 Route::Failed(_, why) => return Err(why),
                 Route::Separate(_) => {
@@ -103,7 +103,7 @@ impl Line {
             };
             let sent = timeout_at(end, sender.try_send_request(request)).await;
             let answer = match sent {
-                Err(_) => return Err(late(&authority, limits)),
+                Err(_) => return Err(late(authority, limits)),
                 Ok(Ok(answer)) => answer,
                 Ok(Err(mut error)) => match error.take_message() {
                     // The connection had ended before, so nothing of this request was sent.
@@ -117,8 +117,8 @@ impl Line {
                     }
                 },
             };
-            return match timeout_at(end, read(&authority, answer, limits, room)).await {
-                Err(_) => Err(late(&authority, limits)),
+            return match timeout_at(end, read(authority, answer, limits, room)).await {
+                Err(_) => Err(late(authority, limits)),
                 Ok(response) => response,
             };
         }
@@ -127,11 +127,13 @@ impl Line {
 
 /// The route to a node; a new connection if there is none.
 async fn reach(
+    client: &Client,
     route: &Mutex<Option<(String, Route)>>,
-    authority: &str,
+    node: &PeerUrl,
     end: Instant,
     limits: Limits,
 ) -> Result<Route, ClientError> {
+    let authority = &node.authority;
     let asked = Instant::now();
     let no_time = |_| ClientError::NotSent(format!("no connection to {authority} in time"));
     let mut to = timeout_at(end, route.lock()).await.map_err(no_time)?;
@@ -148,7 +150,7 @@ async fn reach(
             return Ok(route.clone());
         }
     }
-    let opened = timeout_at(end, open(authority, limits)).await;
+    let opened = timeout_at(end, open(client, node, limits)).await;
     let opened = opened.unwrap_or_else(|_| Err("no connection in time".to_string()));
     let route = opened.unwrap_or_else(|why| {
         let why = format!("cannot reach {authority}: {why}");
@@ -159,47 +161,10 @@ async fn reach(
 }
 
 /// Connects, and asks for the upgrade.
-async fn open(authority: &str, limits: Limits) -> Result<Route, String> {
-    let patience = Patience {
-        name: limits.total,
-        connect: limits.connect,
+async fn open(client: &Client, node: &PeerUrl, limits: Limits) -> Result<Route, String> {
+    let Some(upgraded) = client.upgrade(node, PATH, PROTOCOL, limits.connect).await? else {
+        return Ok(Route::Separate(Instant::now() + ASK_AGAIN));
     };
-    let stream = connect(authority, patience).await?;
-    let place = stream.peer_addr().ok();
-    match timeout(limits.connect, upgrade(authority, stream)).await {
-        Ok(route) => route,
-        Err(_) => {
-            if let Some(place) = place {
-                distrust(authority, place);
-            }
-            Err("it accepted the connection, but does not answer".to_string())
-        }
-    }
-}
-
-async fn upgrade(authority: &str, stream: TcpStream) -> Result<Route, String> {
-    stream.set_nodelay(true).map_err(|why| why.to_string())?;
-    let shaken = http1::handshake(TokioIo::new(stream)).await;
-    let (mut first, driver) = shaken.map_err(|why| why.to_string())?;
-    tokio::spawn(async move { drop(driver.with_upgrades().await) });
-    let mut request = Request::new(Empty::<Bytes>::new());
-    *request.uri_mut() = hyper::Uri::from_static(PATH);
-    let host = HeaderValue::from_str(authority).map_err(|why| why.to_string())?;
-    for (name, value) in [
-        (header::HOST, host),
-        (header::CONNECTION, HeaderValue::from_static("upgrade")),
-        (header::UPGRADE, HeaderValue::from_static(PROTOCOL)),
-    ] {
-        request.headers_mut().insert(name, value);
-    }
-    let answer = first.send_request(request).await;
-    let answer = answer.map_err(|why| why.to_string())?;
-    match answer.status() {
-        StatusCode::SWITCHING_PROTOCOLS => {}
-        StatusCode::NOT_FOUND => return Ok(Route::Separate(Instant::now() + ASK_AGAIN)),
-        status => return Err(format!("it answered {status}")),
-    }
-    let upgraded = hyper::upgrade::on(answer).await;
     let shaken = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .initial_stream_window_size(FORWARD_WINDOW_BYTES)
@@ -207,7 +172,7 @@ async fn upgrade(authority: &str, stream: TcpStream) -> Result<Route, String> {
         .keep_alive_interval(FORWARD_LIVE)
         .keep_alive_timeout(FORWARD_SILENCE)
         .keep_alive_while_idle(true)
-        .handshake(upgraded.map_err(|why| why.to_string())?)
+        .handshake(upgraded)
         .await;
     let (sender, driver) = shaken.map_err(|why| why.to_string())?;
     tokio::spawn(async move { drop(driver.await) });

@@ -1,6 +1,6 @@
 //! Answers that are too long for memory, read piece by piece.
 
-use super::{ClientError, Connection, Limits, build, late, read};
+use super::{Client, ClientError, Connection, Limits, build, late, read, unanswered};
 use crate::budget::Part;
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
@@ -25,17 +25,18 @@ pub struct ResponseStream {
 /// # Errors
 /// See [`ClientError`].
 pub async fn begin(
+    client: &Client,
     url: &str,
     headers: HeaderMap,
     limits: Limits,
 ) -> Result<Result<ResponseStream, super::Response>, ClientError> {
-    let (authority, request) = build(Method::GET, url, headers, Bytes::new())?;
+    let (node, request) = build(Method::GET, url, headers, Bytes::new())?;
     let end = Instant::now() + limits.total;
-    let (mut connection, _) = super::open(&authority, end, limits).await?;
+    let (mut connection, _) = super::open(client, &node, end, limits).await?;
+    let authority = node.authority;
     let sent = timeout(limits.total, connection.send_request(request)).await;
     let answer = sent.map_err(|_| late(&authority, limits))?;
-    let answer =
-        answer.map_err(|why| ClientError::Unknown(format!("no answer from {authority}: {why}")))?;
+    let answer = answer.map_err(|why| unanswered(&authority, &why))?;
     if answer.status() != StatusCode::OK {
         let refusal = timeout(
             limits.total,

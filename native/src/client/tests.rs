@@ -103,18 +103,10 @@ fn urls_are_read_strictly() {
         ("http://a:1", "a:1", "/"),
         ("http://[::1]:7/v1/kv?x=%20", "[::1]:7", "/v1/kv?x=%20"),
     ] {
-        let (a, p) = split(url).unwrap();
+        let (_, a, p) = split(url).unwrap();
         assert_eq!((a.as_str(), p.as_str()), (authority, path));
     }
-    for bad in [
-        "a:1",
-        "https://a:1",
-        "/x",
-        "ftp://a",
-        "http://",
-        "",
-        "127.0.0.1:7878",
-    ] {
+    for bad in ["a:1", "/x", "ftp://a", "http://", "", "127.0.0.1:7878"] {
         assert!(
             split(bad).unwrap_err().contains("http://host:port"),
             "{bad}"

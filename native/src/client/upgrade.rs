@@ -28,7 +28,7 @@ impl Client {
     ) -> Result<Option<Upgraded>, String> {
         let name = FORWARD;
         let stream = self.dial(url, Patience { name, connect }).await?;
-        let place = stream.peer_addr().ok();
+        let place = super::address(&stream);
         let ask = async {
             let (mut sender, driver) = http1::handshake(TokioIo::new(stream)).await?;
             tokio::spawn(driver.with_upgrades());

@@ -320,10 +320,13 @@ type Urls = BTreeMap<u64, PeerUrl>;
 /// the learned URLs that differ from the options.
 fn urls(dir: &DataDir, checked: &ValidOptions) -> Result<(Urls, Urls), NodeError> {
     let (mut urls, mut moved) = (checked.urls.clone(), Urls::new());
+    let tls = urls.values().any(|url| url.tls);
     for (id, text) in dir.addresses()? {
-        let url = PeerUrl::parse(&text).map_err(|why| {
+        let mut url = PeerUrl::parse(&text).map_err(|why| {
             NodeError::Data(format!("addresses.json cannot be used: node {id}: {why}"))
         })?;
+        // The cluster may have run without TLS before.
+        url.tls |= tls;
         match urls.get(&id) {
             Some(given) if *given != url => drop(moved.insert(id, url)),
             Some(_) => {}

@@ -28,7 +28,7 @@ const UNREACHED: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// This node is new, and no other node answers in time, or one of another cluster does.
-pub async fn ask(options: &NodeOptions) -> Result<Option<ClusterInfo>, NodeError> {
+pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<ClusterInfo>, NodeError> {
     if options.data.join("identity.json").exists() {
         return Ok(None);
     }
@@ -36,7 +36,7 @@ pub async fn ask(options: &NodeOptions) -> Result<Option<ClusterInfo>, NodeError
         let why = "--join names only this node: name nodes that are members of the cluster";
         return Err(NodeError::Options(vec![why.to_string()]));
     }
-    let (client, until) = (Client::default(), Instant::now() + JOIN);
+    let until = Instant::now() + JOIN;
     let mut logged = false;
     loop {
         // All at once: those that start at the same moment do not answer each other yet.
@@ -127,7 +127,7 @@ fn taken(options: &NodeOptions, status: &Status) -> Option<String> {
 /// # Errors
 /// It can never be a member with this id.
 pub async fn enter(options: NodeOptions, peers: &Peers, log: Logbook) -> Result<(), NodeError> {
-    let (client, mut said) = (Client::default(), BTreeMap::new());
+    let (client, mut said) = (&peers.client, BTreeMap::new());
     let change = MemberChange::Add {
         id: options.id,
         url: options.advertise.clone().unwrap_or_default(),
@@ -230,7 +230,12 @@ mod tests {
         let data = place.path().to_path_buf();
         let mut options = NodeOptions::new(4, data, ClusterId(1), Vec::new());
         options.join = vec![format!("http://{address}")];
-        assert_eq!(ask(&options).await.expect("nothing is wrong"), None);
+        assert_eq!(
+            ask(&options, &Client::default())
+                .await
+                .expect("nothing is wrong"),
+            None
+        );
         assert!(other.accept().is_err(), "nobody came");
     }
 }

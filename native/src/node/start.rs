@@ -2,11 +2,13 @@
 
 mod listeners;
 mod stop;
+mod warning;
 
 pub use listeners::listen;
 
 use crate::admission::REMOVED;
 use crate::api;
+use crate::client::Client;
 use crate::clock;
 use crate::error::NodeError;
 use crate::flusher::{Flusher, LogDisk};
@@ -65,7 +67,8 @@ impl Node {
     /// If the operating system cannot start a thread.
     pub fn start(mut options: NodeOptions, listener: TcpListener) -> Result<Node, NodeError> {
         let checked = options.check().map_err(NodeError::Options)?;
-        let listeners = listeners::open(&mut options, listener)?;
+        let tls = options.certificates(&checked)?;
+        let listeners = listeners::open(&mut options, listener, tls.as_ref())?;
         let listens: Vec<ListenUrl> = options.listen_urls().collect();
         let disk = Disk::open(&options, &checked)?;
         let drawn = || new_id().map_err(NodeError::Fenced);
@@ -73,10 +76,10 @@ impl Node {
         let snapshots_path = disk.dir.snapshots_path();
         let (log, lines) = Logbook::start(options.id);
         disk.say(&log);
-        for url in &listens {
-            warn_if_open(&log, url.address);
+        if let Some(tls) = &tls {
+            tls.follow(&log);
         }
-        let common = Common::new(&options, boot, log);
+        let common = Common::new(&options, boot, log, Client::of_node(tls));
         let status = constant_status(&options, &disk);
         let hello = disk.hello(&options, &checked, boot);
         let removed = disk.removed;
@@ -136,6 +139,13 @@ impl Node {
         let server = api::Server::new(&options, &checked, shared);
         let server = tokio::spawn(server.serve(listeners, common.log.clone()));
         let log = common.log;
+        let inbox = Arc::clone(&common.inbox);
+        tokio::spawn(warning::warn(
+            options.clone(),
+            inbox,
+            Arc::clone(&peers),
+            log.clone(),
+        ));
         let (refuse, refused) = oneshot::channel();
         let (join_peers, join_log) = (Arc::clone(&peers), log.clone());
         let enter = async move {
@@ -204,6 +214,7 @@ impl Node {
 
 /// What all parts of a node share.
 struct Common {
+    client: Client,
     inbox: Arc<Inbox>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
@@ -219,9 +230,10 @@ struct Storage {
 }
 
 impl Common {
-    fn new(options: &NodeOptions, boot: u64, log: Logbook) -> Common {
+    fn new(options: &NodeOptions, boot: u64, log: Logbook, client: Client) -> Common {
         let metrics = Arc::new(Metrics::default());
         Common {
+            client,
             inbox: Arc::new(Inbox::default()),
             observer: Arc::new(Observer::new(options.id, boot, Arc::clone(&metrics))),
             metrics,
@@ -245,6 +257,7 @@ impl Common {
             moved,
             flags: peers::flags(&checked.config),
             disks,
+            client: self.client.clone(),
             inbox: Arc::clone(&self.inbox),
             observer: Arc::clone(&self.observer),
             metrics: Arc::clone(&self.metrics),
@@ -349,14 +362,5 @@ fn constant_status(options: &NodeOptions, disk: &Disk) -> Status {
         founders: disk.identity.founders.clone(),
         removed: disk.removed,
         ..Status::default()
-    }
-}
-
-fn warn_if_open(log: &Logbook, address: SocketAddr) {
-    if !address.ip().is_loopback() {
-        log.line(format!(
-            "WARNING: other machines can reach {address}, and there is no authentication: anyone \
-             who reaches it can read and change everything"
-        ));
     }
 }

@@ -26,7 +26,7 @@ impl NodeOptions {
     pub fn listen_urls(&self) -> impl Iterator<Item = ListenUrl> {
         let own = ListenUrl {
             address: self.listen,
-            tls: false,
+            tls: self.listen_tls,
         };
         [own].into_iter().chain(self.etcd_listen.iter().copied())
     }

@@ -9,6 +9,7 @@ use super::greet::{REFUSED, read_hello, short};
 use super::queue::Outgoing;
 use super::{Link, Peers, level};
 use crate::client::connect::{self, Patience};
+use crate::client::{self, Stream};
 use crate::limits::{PEER_CONNECT, PEER_REFUSED_PAUSE, PEER_WRITE_BATCH};
 use crate::peer_url::PeerUrl;
 use futures_util::{SinkExt, StreamExt};
@@ -17,14 +18,13 @@ use raftwerk_core::{Span, Timing};
 use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PeerHello};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Bytes, Message as Ws};
 
-type Socket = WebSocketStream<TcpStream>;
+type Socket = WebSocketStream<Stream>;
 
 /// Precedes the reason that a peer gives for a refusal.
 const REFUSES: &str = "it refuses: ";
@@ -153,9 +153,9 @@ async fn open(
     // A name that takes longer to resolve is known at the next try.
     let name = PEER_CONNECT;
     let connect = patience;
-    let stream = connect::connect(authority, Patience { name, connect }).await;
+    let stream = peers.client.dial(url, Patience { name, connect }).await;
     let stream = stream.map_err(|why| End::Lost(format!("cannot connect: {why}")))?;
-    let place = stream.peer_addr();
+    let place = client::address(&stream);
     let greeted = timeout(patience, greet(peers, link, url, stream)).await;
     let greeted = greeted.unwrap_or_else(|_| Err(End::Lost("no greeting in time".to_string())));
     // This has no time limit, since it may take as long as this node's own disk.
@@ -163,7 +163,7 @@ async fn open(
         Ok(answer) => admit(peers, link, url, answer).await,
         Err(end) => Err(end),
     };
-    if let (Err(_), Ok(place)) = (&greeted, place) {
+    if let (Err(_), Some(place)) = (&greeted, place) {
         connect::distrust(authority, place);
     }
     greeted
@@ -206,11 +206,9 @@ async fn greet(
     peers: &Arc<Peers>,
     link: &Link,
     place: &PeerUrl,
-    stream: TcpStream,
+    stream: Stream,
 ) -> Result<Handshake, End> {
     let lost = |error: &dyn std::fmt::Display| End::Lost(format!("cannot connect: {error}"));
-    // Batches are flushed explicitly, so delaying them would gain nothing.
-    stream.set_nodelay(true).map_err(|error| lost(&error))?;
     let url = format!("ws://{}/v1/peer", place.authority);
     let config = WebSocketConfig::default()
         .max_message_size(Some(MAX_FRAME_BYTES))

@@ -34,7 +34,6 @@ const QUESTION: Duration = Duration::from_secs(2);
 
 /// Runs until the task is aborted. `join`: nodes that may know more than the peers do.
 pub(super) async fn seek(peers: Arc<Peers>, join: Vec<String>) {
-    let client = Client::default();
     let (mut lost, mut asked) = (BTreeSet::new(), 0);
     let (mut pause, mut due) = (SEEK_PAUSE, Instant::now());
     loop {
@@ -50,7 +49,7 @@ pub(super) async fn seek(peers: Arc<Peers>, join: Vec<String>) {
             let round = places.iter().cycle().skip(asked % places.len().max(1));
             let round = round.take(places.len().min(SEEK_ASKED)).cloned().collect();
             asked += SEEK_ASKED;
-            ask(&peers, &client, round, &lost).await;
+            ask(&peers, &peers.client, round, &lost).await;
             due = Instant::now() + pause;
             pause = (pause * 2).min(SEEK_LONGEST);
         }

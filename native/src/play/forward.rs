@@ -163,7 +163,7 @@ impl Forwarder {
         let (headers, body) = (request.headers.clone(), request.body.clone());
         let sent = async {
             if request.long {
-                let begun = begin(&url, headers, limits).await?;
+                let begun = begin(&self.client, &url, headers, limits).await?;
                 return Ok(begun.map_or_else(pass_back, pass_on));
             }
             let answer = self.client.request(method, &url, headers, body, limits);

@@ -82,7 +82,8 @@ pub(super) fn next(path: &Path) -> io::Result<Option<(PathBuf, PathBuf)>> {
     if leaving.exists() {
         // Everything in the directory is old, except these.
         let stays = |name: &String| {
-            [READY, "lock", "lost+found"].contains(&name.as_str()) || name.starts_with("before-")
+            [READY, "lock", "lost+found", "tls"].contains(&name.as_str())
+                || name.starts_with("before-")
         };
         return match names(path)?.into_iter().find(|name| !stays(name)) {
             Some(name) => step(path, &leaving, &name),

@@ -15,6 +15,7 @@ mod lock;
 mod manual;
 mod reference;
 mod running;
+mod tls;
 mod txn;
 mod watch;
 

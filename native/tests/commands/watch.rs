@@ -74,9 +74,14 @@ async fn watches_have_a_limit_leave_room_for_writes_and_end_with_their_clients()
     said(&fleet, &["put", "a", "1", "--timeout", "60"]);
     let url = format!("{}/v1/watch?key=a", fleet.url(1));
     let open = async || {
-        begin(&url, HeaderMap::new(), Limits::default())
-            .await
-            .unwrap()
+        begin(
+            &Default::default(),
+            &url,
+            HeaderMap::new(),
+            Limits::default(),
+        )
+        .await
+        .unwrap()
     };
     let mut watches = Vec::new();
     for _ in 0..32 {

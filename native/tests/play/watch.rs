@@ -10,7 +10,13 @@ async fn a_watch_ends_when_its_node_is_frozen_and_can_be_resumed() {
     let play = Play::start(place.path(), 1);
     play.said(&["put", "city", "Basel"]);
     let url = format!("{}/v1/watch?key=city", play.url);
-    let stream = begin(&url, HeaderMap::new(), Limits::default()).await;
+    let stream = begin(
+        &Default::default(),
+        &url,
+        HeaderMap::new(),
+        Limits::default(),
+    )
+    .await;
     let mut stream = stream.unwrap().unwrap();
     play.said(&["put", "city", "Bern"]);
     let read = async {

@@ -99,7 +99,7 @@ pub fn url(bytes: &[u8]) -> bool {
         return false;
     };
     assert!(!url.host().is_empty());
-    let again = format!("http://{}", url.authority);
+    let again = url.to_string();
     assert_eq!(PeerUrl::parse(&again), Ok(url));
     true
 }

@@ -48,6 +48,8 @@ pub struct Fold {
     last: u64,
     supervisor: bool,
     chaos: bool,
+    /// The warning of the node that serves the page, if it lacks TLS or users.
+    pub unguarded: String,
 }
 
 impl Fold {
@@ -139,9 +141,9 @@ impl Fold {
     /// Takes in one item of another node's stream, which that node passed on. Faults are asked for
     /// where the page comes from, so what others allow does not count.
     pub fn relayed(&mut self, now: u64, report: Report) {
-        let chaos = self.chaos;
+        let own = (self.chaos, std::mem::take(&mut self.unguarded));
         self.report(now, report);
-        self.chaos = chaos;
+        (self.chaos, self.unguarded) = own;
     }
 
     /// The stream of a node is gone.
@@ -181,7 +183,15 @@ impl Fold {
         let fresh = seen - offset < signed(OLD_NEWS);
         self.count(at, before, &report);
         match report.kind {
-            ReportKind::Hello { members, chaos, .. } => self.hello(&members, chaos),
+            ReportKind::Hello {
+                members,
+                chaos,
+                unguarded,
+                ..
+            } => {
+                self.unguarded = unguarded;
+                self.hello(&members, chaos);
+            }
             ReportKind::View(view) => {
                 if let Some(node) = self.nodes.get_mut(&id) {
                     node.view = Some(SharedView::new(*view, node.view.as_ref()));

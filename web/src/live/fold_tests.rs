@@ -91,6 +91,7 @@ fn nothing_known_is_drawn_unknown_and_old_news_carry_their_age() {
         cluster: "c".into(),
         members,
         chaos: true,
+        unguarded: String::new(),
     };
     fold.report(1_000, report(1, 7, 50, hello));
     fold.report(1_000, report(1, 7, 50, says(1, 1, Role::Follower)));
@@ -396,6 +397,7 @@ fn a_stream_that_was_passed_on_allows_no_faults_and_can_end() {
                 cluster: String::new(),
                 members: vec![(1, String::new()), (2, String::new())],
                 chaos,
+                unguarded: String::new(),
             },
         )
     };

@@ -1,6 +1,7 @@
 //! The file of `--config`: TOML, with the names of the flags as keys.
 
 use super::{CONFIG, Settings, Source};
+use clap::ValueHint;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Read;
@@ -49,13 +50,14 @@ fn set(settings: &mut Settings, name: &str, value: &Value, file: &Path) -> Resul
             "unknown setting {name:?}; `raftwerk help node` lists the flags"
         ));
     };
+    let is_path = setting.flag.get_value_hint() == ValueHint::AnyPath;
     let text = match value {
         Value::String(text) if text.is_empty() => return Err(format!("{name} is empty")),
-        // A node must find the same directory, from whichever folder it is started.
-        Value::String(data) if name == "data" => file.with_file_name("").join(data).into(),
+        // A node must find the same files, from whichever folder it is started.
+        Value::String(path) if is_path => file.with_file_name("").join(path).into(),
         Value::String(text) => text.into(),
         // The number 0x10 would become the digits 16, which name another cluster.
-        _ if name == "data" || name == "cluster" => {
+        _ if is_path || name == "cluster" => {
             return Err(format!("{name} must be a text in quotes"));
         }
         Value::Integer(number) => number.to_string().into(),

@@ -176,7 +176,7 @@ fn a_host_and_a_port_are_enough() {
         assert_eq!(endpoints.urls(), [url]);
         assert_eq!(complete(url), url);
     }
-    for bad in [" ", "ftp://a:1", "https://a:1", "http://a:1/v1", "a b"] {
+    for bad in [" ", "ftp://a:1", "http://a:1/v1", "a b"] {
         assert!(Endpoints::new(&[bad.to_string()], 1).is_err(), "{bad}");
     }
 }

@@ -9,14 +9,22 @@ const FORM: &str = "it must look like 127.0.0.1:7001, localhost:7001 or :7001";
 
 /// The value of `--listen`. Its host name is resolved later, since that may take long.
 #[derive(Clone, Debug)]
-pub struct Listen(String);
+pub struct Listen {
+    address: String,
+    tls: bool,
+}
 
 impl FromStr for Listen {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Listen, String> {
         let text = text.trim().trim_end_matches('/');
-        let text = text.strip_prefix("http://").unwrap_or(text);
+        let (tls, text) = match text.split_once("://") {
+            None => (false, text),
+            Some(("http", rest)) => (false, rest),
+            Some(("https", rest)) => (true, rest),
+            Some(_) => return Err("its protocol must be http:// or https://".to_string()),
+        };
         // Without a host only this machine can connect: opening a node is a deliberate step.
         let full = match text.strip_prefix(':') {
             Some(port) => format!("127.0.0.1:{port}"),
@@ -24,7 +32,7 @@ impl FromStr for Listen {
         };
         let port = full.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
         match port {
-            Some(Ok(_)) => Ok(Listen(full)),
+            Some(Ok(_)) => Ok(Listen { address: full, tls }),
             _ => Err(format!("it has no valid port; {FORM}")),
         }
     }
@@ -32,13 +40,17 @@ impl FromStr for Listen {
 
 impl From<SocketAddr> for Listen {
     fn from(address: SocketAddr) -> Listen {
-        Listen(address.to_string())
+        Listen {
+            address: address.to_string(),
+            tls: false,
+        }
     }
 }
 
 impl Display for Listen {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        let scheme = if self.tls { "https://" } else { "" };
+        write!(f, "{scheme}{}", self.address)
     }
 }
 
@@ -49,8 +61,8 @@ impl Listen {
     /// # Errors
     /// What is wrong, and what it must look like.
     pub fn resolve(&self, flag: &str) -> Result<ListenUrl, String> {
-        let wrong = |why: &dyn Display| format!("{flag} {}: {why}; {FORM}", self.0);
-        let found = self.0.to_socket_addrs();
+        let wrong = |why: &dyn Display| format!("{flag} {self}: {why}; {FORM}");
+        let found = self.address.to_socket_addrs();
         let mut addresses: Vec<SocketAddr> = found.map_err(|why| wrong(&why))?.collect();
         addresses.sort_by_key(SocketAddr::is_ipv6);
         let own = |address: &&SocketAddr| TcpListener::bind((address.ip(), 0)).is_ok();
@@ -58,7 +70,7 @@ impl Listen {
         let address = *first.ok_or_else(|| wrong(&"it has no address"))?;
         Ok(ListenUrl {
             address,
-            tls: false,
+            tls: self.tls,
         })
     }
 }

@@ -8,10 +8,11 @@ use crate::open_files::Shares;
 use crate::stage::Stage;
 use axum::Router;
 use axum::routing::put;
+use hyper_util::rt::TokioIo;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
@@ -32,7 +33,7 @@ async fn server(knows_the_path: bool) -> (String, Arc<AtomicUsize>) {
                 tokio::spawn(connection(
                     stream,
                     place,
-                    Door { nodes: true },
+                    Door::OPEN,
                     routes.clone(),
                     None,
                     stages.clone(),

@@ -3,8 +3,11 @@
 use crate::api::door::Door;
 use crate::api::listener::Listener;
 use crate::error::NodeError;
-use crate::options::NodeOptions;
+use crate::options::{ListenUrl, NodeOptions};
+use crate::tls::Tls;
+use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
 
 /// Listens on the node's own address, before anything else is touched.
 ///
@@ -15,14 +18,36 @@ pub fn listen(address: SocketAddr) -> Result<TcpListener, NodeError> {
 }
 
 /// The node's own socket, then those of `--etcd-listen`. Notes in the options which ports they got.
-pub fn open(options: &mut NodeOptions, own: TcpListener) -> Result<Vec<Listener>, NodeError> {
+pub fn open(
+    options: &mut NodeOptions,
+    own: TcpListener,
+    tls: Option<&Arc<Tls>>,
+) -> Result<Vec<Listener>, NodeError> {
+    let door = |nodes, urls: &[ListenUrl]| Door {
+        nodes,
+        plain: urls.iter().any(|url| !url.tls),
+        tls: tls.filter(|_| urls.iter().any(|url| url.tls)).cloned(),
+    };
     let (socket, address) = adopt(own)?;
     options.listen = address;
-    let mut all = vec![(socket, Door { nodes: true })];
-    for url in &mut options.etcd_listen {
-        let (socket, address) = adopt(bind(url.address, "--etcd-listen")?)?;
-        url.address = address;
-        all.push((socket, Door { nodes: false }));
+    let own = ListenUrl {
+        address,
+        tls: options.listen_tls,
+    };
+    let mut all = vec![(socket, door(true, &[own]))];
+    // An address that is given with both protocols has one socket.
+    let mut sockets = BTreeMap::<_, Vec<_>>::new();
+    for url in &options.etcd_listen {
+        sockets.entry(url.address).or_default().push(*url);
+    }
+    for (given, urls) in sockets {
+        let (socket, address) = adopt(bind(given, "--etcd-listen")?)?;
+        let same = options
+            .etcd_listen
+            .iter_mut()
+            .filter(|url| url.address == given);
+        same.for_each(|url| url.address = address);
+        all.push((socket, door(false, &urls)));
     }
     Ok(all)
 }

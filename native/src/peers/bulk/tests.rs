@@ -29,6 +29,7 @@ pub(in crate::peers) fn rig() -> Rig {
     let (metrics, inbox) = (Arc::new(Metrics::default()), Arc::new(Inbox::default()));
     let url = PeerUrl::parse("http://127.0.0.1:1").expect("good");
     let peers = Arc::new(Peers::new(Parts {
+        client: crate::client::Client::default(),
         hello: PeerHello {
             cluster: CLUSTER,
             node,

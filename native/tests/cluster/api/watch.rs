@@ -17,7 +17,13 @@ struct Watch(ResponseStream, EventReader, VecDeque<WatchEvent>);
 impl Watch {
     async fn open(rig: &Rig, node: u64, query: &str) -> Watch {
         let url = format!("{}/v1/watch?{query}", rig.url(node));
-        let stream = begin(&url, HeaderMap::new(), Limits::default()).await;
+        let stream = begin(
+            &Default::default(),
+            &url,
+            HeaderMap::new(),
+            Limits::default(),
+        )
+        .await;
         let mut stream = stream.expect("answers").expect("accepts");
         stream.allow_silence(BOUND);
         Watch(stream, EventReader::default(), VecDeque::new())

@@ -26,6 +26,7 @@ pub fn reports() -> Samples {
         cluster: "4d".to_string(),
         members: vec![(1, "http://127.0.0.1:7001".to_string())],
         chaos: true,
+        unguarded: String::new(),
     };
     let view = NodeView {
         id: 1,

@@ -89,6 +89,7 @@ pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
     };
     let url = PeerUrl::parse("http://127.0.0.1:1").expect("good");
     let peers = Arc::new(Peers::new(crate::peers::Parts {
+        client: crate::client::Client::default(),
         hello,
         timing: config.timing,
         urls: BTreeMap::from([(1, url)]),

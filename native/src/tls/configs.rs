@@ -1,0 +1,149 @@
+//! Turns certificates into the configurations of rustls.
+
+use super::files::{Files, at};
+use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, authority, provider};
+use std::sync::Arc;
+use tokio_rustls::rustls::pki_types::{CertificateRevocationListDer, UnixTime};
+use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::server::danger::ClientCertVerifier;
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
+
+/// Only gRPC is served over HTTP/2, and only its clients offer nothing else.
+const CLIENT_PROTOCOLS: [&[u8]; 3] = [b"http/1.1", b"h2", b"http/1.0"];
+
+type Revoked = [CertificateRevocationListDer<'static>];
+
+/// Everything that a node needs for handshakes. It is replaced as a whole, and with it go the
+/// sessions that a revoked client could resume.
+#[derive(Debug)]
+pub struct Configs {
+    /// For connections of clients.
+    pub clients: Arc<ServerConfig>,
+    /// For connections between nodes, if they use TLS.
+    pub nodes: Option<NodeConfigs>,
+    pub(super) files: Files,
+}
+
+/// Both sides of a connection between nodes.
+#[derive(Debug)]
+pub struct NodeConfigs {
+    pub accept: Arc<ServerConfig>,
+    pub dial: Arc<ClientConfig>,
+}
+
+impl Configs {
+    pub(super) fn read(sources: &Sources) -> Result<Configs, String> {
+        let (given, mut files) = (&sources.given, Files::default());
+        let revoked = given
+            .client_crl
+            .as_ref()
+            .map(|path| files.revocations(path));
+        let revoked = revoked.transpose()?.unwrap_or_default();
+        let identity = match (&given.tls_cert, &given.tls_key) {
+            (Some(cert), Some(key)) => files.identity(cert, key)?,
+            _ => node_identity(sources, &mut files)?,
+        };
+        let verifier = match &given.client_ca {
+            None => WebPkiClientVerifier::no_client_auth(),
+            Some(path) => {
+                let mut verifier = WebPkiClientVerifier::builder_with_provider(
+                    files.authorities(path)?,
+                    provider(),
+                );
+                if !given.require_client_cert {
+                    verifier = verifier.allow_unauthenticated();
+                }
+                let verifier = verifier.with_crls(revoked.clone()).build();
+                verifier.map_err(|why| at(path, why))?
+            }
+        };
+        let nodes = sources
+            .nodes
+            .then(|| between_nodes(sources, &mut files, &revoked));
+        Ok(Configs {
+            clients: accepting(identity, verifier, &CLIENT_PROTOCOLS),
+            nodes: nodes.transpose()?,
+            files,
+        })
+    }
+}
+
+/// The configuration of a command; `None`: it trusts no authority.
+///
+/// # Errors
+/// Which file cannot be used, and why.
+pub fn client_config(given: &ClientTlsOptions) -> Result<Option<Arc<ClientConfig>>, String> {
+    let (Some(ca), mut files) = (&given.cacert, Files::default()) else {
+        return Ok(None);
+    };
+    let identity = match (&given.cert, &given.cert_key) {
+        (Some(cert), Some(key)) => Some(files.identity(cert, key)?),
+        _ => None,
+    };
+    Ok(Some(Arc::new(dialing(identity, files.authorities(ca)?))))
+}
+
+fn node_identity(sources: &Sources, files: &mut Files) -> Result<Arc<CertifiedKey>, String> {
+    match (&sources.given.peer_cert, &sources.given.peer_key) {
+        (Some(cert), Some(key)) => files.identity(cert, key),
+        _ => authority::issue(files, &sources.folder, &sources.hosts),
+    }
+}
+
+fn between_nodes(
+    sources: &Sources,
+    files: &mut Files,
+    revoked: &Revoked,
+) -> Result<NodeConfigs, String> {
+    let own = sources.folder.join(authority::CERTIFICATE);
+    let ca = sources.given.peer_ca.as_ref().unwrap_or(&own);
+    let (identity, roots) = (node_identity(sources, files)?, files.authorities(ca)?);
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
+    let alone = verifier.clone().build().map_err(|why| at(ca, why))?;
+    // Otherwise the mistake would show only when a connection breaks, maybe weeks later.
+    alone
+        .verify_client_cert(&identity.cert[0], &identity.cert[1..], UnixTime::now())
+        .map_err(|why| {
+            at(
+                ca,
+                format!("it rejects this node's own certificate ({why})"),
+            )
+        })?;
+    // Where one authority signs for both, a revoked client must not come back as a node.
+    let verifier = verifier
+        .with_crls(revoked.to_vec())
+        .allow_unknown_revocation_status();
+    let verifier = verifier.build().map_err(|why| at(ca, why))?;
+    let mut dial = dialing(Some(Arc::clone(&identity)), roots);
+    dial.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
+    Ok(NodeConfigs {
+        accept: accepting(identity, verifier, &[NODE_PROTOCOL]),
+        dial: Arc::new(dial),
+    })
+}
+
+fn accepting(
+    identity: Arc<CertifiedKey>,
+    verifier: Arc<dyn ClientCertVerifier>,
+    protocols: &[&[u8]],
+) -> Arc<ServerConfig> {
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .expect("ring has ciphers for TLS 1.2 and 1.3")
+        .with_client_cert_verifier(verifier)
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
+    config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
+    Arc::new(config)
+}
+
+fn dialing(identity: Option<Arc<CertifiedKey>>, roots: Arc<RootCertStore>) -> ClientConfig {
+    let config = ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .expect("ring has ciphers for TLS 1.2 and 1.3")
+        .with_root_certificates(roots);
+    match identity.map(SingleCertAndKey::from) {
+        Some(identity) => config.with_client_cert_resolver(Arc::new(identity)),
+        None => config.with_no_client_auth(),
+    }
+}

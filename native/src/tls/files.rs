@@ -1,0 +1,127 @@
+//! Reads certificates, keys and revocation lists, and notices when their files change.
+
+use super::provider;
+use sha2::{Digest, Sha256};
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor as verify;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{
+    CertificateDer, CertificateRevocationListDer, PrivateKeyDer, UnixTime,
+};
+use tokio_rustls::rustls::server::ParsedCertificate;
+use tokio_rustls::rustls::sign::CertifiedKey;
+use tokio_rustls::rustls::{CertificateError, Error, RootCertStore};
+
+/// Longest file, in bytes.
+const FILE_BYTES: u64 = 4 << 20;
+
+/// The files that were read, each with the hash of its content. Times of change would not do: tools
+/// that copy files keep them.
+#[derive(Debug, Default)]
+pub struct Files(Vec<(PathBuf, [u8; 32])>);
+
+impl Files {
+    pub fn are_unchanged(&self) -> bool {
+        let mut again = Files::default();
+        self.0.iter().all(|(path, _)| again.read(path).is_ok()) && again.0 == self.0
+    }
+
+    /// A chain of certificates with its key.
+    pub fn identity(&mut self, cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, String> {
+        let chain = self.certificates(cert)?;
+        check_dates(&chain[0]).map_err(|why| at(cert, why))?;
+        match CertifiedKey::from_der(chain, self.key(key)?, &provider()) {
+            Ok(identity) => Ok(Arc::new(identity)),
+            Err(Error::InconsistentKeys(_)) => {
+                Err(at(key, format!("it is not the key of {}", cert.display())))
+            }
+            Err(why) => Err(at(key, why)),
+        }
+    }
+
+    pub fn key(&mut self, path: &Path) -> Result<PrivateKeyDer<'static>, String> {
+        let keys = pem(&self.read(path)?);
+        let key = keys.and_then(|keys| keys.into_iter().next());
+        key.ok_or_else(|| {
+            at(
+                path,
+                "it must hold a private key as PEM, without a password",
+            )
+        })
+    }
+
+    pub fn authorities(&mut self, path: &Path) -> Result<Arc<RootCertStore>, String> {
+        let mut roots = RootCertStore::empty();
+        for certificate in self.certificates(path)? {
+            roots.add(certificate).map_err(|why| at(path, why))?;
+        }
+        Ok(Arc::new(roots))
+    }
+
+    pub fn revocations(
+        &mut self,
+        path: &Path,
+    ) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
+        let bytes = self.read(path)?;
+        let lists: Vec<CertificateRevocationListDer> =
+            pem(&bytes).unwrap_or_else(|| vec![bytes.into()]);
+        for list in &lists {
+            webpki::OwnedCertRevocationList::from_der(list).map_err(|why| {
+                at(
+                    path,
+                    format!("it must hold revocation lists of version 2 ({why})"),
+                )
+            })?;
+        }
+        Ok(lists)
+    }
+
+    fn certificates(&mut self, path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+        pem(&self.read(path)?).ok_or_else(|| at(path, "it must hold certificates as PEM"))
+    }
+
+    fn read(&mut self, path: &Path) -> Result<Vec<u8>, String> {
+        // A pipe would block, and could not be read a second time.
+        let found = path.metadata().map_err(|why| at(path, why))?;
+        if !found.is_file() || found.len() > FILE_BYTES {
+            return Err(at(
+                path,
+                format!("it must be a file of at most {FILE_BYTES} bytes"),
+            ));
+        }
+        let bytes = std::fs::read(path).map_err(|why| at(path, why))?;
+        self.0
+            .push((path.to_path_buf(), Sha256::digest(&bytes).into()));
+        Ok(bytes)
+    }
+}
+
+/// An error about a file.
+pub fn at(path: &Path, why: impl Display) -> String {
+    format!("{} cannot be used: {why}", path.display())
+}
+
+/// All sections of one kind; `None`: there is none, or one is damaged.
+fn pem<T: PemObject>(bytes: &[u8]) -> Option<Vec<T>> {
+    // The parser would silently skip a section behind a byte order mark or an indentation.
+    let text = String::from_utf8_lossy(bytes).replace('\u{feff}', "");
+    let text = text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+    let all: Result<Vec<T>, _> = T::pem_slice_iter(text.as_bytes()).collect();
+    all.ok().filter(|all| !all.is_empty())
+}
+
+/// rustls checks the dates before it looks for the authority, so none is needed here.
+fn check_dates(certificate: &CertificateDer) -> Result<(), String> {
+    use CertificateError::{ExpiredContext, NotValidYetContext};
+    let parsed = ParsedCertificate::try_from(certificate);
+    let parsed = parsed.map_err(|why| format!("it must be X.509 of version 3 ({why})"))?;
+    match verify(&parsed, &RootCertStore::empty(), &[], UnixTime::now(), &[]) {
+        Err(Error::InvalidCertificate(ExpiredContext { .. })) => Err("it has expired".into()),
+        Err(Error::InvalidCertificate(NotValidYetContext { .. })) => {
+            Err("it is not valid yet".into())
+        }
+        _ => Ok(()),
+    }
+}

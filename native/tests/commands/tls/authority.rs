@@ -1,0 +1,76 @@
+//! An operator's own certificate authority, which writes its files to a folder.
+
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
+    IsCa, KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber, date_time_ymd,
+};
+use std::path::{Path, PathBuf};
+
+pub struct Authority {
+    folder: PathBuf,
+    issuer: CertifiedIssuer<'static, KeyPair>,
+}
+
+impl Authority {
+    /// Writes `NAME.pem`.
+    pub fn new(folder: &Path, name: &str) -> Authority {
+        let mut params = params(name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        let made = Authority {
+            folder: folder.into(),
+            issuer,
+        };
+        made.write(name, "pem", made.issuer.pem());
+        made
+    }
+
+    /// Writes `NAME.pem` and `NAME.key`.
+    pub fn sign(&self, name: &str) {
+        self.sign_until(name, 4000);
+    }
+
+    pub fn sign_until(&self, name: &str, year: i32) {
+        let (mut params, key) = (params(name), KeyPair::generate().unwrap());
+        params.not_after = date_time_ymd(year, 1, 1);
+        self.write(
+            name,
+            "pem",
+            params.signed_by(&key, &self.issuer).unwrap().pem(),
+        );
+        self.write(name, "key", key.serialize_pem());
+    }
+
+    /// Writes `revoked.pem`.
+    pub fn revoke(&self, name: &str) {
+        let list = CertificateRevocationListParams {
+            this_update: date_time_ymd(2000, 1, 1),
+            next_update: date_time_ymd(4000, 1, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: vec![RevokedCertParams {
+                serial_number: SerialNumber::from_slice(name.as_bytes()),
+                revocation_time: date_time_ymd(2000, 1, 1),
+                reason_code: None,
+                invalidity_date: None,
+            }],
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        self.write(
+            "revoked",
+            "pem",
+            list.signed_by(&self.issuer).unwrap().pem().unwrap(),
+        );
+    }
+
+    fn write(&self, name: &str, kind: &str, text: String) {
+        std::fs::write(self.folder.join(format!("{name}.{kind}")), text).unwrap();
+    }
+}
+
+fn params(name: &str) -> CertificateParams {
+    let mut params = CertificateParams::new(["127.0.0.1".to_string()]).unwrap();
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.serial_number = Some(SerialNumber::from_slice(name.as_bytes()));
+    params
+}
