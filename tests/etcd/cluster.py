@@ -1,0 +1,174 @@
+"""Clusters of Raftwerk or of etcd: processes on free ports of the loopback interface."""
+
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+
+from client import Client, eventually
+
+# etcd's default. A shorter one would let a loaded machine depose leaders.
+ELECTION_MS = 1000
+
+
+class Node(Client):
+    """A process, and a client of it."""
+
+    def __init__(self, cluster, number):
+        super().__init__(cluster.free_port())
+        self.number, self.process, self.command = number, None, None
+        self.url = f"http://127.0.0.1:{self.port}"
+        self.peer_url = cluster.peer_url(self)
+        self.data = cluster.folder / str(number)
+        cluster.cleanup.callback(shutil.rmtree, self.data, ignore_errors=True)
+        cluster.cleanup.callback(self.kill)
+
+    def start(self):
+        log = self.data.with_suffix(".log")
+        with log.open("a") as output:
+            # No environment: both programs would take flags and proxies from it.
+            self.process = subprocess.Popen(
+                self.command, stdin=subprocess.PIPE, stdout=output, stderr=output, env={}
+            )
+
+        def listens():
+            assert self.process.poll() is None, log.read_text()
+            return socket.create_connection(("127.0.0.1", self.port))
+
+        eventually(listens).close()
+        self.reconnect()
+
+    def kill(self):
+        if self.process:
+            self.process.kill()
+            self.process.communicate()
+
+    def freeze(self):
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitpid(self.process.pid, os.WUNTRACED)
+
+    def thaw(self):
+        self.process.send_signal(signal.SIGCONT)
+
+    def member_id(self):
+        return self.Status().header.member_id
+
+
+def roles(nodes):
+    """Waits until these nodes agree on a leader among them; returns it first, then the others."""
+
+    def agreed():
+        statuses = [node.Status() for node in nodes]
+        for node, own in zip(nodes, statuses):
+            if all(status.leader == own.header.member_id for status in statuses):
+                return [node, *(other for other in nodes if other is not node)]
+
+    return eventually(agreed)
+
+
+class Cluster:
+    """A subclass has the flags of its program; its SETTINGS name those that tests may set."""
+
+    def __init__(self, program, folder, cleanup, size, settings):
+        self.program, self.folder, self.cleanup = shutil.which(program), folder, cleanup
+        assert self.program, f"there is no program {program}"
+        self.settings = [self.SETTINGS[name].format(value) for name, value in settings.items()]
+        self.nodes = [Node(self, number + 1) for number in range(size)]
+        for node in self.nodes:
+            self.launch(node, joins=False)
+        for node in roles(self.nodes):
+            eventually(node.revision)
+
+    def launch(self, node, joins):
+        members = ",".join(f"{member.number}={member.peer_url}" for member in self.nodes)
+        node.command = [self.program, *self.flags(node, members, joins), *self.settings]
+        node.start()
+
+    def free_port(self):
+        holder = self.cleanup.enter_context(socket.socket())
+        holder.bind(("127.0.0.1", 0))
+        port = holder.getsockname()[1]
+        # Linux lets a node listen beside this socket, which keeps the port ours while it is down.
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if sys.platform != "linux":
+            holder.close()
+        return port
+
+    def unused_url(self):
+        return f"http://127.0.0.1:{self.free_port()}"
+
+    def add_learner(self):
+        node = Node(self, "learner")
+        node.number = self.nodes[0].MemberAdd(peerURLs=[node.peer_url], isLearner=True).member.ID
+        self.nodes.append(node)
+        self.launch(node, joins=True)
+        return node
+
+
+class Raftwerk(Cluster):
+    SETTINGS = dict(
+        quota="--quota-bytes={}",
+        token_seconds="--token-seconds={}",
+        snapshot_entries="--snapshot-entries={}",
+    )
+
+    TLS = [
+        "--etcd-listen={url}",
+        "--tls-cert={pem}",
+        "--tls-key={pem}",
+        "--client-ca={ca}",
+        "--require-client-cert",
+    ]
+
+    def peer_url(self, node):
+        return node.url
+
+    def flags(self, node, members, joins):
+        return [
+            "node",
+            f"--id={node.number}",
+            f"--data={node.data}",
+            f"--listen=127.0.0.1:{node.port}",
+            f"--advertise={node.url}",
+            f"--cluster={self.nodes[0].port:x}",
+            f"--join={self.nodes[0].url}" if joins else f"--initial-cluster={members}",
+            f"--election-ms-min={ELECTION_MS}",
+            "--disk-reserve=0",
+            "--exit-with-parent",
+        ]
+
+
+class Etcd(Cluster):
+    SETTINGS = dict(
+        quota="--quota-backend-bytes={}",
+        token_seconds="--auth-token-ttl={}",
+        snapshot_entries="--snapshot-count={}",
+    )
+
+    TLS = [
+        "--listen-client-urls={url},{node.url}",
+        "--cert-file={pem}",
+        "--key-file={pem}",
+        "--trusted-ca-file={ca}",
+        "--client-cert-auth",
+    ]
+
+    def peer_url(self, node):
+        return self.unused_url()
+
+    def flags(self, node, members, joins):
+        return [
+            f"--name={node.number}",
+            f"--data-dir={node.data}",
+            f"--listen-client-urls={node.url}",
+            f"--advertise-client-urls={node.url}",
+            f"--listen-peer-urls={node.peer_url}",
+            f"--initial-advertise-peer-urls={node.peer_url}",
+            f"--initial-cluster={members}",
+            f"--initial-cluster-state={'existing' if joins else 'new'}",
+            f"--election-timeout={ELECTION_MS}",
+            "--experimental-watch-progress-notify-interval=5s",
+            "--bcrypt-cost=4",
+        ]
