@@ -3,6 +3,8 @@
 //! Everything is a plain atomic number: counting costs a few nanoseconds and never waits. The
 //! loop sets the gauges after each turn.
 
+mod etcd;
+
 use raftwerk_core::Body;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -54,6 +56,9 @@ const SINGLE: &[Single] = &[
     ("suspect", false, "1 while the node is recovering what its log lost.", |m| &m.suspect),
     ("disk_low", false, "1 while the disk is full and the reserve is in use.", |m| &m.low),
     ("peers_connected", false, "Peers with an open connection.", |m| &m.connected),
+    ("members", false, "Voters and learners of the cluster.", |m| &m.members),
+    ("alarms", false, "Alarms of the cluster that are not disarmed.", |m| &m.alarms),
+    ("leader_changes_total", true, "Terms whose leader this node has seen.", |m| &m.leaders),
     ("observers", false, "Subscribers of the observe stream.", |m| &m.observers),
     ("watches", false, "Open watches of keys.", |m| &m.watches),
     ("proposals_total", true, "Proposals accepted into the log.", |m| &m.proposals),
@@ -154,6 +159,14 @@ pub struct Metrics {
     pub not_taken: AtomicU64,
     /// Snapshots of a leader that took the log's place.
     pub installed: AtomicU64,
+    /// Voters and learners.
+    pub members: AtomicU64,
+    /// Alarms that are not disarmed.
+    pub alarms: AtomicU64,
+    leaders: AtomicU64,
+    leader_term: AtomicU64,
+    puts: AtomicU64,
+    deletes: AtomicU64,
     writes: AtomicU64,
     sync_micros: AtomicU64,
     sync_counts: [AtomicU64; SYNC_BOUNDS.len() + 1],
@@ -168,6 +181,13 @@ impl Metrics {
         self.sync_counts[bucket.unwrap_or(SYNC_BOUNDS.len())].fetch_add(1, Relaxed);
         self.sync_micros.fetch_add(micros, Relaxed);
         self.writes.fetch_add(writes as u64, Relaxed);
+    }
+
+    /// Counts the leader of a term once, however often contact with it is lost.
+    pub fn count_leader(&self, term: u64) {
+        if self.leader_term.swap(term, Relaxed) != term {
+            self.leaders.fetch_add(1, Relaxed);
+        }
     }
 
     /// Counts one HTTP answer.
@@ -193,7 +213,7 @@ impl Metrics {
             );
         }
         self.calls.render(&mut text);
-        self.render_syncs(&mut text, node);
+        self.render_syncs(&mut text, node, "raftwerk_log_sync_seconds");
         self.render_messages(&mut text, node);
         self.render_http(&mut text, node);
         text
@@ -234,8 +254,7 @@ impl Metrics {
         }
     }
 
-    fn render_syncs(&self, text: &mut String, node: u64) {
-        let name = "raftwerk_log_sync_seconds";
+    fn render_syncs(&self, text: &mut String, node: u64, name: &str) {
         let _ = writeln!(
             text,
             "# HELP {name} Time to write and sync one batch of the log."
@@ -264,35 +283,4 @@ fn seconds(micros: u64) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_text_is_what_prometheus_reads() {
-        let metrics = Metrics::default();
-        metrics.synced(Duration::from_micros(300), 4);
-        metrics.synced(Duration::from_secs(9), 1);
-        metrics.answered(503);
-        metrics.sent.count(&Body::ReadIndex { request: 1 });
-        let text = metrics.render(7);
-        for line in [
-            "raftwerk_term{node=\"7\"} 0",
-            "raftwerk_log_writes_total{node=\"7\"} 5",
-            "raftwerk_log_sync_seconds_bucket{node=\"7\",le=\"0.000250\"} 0",
-            "raftwerk_log_sync_seconds_bucket{node=\"7\",le=\"0.000500\"} 1",
-            "raftwerk_log_sync_seconds_bucket{node=\"7\",le=\"+Inf\"} 2",
-            "raftwerk_log_sync_seconds_sum{node=\"7\"} 9.000300",
-            "raftwerk_messages_sent_total{node=\"7\",kind=\"ReadIndex\"} 1",
-            "raftwerk_http_requests_total{node=\"7\",status=\"503\"} 1",
-        ] {
-            assert!(text.lines().any(|found| found == line), "{line} in\n{text}");
-        }
-        for line in text.lines().filter(|line| !line.starts_with('#')) {
-            let (name, value) = line.rsplit_once(' ').expect("two words");
-            assert!(
-                name.starts_with("raftwerk_") && value.parse::<f64>().is_ok(),
-                "{line}"
-            );
-        }
-    }
-}
+mod tests;

@@ -91,7 +91,10 @@ pub async fn readyz(State(server): State<Arc<Server>>, request: Request<Body>) -
 
 /// `GET /metrics`.
 pub async fn metrics(State(server): State<Arc<Server>>) -> Response<Body> {
-    text(server.metrics.render(server.id))
+    let (metrics, alarms) = (&server.metrics, server.settings().alarms.len());
+    metrics.alarms.store(alarms as u64, Relaxed);
+    let etcd = metrics.render_etcd(server.id, &server.etcd_version, server.quota_bytes);
+    text(metrics.render(server.id) + &etcd)
 }
 
 fn silent() -> Trouble {

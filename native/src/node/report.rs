@@ -72,8 +72,10 @@ pub fn gauges(metrics: &Metrics, raft: &Raft, store: &Store, waiting: usize) {
     let learner = view
         .membership()
         .is_some_and(|now| now.members.learners.contains(&view.id()));
+    let members = view.membership().map_or(0, |now| now.members.all().len());
     for (gauge, value) in [
         (&metrics.role, role),
+        (&metrics.members, members as u64),
         (&metrics.term, view.term().0),
         (&metrics.leader, view.leader().map_or(0, |node| node.0)),
         (&metrics.last, view.last().index.0),

@@ -63,8 +63,12 @@ impl EventLoop {
                 EntryBody::Noop => continue,
             };
             self.watches.prepare(&self.store, entry.id.index.0, bytes);
+            let revision = self.store.revision();
             let answer = self.store.apply(entry.id.index.0, 0, bytes);
             self.watches.note(&self.store);
+            if self.store.revision() > revision {
+                self.parts.metrics.count_changes(&answer);
+            }
             if let Answer::LeaseGranted { lease, .. } = answer {
                 let granted = self.store.lease(lease).into_iter();
                 granted.for_each(|lease| self.deadlines.start(lease, clock::now()));

@@ -125,6 +125,9 @@ impl EventLoop {
         });
         let me = self.parts.raft.view().id();
         self.sent.forget();
+        if id.is_some() {
+            self.parts.metrics.count_leader(term.0);
+        }
         if id != Some(me) {
             self.parts.peers.end_streams();
         }
