@@ -10,6 +10,8 @@
 //! | `/v1/sessions`, `/v1/sessions/{id}` | `sessions` |
 //! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `status` |
 //! | `/v1/cluster/members`, `/v1/cluster/members/{id}`, `/v1/cluster/transfer` | `members` |
+//! | `/v1/tokens`, `/v1/access`          | `users`    |
+//! | `/poll`                             | `crate::poll` |
 //! | `/v1/observe`                       | `observe`  |
 //! | `/v1/past`                          | `past`     |
 //! | `/v1/chaos`                         | `chaos`    |
@@ -20,12 +22,14 @@
 //!
 //! Guarantees: every error is `application/problem+json`; every wait and every body has a limit;
 //! whatever needs the leader follows one rule (`forward`); pages of other servers are refused
-//! (`crate::guard`).
+//! (`crate::guard`); a new route under `/v1/` is for root only (`checks`).
 
 mod alarms;
 mod backup;
 mod chaos;
+mod checks;
 pub(crate) mod connection;
+mod cors;
 pub(crate) mod door;
 mod errands;
 pub(crate) mod etcd;
@@ -50,6 +54,7 @@ mod socket;
 mod status;
 mod txn;
 mod unread;
+pub(crate) mod users;
 mod watch;
 pub(crate) mod websocket;
 
@@ -57,6 +62,7 @@ pub(crate) mod websocket;
 #[doc(hidden)]
 pub use kv::session;
 
+use crate::access::{Caller, Logins};
 use crate::budget::{ANSWERS, Part};
 use crate::client::{Client, line::Line};
 use crate::errands::Errands;
@@ -70,7 +76,7 @@ use crate::observe::Observer;
 use crate::open_files::Shares;
 use crate::options::{NodeOptions, PageFn, ValidOptions};
 use crate::peer_url::PeerUrl;
-use crate::peers::{Peers, level};
+use crate::peers::Peers;
 use crate::problem::Trouble;
 use crate::stage::{Stage, Stages, reached};
 use axum::Router;
@@ -122,6 +128,7 @@ pub struct Server {
     guard: Guard,
     /// The warning of a node that is open to other machines: without users, and with them.
     unguarded: [Option<String>; 2],
+    logins: Logins,
     inbox: Arc<Inbox>,
     peers: Arc<Peers>,
     observer: Arc<Observer>,
@@ -161,6 +168,8 @@ fn table() -> Vec<(&'static str, MethodRouter<Arc<Server>>)> {
         ("/v1/backup", get(backup::backup)),
         ("/v1/sessions", post(sessions::open)),
         ("/v1/sessions/{id}", delete(sessions::close)),
+        ("/v1/tokens", post(users::token)),
+        ("/v1/access", get(users::list).post(users::change)),
         ("/v1/cluster", get(status::cluster)),
         ("/v1/cluster/members", members),
         ("/v1/cluster/members/{id}", delete(members::remove)),
@@ -218,6 +227,7 @@ impl Server {
             page: options.page,
             guard,
             unguarded: [false, true].map(|users| options.unguarded(users)),
+            logins: Logins::new(options.token_seconds),
             inbox,
             peers,
             observer,
@@ -244,7 +254,7 @@ impl Server {
     }
 
     fn routes(server: Arc<Server>) -> Router {
-        let mut routes = Router::new();
+        let mut routes = crate::poll::routes();
         for (path, route) in table() {
             routes = routes.route(path, route);
         }
@@ -282,6 +292,7 @@ impl Server {
 
 /// A request with its body, ready to be answered here or forwarded.
 struct ApiCall {
+    caller: Caller,
     method: Method,
     /// Path and query as they came.
     target: String,
@@ -302,6 +313,7 @@ impl ApiCall {
             .map_or("/", |target| target.as_str())
             .to_string();
         Ok(ApiCall {
+            caller: parts.extensions.get().cloned().unwrap_or_default(),
             method: parts.method,
             target,
             headers: parts.headers,
@@ -358,13 +370,14 @@ async fn peer(State(server): State<Arc<Server>>, headers: HeaderMap, upgrade: Up
     let upgrade = upgrade
         .max_message_size(MAX_FRAME_BYTES)
         .max_frame_size(MAX_FRAME_BYTES);
+    let peers = Arc::clone(&server.peers);
     let mut response = upgrade.on_upgrade(async move |socket| {
         tokio::select! {
             () = crate::peers::accept::serve(&server.peers, headers, socket) => {}
             () = reached(server.stages.clone(), Stage::Over) => {}
         }
     });
-    level::add_level(response.headers_mut());
+    peers.add_level(response.headers_mut());
     Ok(response)
 }
 

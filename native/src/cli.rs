@@ -4,6 +4,7 @@
 //! that is unknown (`output::Kind` has the details). With `--json` there is exactly one JSON value
 //! on standard output, even if the command fails. Commands that keep running print one on each line.
 
+mod access;
 mod backup;
 mod bench;
 mod config;
@@ -124,6 +125,9 @@ enum Verb {
         #[command(subcommand)]
         what: member::What,
     },
+    /// Show or change users and roles.
+    #[command(after_help = access::HELP)]
+    Access(access::AccessFlags),
     /// Show what a node's data directory holds and what is damaged, without changing it.
     ///
     /// Stop the node first: data that a running node is writing may look incomplete, and the output
@@ -182,6 +186,9 @@ struct ClientFlags {
     /// Time limit for the command, in seconds. A request that did nothing is repeated until then.
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = 1..=600)]
     timeout: i64,
+    /// Log in; other people on this machine can see a flag [env: RAFTWERK_USER]
+    #[arg(long = "user", value_name = "NAME:PASSWORD")]
+    login: Option<String>,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -256,6 +263,13 @@ pub fn main() -> ExitCode {
             let (reach, order) = what.split();
             let kind = order.as_ref().map_or(Kind::Question, |_| Kind::Change);
             ask(&reach, kind, async |to| member::member(to, order).await)
+        }
+        Verb::Access(flags) => {
+            let change = flags.change.as_ref();
+            let kind = change.map_or(Kind::Question, |_| Kind::Change);
+            ask(&flags.reach, kind, async |to| {
+                access::access(to, change).await
+            })
         }
         Verb::Transfer { to: node, reach } => ask(&reach, Kind::Change, async |to| {
             member::transfer(to, node).await
@@ -370,7 +384,8 @@ fn answer<T>(
     reach: &ClientFlags,
     work: impl AsyncFnOnce(&Endpoints) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let endpoints = reach.connect()?;
+    let mut endpoints = reach.connect()?;
+    endpoints.credentials = access::credentials(reach.login.as_deref())?;
     runtime(Builder::new_current_thread())
         .map_err(|why| Failure::new("runtime", why))?
         .block_on(work(&endpoints))

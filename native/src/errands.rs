@@ -42,6 +42,9 @@ pub struct Errand {
     /// Its time begins again.
     #[prost(bool, tag = "4")]
     pub renew: bool,
+    /// A client without a user asks for it. The sender may not know yet that users are enabled.
+    #[prost(bool, tag = "5")]
+    pub anonymous: bool,
 }
 
 /// How an errand has ended.

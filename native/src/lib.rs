@@ -63,6 +63,7 @@ pub mod api;
 pub mod cli;
 pub mod node;
 pub mod play;
+mod poll;
 
 pub use error::NodeError;
 pub use node::run;

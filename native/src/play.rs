@@ -3,7 +3,8 @@
 //!
 //! The supervisor is not a node. It starts the nodes, serves the page, forwards requests to a
 //! running node, relays the observe streams of the nodes, and carries out the faults that a person
-//! asks for. So any node may be killed while the page stays. It listens on loopback only.
+//! asks for. So any node may be killed while the page stays. It listens on loopback only,
+//! except for the poll (`--share`).
 //!
 //! Reading order: this file (start and end), `folder` and `ports` (what is kept), `process` and
 //! `fleet` (the processes), `server` (routes), `forward`, `board`, `relay`, `pages`, `chaos`,
@@ -40,7 +41,7 @@ use fleet::{Fleet, FleetError, Launch};
 use folder::Folder;
 use std::fmt::Write as _;
 use std::io::Write as _;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -62,6 +63,10 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, flags.port)).await;
     let listener = listener.map_err(|why| taken(flags.port, &why))?;
     let port = listener.local_addr().map_err(|why| why.to_string())?.port();
+    let shared = match flags.share {
+        Some(address) => Some(share(address).await?),
+        None => None,
+    };
     let folder = Folder::open(&flags.data)?;
     let (cluster, new) = folder.cluster(flags.nodes)?;
     let client = Client::default();
@@ -81,8 +86,25 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     let routes = server::routes(&board, &client);
     let (stage, stages) = tokio::sync::watch::channel(Stage::default());
     let listeners = vec![(listener, Door::OPEN)];
-    let mut serving = tokio::spawn(listener::serve(listeners, routes, None, stages));
+    let mut serving = tokio::spawn(listener::serve(listeners, routes, None, stages.clone()));
     say(&describe(&fleet, &folder, port, new));
+    if let Some((listener, address)) = shared {
+        let routes = server::shared_routes(&board, &client, address.ip());
+        let door = Door {
+            nodes: false,
+            ..Door::OPEN
+        };
+        tokio::spawn(listener::serve(
+            vec![(listener, door)],
+            routes,
+            None,
+            stages,
+        ));
+        say(&format!(
+            "The poll is at http://{address}/poll\nWARNING: that address has no TLS. Unless users are \
+             enabled, whoever reaches it can change all keys and users."
+        ));
+    }
     if let Some(warning) = few_files {
         say(&warning);
     }
@@ -101,6 +123,14 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
         let _ = tokio::time::timeout(PASS_ON, serving).await;
     }
     failed.map_or(Ok(()), Err)
+}
+
+/// Listens at the address of `--share`, whose port may be 0.
+async fn share(address: SocketAddr) -> Result<(TcpListener, SocketAddr), String> {
+    let failed = |why| format!("cannot listen on {address}: {why}. Choose another --share");
+    let listener = TcpListener::bind(address).await.map_err(failed)?;
+    let bound = listener.local_addr().map_err(failed)?;
+    Ok((listener, bound))
 }
 
 fn launch(folder: &Folder, cluster: &Cluster) -> Result<Launch, String> {

@@ -5,10 +5,11 @@
 //! a new field needs a feature level (`peers::level`).
 
 use crate::access::Access;
-use raftwerk_kv::Store;
+use raftwerk_kv::{Command, Request, Store, TRANSACTION_VERSION};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use tokio::sync::watch;
 
 /// The settings of a cluster.
@@ -91,6 +92,10 @@ impl Settings {
 #[derive(Debug, Default)]
 pub struct LocalSettings {
     applied: watch::Sender<Arc<Settings>>,
+    /// Their revision, to be read without a lock.
+    revision: AtomicU64,
+    /// The newest revision with users enabled that was applied, logged, or named by a peer; 0: none.
+    guarded: AtomicU64,
 }
 
 impl LocalSettings {
@@ -100,14 +105,52 @@ impl LocalSettings {
         Arc::clone(&self.applied.borrow())
     }
 
-    /// For the loop, before it answers anything from this store.
-    pub fn publish(&self, store: &Store) {
-        let known = self.applied.borrow().revision;
-        if store
-            .settings()
-            .is_some_and(|(revision, _)| *revision > known)
+    /// Reports when they change.
+    #[must_use]
+    pub fn changes(&self) -> watch::Receiver<Arc<Settings>> {
+        self.applied.subscribe()
+    }
+
+    /// Whether users are enabled in these settings, or in newer ones. It is all that a request costs
+    /// while they are not.
+    #[must_use]
+    pub fn may_need_users(&self) -> bool {
+        self.revision.load(SeqCst).max(1) <= self.guarded.load(SeqCst)
+    }
+
+    /// Whether there are newer settings with users enabled.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        self.revision.load(SeqCst) < self.guarded.load(SeqCst)
+    }
+
+    /// Notes that users are enabled at a revision.
+    pub fn note_guarded(&self, revision: u64) {
+        self.guarded.fetch_max(revision, SeqCst);
+    }
+
+    /// Notes a request in the log. After a start, it may be long before it is applied again.
+    pub fn note_logged(&self, request: &[u8]) {
+        if Request::version_of(request) > TRANSACTION_VERSION
+            && let Ok(request) = Request::decode(request)
+            && let Command::SetSettings { expect, value } = request.command
+            && Settings::read(0, &value).access.enabled
         {
-            self.applied.send_replace(Arc::new(Settings::of(store)));
+            self.note_guarded(expect.saturating_add(1));
         }
+    }
+
+    /// Before anything is answered from this store.
+    pub fn publish(&self, store: &Store) {
+        let revision = store.settings().map_or(0, |(revision, _)| *revision);
+        if revision <= self.revision.load(SeqCst) {
+            return;
+        }
+        let settings = Settings::of(store);
+        if settings.access.enabled {
+            self.note_guarded(revision);
+        }
+        self.applied.send_replace(Arc::new(settings));
+        self.revision.store(revision, SeqCst);
     }
 }

@@ -175,6 +175,12 @@ impl Watcher {
         Arc::clone(&self.wake).notified_owned()
     }
 
+    /// The keys that it watches.
+    #[must_use]
+    pub fn keys(&self) -> &raftwerk_kv::Keys {
+        &self.watch.keys
+    }
+
     /// The revision up to which all events were returned, as of the last read.
     #[must_use]
     pub fn progress(&self) -> u64 {

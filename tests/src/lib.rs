@@ -18,7 +18,7 @@ mod wait;
 pub use browser::{Browser, ConsoleLine, Viewport};
 pub use files::{FileServer, Flaw};
 pub use process::{Process, Signal};
-pub use server::{Raftwerk, binary, free_port};
+pub use server::{Raftwerk, binary, cluster, free_port};
 pub use wait::{BOUND, until, until_true};
 
 use std::path::{Path, PathBuf};

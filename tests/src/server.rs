@@ -86,3 +86,30 @@ fn spawn(args: &[String], folder: &Path, start: u32) -> Result<Process> {
     command.args(args).current_dir(root());
     Process::start(command, &folder.join(format!("output-{start}.log")))
 }
+
+/// Three processes of `raftwerk node`, and their ports.
+pub fn cluster() -> Result<(Vec<Raftwerk>, Vec<u16>)> {
+    let ports = (0..3).map(|_| free_port()).collect::<Result<Vec<u16>>>()?;
+    let url = |(at, port): (usize, &u16)| format!("{}=http://127.0.0.1:{port}", at + 1);
+    let members: Vec<String> = ports.iter().enumerate().map(url).collect();
+    let members = members.join(",");
+    let start = |(at, port): (usize, &u16)| {
+        let (id, listen) = ((at + 1).to_string(), format!("127.0.0.1:{port}"));
+        Raftwerk::start(&[
+            "node",
+            "--id",
+            &id,
+            "--data",
+            "{dir}/data",
+            "--listen",
+            &listen,
+            "--cluster",
+            "beef",
+            "--initial-cluster",
+            &members,
+            "--enable-chaos",
+        ])
+    };
+    let nodes = ports.iter().enumerate().map(start).collect::<Result<_>>()?;
+    Ok((nodes, ports))
+}

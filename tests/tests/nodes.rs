@@ -1,34 +1,7 @@
 //! A cluster without a supervisor: the page of any node shows all of them, and breaks them.
 
 use anyhow::{Context, Result};
-use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port};
-
-/// Three processes of `raftwerk node`.
-fn cluster() -> Result<(Vec<Raftwerk>, Vec<u16>)> {
-    let ports = (0..3).map(|_| free_port()).collect::<Result<Vec<u16>>>()?;
-    let url = |(at, port): (usize, &u16)| format!("{}=http://127.0.0.1:{port}", at + 1);
-    let members: Vec<String> = ports.iter().enumerate().map(url).collect();
-    let members = members.join(",");
-    let start = |(at, port): (usize, &u16)| {
-        let (id, listen) = ((at + 1).to_string(), format!("127.0.0.1:{port}"));
-        Raftwerk::start(&[
-            "node",
-            "--id",
-            &id,
-            "--data",
-            "{dir}/data",
-            "--listen",
-            &listen,
-            "--cluster",
-            "beef",
-            "--initial-cluster",
-            &members,
-            "--enable-chaos",
-        ])
-    };
-    let nodes = ports.iter().enumerate().map(start).collect::<Result<_>>()?;
-    Ok((nodes, ports))
-}
+use raftwerk_tests::{Browser, Viewport, artifact, cluster};
 
 /// A link to the playground opens it even on a page that a node serves.
 #[tokio::test]

@@ -44,7 +44,7 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
     let query = Query::parse(call.query(), &["read", "prefix"])?;
     let path = own_path(&query, "a backup")?;
     let place = place()?;
-    let found = match server.read(&call, path, inbox::Query::All).await? {
+    let found = match server.read_checked(&call, path, inbox::Query::All).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(response),
     };

@@ -4,6 +4,7 @@
 //! play` can crash or freeze processes. With `?everywhere=true` the node forwards a fault to the
 //! nodes concerned, so that the page of any node can break the whole cluster.
 
+use super::checks::proxy_headers;
 use super::query::Query;
 use super::{Answer, ApiCall, Server, numbers};
 use crate::client::{Client, Limits};
@@ -28,7 +29,7 @@ pub async fn chaos(State(server): State<Arc<Server>>, request: Request<Body>) ->
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let fault: Chaos = numbers::read(&call.body).map_err(|error| Trouble::bad_fault(&error))?;
     if Query::parse(call.query(), &["everywhere"])?.flag("everywhere")? {
-        server.spread(&fault, &call.body).await?;
+        server.spread(&fault, &call).await?;
     } else {
         server.carry_out(&fault)?;
     }
@@ -91,7 +92,7 @@ impl Server {
     }
 
     /// Injects a fault into all nodes that it concerns.
-    async fn spread(&self, fault: &Chaos, body: &Bytes) -> Result<(), Trouble> {
+    async fn spread(&self, fault: &Chaos, call: &ApiCall) -> Result<(), Trouble> {
         let only = match fault {
             Chaos::Cut { from, to } | Chaos::Restore { from, to } => {
                 self.known(&[*from, *to])?;
@@ -111,7 +112,8 @@ impl Server {
         let mut asked = JoinSet::new();
         for (id, url) in self.known_nodes() {
             if id != self.id && concerns(id) {
-                asked.spawn(pass_on(self.client.clone(), id, url, body.clone()));
+                let (headers, body) = (proxy_headers(&call.headers), call.body.clone());
+                asked.spawn(pass_on(self.client.clone(), id, url, headers, body));
             }
         }
         let mut missing: Vec<String> = asked.join_all().await.into_iter().flatten().collect();
@@ -138,15 +140,22 @@ impl Server {
 }
 
 /// Forwards a fault to another node. Returns why that failed, if it did.
-async fn pass_on(client: Client, node: u64, url: String, body: Bytes) -> Option<String> {
+async fn pass_on(
+    client: Client,
+    node: u64,
+    url: String,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Option<String> {
     let url = format!("{url}/v1/chaos");
     let limits = Limits {
         connect: CHAOS_PASSED_ON,
         total: CHAOS_PASSED_ON,
         ..Limits::default()
     };
-    let none = HeaderMap::new();
-    let answer = client.request(Method::POST, &url, none, body, limits).await;
+    let answer = client
+        .request(Method::POST, &url, headers, body, limits)
+        .await;
     match answer {
         Ok(answer) if answer.status.is_success() => None,
         Ok(answer) => {

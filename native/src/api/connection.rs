@@ -152,6 +152,7 @@ pub async fn connection(
                 return;
             }
             let service = etcd::Connection {
+                remote: Arc::clone(&context.remote),
                 server,
                 seat: Arc::clone(&seat),
             };

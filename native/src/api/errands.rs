@@ -2,6 +2,7 @@
 
 use super::forward::{Attempt, CONNECT, Rule, meaning, overtaken, unreachable};
 use super::{Server, closed};
+use crate::access::Caller;
 use crate::client::ClientError;
 use crate::errands::{self, Errand, Reply};
 use crate::inbox::Query;
@@ -25,16 +26,23 @@ impl Server {
     /// # Errors
     /// What happened instead, and whether the write may still happen.
     pub async fn execute(&self, command: Command) -> Result<Answer, Trouble> {
-        let applied = self.submit(Request::from(command).encode().into()).await?;
+        let applied = self
+            .submit(Request::from(command).encode().into(), false)
+            .await?;
         self.catch_up().await;
         Ok(applied.answer)
     }
 
     /// Puts an encoded request into the log, at most once.
-    pub(super) async fn submit(&self, request: Payload) -> Result<AppliedWrite, Trouble> {
+    pub(super) async fn submit(
+        &self,
+        request: Payload,
+        anonymous: bool,
+    ) -> Result<AppliedWrite, Trouble> {
         let until = Instant::now() + REQUEST;
         let here = || self.propose(request.clone(), until);
-        let there = |leader, term, until| self.propose_at(leader, term, until, request.clone());
+        let there =
+            |leader, term, until| self.propose_at(leader, term, until, request.clone(), anonymous);
         self.by_rule(Rule::ONCE, here, there).await
     }
 
@@ -45,6 +53,7 @@ impl Server {
         term: u64,
         until: Instant,
         request: Payload,
+        anonymous: bool,
     ) -> Attempt<AppliedWrite> {
         let command = Bytes::from_owner(request);
         let sent = self.send(
@@ -53,6 +62,7 @@ impl Server {
             until,
             Errand {
                 command,
+                anonymous,
                 ..Errand::default()
             },
         );
@@ -166,6 +176,11 @@ impl Server {
     /// An attempt at this node's core.
     async fn run(&self, errand: Errand) -> Attempt<Reply> {
         let until = Instant::now() + REQUEST;
+        if errand.anonymous
+            && let Err(error) = self.authorize(&Caller::Anonymous, |_| Ok(()))
+        {
+            return Attempt::Answered(Err(error.into()));
+        }
         if errand.command.is_empty() {
             return Box::pin(self.count_lease(errand, until)).await;
         }

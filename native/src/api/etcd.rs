@@ -4,6 +4,7 @@
 //! `methods` lists what is served; the messages are made from `native/proto`. Every method reaches
 //! the store through [`Call`].
 
+mod auth;
 mod cluster;
 mod errors;
 pub(super) mod gateway;
@@ -27,11 +28,13 @@ pub(super) use profile::Profile;
 
 use super::places::Seat;
 use super::{Server, forward};
+use crate::access::Caller;
 use crate::grpc::{self, Head, Messages, Status};
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
 use crate::limits::{AGAIN, ETCD_PATIENCE, LIST_MAX};
 use crate::problem::Trouble;
+use crate::tls::Remote;
 use crate::watches::{WatchRefusal, Watcher};
 use proto::etcdserverpb as pb;
 use raftwerk_kv::{Answer, Command, Compacted, Detail, Keys, Range, RangeResult};
@@ -48,12 +51,14 @@ pub(super) const VERSION: &str = "3.5.21";
 pub(super) struct Connection {
     pub server: Arc<Server>,
     pub seat: Arc<Seat>,
+    pub remote: Arc<Remote>,
 }
 
 impl grpc::Service for Connection {
     fn call(&self, head: Head, requests: Messages) -> Messages {
         let server = Arc::clone(&self.server);
-        methods::run(Call { server, head }, requests)
+        let remote = Some(Arc::clone(&self.remote));
+        methods::run(Call::new(server, head, remote), requests)
     }
 
     fn set_busy(&self, busy: bool) {
@@ -66,9 +71,21 @@ impl grpc::Service for Connection {
 struct Call {
     server: Arc<Server>,
     head: Head,
+    /// Its certificate may name a user. `None` in the gateway, where etcd ignores that name, too.
+    remote: Option<Arc<Remote>>,
+    caller: Caller,
 }
 
 impl Call {
+    fn new(server: Arc<Server>, head: Head, remote: Option<Arc<Remote>>) -> Call {
+        Call {
+            server,
+            head,
+            remote,
+            caller: Caller::Anonymous,
+        }
+    }
+
     /// The header of a response.
     fn header(&self, revision: u64) -> Option<pb::ResponseHeader> {
         Some(pb::ResponseHeader {
@@ -103,10 +120,14 @@ impl Call {
     /// Executes a command. What the store refuses is an error.
     async fn write(&self, command: Command) -> Result<Answer, Status> {
         command.validate()?;
+        self.server
+            .check_command::<Status>(&self.caller, &command)
+            .await?;
         let request: raftwerk_core::Payload =
             Request::from(command).encode_with(Detail::Revisions).into();
         self.server.check_alarms(&request).await?;
-        let applied = self.patiently(|| self.server.submit(request.clone()));
+        let anonymous = self.caller.is_anonymous();
+        let applied = self.patiently(|| self.server.submit(request.clone(), anonymous));
         match applied.await?.answer {
             Answer::Refused(error) => Err(error.into()),
             answer => Ok(answer),
@@ -115,12 +136,15 @@ impl Call {
 
     /// A copy of the store; if `fresh`, it has every write that ended before this call.
     async fn store(&self, fresh: bool) -> Result<Store, Status> {
-        self.patiently(|| self.server.store(fresh)).await
+        let store = self.patiently(|| self.server.store(fresh)).await?;
+        self.check_again()?;
+        Ok(store)
     }
 
     /// Reads keys. Returns them behind the revision of the store.
     async fn range(&self, range: Range, fresh: bool) -> Result<(u64, RangeResult), Status> {
         let store = self.store(fresh).await?;
+        self.may_read(&range.keys)?;
         let revision = store.revision();
         let count = || {
             let count_only = true;
@@ -144,6 +168,9 @@ impl Call {
         }
         transaction.validate()?;
         let store = self.store(fresh).await?;
+        self.server.authorize(&self.caller, |rights| {
+            rights.transaction(&transaction, &store)
+        })?;
         Ok(spawn_blocking(move || store.look(transaction)).await??)
     }
 
@@ -153,6 +180,7 @@ impl Call {
         watch: Watch,
         from_now: bool,
     ) -> Result<(u64, Result<Watcher, Compacted>), Status> {
+        self.may_read(&watch.keys)?;
         let query = Query::Watch { watch, from_now };
         let found = self
             .patiently(|| self.server.read_here(false, query.clone()))

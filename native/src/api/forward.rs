@@ -164,9 +164,15 @@ impl Server {
             if self.peers.level(leader) < Some(crate::errands::LEVEL) {
                 return Box::pin(self.forward(call, leader, term, until)).await;
             }
-            self.propose_at(leader, term, until, command.clone())
-                .await
-                .map(ServedBy::ThisNode)
+            self.propose_at(
+                leader,
+                term,
+                until,
+                command.clone(),
+                call.caller.is_anonymous(),
+            )
+            .await
+            .map(ServedBy::ThisNode)
         };
         self.by_rule(Rule::of(call), here, there).await
     }
@@ -361,7 +367,7 @@ impl Server {
             return Attempt::NotExecuted(Trouble::no_leader());
         };
         self.metrics.forwarded.fetch_add(1, Relaxed);
-        let mut headers = HeaderMap::new();
+        let mut headers = super::checks::proxy_headers(&call.headers);
         let mark = HeaderName::from_static(HEADER_FORWARDED);
         headers.insert(mark, HeaderValue::from(self.id));
         for name in [HEADER_SESSION, HEADER_SEQUENCE] {

@@ -7,6 +7,7 @@ use super::forward::ServedBy;
 use super::query::{self, Query, bytes};
 use super::txn::refused;
 use super::{Answer, ApiCall, Server, json_in, leases, room, stamped};
+use crate::access::Right;
 use crate::budget::Part;
 use crate::inbox;
 use crate::inbox::answer::{AppliedWrite, QueryResult};
@@ -49,7 +50,7 @@ pub async fn get(State(server): State<Arc<Server>>, request: Request<Body>) -> A
             ..Range::of(Keys::One(key))
         }),
     };
-    let found = match server.read(&call, path, what).await? {
+    let found = match server.read_checked(&call, path, what).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(conditions::tagged(&call.headers, response)),
     };
@@ -110,7 +111,7 @@ pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> 
             ..Range::of(Keys::prefix(&prefix).after(after.as_deref()))
         }),
     };
-    let found = match server.read(&call, path, what).await? {
+    let found = match server.read_checked(&call, path, what).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(response),
     };
@@ -218,7 +219,14 @@ async fn change(server: &Server, mut call: ApiCall, command: Command, prev: bool
         } => Some(!matches!(expect, Expect::Revision(0) | Expect::Absent)),
         _ => None,
     };
-    let session = session(&call.headers)?;
+    server
+        .check_command::<Trouble>(&call.caller, &command)
+        .await?;
+    if prev {
+        let key = checked_key(&call)?;
+        server.authorize(&call.caller, |rights| rights.key(Right::Read, &key))?;
+    }
+    let session = server.session_of(&call)?;
     // Sessions keep answers and leaders pass them on, so they hold no more than the client gets.
     let detail = match session {
         _ if !prev => Detail::Revisions,

@@ -1,28 +1,46 @@
 //! The one layer around all routes: checks every request, limits how many are in progress, and adds
 //! the headers that every answer has.
 
-use super::{Server, connection::is_reserved_for, kv::conditions};
+use super::{Server, connection::is_reserved_for, cors, kv::conditions};
+use crate::access::supervisor;
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderName, HeaderValue, Request, Response, header};
+use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::IntoResponse;
 use raftwerk_wire::client::HEADER_NODE;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
+/// Makes a browser ask for a password.
+const BASIC: &str = r#"Basic realm="Raftwerk", charset="UTF-8""#;
+
 /// See the module.
 pub async fn layer(
     State(server): State<Arc<Server>>,
-    request: Request<Body>,
+    mut request: Request<Body>,
     next: Next,
 ) -> Response<Body> {
     let api = request.uri().path().starts_with("/v1/");
+    let sibling = server.take_sibling_origin(&mut request);
+    // A program in a page that brings a token does not want the browser to ask for a password.
+    let shown = request.headers().get(header::AUTHORIZATION);
+    let has_token = shown.is_some_and(|shown| shown.as_bytes().starts_with(b"Bearer"));
     let checked = server.guard.check(request.method(), request.headers());
     let mut response = match checked.and_then(|()| conditions::check(&request)) {
         Err(trouble) => trouble.into_response(),
+        Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => Response::default(),
         Ok(()) => match server.turnstile(&request).try_acquire() {
+            Ok(_permit)
+                if server.peers.settings.may_need_users()
+                    || supervisor::has_sent(request.headers()) =>
+            {
+                match Box::pin(server.admit(request)).await {
+                    Ok(request) => next.run(request).await,
+                    Err(trouble) => trouble.into_response(),
+                }
+            }
             Ok(_permit) => next.run(request).await,
             Err(_) => {
                 let why = "this node has too many requests in progress. Nothing was done; try \
@@ -31,7 +49,16 @@ pub async fn layer(
             }
         },
     };
+    if response.status() == StatusCode::UNAUTHORIZED {
+        let scheme = HeaderValue::from_static(if has_token { "Bearer" } else { BASIC });
+        response
+            .headers_mut()
+            .insert(header::WWW_AUTHENTICATE, scheme);
+    }
     let headers = response.headers_mut();
+    if let Some(origin) = sibling {
+        cors::allow(origin, headers);
+    }
     // An answer of the leader already names the leader.
     headers
         .entry(HeaderName::from_static(HEADER_NODE))

@@ -65,7 +65,10 @@ pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> 
 
 /// Only the leader counts the time of leases.
 async fn ask_leader(server: &Server, call: &ApiCall, what: Query) -> Answer {
-    let found = match server.read(call, Some(ReadPath::Leader), what).await? {
+    let found = match server
+        .read_checked(call, Some(ReadPath::Leader), what)
+        .await?
+    {
         ServedBy::Leader(response) => return Ok(response),
         ServedBy::ThisNode(found) => found,
     };
@@ -97,7 +100,11 @@ async fn ask_leader(server: &Server, call: &ApiCall, what: Query) -> Answer {
 pub async fn revoke(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let leases = vec![id(&call)?];
-    let command = raftwerk_kv::Request::from(Command::RevokeLeases { leases }).encode();
+    let command = Command::RevokeLeases { leases };
+    server
+        .check_command::<Trouble>(&call.caller, &command)
+        .await?;
+    let command = raftwerk_kv::Request::from(command).encode();
     match server.write(&call, command.into()).await? {
         ServedBy::Leader(response) => Ok(response),
         ServedBy::ThisNode((Stored::LeasesRevoked { count: 1, .. }, _)) => {

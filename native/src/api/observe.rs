@@ -9,12 +9,14 @@ use super::query::Query;
 use super::relay::{Place, relay};
 use super::websocket::{self, GOING, TOO_SLOW, TRY_AGAIN, Upgrade, hang_up};
 use super::{Answer, Server, closed};
+use crate::access::Caller;
 use crate::inbox::Urgent;
 use crate::limits::{HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_WRITE};
 use crate::observe::{After, Observer, Subscription};
 use crate::problem::Trouble;
 use axum::extract::ws::{Message as Ws, WebSocket};
-use axum::extract::{RawQuery, State};
+use axum::extract::{Extension, RawQuery, State};
+use axum::http::HeaderMap;
 use futures_util::SinkExt;
 use raftwerk_wire::observe::{Report, ReportKind};
 use std::sync::Arc;
@@ -28,8 +30,11 @@ const PROTOCOL: u32 = 3;
 pub async fn observe(
     State(server): State<Arc<Server>>,
     RawQuery(query): RawQuery,
+    caller: Option<Extension<Caller>>,
+    headers: HeaderMap,
     upgrade: Upgrade,
 ) -> Answer {
+    let Extension(caller) = caller.unwrap_or_default();
     let upgrade = websocket::open(upgrade)?;
     let query = Query::parse(query.as_deref().unwrap_or(""), &["after", "boot", "node"])?;
     let place = match (query.number("boot")?, query.number("after")?) {
@@ -42,7 +47,7 @@ pub async fn observe(
         }
     };
     if let Some(node) = query.number("node")?.filter(|node| *node != server.id) {
-        return relay(server, node, place, upgrade).await;
+        return relay(server, node, place, &headers, upgrade).await;
     }
     // Numbers of an earlier run mean nothing in this one.
     let own = place.0.filter(|(boot, _)| *boot == server.observer.boot());
@@ -53,6 +58,7 @@ pub async fn observe(
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let end = tokio::select! {
             end = stream(&server, &mut socket, after) => end,
+            () = server.no_longer_root(&caller) => Err(Some((GOING, "this needs the role root"))),
             () = closed(&server) => Err(Some((GOING, "the node is stopping"))),
         };
         hang_up(&mut socket, end.err().flatten()).await;

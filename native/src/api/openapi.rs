@@ -5,6 +5,7 @@
 //! two WebSockets are only in that page, since OpenAPI cannot describe them.
 
 use super::Server;
+use super::users::{AccessChange, AccessList, Login, Token};
 use crate::options::MAX_NODE_ID;
 use Form::{
     Any, Bytes, Cursor, Events, Flag, Key, Node, Number, OneOf, Positive, Signed, Star, Tag, Text,
@@ -41,12 +42,15 @@ const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
 /// The types of all bodies; types inside them follow.
 #[derive(OpenApi)]
 #[openapi(components(schemas(
+    AccessChange,
+    AccessList,
     Chaos,
     LeaseDetails,
     LeaseList,
     LeaseTime,
     ClusterPast,
     ListPage,
+    Login,
     MemberChange,
     MemberList,
     NewLease,
@@ -56,6 +60,7 @@ const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
     Status,
     Step,
     StepResult,
+    Token,
     TransferTo,
     Transferred,
     Txn,
@@ -240,6 +245,9 @@ const OPERATIONS: &[Operation] = &[
     ("get", "/v1/backup", "All keys and values of one revision", BACKUP, None, 200, Some(Bytes)),
     ("post", "/v1/sessions", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
     ("delete", "/v1/sessions/{id}", "Close a session", &[SESSION], None, 204, None),
+    ("post", "/v1/tokens", "Log in", &[], Some(Type("Login")), 200, Some(Type("Token"))),
+    ("get", "/v1/access", "List users and roles", &[], None, 200, Some(Type("AccessList"))),
+    ("post", "/v1/access", "Change users and roles", &[], Some(Type("AccessChange")), 204, None),
     ("get", "/v1/cluster", "Show the status of this node", &[], None, 200, Some(Type("Status"))),
     ("get", "/v1/cluster/members", "List the members", &[], None, 200, Some(Type("MemberList"))),
     ("post", "/v1/cluster/members", "Change the members", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
@@ -273,9 +281,22 @@ fn document(lease_reads: bool) -> Value {
         change["additionalProperties"] = json!(false);
         change["properties"]["force"] = Flag.schema();
     }
+    for change in types["AccessChange"]["oneOf"]
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+    {
+        change["additionalProperties"] = json!(false);
+    }
     if let Some(modes) = types["ReadMode"]["enum"].as_array_mut() {
         modes.retain(|mode| lease_reads || *mode != "lease");
     }
+    document["components"]["securitySchemes"] = json!({
+        "token": {"type": "http", "scheme": "bearer"},
+        "password": {"type": "http", "scheme": "basic"},
+    });
+    // Neither is needed until users are enabled.
+    document["security"] = json!([{}, {"token": []}, {"password": []}]);
     document["info"] = json!({
         "title": "Raftwerk",
         "description": "A strongly consistent key-value store. docs/http-api.md explains it.",

@@ -3,6 +3,7 @@
 //! The node asked collects what the others kept; `?own` returns only its own, which is what it asks
 //! them for. A node that does not answer in time, or runs a version without this route, is left out.
 
+use super::checks::proxy_headers;
 use super::query::Query;
 use super::{Answer, ApiCall, Server, room};
 use crate::client::Limits;
@@ -11,7 +12,7 @@ use crate::past::{End, in_order};
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
+use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use raftwerk_wire::observe::FromSupervisor;
 use raftwerk_wire::past::{ClusterPast, PastItem, VERSION};
 use std::sync::Arc;
@@ -30,7 +31,7 @@ pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> 
         let why = "this node is already collecting the past for others; try again shortly";
         let taken = PLACES.try_acquire();
         place = Some(taken.map_err(|_| Trouble::later("overloaded", why))?);
-        others = ask_others(&server);
+        others = ask_others(&server, &call);
     }
     let end = End::now();
     let mut kept = server.observer.kept(end.clock);
@@ -77,20 +78,20 @@ pub async fn answer(text: Vec<u8>) -> Answer {
 }
 
 /// Asks every other node that is known for what it kept.
-fn ask_others(server: &Arc<Server>) -> JoinSet<Option<Vec<PastItem>>> {
+fn ask_others(server: &Arc<Server>, call: &ApiCall) -> JoinSet<Option<Vec<PastItem>>> {
     let mut asked = JoinSet::new();
     for node in server.peers.ids() {
         let Some(url) = server.url(node) else {
             continue;
         };
-        let client = server.client.clone();
+        let (client, headers) = (server.client.clone(), proxy_headers(&call.headers));
         let limits = Limits {
             connect: HEALTH,
             total: PAST_WAIT,
             body: PAST_BYTES + OBSERVE_ITEM_BYTES,
         };
         asked.spawn(async move {
-            let (url, headers) = (format!("{url}/v1/past?own"), HeaderMap::new());
+            let url = format!("{url}/v1/past?own");
             let answer = client.request(Method::GET, &url, headers, "", limits);
             let answer = answer.await.ok()?;
             if answer.status != StatusCode::OK {

@@ -5,7 +5,7 @@
 //! their streams, too.
 //!
 //! Guarantees: this node connects only to nodes that it knows, and sends them nothing but the
-//! position in the stream. What they send is limited in size and relayed unread, including the
+//! user and the position. What they send is limited in size and relayed unread, including the
 //! reason of a close. A page that does not keep up is disconnected, and so is the other node then.
 
 use super::websocket::{GOING, TOO_SLOW, hang_up};
@@ -16,11 +16,12 @@ use crate::limits::{
 };
 use crate::problem::Trouble;
 use axum::extract::ws::{Message as Ws, Utf8Bytes, WebSocket, WebSocketUpgrade};
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use futures_util::StreamExt;
 use std::sync::Arc;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
@@ -35,13 +36,14 @@ pub async fn relay(
     server: Arc<Server>,
     node: u64,
     place: Place,
+    headers: &HeaderMap,
     upgrade: WebSocketUpgrade,
 ) -> Answer {
     let Ok(permit) = Arc::clone(&server.relays).try_acquire_owned() else {
         let why = "this node is relaying too many streams of other nodes; try again shortly";
         return Err(Trouble::later("overloaded", why));
     };
-    let mut theirs = dial(&server, node, place).await?;
+    let mut theirs = dial(&server, node, place, headers).await?;
     let upgrade = upgrade
         .max_message_size(OBSERVE_INCOMING_BYTES)
         .max_frame_size(OBSERVE_INCOMING_BYTES);
@@ -56,7 +58,12 @@ pub async fn relay(
     }))
 }
 
-async fn dial(server: &Server, node: u64, place: Place) -> Result<Theirs, Trouble> {
+async fn dial(
+    server: &Server,
+    node: u64,
+    place: Place,
+    headers: &HeaderMap,
+) -> Result<Theirs, Trouble> {
     let Some(url) = server.peers.url(node) else {
         let known: Vec<String> = server
             .known_nodes()
@@ -83,7 +90,13 @@ async fn dial(server: &Server, node: u64, place: Place) -> Result<Theirs, Troubl
     let why = match server.client.dial(&url, patience).await {
         Err(why) => why,
         Ok(stream) => {
-            let dialling = client_async_with_config(address, stream, Some(config));
+            let dialling = async {
+                let mut request = address.into_client_request()?;
+                request
+                    .headers_mut()
+                    .extend(super::checks::proxy_headers(headers));
+                client_async_with_config(request, stream, Some(config)).await
+            };
             match timeout(PEER_CONNECT, dialling).await {
                 Ok(Ok((theirs, _))) => return Ok(theirs),
                 Ok(Err(why)) => why.to_string(),

@@ -1,14 +1,14 @@
 //! `/v1/sessions`: open and close sessions for exactly-once writes (thesis 6.3).
 
 use super::forward::ServedBy;
-use super::kv::of_session;
+use super::kv::{of_session, session};
 use super::{Answer, ApiCall, Server, json, stamped};
 use crate::limits::JSON_BODY_BYTES;
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
-use raftwerk_kv::{Answer as Stored, Command};
+use raftwerk_kv::{Answer as Stored, Command, SessionTag};
 use raftwerk_wire::client::SessionOpened;
 use std::sync::Arc;
 
@@ -18,9 +18,10 @@ pub async fn open(State(server): State<Arc<Server>>, request: Request<Body>) -> 
     let command = raftwerk_kv::Request::from(Command::OpenSession).encode();
     match server.write(&call, command.into()).await? {
         ServedBy::Leader(response) => Ok(response),
-        ServedBy::ThisNode((Stored::SessionOpened { session }, term)) => {
+        ServedBy::ThisNode((Stored::SessionOpened { session: id }, term)) => {
+            let session = server.settings().access.hide_session(&call.caller, id);
             let response = json(StatusCode::CREATED, &SessionOpened { session });
-            Ok(stamped(response, server.id, term, session))
+            Ok(stamped(response, server.id, term, id))
         }
         ServedBy::ThisNode((other, _)) => Err(of_session(&other)),
     }
@@ -32,6 +33,7 @@ pub async fn close(State(server): State<Arc<Server>>, request: Request<Body>) ->
     let Some(session) = call.id() else {
         return Err(Trouble::bad("bad_session", "a session id must be a number"));
     };
+    let session = server.settings().access.find_session(&call.caller, session);
     let command = raftwerk_kv::Request::from(Command::CloseSession { session }).encode();
     match server.write(&call, command.into()).await? {
         ServedBy::Leader(response) => Ok(response),
@@ -45,5 +47,16 @@ pub async fn close(State(server): State<Arc<Server>>, request: Request<Body>) ->
             Err(Trouble::new(StatusCode::NOT_FOUND, "unknown_session", why))
         }
         ServedBy::ThisNode((other, _)) => Err(of_session(&other)),
+    }
+}
+
+impl Server {
+    /// The session of a request, as the store knows it.
+    pub(super) fn session_of(&self, call: &ApiCall) -> Result<Option<SessionTag>, Trouble> {
+        let find = |number| self.settings().access.find_session(&call.caller, number);
+        Ok(session(&call.headers)?.map(|tag| SessionTag {
+            session: find(tag.session),
+            ..tag
+        }))
     }
 }

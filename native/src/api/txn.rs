@@ -5,7 +5,7 @@
 //! is no memory for the answer, since then it is too late to refuse the transaction.
 
 use super::forward::ServedBy;
-use super::kv::{fitting, json_bound, limit, of_session, session};
+use super::kv::{fitting, json_bound, limit, of_session};
 use super::query::bytes;
 use super::{Answer, ApiCall, Server, json_in, stamped};
 use crate::budget::ANSWERS;
@@ -34,7 +34,10 @@ pub async fn txn(State(server): State<Arc<Server>>, request: Request<Body>) -> A
     })?;
     let command = Command::Transaction(transaction(txn)?);
     command.validate().map_err(|error| limit(&error))?;
-    let session = session(&call.headers)?;
+    server
+        .check_command::<Trouble>(&call.caller, &command)
+        .await?;
+    let session = server.session_of(&call)?;
     let request = raftwerk_kv::Request { session, command }.encode_with(Detail::Value);
     let (answer, term) = match server.write(&call, request.into()).await? {
         ServedBy::ThisNode(answered) => answered,

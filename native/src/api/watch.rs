@@ -33,7 +33,7 @@ pub async fn watch(State(server): State<Arc<Server>>, request: Request<Body>) ->
         watch: requested(&query, after.unwrap_or(0))?,
         from_now: after.is_none(),
     };
-    let found = match server.read(&call, path, what).await? {
+    let found = match server.read_checked(&call, path, what).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(response),
     };
@@ -45,7 +45,12 @@ pub async fn watch(State(server): State<Arc<Server>>, request: Request<Body>) ->
         Some(_) => Until::LeaderIsLost,
         None => Until::NodeStops,
     };
-    let body = stream::body(Arc::clone(&server), watcher.map_err(refused)?, until);
+    let body = stream::body(
+        Arc::clone(&server),
+        watcher.map_err(refused)?,
+        until,
+        call.caller,
+    );
     let mut response = Response::new(body);
     let form = HeaderValue::from_static(EVENT_STREAM);
     response.headers_mut().insert(header::CONTENT_TYPE, form);

@@ -50,6 +50,8 @@ pub struct Endpoints {
     repeats: bool,
     client: Client,
     limits: Limits,
+    /// Headers of every request.
+    pub credentials: HeaderMap,
 }
 
 /// How one attempt at one node ended.
@@ -83,6 +85,7 @@ impl Endpoints {
         };
         Ok(Endpoints {
             urls,
+            credentials: HeaderMap::new(),
             first: None,
             repeats: false,
             client: Client::default(),
@@ -217,7 +220,7 @@ impl Endpoints {
             let why = match begin(
                 &self.client,
                 &format!("{url}{path}"),
-                HeaderMap::new(),
+                self.credentials.clone(),
                 self.limits,
             )
             .await
@@ -302,8 +305,10 @@ impl Endpoints {
             total,
             ..self.limits
         };
-        let none = HeaderMap::new();
-        self.client.request(method, url, none, body, limits).await
+        let headers = self.credentials.clone();
+        self.client
+            .request(method, url, headers, body, limits)
+            .await
     }
 }
 
@@ -386,6 +391,8 @@ fn refusal(answer: &Response) -> Failure {
 fn unanswered(url: &str, why: &str) -> Failure {
     let look = if url.contains("/v1/cluster/") {
         "change may or may not happen. `raftwerk member list` shows whether it"
+    } else if url.ends_with("/v1/access") {
+        "change may or may not happen. `raftwerk access` shows whether it"
     } else {
         "write may or may not have happened. Read the key to find out whether it"
     };

@@ -138,7 +138,7 @@ pub async fn enter(options: NodeOptions, peers: &Peers, log: Logbook) -> Result<
         let mut questions = JoinSet::new();
         for url in others(&options) {
             let (client, body) = (client.clone(), body.clone());
-            questions.spawn(async move { (add(&client, &url, body).await, url) });
+            questions.spawn(async move { (add(&client, &url, options.id, body).await, url) });
         }
         while let Some(asked) = questions.join_next().await {
             match asked {
@@ -170,10 +170,10 @@ enum Refusal {
     Permanent(String),
 }
 
-async fn add(client: &Client, url: &str, body: Vec<u8>) -> Result<(), Refusal> {
-    let url = format!("{url}/v1/cluster/members");
+async fn add(client: &Client, url: &str, id: u64, body: Vec<u8>) -> Result<(), Refusal> {
+    let members = format!("{url}/v1/cluster/members");
     let (method, headers) = (Method::POST, HeaderMap::new());
-    let answer = client.request(method, &url, headers, body, Limits::default());
+    let answer = client.request(method, &members, headers, body, Limits::default());
     let answer = answer.await;
     let answer = answer.map_err(|error| Refusal::Temporary(error.to_string()))?;
     if answer.status.is_success() {
@@ -182,6 +182,14 @@ async fn add(client: &Client, url: &str, body: Vec<u8>) -> Result<(), Refusal> {
     Err(match serde_json::from_slice::<Problem>(&answer.body) {
         Ok(problem) if ["id_used", "id_in_use"].contains(&problem.kind.as_str()) => {
             Refusal::Permanent(problem.detail)
+        }
+        // Without TLS, a node cannot prove that it is one.
+        Ok(problem) if problem.kind == "unauthenticated" => {
+            let status = status(client, url).await.map_err(Refusal::Temporary)?;
+            if status.members.iter().any(|member| member.id == id) {
+                return Ok(());
+            }
+            Refusal::Temporary("users are enabled, so root has to run `raftwerk member add`".into())
         }
         Ok(problem) => Refusal::Temporary(problem.detail),
         Err(_) => Refusal::Temporary(format!("it answered {}", answer.status)),

@@ -7,7 +7,7 @@
 
 use super::greet::{REFUSED, read_hello, short};
 use super::queue::Outgoing;
-use super::{Link, Peers, level};
+use super::{Link, Peers};
 use crate::client::connect::{self, Patience};
 use crate::client::{self, Stream};
 use crate::limits::{PEER_CONNECT, PEER_REFUSED_PAUSE, PEER_WRITE_BATCH};
@@ -215,7 +215,7 @@ async fn greet(
         .max_frame_size(Some(MAX_FRAME_BYTES));
     let mut request = url.into_client_request().map_err(|error| lost(&error))?;
     peers.add_flags(request.headers_mut());
-    level::add_level(request.headers_mut());
+    peers.add_level(request.headers_mut());
     peers.add_leads(request.headers_mut());
     let opened = tokio_tungstenite::client_async_with_config(request, stream, Some(config)).await;
     let (mut socket, response) = opened.map_err(|error| lost(&error))?;

@@ -37,18 +37,26 @@ const _: () = assert!(REQUEST_VERSION <= LEVEL);
 /// The header that contains the level.
 const HEADER: &str = "raftwerk-level";
 
+/// While users are enabled, this header has the revision of the settings. So a node that is new or
+/// was away does not admit everybody until it has caught up.
+const GUARDED: &str = "raftwerk-guarded";
+
 /// The highest level of entries in a log, by the layout of its data directory.
 #[must_use]
 pub fn of_layout(layout: u32) -> u8 {
     u8::try_from(layout).unwrap_or(LEVEL).max(FIRST_LEVEL)
 }
 
-/// Adds this node's level to the headers for a peer.
-pub fn add_level(headers: &mut HeaderMap) {
-    headers.insert(HEADER, HeaderValue::from(u16::from(LEVEL)));
-}
-
 impl Peers {
+    /// Adds this node's level to the headers for a peer.
+    pub fn add_level(&self, headers: &mut HeaderMap) {
+        headers.insert(HEADER, HeaderValue::from(u16::from(LEVEL)));
+        let settings = self.settings.get();
+        if settings.access.enabled {
+            headers.insert(GUARDED, HeaderValue::from(settings.revision));
+        }
+    }
+
     /// Notes the level of a peer that has just opened or accepted a connection.
     ///
     /// # Errors
@@ -61,6 +69,10 @@ impl Peers {
         let Some(link) = self.find(id) else {
             return Ok(());
         };
+        let guarded = headers
+            .get(GUARDED)
+            .and_then(|value| value.to_str().ok()?.parse().ok());
+        self.settings.note_guarded(guarded.unwrap_or(0));
         // Locked until the end, so that the loop does not meanwhile propose more than this peer
         // understands.
         let held = self.held();
@@ -104,7 +116,8 @@ impl Peers {
     /// are refused from now on.
     fn all_understand(&self, level: u8, members: &Members) -> bool {
         let mut held = self.held();
-        let all = level <= self.lowest_level(members);
+        // What the log already holds does not wait for a member that was never met.
+        let all = level <= *held || level <= self.lowest_level(members);
         if all {
             *held = level.max(*held);
         }
@@ -166,6 +179,11 @@ impl Peers {
     /// # Errors
     /// The file cannot be written.
     pub fn note_entries(&self, entries: &[Entry]) -> std::io::Result<()> {
+        for entry in entries {
+            if let EntryBody::Command(request) = &entry.body {
+                self.settings.note_logged(request);
+            }
+        }
         let level = entries.iter().map(level_of).max().unwrap_or(FIRST_LEVEL);
         if level <= FIRST_LEVEL || !self.disks.raise_layout(level.into())? {
             return Ok(());

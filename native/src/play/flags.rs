@@ -18,6 +18,10 @@ pub struct PlayFlags {
     /// Port of the page and the API on 127.0.0.1; 0 takes any free one.
     #[arg(long, value_name = "PORT", default_value_t = DEFAULT_PORT)]
     pub port: u16,
+    /// Also serve /poll and the API that it needs at this address of your network, such as
+    /// 192.168.1.5:7879. Enable users first (`raftwerk help access`).
+    #[arg(long, value_name = "ADDRESS")]
+    pub share: Option<std::net::SocketAddr>,
     /// Directory of the data; the next start there continues with it.
     #[arg(long, value_name = "DIR", default_value = "./data/play")]
     pub data: PathBuf,

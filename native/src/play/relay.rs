@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
 
@@ -78,10 +79,12 @@ async fn connect(board: &Board, node: u64) -> Option<Stream> {
         format!("?boot={boot}&after={number}")
     });
     let url = format!("ws://127.0.0.1:{port}/v1/observe{query}");
+    let mut request = url.into_client_request().ok()?;
+    crate::access::supervisor::sign(request.headers_mut());
     let config = WebSocketConfig::default()
         .max_message_size(Some(OBSERVE_ITEM_BYTES))
         .max_frame_size(Some(OBSERVE_ITEM_BYTES));
-    let connecting = tokio_tungstenite::connect_async_with_config(url, Some(config), true);
+    let connecting = tokio_tungstenite::connect_async_with_config(request, Some(config), true);
     let (stream, _) = timeout(CONNECT, connecting).await.ok()?.ok()?;
     Some(stream)
 }

@@ -12,14 +12,14 @@ use crate::client::Client;
 use crate::guard::Guard;
 use crate::limits::PLAY_REQUESTS;
 use crate::problem::Trouble;
-use crate::ui;
+use crate::{poll, ui};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, post};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -41,23 +41,16 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
         board: Arc::clone(board),
         client: client.clone(),
     };
-    let mut passed_on = Router::new()
+    let mut passed_on = for_poll()
+        .route("/v1/leases", any(forward))
         .route("/v1/kv/", any(forward))
-        .route("/v1/txn", any(forward))
         .route("/v1/openapi.json", any(forward))
-        .route("/v1/watch", get(watch))
         .route("/readyz", get(forward))
         .route("/v1/backup", get(forward_long));
     for path in ["/v1/kv", "/v1/leases", "/v1/sessions", "/v1/cluster"] {
-        passed_on = passed_on
-            .route(path, any(forward))
-            .route(&format!("{path}/{{*rest}}"), any(forward));
+        passed_on = passed_on.route(&format!("{path}/{{*rest}}"), any(forward));
     }
-    let entrance = Entrance {
-        guard: Guard::new(Ipv4Addr::LOCALHOST.into(), []),
-        places: Semaphore::new(PLAY_REQUESTS),
-    };
-    Router::new()
+    let routes = Router::new()
         .merge(faults)
         .merge(stream)
         .merge(passed_on.with_state(forwarder))
@@ -68,7 +61,37 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
                 .route("/metrics", get(metrics))
                 .with_state(Arc::clone(board)),
         )
-        .merge(ui::routes())
+        .merge(ui::routes());
+    guarded(routes, Ipv4Addr::LOCALHOST.into())
+}
+
+/// The routes of `--share`. The supervisor checks no password, so it answers nothing there itself
+/// but the files of the poll.
+pub fn shared_routes(board: &Arc<Board>, client: &Client, address: IpAddr) -> Router {
+    let (board, client) = (Arc::clone(board), client.clone());
+    guarded(
+        for_poll()
+            .with_state(Forwarder { board, client })
+            .fallback(unknown),
+        address,
+    )
+}
+
+fn for_poll() -> Router<Forwarder> {
+    poll::API
+        .iter()
+        .fold(poll::routes(), |routes, path| match *path {
+            "/v1/watch" => routes.route(path, get(watch)),
+            _ => routes.route(path, any(forward)),
+        })
+}
+
+fn guarded(routes: Router, address: IpAddr) -> Router {
+    let entrance = Entrance {
+        guard: Guard::new(address, []),
+        places: Semaphore::new(PLAY_REQUESTS),
+    };
+    routes
         .method_not_allowed_fallback(wrong_method)
         .layer(from_fn_with_state(Arc::new(entrance), enter))
 }

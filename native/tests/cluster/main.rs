@@ -15,3 +15,4 @@ mod past;
 mod peers;
 mod rig;
 mod survivor;
+mod users;

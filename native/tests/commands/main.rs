@@ -8,6 +8,7 @@
 #[path = "../processes/rig.rs"]
 mod rig;
 
+mod access;
 mod between;
 mod config;
 mod lease;

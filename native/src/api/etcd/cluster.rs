@@ -35,6 +35,16 @@ pub async fn add(
     if request.is_learner && before.iter().any(|member| member.is_learner) {
         return Err(FailedPrecondition.says("etcdserver: too many learner members in cluster"));
     }
+    // A member that was never met counts as an old version, and would hold back the first settings.
+    // So some are written before it is added.
+    let begin = |settings: &mut Settings| {
+        if settings.revision == 0 {
+            let own = call.server.id;
+            settings.members.insert(own, Member::plain(own));
+        }
+        Ok::<_, Status>(())
+    };
+    call.server.change_settings(begin).await?;
     let used = call.server.peers.used();
     let free = |id: &u64| !used.contains(*id) && call.server.url(*id).is_none();
     let (id, url) = ((1..).find(free).unwrap_or_default(), peer_urls[0].clone());

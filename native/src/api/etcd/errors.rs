@@ -63,6 +63,7 @@ impl From<Trouble> for Status {
             }
             "fenced" | "stopping" => STOPPED,
             "corrupt" => DataLoss.says("etcdserver: corrupt cluster"),
+            "unauthenticated" => crate::access::AccessError::Anonymous.into(),
             "no_space" => NO_SPACE,
             "overloaded" => BUSY,
             "too_large" => TOO_LARGE,

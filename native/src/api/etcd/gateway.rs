@@ -29,6 +29,11 @@ static DESCRIPTIONS: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(&bytes[..]).expect("the build has made them")
 });
 
+const FORM: [(&str, &str); 2] = [
+    ("content-type", "application/json"),
+    ("grpc-metadata-content-type", "application/grpc"),
+];
+
 /// Marks a response that may go on for ever.
 #[derive(Clone, Copy)]
 pub struct Endless;
@@ -43,7 +48,7 @@ pub async fn serve(
         return (StatusCode::NOT_FOUND, "Not Found\n").into_response();
     };
     let head = head(path, request.headers());
-    let call = Call { server, head };
+    let call = Call::new(server, head, None);
     if let Ok(upgrade) = upgrade {
         let upgrade = upgrade
             .protocols(["Bearer"])
@@ -68,20 +73,22 @@ pub async fn serve(
         Ok(body) => requests(&method, body),
         Err(trouble) => stream::iter([Err(trouble.into())]).boxed(),
     };
+    let mut requests = Box::pin(requests.peekable());
+    // No stream has begun yet.
+    if let Some(Err(status)) = requests.as_mut().peek().await {
+        let (status, body) = error(status, false);
+        return (status, FORM, body).into_response();
+    }
     let streams = method.is_server_streaming();
     let mut lines = responses(call, method, requests).boxed();
     let (status, first) = lines.next().await.unwrap_or_default();
-    let form = [
-        ("content-type", "application/json"),
-        ("grpc-metadata-content-type", "application/grpc"),
-    ];
     if !streams || !status.is_success() {
         // Its end counts the call.
         lines.next().await;
-        return (status, form, first).into_response();
+        return (status, FORM, first).into_response();
     }
     let lines = stream::iter([first]).chain(lines.map(|(_, line)| line));
-    let mut response = (form, Body::from_stream(lines.map(Ok::<_, Infallible>))).into_response();
+    let mut response = (FORM, Body::from_stream(lines.map(Ok::<_, Infallible>))).into_response();
     // Patroni keeps its lease alive with one request after the other, on one connection.
     if !path.ends_with("KeepAlive") {
         response.extensions_mut().insert(Endless);
@@ -161,9 +168,17 @@ fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
             .next()?
             .map_or(text.len(), |_| objects.byte_offset());
         let object = text.split_to(length);
-        let options = DeserializeOptions::new().deny_unknown_fields(false);
-        let mut json = serde_json::Deserializer::from_slice(&object);
-        let message = DynamicMessage::deserialize_with_options(input.clone(), &mut json, &options);
+        let read = |strict| {
+            let options = DeserializeOptions::new().deny_unknown_fields(strict);
+            let mut json = serde_json::Deserializer::from_slice(&object);
+            DynamicMessage::deserialize_with_options(input.clone(), &mut json, &options)
+        };
+        // etcd ignores an unknown field but refuses an unknown name of an enum; the library has one
+        // switch for both.
+        let message = match read(true) {
+            Err(error) if error.to_string().starts_with("unrecognized field") => read(false),
+            message => message,
+        };
         Some(
             message
                 .map(|message| message.encode_to_vec().into())

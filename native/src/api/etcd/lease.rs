@@ -3,11 +3,12 @@
 use super::errors::{NO_LEADER, TIMED_OUT, WRONG_ANSWER};
 use super::methods::Requests;
 use super::{Call, pb};
+use crate::access::{Right, Rights};
 use crate::grpc::Status;
 use crate::limits::{AGAIN, ETCD_PATIENCE};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
-use raftwerk_kv::{Answer, Command, StoreError};
+use raftwerk_kv::{Answer, Command, Store, StoreError};
 use tokio::time::{Instant, sleep};
 
 /// The shortest lease in seconds, as in etcd: it outlasts an election.
@@ -65,6 +66,10 @@ async fn renew(
     request: Result<pb::LeaseKeepAliveRequest, Status>,
 ) -> Result<pb::LeaseKeepAliveResponse, Status> {
     let (id, began) = (request?.id, Instant::now());
+    let may = |rights: Rights, store: &Store| rights.lease(Right::Write, id, store);
+    call.server
+        .check_with_store::<Status>(&call.caller, may)
+        .await?;
     loop {
         let (revision, seconds) = seconds(&call, id, true).await?;
         // A client that learns of the end of its lease must not find its keys afterwards.
@@ -86,6 +91,10 @@ pub async fn time_to_live(
     let id = request.id;
     let (_, left) = seconds(&call, id, false).await?;
     let store = call.store(true).await?;
+    if request.keys {
+        call.server
+            .authorize(&call.caller, |rights| rights.lease(Right::Read, id, &store))?;
+    }
     let lease = store.lease(id).zip(left);
     let keys = store.keys_of_lease(id).take_while(|_| request.keys);
     Ok(pb::LeaseTimeToLiveResponse {

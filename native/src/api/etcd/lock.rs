@@ -221,6 +221,7 @@ async fn next_change(call: &Call, keys: Keys, after: u64) -> Result<Option<Chang
         return Ok(None);
     };
     let update = watcher.next().await.ok();
+    call.may_read(watcher.keys())?;
     Ok(update.map(|mut update| update.events.swap_remove(0).change))
 }
 

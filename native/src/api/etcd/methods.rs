@@ -3,7 +3,7 @@
 use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TIMED_OUT, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
-use super::{Call, cluster, kv, lease, lock, maintenance, watch};
+use super::{Call, auth, cluster, kv, lease, lock, maintenance, watch};
 use crate::api::closed;
 use crate::budget::ANSWERS;
 use crate::grpc::{Code, Messages, Status};
@@ -65,6 +65,23 @@ methods! {
     "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv", unary(maintenance::hash_kv);
     "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", feed(maintenance::snapshot);
     "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", unary(maintenance::move_leader);
+    "/etcdserverpb.Auth/Authenticate", "auth/authenticate", unary(auth::authenticate);
+    "/etcdserverpb.Auth/AuthEnable", "auth/enable", unary(auth::enable);
+    "/etcdserverpb.Auth/AuthDisable", "auth/disable", unary(auth::disable);
+    "/etcdserverpb.Auth/AuthStatus", "auth/status", unary(auth::status);
+    "/etcdserverpb.Auth/UserAdd", "auth/user/add", unary(auth::add_user);
+    "/etcdserverpb.Auth/UserGet", "auth/user/get", unary(auth::user);
+    "/etcdserverpb.Auth/UserList", "auth/user/list", unary(auth::users);
+    "/etcdserverpb.Auth/UserDelete", "auth/user/delete", unary(auth::delete_user);
+    "/etcdserverpb.Auth/UserChangePassword", "auth/user/changepw", unary(auth::set_password);
+    "/etcdserverpb.Auth/UserGrantRole", "auth/user/grant", unary(auth::grant_role);
+    "/etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke", unary(auth::revoke_role);
+    "/etcdserverpb.Auth/RoleAdd", "auth/role/add", unary(auth::add_role);
+    "/etcdserverpb.Auth/RoleGet", "auth/role/get", unary(auth::role);
+    "/etcdserverpb.Auth/RoleList", "auth/role/list", unary(auth::roles);
+    "/etcdserverpb.Auth/RoleDelete", "auth/role/delete", unary(auth::delete_role);
+    "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant", unary(auth::permit);
+    "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke", unary(auth::forbid);
     "/v3lockpb.Lock/Lock", "lock/lock", waiting(lock::lock);
     "/v3lockpb.Lock/Unlock", "lock/unlock", unary(lock::unlock);
     "/v3electionpb.Election/Campaign", "election/campaign", waiting(lock::campaign);
@@ -95,6 +112,13 @@ pub fn run(call: Call, requests: Messages) -> Messages {
         refuse(LEARNER)
     } else if call.head.needs_leader && !call.has_leader() {
         refuse(NO_LEADER)
+    } else if call.server.peers.settings.may_need_users() {
+        let admitted = async move {
+            auth::admit(call)
+                .await
+                .map(|call| (method.run)(call, requests))
+        };
+        stream::once(admitted).try_flatten().boxed()
     } else {
         (method.run)(call, requests)
     };

@@ -166,9 +166,7 @@ impl WatchStream {
         let (revision, watcher) = match self.call.watch(watch, start == 0).await {
             Ok(opened) => opened,
             Err(status) if status.code == Code::Unavailable => return Err(status),
-            Err(Status { code, message }) => {
-                return Ok(self.refusal(&format!("rpc error: code = {code:?} desc = {message}")));
-            }
+            Err(status) => return Ok(self.refusal(&reason(status))),
         };
         let id = match request.watch_id {
             0 => self.free_id(),
@@ -243,10 +241,11 @@ impl WatchStream {
                 }
                 Ok(None) => break,
                 Err(compacted) => {
+                    let may_read = self.call.may_read(watch.watcher.keys()).is_ok();
                     self.watches.remove(&id);
                     self.follows = Some(self.compacted(id, compacted));
                     events.truncate(whole);
-                    if events.is_empty() {
+                    if events.is_empty() || !may_read {
                         return self.follows.take();
                     }
                     return Some(WatchResponse {
@@ -255,6 +254,16 @@ impl WatchStream {
                     });
                 }
             }
+        }
+        // After the read: the settings are then at least as new as the events.
+        if let Err(error) = self.call.may_read(watch.watcher.keys()) {
+            self.watches.remove(&id);
+            let ended = self.refusal(&reason(error.into()));
+            return Some(WatchResponse {
+                watch_id: id,
+                created: false,
+                ..ended
+            });
         }
         if !std::mem::replace(&mut watch.is_sleeping, true) {
             self.sleeping
@@ -325,4 +334,9 @@ impl WatchStream {
             ..self.response_at(id, 0)
         }
     }
+}
+
+/// An error as the reason why a watch is cancelled.
+fn reason(Status { code, message }: Status) -> String {
+    format!("rpc error: code = {code:?} desc = {message}")
 }

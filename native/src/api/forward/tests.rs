@@ -10,6 +10,7 @@ fn call(method: Method, marks: &[&'static str]) -> ApiCall {
         .iter()
         .map(|name| (HeaderName::from_static(name), HeaderValue::from(1)));
     ApiCall {
+        caller: Default::default(),
         method,
         target: "/v1/kv/x".to_string(),
         headers: marks.collect(),

@@ -1,12 +1,13 @@
 //! Changes that this node requests itself, for the etcd API. They take the way of an HTTP request,
 //! so the leader checks them alike.
 
+use crate::access::Logins;
 use crate::api::{Answer, ApiCall, Server};
 use crate::budget::Part;
 use crate::limits::LIST_BYTES;
 use crate::members::ChangeRequest;
 use crate::problem::Trouble;
-use axum::http::{HeaderMap, Method};
+use axum::http::{HeaderMap, Method, header::AUTHORIZATION};
 use raftwerk_wire::client::{MemberChange, MemberList, TransferTo, Transferred};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -21,23 +22,33 @@ impl Server {
             change,
             force: false,
         };
-        read(self.change(&post("/v1/cluster/members", &wish), wish).await).await
+        read(
+            self.change(&self.post("/v1/cluster/members", &wish), wish)
+                .await,
+        )
+        .await
     }
 
     /// Makes this voter the leader.
     pub(in crate::api) async fn transfer_to(&self, id: u64) -> Result<Transferred, Trouble> {
-        let call = post("/v1/cluster/transfer", &TransferTo { to: Some(id) });
+        let call = self.post("/v1/cluster/transfer", &TransferTo { to: Some(id) });
         read(self.transfer(&call, Some(id)).await).await
     }
-}
 
-fn post(path: &str, body: &impl Serialize) -> ApiCall {
-    ApiCall {
-        method: Method::POST,
-        target: path.to_string(),
-        headers: HeaderMap::new(),
-        body: serde_json::to_vec(body).expect("numbers and texts").into(),
-        room: Part::default(),
+    /// The leader does not see the client, whom this node has admitted as root.
+    fn post(&self, path: &str, body: &impl Serialize) -> ApiCall {
+        let access = &self.settings().access;
+        let caller = access.root();
+        let token = Logins::proxy_token(access, &caller).ok();
+        let token = token.and_then(|token| Some((AUTHORIZATION, token.try_into().ok()?)));
+        ApiCall {
+            caller,
+            method: Method::POST,
+            target: path.to_string(),
+            headers: HeaderMap::from_iter(token),
+            body: serde_json::to_vec(body).expect("numbers and texts").into(),
+            room: Part::default(),
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 //! discard an event that breaks off, so they see all of a revision or nothing.
 
 use super::compacted;
+use crate::access::{Caller, Right};
 use crate::api::kv::item;
 use crate::api::query::bytes;
 use crate::api::{Server, closed};
@@ -35,19 +36,21 @@ struct Stream {
     server: Arc<Server>,
     watcher: Watcher,
     until: Until,
+    caller: Caller,
     /// A part of an event was sent.
     inside_event: bool,
     ended: bool,
 }
 
 /// The events of a watch. The first one gives the client an id from which it can resume.
-pub fn body(server: Arc<Server>, watcher: Watcher, until: Until) -> Body {
+pub fn body(server: Arc<Server>, watcher: Watcher, until: Until, caller: Caller) -> Body {
     let first = progress(watcher.progress());
     let stream = Stream {
         ended: matches!(until, Until::Revision(last) if watcher.progress() >= last),
         server,
         watcher,
         until,
+        caller,
         inside_event: false,
     };
     Body::from_stream(iter([Ok(first)]).chain(try_unfold(stream, Stream::advance)))
@@ -92,6 +95,9 @@ impl Stream {
             self.check_node().await?;
             self.watcher.try_next().map_err(compacted)?
         };
+        let keys = self.watcher.keys();
+        self.server
+            .authorize(&self.caller, |rights| rights.keys(Right::Read, keys))?;
         Ok(match update {
             Some(update) => self.encode(&update).await,
             None => progress(self.watcher.progress()),

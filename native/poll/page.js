@@ -1,0 +1,129 @@
+// The two views of a poll: the lecturer's at /poll, and a student's at /poll#CODE.
+
+import { Client } from "./client.js";
+import { Poll, randomWord } from "./poll.js";
+
+const $ = (id) => document.getElementById(id);
+const isStudent = location.hash.length > 1;
+const poll = new Poll(isStudent ? location.hash.slice(1) : sessionStorage.poll);
+const voter = (localStorage.voter ??= randomWord(8));
+const login = { user: "", password: "" };
+const lecturer = new Client(login);
+
+/** The revision of the question on the screen. */
+let shown;
+
+/** Screen readers announce each write, even of the same text. */
+function setText(element, text) {
+  if (element.textContent !== text) element.textContent = text;
+}
+
+function show(state) {
+  if (!state) return showEnd();
+  if (state.revision !== shown) {
+    shown = state.revision;
+    $("question").textContent = state.text;
+    $("answers").replaceChildren(...state.answers.map(makeRow));
+  }
+  const total = state.counts.reduce((sum, count) => sum + count, 0);
+  // The others must not sway a student who has not voted yet.
+  const reveals = !isStudent || state.own >= 0;
+  state.counts.forEach((count, at) => {
+    const row = $("answers").children[at];
+    row.style.setProperty("--share", reveals ? count / (total || 1) : 0);
+    setText(row.querySelector(".count"), reveals ? String(count) : "");
+    if (isStudent) row.ariaPressed = at === state.own;
+  });
+  const hint = reveals ? "Your vote counts. You can change it." : "Tap your answer.";
+  setText($("total"), isStudent ? hint : `${total} ${total === 1 ? "vote" : "votes"}`);
+}
+
+function showEnd() {
+  setText($("question"), "This poll has ended.");
+  for (const id of ["answers", "total", "connection"]) $(id).replaceChildren();
+}
+
+function showConnected(connected) {
+  setText($("connection"), connected ? "" : "Reconnecting…");
+}
+
+function showError(error) {
+  $("error").textContent = `Refused: ${error.message}`;
+}
+
+function makeRow(answer, at) {
+  const row = $("row").content.firstElementChild.cloneNode(true);
+  row.querySelector(".text").textContent = answer;
+  row.disabled = !isStudent;
+  row.onclick = async () => {
+    row.ariaBusy = true;
+    await poll.vote(voter, shown, at).catch(showError);
+    row.ariaBusy = false;
+  };
+  return row;
+}
+
+function follow() {
+  poll.follow(voter, show, showConnected).catch((error) => {
+    if (error.kind === "unauthenticated") showEnd();
+    else showError(error);
+  });
+}
+
+function showForm(visible) {
+  $("form").hidden = !visible;
+  $("results").hidden = visible;
+  $("running").hidden = !sessionStorage.poll;
+}
+
+/** Runs a step that needs the lecturer's rights. */
+async function asLecturer(step) {
+  Object.assign(login, { user: $("user").value, password: $("password").value });
+  $("error").textContent = "";
+  $("fields").disabled = true;
+  await step().catch((error) => {
+    if (error.kind === "unauthenticated") $("login").hidden = false;
+    showError(error);
+  });
+  $("fields").disabled = false;
+}
+
+async function ask() {
+  const answers = $("choices").value.split("\n").filter((line) => line.trim());
+  if (answers.length < 2 || answers.length > 8) throw new Error("give 2 to 8 answers");
+  const isNew = !sessionStorage.poll;
+  await lecturer.discover();
+  if (isNew) await poll.open(lecturer);
+  await poll.ask(lecturer, $("text").value, answers);
+  sessionStorage.poll = poll.code;
+  if (isNew) follow();
+  showForm(false);
+}
+
+async function end() {
+  await poll.close(lecturer);
+  delete sessionStorage.poll;
+  location.reload();
+}
+
+async function startLecturer() {
+  const link = `${location.origin}/poll#${poll.code}`;
+  $("link").href = $("link").textContent = link;
+  $("code").src = `/poll/code.svg?text=${encodeURIComponent(link)}`;
+  $("invite").hidden = $("next").hidden = false;
+  $("local").hidden = !/^(localhost$|127\.|\[::1\])/.test(location.hostname);
+  $("form").onsubmit = (event) => {
+    event.preventDefault();
+    asLecturer(ask);
+  };
+  $("next").onclick = () => showForm(true);
+  $("back").onclick = () => showForm(false);
+  $("end").onclick = () => asLecturer(end);
+  const open = await new Client().ask("/v1/access").catch(() => null);
+  $(open ? "unguarded" : "login").hidden = false;
+}
+
+onhashchange = () => location.reload();
+if (isStudent || sessionStorage.poll) follow();
+else showForm(true);
+if (!isStudent) startLecturer();

@@ -1,0 +1,182 @@
+//! What a caller may do. A [`Caller`] holds no rights: each check looks them up again, so a stream
+//! that is open for long loses them as soon as its user does.
+
+use super::{Access, AccessError, ROOT, require};
+use raftwerk_kv::{Command, Keys, Operation, Payload, Store, Transaction};
+use serde::{Deserialize, Serialize};
+
+/// Who has sent a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Caller {
+    /// Anybody, which is enough while users are not enabled.
+    #[default]
+    Anonymous,
+    /// A user, with the revision of the password that it had then.
+    User(String, u64),
+    /// The `raftwerk play` that has started this node.
+    Supervisor,
+}
+
+impl Caller {
+    /// Whether it is nobody in particular.
+    #[must_use]
+    pub fn is_anonymous(&self) -> bool {
+        matches!(self, Caller::Anonymous)
+    }
+}
+
+/// What may be done with keys.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum, utoipa::ToSchema,
+)]
+#[serde(rename_all = "lowercase")]
+#[value(rename_all = "lower")]
+pub enum Right {
+    /// Get, list, compare and watch.
+    Read,
+    /// Put and delete.
+    Write,
+    /// Both.
+    ReadWrite,
+}
+
+/// A right for an interval of keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Permission {
+    /// The first key.
+    pub key: Vec<u8>,
+    /// The key after the last. As in etcd, empty: only the first key; one zero: there is no end.
+    pub end: Vec<u8>,
+    /// What may be done.
+    pub right: Right,
+}
+
+/// The rights of one caller at one moment. Each check fails with [`AccessError::Denied`].
+pub enum Rights<'a> {
+    /// It has the role `root`, or users are not enabled.
+    All,
+    /// The permissions of all its roles, in the order of their keys.
+    Only(Vec<&'a Permission>),
+}
+
+type Checked = Result<(), AccessError>;
+
+impl Access {
+    /// The rights of a caller.
+    ///
+    /// # Errors
+    /// It is no user, or not any more.
+    pub fn rights(&self, caller: &Caller) -> Result<Rights<'_>, AccessError> {
+        let user = match caller {
+            _ if !self.enabled => return Ok(Rights::All),
+            Caller::Supervisor => return Ok(Rights::All),
+            Caller::Anonymous => return Err(AccessError::Anonymous),
+            Caller::User(name, since) => self.users.get(name).filter(|user| user.since == *since),
+        };
+        let roles = &user.ok_or(AccessError::BadToken)?.roles;
+        if roles.contains(ROOT) {
+            return Ok(Rights::All);
+        }
+        let mut all: Vec<_> = roles
+            .iter()
+            .filter_map(|role| self.roles.get(role))
+            .flatten()
+            .collect();
+        all.sort_by_key(|permission| &permission.key);
+        Ok(Rights::Only(all))
+    }
+}
+
+impl Rights<'_> {
+    /// Checks for the role `root`.
+    pub fn root(&self) -> Checked {
+        require(matches!(self, Rights::All), AccessError::Denied)
+    }
+
+    /// Checks a right for all keys of an interval. Several permissions may cover it together.
+    pub fn keys(&self, right: Right, keys: &Keys) -> Checked {
+        let Rights::Only(permissions) = self else {
+            return Ok(());
+        };
+        if right == Right::ReadWrite {
+            return self
+                .keys(Right::Read, keys)
+                .and(self.keys(Right::Write, keys));
+        }
+        let after = |key: &[u8]| [key, &[0]].concat();
+        let (first, end) = match keys {
+            Keys::One(key) => (key, Some(after(key))),
+            Keys::Between(first, end) => (first, Some(end.to_vec())),
+            Keys::From(first) => (first, None),
+        };
+        // The first key that is not covered yet. No key is empty.
+        let mut open = first.to_vec().max(vec![0]);
+        for one in permissions {
+            if one.key > open || ![right, Right::ReadWrite].contains(&one.right) {
+                continue;
+            }
+            open = open.max(match one.end[..] {
+                [] => after(&one.key),
+                [0] => return Ok(()),
+                _ => one.end.clone(),
+            });
+            if end.as_ref().is_some_and(|end| open >= *end) {
+                return Ok(());
+            }
+        }
+        Err(AccessError::Denied)
+    }
+
+    /// Checks a right for one key.
+    pub fn key(&self, right: Right, key: &Payload) -> Checked {
+        self.keys(right, &Keys::One(key.clone()))
+    }
+
+    /// Checks a right for all keys of a lease: a lease has no owner but theirs.
+    pub fn lease(&self, right: Right, lease: i64, store: &Store) -> Checked {
+        store
+            .keys_of_lease(lease)
+            .try_for_each(|key| self.key(right, key))
+    }
+
+    /// Checks everything that a command may do. Whoever passes on the previous value of a plain put
+    /// or delete has to check that, too.
+    pub fn command(&self, command: &Command, store: &Store) -> Checked {
+        match command {
+            Command::Put { key, .. } | Command::Delete { key } => self.key(Right::Write, key),
+            Command::CompareAndSet { key, .. } => self.key(Right::ReadWrite, key),
+            Command::Transaction(transaction) => self.transaction(transaction, store),
+            Command::RevokeLeases { leases } => leases
+                .iter()
+                .try_for_each(|id| self.lease(Right::Write, *id, store)),
+            Command::OpenSession | Command::CloseSession { .. } | Command::GrantLease { .. } => {
+                Ok(())
+            }
+            Command::Compact { .. } | Command::SetSettings { .. } => self.root(),
+        }
+    }
+
+    /// Checks the comparisons and both branches of a transaction.
+    pub fn transaction(&self, transaction: &Transaction, store: &Store) -> Checked {
+        let writing = |previous| {
+            if previous {
+                Right::ReadWrite
+            } else {
+                Right::Write
+            }
+        };
+        for compare in &transaction.compares {
+            self.keys(Right::Read, &compare.keys)?;
+        }
+        let mut operations = transaction.success.iter().chain(&transaction.failure);
+        operations.try_for_each(|operation| match operation {
+            Operation::Range(range) => self.keys(Right::Read, &range.keys),
+            Operation::Put(put) => {
+                self.key(writing(put.previous), &put.key)?;
+                self.lease(Right::Write, put.lease.unwrap_or(0), store)
+            }
+            Operation::Delete { keys, previous } => self.keys(writing(*previous), keys),
+            Operation::Transaction(inner) => self.transaction(inner, store),
+        })
+    }
+}

@@ -1,0 +1,34 @@
+//! How `raftwerk play` keeps watching and breaking its nodes when users are enabled: it starts them
+//! with a random key in the environment, and shows that key in its own requests.
+
+use super::Secret;
+use axum::http::{HeaderMap, HeaderValue};
+use std::process::Command;
+use std::sync::LazyLock;
+
+const VARIABLE: &str = "RAFTWERK_SUPERVISOR_KEY";
+const HEADER: &str = "raftwerk-supervisor";
+
+/// The secret of this process.
+static OWN: LazyLock<Secret> = LazyLock::new(Secret::random);
+
+/// For the supervisor: tells a node the key.
+pub fn introduce(node: &mut Command) {
+    node.env(VARIABLE, OWN.sign(HEADER));
+}
+
+/// For the supervisor: shows the key.
+pub fn sign(headers: &mut HeaderMap) {
+    let key = HeaderValue::try_from(OWN.sign(HEADER));
+    headers.insert(HEADER, key.expect("base64 is plain text"));
+}
+
+/// For a node: whether a request comes from its supervisor.
+#[must_use]
+pub fn has_sent(headers: &HeaderMap) -> bool {
+    let Some(shown) = headers.get(HEADER).and_then(|key| key.to_str().ok()) else {
+        return false;
+    };
+    // The time that it takes to compare signatures says nothing about the key.
+    std::env::var(VARIABLE).is_ok_and(|key| !key.is_empty() && OWN.sign(&key) == OWN.sign(shown))
+}

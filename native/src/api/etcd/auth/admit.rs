@@ -1,0 +1,107 @@
+//! Who may call which method while users are enabled, by the rules of `api::checks`, and etcd's words
+//! for a refusal. Whatever is not listed in [`need`] is for root.
+
+use crate::access::{AccessError, Credentials, NAME_BYTES, Right};
+use crate::api::checks::Need;
+use crate::api::etcd::Call;
+use crate::api::etcd::errors::BUSY;
+use crate::grpc::Code::{FailedPrecondition, InvalidArgument, PermissionDenied, Unauthenticated};
+use crate::grpc::Status;
+use raftwerk_kv::Keys;
+
+/// Service and method of a call.
+fn names(call: &Call) -> (&str, &str) {
+    let path = str::from_utf8(&call.head.path).unwrap_or_default();
+    let names = path.rsplit('.').next().unwrap_or_default();
+    names.split_once('/').unwrap_or_default()
+}
+
+fn need(call: &Call) -> Need {
+    match names(call) {
+        // Clients ask for these before they log in.
+        ("Health", _) | (_, "Authenticate" | "AuthStatus" | "MemberList" | "Status") => {
+            Need::Anybody
+        }
+        (_, "LeaseLeases") => Need::Root,
+        ("KV" | "Watch" | "Lease" | "Lock" | "Election", _) | (_, "UserGet" | "RoleGet") => {
+            Need::User
+        }
+        _ => Need::Root,
+    }
+}
+
+/// Checks a call, and sets its caller.
+pub async fn admit(mut call: Call) -> Result<Call, Status> {
+    let need = need(&call);
+    if need == Need::Anybody {
+        return Ok(call);
+    }
+    let name = call
+        .remote
+        .as_ref()
+        .and_then(|remote| remote.common_name.as_deref());
+    let (server, shown) = (&call.server, Credentials::new(Some(&call.head.token), name));
+    // A range may be serializable, and is checked when its store is there.
+    if names(&call).1 == "Range"
+        && !server.peers.settings.is_behind()
+        && let Ok(caller) = server.identify(shown.clone(), need).await
+    {
+        return Ok(Call { caller, ..call });
+    }
+    call.patiently(|| server.refresh_settings(true)).await?;
+    match server.identify(shown, need).await {
+        Ok(caller) => call.caller = caller,
+        // Clients expect the refusal of each watch, not of the stream.
+        Err(_) if names(&call).0 == "Watch" => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(call)
+}
+
+impl Call {
+    /// Checks the caller again: the node may have learnt only now that users are enabled.
+    pub(in crate::api::etcd) fn check_again(&self) -> Result<(), AccessError> {
+        let checked = self.server.authorize(&self.caller, |_| Ok(()));
+        checked.or_else(|error| (need(self) == Need::Anybody).then_some(()).ok_or(error))
+    }
+
+    /// Checks that the caller may read these keys now.
+    pub(in crate::api::etcd) fn may_read(&self, keys: &Keys) -> Result<(), AccessError> {
+        self.server
+            .authorize(&self.caller, |rights| rights.keys(Right::Read, keys))
+    }
+}
+
+impl From<AccessError> for Status {
+    fn from(error: AccessError) -> Status {
+        let (code, text) = match error {
+            AccessError::Busy => return BUSY,
+            AccessError::LongName => {
+                return InvalidArgument.because(format!("a name has at most {NAME_BYTES} bytes"));
+            }
+            AccessError::Anonymous | AccessError::EmptyUser => {
+                (InvalidArgument, "user name is empty")
+            }
+            AccessError::BadToken => (Unauthenticated, "invalid auth token"),
+            AccessError::BadPassword => (
+                InvalidArgument,
+                "authentication failed, invalid user ID or password",
+            ),
+            AccessError::Denied => (PermissionDenied, "permission denied"),
+            AccessError::NotEnabled => (FailedPrecondition, "authentication is not enabled"),
+            AccessError::EmptyRole => (InvalidArgument, "role name is empty"),
+            AccessError::UserExists => (FailedPrecondition, "user name already exists"),
+            AccessError::RoleExists => (FailedPrecondition, "role name already exists"),
+            AccessError::NoSuchUser => (FailedPrecondition, "user name not found"),
+            AccessError::NoSuchRole => (FailedPrecondition, "role name not found"),
+            AccessError::RoleNotGranted => (FailedPrecondition, "role is not granted to the user"),
+            AccessError::NotPermitted => {
+                (FailedPrecondition, "permission is not granted to the role")
+            }
+            AccessError::NoRootUser => (FailedPrecondition, "root user does not exist"),
+            AccessError::NoRootRole => (FailedPrecondition, "root user does not have root role"),
+            AccessError::RootIsNeeded => (InvalidArgument, "invalid auth management"),
+        };
+        code.because(format!("etcdserver: {text}"))
+    }
+}

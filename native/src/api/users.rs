@@ -1,0 +1,175 @@
+//! `/v1/tokens` and `/v1/access`: log in, and manage users and roles.
+
+mod bodies;
+
+pub use bodies::{AccessChange, AccessList, Login, Permitted, Token};
+
+use super::checks::Need;
+use super::query::bytes::key_text;
+use super::{Answer, ApiCall, Server, json};
+use crate::access::{
+    AccessError, Caller, Change, Credentials, NAME_BYTES, Password, Permission, Secret,
+};
+use crate::limits::JSON_BODY_BYTES;
+use crate::problem::Trouble;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use axum::response::IntoResponse;
+use raftwerk_kv::Keys;
+use serde::de::DeserializeOwned;
+use std::sync::Arc;
+
+/// `POST /v1/tokens`.
+pub async fn token(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let Login { user, password } = parse(&call, r#"{"user":"ada","password":"secret"}"#)?;
+    server.refresh_settings(true).await?;
+    let (token, seconds) = (server.log_in(user, password).await?, server.logins.seconds);
+    Ok(json(StatusCode::OK, &Token { token, seconds }))
+}
+
+/// `GET /v1/access`.
+pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    server.refresh_settings(true).await?;
+    let access = &server.settings().access;
+    access.rights(&call.caller)?.root()?;
+    let shown = |one: &Permission| Permitted {
+        right: one.right,
+        key: key_text(&one.key).into(),
+        end: key_text(&one.end).into(),
+    };
+    let (users, roles) = (access.users.iter(), access.roles.iter());
+    let users = users.map(|(name, user)| (name.clone(), Vec::from_iter(user.roles.clone())));
+    let roles = roles.map(|(name, all)| (name.clone(), all.iter().map(shown).collect()));
+    let list = AccessList {
+        enabled: access.enabled,
+        users: users.collect(),
+        roles: roles.collect(),
+    };
+    Ok(json(StatusCode::OK, &list))
+}
+
+/// `POST /v1/access`.
+pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let change = match parse(&call, r#"{"do":"grant","user":"ada","role":"staff"}"#)? {
+        AccessChange::Enable {} => Change::Enable(Secret::random()),
+        AccessChange::Disable {} => Change::Disable,
+        AccessChange::AddUser { user, password } => match password {
+            Some(text) => Change::AddUser(user, Some(Password::hashed(text).await?)),
+            None => Change::AddUser(user, None),
+        },
+        AccessChange::SetPassword { user, password } => {
+            Change::SetPassword(user, Password::hashed(password).await?)
+        }
+        AccessChange::DeleteUser { user } => Change::DeleteUser(user),
+        AccessChange::AddRole { role } => Change::AddRole(role),
+        AccessChange::DeleteRole { role } => Change::DeleteRole(role),
+        AccessChange::Grant { user, role } => Change::GrantRole(user, role),
+        AccessChange::Revoke { user, role } => Change::RevokeRole(user, role),
+        AccessChange::Permit {
+            role,
+            right,
+            key,
+            prefix,
+        } => {
+            let (key, end) = interval(key, prefix);
+            Change::Permit(role, Permission { key, end, right })
+        }
+        AccessChange::Forbid { role, key, prefix } => {
+            let (key, end) = interval(key, prefix);
+            Change::Forbid(role, key, end)
+        }
+    };
+    server
+        .change_access::<Trouble>(&call.caller, change)
+        .await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+impl Server {
+    /// A token for a name and a password.
+    pub(super) async fn log_in(
+        &self,
+        user: String,
+        password: String,
+    ) -> Result<String, AccessError> {
+        let caller = self
+            .identify(Credentials::Password(user, password), Need::User)
+            .await?;
+        self.logins.token(&self.settings().access, &caller)
+    }
+
+    /// Changes users or roles, if the caller is root in the very settings that are changed.
+    pub(super) async fn change_access<E: From<Trouble> + From<AccessError>>(
+        &self,
+        caller: &Caller,
+        change: Change,
+    ) -> Result<(), E> {
+        self.change_settings(|settings| {
+            settings.access.rights(caller)?.root()?;
+            Ok(settings.access.change(change.clone())?)
+        })
+        .await
+    }
+}
+
+/// Key and end of a permission, as `etcdctl` would send them.
+fn interval(key: String, prefix: bool) -> (Vec<u8>, Vec<u8>) {
+    match Keys::prefix(key.as_bytes()) {
+        _ if !prefix => (key.into(), Vec::new()),
+        Keys::Between(_, end) => (key.into(), end.to_vec()),
+        // Of all texts, only the empty one has no end.
+        _ => (vec![0], vec![0]),
+    }
+}
+
+fn parse<T: DeserializeOwned>(call: &ApiCall, example: &str) -> Result<T, Trouble> {
+    serde_json::from_slice(&call.body).map_err(|error| {
+        Trouble::bad(
+            "bad_change",
+            format!("cannot read the body: {error}. Example: {example}"),
+        )
+    })
+}
+
+impl From<AccessError> for Trouble {
+    fn from(error: AccessError) -> Trouble {
+        let unknown = |why| Trouble::new(StatusCode::UNAUTHORIZED, "unauthenticated", why);
+        let impossible = |why: &str| Trouble::new(StatusCode::CONFLICT, "not_possible", why);
+        match error {
+            AccessError::Anonymous => {
+                unknown("users are enabled: send the header Authorization, or use --user")
+            }
+            AccessError::BadToken => {
+                unknown("the token is not valid, or not any more; log in again")
+            }
+            AccessError::BadPassword => unknown("the name or the password is wrong"),
+            AccessError::Denied => {
+                let why = "no role of this user permits that. Nothing was done";
+                Trouble::new(StatusCode::FORBIDDEN, "denied", why)
+            }
+            AccessError::Busy => Trouble::later(
+                "overloaded",
+                "too many passwords are being checked; try again shortly",
+            ),
+            AccessError::NotEnabled => impossible("users are not enabled, so no token is needed"),
+            AccessError::EmptyUser | AccessError::EmptyRole | AccessError::LongName => {
+                impossible(&format!("a name has 1 to {NAME_BYTES} bytes"))
+            }
+            AccessError::UserExists => impossible("there is already such a user"),
+            AccessError::RoleExists => impossible("there is already such a role"),
+            AccessError::NoSuchUser => impossible("there is no such user"),
+            AccessError::NoSuchRole => impossible("there is no such role"),
+            AccessError::RoleNotGranted => impossible("the user does not have this role"),
+            AccessError::NotPermitted => {
+                impossible("the role has no permission for exactly these keys")
+            }
+            AccessError::NoRootUser => impossible("add the user root first"),
+            AccessError::NoRootRole => impossible("grant the user root the role root first"),
+            AccessError::RootIsNeeded => impossible("root is needed while users are enabled"),
+        }
+    }
+}

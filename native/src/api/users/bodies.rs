@@ -1,0 +1,119 @@
+//! The JSON of `/v1/tokens` and `/v1/access`. The changes are also the verbs of `raftwerk access`.
+
+use crate::access::Right;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use utoipa::ToSchema;
+
+/// Body of `POST /v1/tokens`.
+#[derive(Deserialize, ToSchema)]
+pub struct Login {
+    pub user: String,
+    pub password: String,
+}
+
+/// A token for the header `Authorization: Bearer`.
+#[derive(Serialize, ToSchema)]
+pub struct Token {
+    pub token: String,
+    /// All nodes accept it for this long, and each for this long after its last use there.
+    pub seconds: u64,
+}
+
+/// Body of `POST /v1/access`.
+#[derive(Debug, Serialize, Deserialize, ToSchema, clap::Subcommand)]
+#[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
+pub enum AccessChange {
+    /// Require a user for every request. The user root must have the role root.
+    Enable {},
+    /// Admit everybody again.
+    Disable {},
+    /// Add a user. Without a password, only a certificate identifies it.
+    AddUser {
+        /// Its name.
+        user: String,
+        /// Its password.
+        password: Option<String>,
+    },
+    /// Change the password of a user, which ends its tokens.
+    SetPassword {
+        /// The user.
+        user: String,
+        /// The new password.
+        password: String,
+    },
+    /// Delete a user.
+    DeleteUser {
+        /// The user.
+        user: String,
+    },
+    /// Add a role.
+    AddRole {
+        /// Its name.
+        role: String,
+    },
+    /// Delete a role, and take it from all users.
+    DeleteRole {
+        /// The role.
+        role: String,
+    },
+    /// Give a user a role.
+    Grant {
+        /// The user.
+        user: String,
+        /// The role.
+        role: String,
+    },
+    /// Take a role from a user.
+    Revoke {
+        /// The user.
+        user: String,
+        /// The role.
+        role: String,
+    },
+    /// Let a role read or write a key.
+    Permit {
+        /// The role.
+        role: String,
+        /// What it may do.
+        right: Right,
+        /// The key.
+        key: String,
+        /// All keys that begin with it.
+        #[serde(default)]
+        #[arg(long)]
+        prefix: bool,
+    },
+    /// Take back a permission.
+    Forbid {
+        /// The role.
+        role: String,
+        /// The key, as it was permitted.
+        key: String,
+        /// It was permitted as a prefix.
+        #[serde(default)]
+        #[arg(long)]
+        prefix: bool,
+    },
+}
+
+/// Answer of `GET /v1/access`.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct AccessList {
+    /// Whether requests need a user.
+    pub enabled: bool,
+    /// Each user with its roles.
+    pub users: BTreeMap<String, Vec<String>>,
+    /// Each role with its permissions.
+    pub roles: BTreeMap<String, Vec<Permitted>>,
+}
+
+/// A right for an interval of keys.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct Permitted {
+    pub right: Right,
+    /// The first key.
+    pub key: String,
+    /// The key after the last. Empty: only the first key; U+0000: there is no end.
+    pub end: String,
+}

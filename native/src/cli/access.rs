@@ -1,0 +1,109 @@
+//! `access`: manages users and roles. Also the credentials of all commands.
+
+use super::ClientFlags;
+use super::endpoints::{Endpoints, read};
+use super::output::{Failure, Output};
+use super::words::shown;
+use crate::api::users::{AccessChange, AccessList, Permitted};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use clap::Args;
+use hyper::body::Bytes;
+use hyper::http::{HeaderMap, HeaderValue, Method, header};
+use serde_json::json;
+use std::io::{BufRead, Read};
+
+pub const HELP: &str = "\
+Without a command, it lists users and roles. The password - is read from standard input.
+  raftwerk access add-user root -
+  raftwerk access grant root root
+  raftwerk access enable
+  export RAFTWERK_USER=root:PASSWORD
+  raftwerk access add-role shop
+  raftwerk access permit shop readwrite shop/ --prefix";
+
+const PATH: &str = "/v1/access";
+
+/// Longest line with a password, in bytes.
+const LINE_BYTES: usize = 4_096;
+
+/// Flags of `access`.
+#[derive(Debug, Args)]
+#[command(mut_args = |flag: clap::Arg| flag.global(true))]
+pub struct AccessFlags {
+    #[command(subcommand)]
+    pub change: Option<AccessChange>,
+    #[command(flatten)]
+    pub(super) reach: ClientFlags,
+}
+
+/// The headers for `--user`.
+pub fn credentials(login: Option<&str>) -> Result<HeaderMap, Failure> {
+    let login = login.map_or_else(
+        || std::env::var("RAFTWERK_USER").unwrap_or_default(),
+        String::from,
+    );
+    if login.is_empty() {
+        return Ok(HeaderMap::new());
+    }
+    if !login.contains(':') {
+        return Err(Failure::new(
+            "usage",
+            "--user and RAFTWERK_USER take NAME:PASSWORD",
+        ));
+    }
+    let value = HeaderValue::try_from(format!("Basic {}", BASE64_STANDARD.encode(login)));
+    let value = value.expect("base64 is plain text");
+    Ok(HeaderMap::from_iter([(header::AUTHORIZATION, value)]))
+}
+
+/// `access [CHANGE]`.
+pub async fn access(to: &Endpoints, change: Option<&AccessChange>) -> Result<Output, Failure> {
+    let Some(change) = change else {
+        return list(to).await;
+    };
+    let mut change = json!(change);
+    if change["password"] == "-" {
+        change["password"] = read_password()?.into();
+    }
+    to.ask(Method::POST, PATH, change.to_string().into())
+        .await?;
+    Ok(Output::line(json!({}), "done".to_string()))
+}
+
+fn read_password() -> Result<String, Failure> {
+    let (mut input, mut line) = (
+        std::io::stdin().lock().take(LINE_BYTES as u64),
+        String::new(),
+    );
+    let length = input.read_line(&mut line);
+    match (length, line.lines().next()) {
+        (Ok(..LINE_BYTES), Some(password)) if !password.is_empty() => Ok(password.to_string()),
+        _ => {
+            let why =
+                format!("the password must be a line of text, shorter than {LINE_BYTES} bytes");
+            Err(Failure::new("input", why))
+        }
+    }
+}
+
+async fn list(to: &Endpoints) -> Result<Output, Failure> {
+    let list: AccessList = read(&to.ask(Method::GET, PATH, Bytes::new()).await?.1)?;
+    let text = |name: &str| shown(name.as_bytes());
+    let state = if list.enabled { "enabled" } else { "disabled" };
+    let mut lines = vec![format!("users are {state}")];
+    for (name, roles) in &list.users {
+        lines.push(format!("user {}: {}", text(name), text(&roles.join(", "))));
+    }
+    for (name, permissions) in &list.roles {
+        lines.push(format!("role {}", text(name)));
+        for Permitted { right, key, end } in permissions {
+            let keys = match end.as_str() {
+                "" => text(key),
+                "\0" => format!("from {}", text(key)),
+                end => format!("from {} below {}", text(key), text(end)),
+            };
+            lines.push(format!("  {} {keys}", format!("{right:?}").to_lowercase()));
+        }
+    }
+    Ok(Output::line(json!(list), lines.join("\n")))
+}

@@ -1,0 +1,114 @@
+//! The poll, with users enabled: the leader is killed, requests are repeated, and each vote counts once.
+
+use anyhow::{Context, Result, ensure};
+use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, binary, cluster, free_port};
+use serde_json::Value;
+use std::process::Command;
+
+/// The first answer to each transaction is lost on its way to the phone.
+const LOSE_ANSWERS: &str = "const send = fetch; window.answers = 0;
+    window.fetch = async (url, request) => {
+        const response = await send(url, request);
+        if (url.endsWith('/txn') && response.ok && answers++ % 2 === 0) throw new Error('lost');
+        return response;
+    };";
+
+fn as_root(port: u16, line: &str) -> Result<Value> {
+    let line = format!("{line} --endpoint :{port} --user root:pw --timeout 60 --json");
+    let output = Command::new(binary()?).args(line.split(' ')).output()?;
+    ensure!(output.status.success(), "{line}: {output:?}");
+    Ok(serde_json::from_slice(&output.stdout)?)
+}
+
+/// Enables users. Returns the leader.
+fn prepare(port: u16) -> Result<usize> {
+    for change in ["add-user root pw", "grant root root", "enable"] {
+        as_root(port, &format!("access {change}"))?;
+    }
+    let leader = as_root(port, "member list")?["leader"].as_u64();
+    Ok(leader.context("no leader")?.try_into()?)
+}
+
+/// The lecturer asks, and a student votes for the first answer.
+async fn begin(port: u16) -> Result<(Browser, Browser)> {
+    let wall = Browser::open(Viewport::DESK).await?;
+    wall.goto(&format!("http://127.0.0.1:{port}/poll")).await?;
+    wall.wait_for("return !login.hidden").await?;
+    wall.script("password.value = 'pw'; text.value = '<b>How many?'")
+        .await?;
+    wall.click("#ask").await?;
+    counts(&wall, "0,0,0,0").await?;
+    let link = wall
+        .wait_for("return code.naturalWidth && link.href")
+        .await?;
+    let phone = Browser::open(Viewport::PHONE).await?;
+    phone.goto(link.as_str().context("no link")?).await?;
+    phone.wait_for_text("#question", "<b>How many?").await?;
+    phone.tap(".answer").await?;
+    counts(&wall, "1,0,0,0").await?;
+    Ok((wall, phone))
+}
+
+async fn counts(page: &Browser, expected: &str) -> Result<()> {
+    let all = "[...document.querySelectorAll('.count')].map(count => count.textContent)";
+    page.wait_for(&format!("return {all}.join() === '{expected}'"))
+        .await
+        .map(drop)
+}
+
+#[tokio::test]
+async fn the_poll_outlives_the_leader_that_served_it() -> Result<()> {
+    let (mut nodes, ports) = cluster()?;
+    let leader = prepare(ports[0])?;
+    let (wall, phone) = begin(ports[leader - 1]).await?;
+    // Another student.
+    phone
+        .script("localStorage.clear(); location.reload()")
+        .await?;
+    phone.wait_for_text("#total", "Tap your answer").await?;
+    phone.script(LOSE_ANSWERS).await?;
+    nodes[leader - 1].process().kill()?;
+    phone.tap(".answer:nth-child(3)").await?;
+    phone.tap(".answer:nth-child(2)").await?;
+    phone.wait_for("return answers === 4").await?;
+    counts(&wall, "1,1,0,0").await?;
+    counts(&phone, "1,1,0,0").await?;
+    wall.screenshot(&artifact("poll-wall.png")).await?;
+    phone.screenshot(&artifact("poll-phone.png")).await?;
+    let survivor = ports[leader % 3];
+    let revision = &as_root(survivor, "list")?["revision"];
+    ensure!(
+        revision == 5,
+        "a question and three votes lead to revision 5, not {revision}"
+    );
+
+    wall.click("#next").await?;
+    wall.click("#end").await?;
+    phone.wait_for_text("#question", "has ended").await
+}
+
+#[tokio::test]
+async fn play_shares_the_poll_but_not_its_faults() -> Result<()> {
+    let (port, shared) = (free_port()?, free_port()?);
+    let line = format!(
+        "play --no-open --nodes 3 --data {{dir}}/data --port {port} --share 127.0.0.1:{shared}"
+    );
+    let _play = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
+    let leader = prepare(port)?;
+    let (wall, phone) = begin(shared).await?;
+    let fault = |fault: &str| {
+        let request = format!(
+            "{{method: 'POST', body: JSON.stringify({{fault: '{fault}', node: {leader}}})}}"
+        );
+        format!("return fetch('/v1/chaos', {request}).then(answer => answer.ok)")
+    };
+    ensure!(phone.script(&fault("crash")).await? == false);
+    wall.goto(&format!("http://127.0.0.1:{port}/healthz"))
+        .await?;
+    // The node itself has to obey the first.
+    for name in ["time_out", "crash"] {
+        ensure!(wall.script(&fault(name)).await? == true, "{name}");
+    }
+    phone.tap(".answer:nth-child(2)").await?;
+    counts(&phone, "0,1,0,0").await
+}
