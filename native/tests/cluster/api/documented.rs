@@ -126,8 +126,11 @@ fn the_kinds_of_errors_are_those_of_the_page() {
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(folder).expect("readable") {
             let path = entry.expect("readable").path();
-            if path.file_stem().is_some_and(|name| name == "cli") {
-                // What the command line says has kinds of its own.
+            if path
+                .file_stem()
+                .is_some_and(|name| ["cli", "etcd", "options"].iter().any(|own| name == *own))
+            {
+                // The command line and etcd's API have errors of their own.
                 continue;
             }
             if path.is_dir() {
