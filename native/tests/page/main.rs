@@ -1,4 +1,4 @@
-//! Where a release build finds the page that the program carries (`build.rs`).
+//! Where a release build finds the page that the program carries (`build/page.rs`).
 
 #![allow(clippy::unwrap_used)]
 
@@ -12,7 +12,7 @@ use std::process::Command;
 fn a_folder_without_a_page_is_no_page() {
     let place = tempfile::tempdir().unwrap();
     let at = |name: &str| place.path().join(name);
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("build.rs");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("build/page.rs");
     let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let mut compile = Command::new(rustc);
     let compile = compile.arg("--edition=2024").arg(source).arg("-o");

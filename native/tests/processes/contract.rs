@@ -195,7 +195,7 @@ fn of_answer(answer: &Response) -> Shown {
     }
 }
 
-/// Where a build for tests finds the page (`native/build.rs`).
+/// Where a build for tests finds the page (`native/build/page.rs`).
 fn dist() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../dist")
 }

@@ -1,4 +1,4 @@
-//! Makes the types of the etcd API, and finds the page that the program carries, or builds it.
+//! Finds the page that the program carries, or builds it.
 //!
 //! In a checkout the page lies in `dist/`, where `cargo xtask` puts it, `index.html` last. Where that
 //! is missing, as after `cargo install --git`, a release build makes the page here: it is a program of
@@ -27,12 +27,11 @@ const SOURCES: [&str; 10] = [
 /// The variable that leaves the page out.
 const NO_PAGE: &str = "RAFTWERK_NO_PAGE";
 
-fn main() {
-    println!("cargo::rerun-if-changed=build.rs");
+/// A test runs this file as a program of its own.
+pub fn main() {
     println!("cargo::rerun-if-env-changed={NO_PAGE}");
     let root = PathBuf::from(variable("CARGO_MANIFEST_DIR")).join("..");
     let (dist, out) = (root.join("dist"), PathBuf::from(variable("OUT_DIR")));
-    etcd_messages(&out);
     let page = if variable("PROFILE") != "release" {
         // It is read when the program runs.
         dist
@@ -51,23 +50,6 @@ fn main() {
         "#[derive(rust_embed::RustEmbed)]\n#[folder = {page:?}]\n#[allow_missing = true]\nstruct Files;\n"
     );
     fs::write(out.join("page.rs"), files).expect("cargo's folder can be written to");
-}
-
-/// Writes the types of `proto/`, and their descriptions for the JSON gateway.
-fn etcd_messages(out: &Path) {
-    println!("cargo::rerun-if-changed=proto");
-    let services = "auth cluster election health kv lease lock maintenance watch".split(' ');
-    let mut compiler = protox::Compiler::new(["proto"]).expect("the folder is there");
-    let compiled = compiler
-        .include_imports(true)
-        .open_files(services.map(|name| format!("{name}.proto")));
-    let compiled = compiled.unwrap_or_else(|why| panic!("{why:?}"));
-    prost_build::Config::new()
-        .bytes(["."])
-        .include_file("proto.rs")
-        .compile_fds(compiled.file_descriptor_set())
-        .and_then(|()| fs::write(out.join("proto.bin"), compiled.encode_file_descriptor_set()))
-        .expect("cargo's folder can be written to");
 }
 
 /// Builds the page; returns its folder.
