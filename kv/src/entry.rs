@@ -70,15 +70,15 @@ impl Request {
         entry
     }
 
-    /// The same request in version 4, so that the store keeps past versions from there on.
+    /// The same request in version 4 or 5, so that the store keeps past versions from there on.
     /// `None`: it has at least that version, or cannot be read.
     #[must_use]
-    pub fn raised(entry: &[u8]) -> Option<Vec<u8>> {
-        if Request::version_of(entry) >= TRANSACTION_VERSION {
+    pub fn raised(entry: &[u8], version: u8) -> Option<Vec<u8>> {
+        if Request::version_of(entry) >= version {
             return None;
         }
         let (request, detail) = Request::decode_with_detail(entry).ok()?;
-        Some(request.encode_as(TRANSACTION_VERSION, detail))
+        Some(request.encode_as(version, detail))
     }
 
     fn encode_as(&self, version: u8, detail: Detail) -> Vec<u8> {
@@ -177,7 +177,7 @@ impl Request {
             _ => Detail::Unbounded,
         };
         let needs_newest = from.long_value || matches!(command, Command::SetSettings { .. });
-        if needs_newest != (version == REQUEST_VERSION) {
+        if needs_newest && version < REQUEST_VERSION {
             return Err(DecodeError::Inconsistent("format version"));
         }
         from.end()?;

@@ -10,7 +10,7 @@
 //! |---------|----------------------------------------------------------|------------|
 //! | 1       | keys, sessions, latest changes                           | `latest`   |
 //! | 2       | sessions, leases, state at the compaction, changes since | `versions` |
-//! | 3       | settings, then as version 2; values may be longer        | `versions` |
+//! | 3       | settings, then as 2, with positions and longer values    | `versions` |
 //!
 //! All in ascending order, sessions with their kept answers. Guarantees: equal stores give equal
 //! bytes. Decoding accepts only bytes that are encoded to the same bytes again, checks that the parts
@@ -43,6 +43,18 @@ impl Store {
         let mut out = Vec::new();
         self.write(&mut out);
         out
+    }
+
+    /// The same bytes in pieces of this length, of which only the last may be shorter. So a large
+    /// store does not need its memory a second time.
+    pub fn encode_in_pieces(&self, length: usize, take: &mut dyn FnMut(&[u8])) {
+        let mut pieces = Pieces {
+            piece: Vec::new(),
+            length,
+            take,
+        };
+        self.write(&mut pieces);
+        (pieces.take)(&pieces.piece);
     }
 
     /// A digest of the bytes of [`Store::encode`], without building them.
@@ -104,6 +116,25 @@ impl Store {
             Past::Changes(history) => self.write_latest(history, out),
             Past::Versions(versions) => self.write_versions(versions, out),
         }
+    }
+}
+
+struct Pieces<'a> {
+    piece: Vec<u8>,
+    length: usize,
+    take: &'a mut dyn FnMut(&[u8]),
+}
+
+impl Sink for Pieces<'_> {
+    fn raw(&mut self, mut bytes: &[u8]) {
+        while self.piece.len() + bytes.len() > self.length {
+            let (fitting, rest) = bytes.split_at(self.length - self.piece.len());
+            self.piece.extend_from_slice(fitting);
+            (self.take)(&self.piece);
+            self.piece.clear();
+            bytes = rest;
+        }
+        self.piece.extend_from_slice(bytes);
     }
 }
 

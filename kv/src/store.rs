@@ -56,7 +56,7 @@ pub(crate) enum Past {
 /// The keys that an entry changes, all at one revision.
 pub(crate) struct Batch {
     revision: u64,
-    keys: Vec<Payload>,
+    changes: Vec<KeyChange>,
 }
 
 impl Row for KeyValue {
@@ -294,6 +294,12 @@ impl Store {
             }
         };
         self.end(batch);
+        // A snapshot without settings has no place for them, and replicas must not differ.
+        if let (None, Past::Versions(versions)) = (&self.settings, &mut self.past)
+            && versions.positions.len() > 0
+        {
+            versions.positions = Table::new();
+        }
         answer
     }
 
@@ -305,50 +311,62 @@ impl Store {
         value: Payload,
         lease: i64,
     ) -> Option<KeyValue> {
-        let revision = batch.changes(&key);
+        let revision = batch.revision;
         self.revision = revision;
-        let (create_revision, version, held) = match self.keys.get(&key) {
-            Some(present) => (present.create_revision, present.version + 1, present.lease),
-            None => (revision, 1, 0),
-        };
-        self.leases.hold(&key, held, lease);
-        self.bytes += key.len() as u64 + value.len() as u64;
-        let previous = self.keys.insert(KeyValue {
+        let mut item = KeyValue {
             key,
             value,
-            create_revision,
+            create_revision: revision,
             mod_revision: revision,
-            version,
+            version: 1,
             lease,
-        });
-        self.keep(previous.as_ref(), revision);
+        };
+        self.bytes += item.bytes();
+        let (present, mut held) = (self.keys.get_mut(&item.key), 0);
+        if let Some(present) = &present {
+            // All versions share one copy of the key, so a search among them stays in the cache.
+            item.key = present.key.clone();
+            (item.create_revision, item.version) = (present.create_revision, present.version + 1);
+            held = present.lease;
+        }
+        self.leases.hold(&item.key, held, lease);
+        batch
+            .changes
+            .push(KeyChange::new(item.key.clone(), Some(&item)));
+        let previous = match present {
+            Some(present) => Some(std::mem::replace(present, item)),
+            None => self.keys.insert(item),
+        };
+        self.keep(previous.as_ref(), false);
         previous
     }
 
     /// Removes a key; returns its previous state.
     pub(crate) fn delete(&mut self, batch: &mut Batch, key: &Payload) -> Option<KeyValue> {
         let removed = self.keys.remove(key)?;
-        self.revision = batch.changes(key);
+        self.revision = batch.revision;
+        batch
+            .changes
+            .push(KeyChange::new(removed.key.clone(), None));
         self.leases.hold(key, removed.lease, 0);
-        self.keep(Some(&removed), self.revision);
+        self.keep(Some(&removed), true);
         Some(removed)
     }
 
     /// Keeps the version of a key that this revision has replaced or removed.
-    fn keep(&mut self, old: Option<&KeyValue>, until: u64) {
+    fn keep(&mut self, old: Option<&KeyValue>, removed: bool) {
         self.bytes -= old.map_or(0, KeyValue::bytes);
         if let (Past::Versions(versions), Some(old)) = (&mut self.past, old) {
-            versions.replace(old.clone(), until);
+            versions.replace(old.clone(), self.revision, removed);
         }
     }
 
     /// Enters the changes of an entry into the past.
     pub(crate) fn end(&mut self, batch: Batch) {
-        let Batch { revision, keys } = batch;
-        if keys.is_empty() {
+        let Batch { revision, changes } = batch;
+        if changes.is_empty() {
             return;
         }
-        let changes = self.changes_of(keys);
         match &mut self.past {
             Past::Versions(versions) => versions.push(revision, changes),
             Past::Changes(history) => {
@@ -433,14 +451,8 @@ impl Batch {
     pub fn after(revision: u64) -> Batch {
         Batch {
             revision: revision + 1,
-            keys: Vec::new(),
+            changes: Vec::new(),
         }
-    }
-
-    /// Notes that a key changes. Returns the revision of the change.
-    fn changes(&mut self, key: &Payload) -> u64 {
-        self.keys.push(key.clone());
-        self.revision
     }
 }
 

@@ -114,9 +114,13 @@ impl<R: Row> Table<R> {
     where
         R::Key: Borrow<Q>,
     {
-        // Nothing is copied for a key that does not exist.
-        self.get(key)?;
-        let row = remove(&mut self.root, key)?;
+        let place = self.rank(|other| other.borrow() < key);
+        (self.at(place)?.key().borrow() == key).then(|| self.remove_at(place))
+    }
+
+    /// Removes the row at this place, which must exist.
+    pub fn remove_at(&mut self, place: usize) -> R {
+        let row = remove(&mut self.root, place);
         self.rows -= 1;
         if self.rows == 0 {
             *self = Self::new();
@@ -126,20 +130,22 @@ impl<R: Row> Table<R> {
         {
             self.root = Arc::clone(&only.node);
         }
-        Some(row)
+        row
     }
 
     /// Changes the row with this key in place. Its key must stay the same.
     pub fn update<T>(&mut self, key: &R::Key, change: impl FnOnce(&mut R) -> T) -> Option<T> {
+        // Nothing is copied for a key that does not exist.
+        self.get(key)?;
         let row = self.get_mut(key)?;
         let result = change(row);
         debug_assert!(row.key() == key, "a row must keep its key");
         Some(result)
     }
 
-    fn get_mut(&mut self, key: &R::Key) -> Option<&mut R> {
-        // Nothing is copied for a key that does not exist.
-        self.get(key)?;
+    /// The row with this key, which must stay the same. Shared nodes on the way to it are copied,
+    /// even if there is no such row.
+    pub fn get_mut(&mut self, key: &R::Key) -> Option<&mut R> {
         let mut node = &mut self.root;
         loop {
             match Arc::make_mut(node) {
@@ -185,12 +191,7 @@ impl<R: Row> Table<R> {
             match &**node {
                 Node::Leaf(rows) => return (rows, place),
                 Node::Inner(children) => {
-                    let mut at = 0;
-                    while place >= children[at].rows {
-                        place -= children[at].rows;
-                        at += 1;
-                    }
-                    node = &children[at].node;
+                    node = &children[child_at(children, &mut place)].node;
                 }
             }
         }
@@ -260,6 +261,16 @@ fn child_of<R: Row>(children: &[Child<R>], before: impl Fn(&R::Key) -> bool) -> 
     children[1..].partition_point(|child| before(&child.from))
 }
 
+/// The child that holds the row at this place, which becomes its place below that child.
+fn child_at<R: Row>(children: &[Child<R>], place: &mut usize) -> usize {
+    let mut at = 0;
+    while *place >= children[at].rows {
+        *place -= children[at].rows;
+        at += 1;
+    }
+    at
+}
+
 fn count<R: Row>(children: &[Child<R>]) -> usize {
     children.iter().map(|child| child.rows).sum()
 }
@@ -304,35 +315,37 @@ fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R
 /// ascending order fill each node completely.
 fn add<T>(parts: &mut Vec<T>, place: usize, part: T) -> Option<Vec<T>> {
     if parts.len() < WIDTH {
+        // Doubling would leave a third of a large table empty.
+        if parts.len() == parts.capacity() && place < parts.len() {
+            parts.reserve_exact(4);
+        }
         parts.insert(place, part);
         return None;
     }
     let middle = if place == WIDTH { WIDTH } else { WIDTH / 2 };
     let mut upper = parts.split_off(middle);
     match place.checked_sub(middle) {
-        Some(place) => upper.insert(place, part),
-        None => parts.insert(place, part),
-    }
+        Some(place) => add(&mut upper, place, part),
+        None => add(parts, place, part),
+    };
+    parts.shrink_to_fit();
     Some(upper)
 }
 
 /// Removes a row below a node. Small neighbours are joined, so that nodes stay few.
-fn remove<R: Row, Q: Ord + ?Sized>(node: &mut Arc<Node<R>>, key: &Q) -> Option<R>
-where
-    R::Key: Borrow<Q>,
-{
+fn remove<R: Row>(node: &mut Arc<Node<R>>, mut place: usize) -> R {
     match Arc::make_mut(node) {
-        Node::Leaf(rows) => Some(rows.remove(place(rows, key).ok()?)),
+        Node::Leaf(rows) => rows.remove(place),
         Node::Inner(children) => {
-            let at = child_of(children, |from| from.borrow() <= key);
-            let row = remove(&mut children[at].node, key)?;
+            let at = child_at(children, &mut place);
+            let row = remove(&mut children[at].node, place);
             children[at].rows -= 1;
             if children[at].rows == 0 {
                 children.remove(at);
             } else if !join_with_next(children, at) && at > 0 {
                 join_with_next(children, at - 1);
             }
-            Some(row)
+            row
         }
     }
 }

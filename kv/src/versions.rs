@@ -5,6 +5,10 @@
 //! revision is gone: the state *at* that revision can still be read, and its changes are still known.
 //! The store compacts itself when [`MAX_KEPT_CHANGES`] or [`MAX_KEPT_BYTES`] is exceeded, in the same
 //! way on every replica.
+//!
+//! Versions are kept in the order in which they ended, so a write adds at one end and compacts at the
+//! other. A read of the past walks back from a later version of its key. [`Signpost`]s keep that walk
+//! short; sorting all versions by key would take a quarter of a server's time.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,6 +18,9 @@ use crate::command::Payload;
 use crate::limits::{MAX_KEPT_BYTES, MAX_KEPT_CHANGES};
 use crate::range::Keys;
 use crate::table::{Row, Rows, Table};
+
+/// Of this many versions of a key, one has a signpost.
+const SIGNPOST_EVERY: u64 = 16;
 
 /// What one revision changed, in the order in which it did.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,20 +57,20 @@ impl Row for Revision {
 
 /// A version of a key that is not the current one any more.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Replaced {
-    /// The key, and the revision that wrote this version.
-    id: (Payload, u64),
-    /// The revision that replaced or removed it.
-    until: u64,
-    value: Payload,
+pub(crate) struct Replaced {
+    /// The revision that replaced or removed it, and the key.
+    id: (u64, Payload),
+    has_signpost: bool,
+    mod_revision: u64,
+    pub value: Payload,
     create_revision: u64,
     version: u64,
-    lease: i64,
+    pub lease: i64,
 }
 
 impl Row for Replaced {
-    type Key = (Payload, u64);
-    fn key(&self) -> &(Payload, u64) {
+    type Key = (u64, Payload);
+    fn key(&self) -> &(u64, Payload) {
         &self.id
     }
 }
@@ -71,17 +78,28 @@ impl Row for Replaced {
 impl Replaced {
     fn item(&self) -> KeyValue {
         KeyValue {
-            key: self.id.0.clone(),
+            key: self.id.1.clone(),
             value: self.value.clone(),
             create_revision: self.create_revision,
-            mod_revision: self.id.1,
+            mod_revision: self.mod_revision,
             version: self.version,
             lease: self.lease,
         }
     }
 
     fn bytes(&self) -> u64 {
-        self.id.0.len() as u64 + self.value.len() as u64
+        self.id.1.len() as u64 + self.value.len() as u64
+    }
+}
+
+/// A key, and a revision at which a version of it ended. Every removal has one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Signpost((Payload, u64));
+
+impl Row for Signpost {
+    type Key = (Payload, u64);
+    fn key(&self) -> &(Payload, u64) {
+        &self.0
     }
 }
 
@@ -102,6 +120,7 @@ impl Row for Position {
 pub(crate) struct Versions {
     revisions: Table<Revision>,
     replaced: Table<Replaced>,
+    signposts: Table<Signpost>,
     /// For the keys as they were at the compaction revision, unless it is 0.
     pub positions: Table<Position>,
     /// All changes in `revisions`.
@@ -118,6 +137,7 @@ impl Versions {
         let mut versions = Self {
             revisions: Table::new(),
             replaced: Table::new(),
+            signposts: Table::new(),
             positions: Table::new(),
             changes: 0,
             bytes: 0,
@@ -145,10 +165,15 @@ impl Versions {
     }
 
     /// Keeps a version that `until` has replaced or removed.
-    pub fn replace(&mut self, old: KeyValue, until: u64) {
+    pub fn replace(&mut self, old: KeyValue, until: u64, removed: bool) {
+        let has_signpost = removed || old.version.is_multiple_of(SIGNPOST_EVERY);
+        if has_signpost {
+            self.signposts.insert(Signpost((old.key.clone(), until)));
+        }
         let old = Replaced {
-            id: (old.key, old.mod_revision),
-            until,
+            id: (until, old.key),
+            has_signpost,
+            mod_revision: old.mod_revision,
             value: old.value,
             create_revision: old.create_revision,
             version: old.version,
@@ -175,13 +200,23 @@ impl Versions {
     /// Forgets what cannot be read at `revision` or later. It must be above the last compaction.
     pub fn compact(&mut self, revision: u64) {
         let before = std::mem::replace(&mut self.compacted, revision);
+        while self
+            .replaced
+            .first()
+            .is_some_and(|old| old.id.0 <= revision)
+        {
+            let old = self.replaced.remove_at(0);
+            self.bytes -= old.bytes();
+            if old.has_signpost {
+                self.signposts.remove(&(old.id.1, old.id.0));
+            }
+        }
         while let Some(oldest) = self.revisions.first().cloned()
             && oldest.number <= revision
         {
-            // What the changes at the last compaction revision had replaced was forgotten then.
+            // The changes at the last compaction revision got their positions then.
             if oldest.number > before {
                 for (position, KeyChange { key, difference }) in (0..).zip(&*oldest.changes) {
-                    self.forget(key, oldest.number);
                     if position > 0 && *difference >= 0 {
                         self.positions.insert(Position(key.clone(), position));
                     } else {
@@ -193,17 +228,7 @@ impl Versions {
                 break;
             }
             self.changes -= oldest.changes.len();
-            self.revisions.remove(&oldest.number);
-        }
-    }
-
-    /// Forgets the version of a key that this revision replaced, if there was one.
-    fn forget(&mut self, key: &Payload, until: u64) {
-        let old = self.last(key, until - 1);
-        if let Some(id) = old.filter(|old| old.until == until).map(|old| &old.id) {
-            let id = id.clone();
-            let old = self.replaced.remove(&id);
-            self.bytes -= old.map_or(0, |old| old.bytes());
+            self.revisions.remove_at(0);
         }
     }
 
@@ -213,30 +238,82 @@ impl Versions {
         self.revisions.rows(first..self.revisions.len())
     }
 
+    /// For each revision after the compaction, one version that it wrote and that was replaced since.
+    /// One pass finds them all much sooner than a search for each.
+    pub fn replaced_by_revision(&self) -> Vec<Option<&Replaced>> {
+        let mut found = vec![None; self.revisions.len()];
+        let first = self
+            .after(self.compacted)
+            .next()
+            .map_or(0, |first| first.number);
+        for old in self.replaced.iter() {
+            if let Some(place) = old.mod_revision.checked_sub(first) {
+                found[place as usize] = Some(old);
+            }
+        }
+        found
+    }
+
+    /// The versions that were current at the compaction revision and are not any more; in one pass, too.
+    pub fn replaced_since_compaction(&self) -> Table<KeyValue> {
+        let mut found = Table::new();
+        for old in self.replaced.iter() {
+            if old.mod_revision <= self.compacted {
+                found.insert(old.item());
+            }
+        }
+        found
+    }
+
     /// The changes of a revision.
     pub fn changes_of(&self, revision: u64) -> Option<&Revision> {
         self.revisions.get(&revision)
     }
 
-    /// The version of a key that was current at a revision, and is not any more.
-    pub fn get(&self, key: &[u8], revision: u64) -> Option<KeyValue> {
-        let last = self.last(key, revision)?;
-        (last.until > revision).then(|| last.item())
+    /// The version of a key at a revision. `now` is its current one.
+    pub fn get(&self, key: &[u8], now: Option<&KeyValue>, revision: u64) -> Option<KeyValue> {
+        match self.signpost(key, revision) {
+            Some((key, until)) => self.walk(key, *until, revision),
+            None => self.without_signpost(now?, revision),
+        }
     }
 
-    /// The last of the kept versions that were written up to a revision.
-    fn last(&self, key: &[u8], revision: u64) -> Option<&Replaced> {
-        let after = self
-            .replaced
-            .rank(|(other, written)| (&other[..], *written) <= (key, revision));
-        let last = self.replaced.at(after.checked_sub(1)?)?;
-        (*last.id.0 == *key).then_some(last)
+    /// The version of an existing key at a revision, unless it is among those of [`Versions::at`].
+    pub fn without_signpost(&self, now: &KeyValue, revision: u64) -> Option<KeyValue> {
+        if now.mod_revision <= revision {
+            return Some(now.clone());
+        }
+        if self.signpost(&now.key, revision).is_some() {
+            return None;
+        }
+        self.walk(&now.key, now.mod_revision, revision)
     }
 
-    /// The versions that were current at a revision, and are not any more, in the order of the keys.
+    /// The first signpost of a key after a revision.
+    fn signpost(&self, key: &[u8], revision: u64) -> Option<&(Payload, u64)> {
+        let place = self
+            .signposts
+            .rank(|(other, until)| (&other[..], *until) <= (key, revision));
+        let Signpost(next) = self.signposts.at(place)?;
+        (*next.0 == *key).then_some(next)
+    }
+
+    /// Walks back from the version that ended at `until`. `None`: the key was created after `revision`.
+    pub fn walk(&self, key: &Payload, until: u64, revision: u64) -> Option<KeyValue> {
+        let mut id = (until, key.clone());
+        loop {
+            let old = self.replaced.get(&id)?;
+            if old.mod_revision <= revision {
+                return Some(old.item());
+            }
+            id.0 = old.mod_revision;
+        }
+    }
+
+    /// The keys with a signpost after a revision, in order, as they were then.
     pub fn at(&self, keys: &Keys, revision: u64) -> At<'_> {
-        let begin = self.replaced.rank(|(key, _)| keys.begins_after(key));
-        let end = self.replaced.rank(|(key, _)| !keys.ends_before(key));
+        let begin = self.signposts.rank(|(key, _)| keys.begins_after(key));
+        let end = self.signposts.rank(|(key, _)| !keys.ends_before(key));
         At {
             versions: self,
             revision,
@@ -256,11 +333,11 @@ impl Iterator for At<'_> {
     type Item = KeyValue;
 
     fn next(&mut self) -> Option<KeyValue> {
-        let replaced = &self.versions.replaced;
+        let signposts = &self.versions.signposts;
         while !self.left.is_empty() {
-            let (key, _) = &replaced.at(self.left.start)?.id;
-            self.left.start = replaced.rank(|(other, _)| other <= key);
-            if let Some(found) = self.versions.get(key, self.revision) {
+            let (key, _) = &signposts.at(self.left.start)?.0;
+            self.left.start = signposts.rank(|(other, _)| other <= key);
+            if let Some(found) = self.versions.get(key, None, self.revision) {
                 return Some(found);
             }
         }
@@ -270,11 +347,11 @@ impl Iterator for At<'_> {
 
 impl DoubleEndedIterator for At<'_> {
     fn next_back(&mut self) -> Option<KeyValue> {
-        let replaced = &self.versions.replaced;
+        let signposts = &self.versions.signposts;
         while !self.left.is_empty() {
-            let (key, _) = &replaced.at(self.left.end - 1)?.id;
-            self.left.end = replaced.rank(|(other, _)| other < key);
-            if let Some(found) = self.versions.get(key, self.revision) {
+            let (key, _) = &signposts.at(self.left.end - 1)?.0;
+            self.left.end = signposts.rank(|(other, _)| other < key);
+            if let Some(found) = self.versions.get(key, None, self.revision) {
                 return Some(found);
             }
         }

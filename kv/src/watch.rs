@@ -136,7 +136,7 @@ impl Watch {
             Change::Deleted { .. } => self.deletes,
         };
         let previous = match &store.past {
-            Past::Versions(versions) if self.previous => versions.get(key, revision - 1),
+            Past::Versions(versions) if self.previous => versions.walk(key, revision, revision - 1),
             _ => None,
         };
         wanted.then_some(Event { change, previous })

@@ -4,13 +4,13 @@
 //! is read. So the parts cannot contradict each other.
 
 use super::{read_sessions, write_sessions};
+use crate::answer::KeyValue;
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::command::Payload;
 use crate::entry::{Form, read_key, read_key_value, read_value, write_key_value};
 use crate::history::Change;
 use crate::leases::{KeySet, Lease};
 use crate::limits::MAX_LEASE_SECONDS;
-use crate::range::Keys;
 use crate::store::{Batch, Past, Store};
 use crate::table::Table;
 use crate::versions::{KeyChange, Position, Revision, Versions};
@@ -26,26 +26,50 @@ impl Store {
         let compacted = versions.compacted();
         out.number(compacted);
         if compacted > 0 {
-            for item in self.items_at(&Keys::all(), compacted, false) {
-                out.number(1 + versions.position(&item.key));
-                write_key_value(out, &item, Form::Leases);
+            let mut write = |item: &KeyValue| {
+                out.flag(true);
+                if self.settings.is_some() {
+                    out.number(versions.position(&item.key));
+                }
+                write_key_value(out, item, Form::Leases);
+            };
+            let replaced = versions.replaced_since_compaction();
+            let mut replaced = replaced.iter().peekable();
+            for item in self
+                .keys
+                .iter()
+                .filter(|item| item.mod_revision <= compacted)
+            {
+                while let Some(old) = replaced.next_if(|old| old.key < item.key) {
+                    write(old);
+                }
+                write(item);
             }
-            out.number(0);
+            replaced.for_each(write);
+            out.flag(false);
             let changes = versions.changes_of(compacted);
             let changes = changes.map_or(&[][..], |newest| &newest.changes);
             out.number(changes.len() as u64);
             changes.iter().for_each(|change| out.string(&change.key));
         }
-        for Revision { number, changes } in versions.after(compacted) {
+        let revisions = versions
+            .after(compacted)
+            .zip(versions.replaced_by_revision());
+        for (Revision { number, changes }, replaced) in revisions {
             out.number(changes.len() as u64);
             for KeyChange { key, .. } in &**changes {
                 out.string(key);
+                let mut put = |value: &[u8], lease| {
+                    out.flag(true);
+                    out.string(value);
+                    out.signed(lease);
+                };
+                if let Some(old) = replaced.filter(|_| changes.len() == 1) {
+                    put(&old.value, old.lease);
+                    continue;
+                }
                 match self.change(key, *number) {
-                    Change::Put(item) => {
-                        out.flag(true);
-                        out.string(&item.value);
-                        out.signed(item.lease);
-                    }
+                    Change::Put(item) => put(&item.value, item.lease),
                     Change::Deleted { .. } => out.flag(false),
                 }
             }
@@ -107,7 +131,12 @@ impl Store {
         positions: &mut Table<Position>,
     ) -> Result<Vec<Payload>, DecodeError> {
         let mut changed = 0;
-        while let Some(position) = from.number()?.checked_sub(1) {
+        while from.flag("key flag")? {
+            let position = if self.settings.is_some() {
+                from.number()?
+            } else {
+                0
+            };
             let item = read_key_value(from, Form::Leases)?;
             if item.mod_revision > compacted {
                 let what = "a key is newer than the compaction";

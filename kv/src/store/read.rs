@@ -125,7 +125,7 @@ impl Store {
     fn get_at(&self, key: &[u8], revision: u64) -> Option<KeyValue> {
         match (self.keys.get(key), &self.past) {
             (Some(item), _) if item.mod_revision <= revision => Some(item.clone()),
-            (_, Past::Versions(versions)) => versions.get(key, revision),
+            (now, Past::Versions(versions)) => versions.get(key, now, revision),
             _ => None,
         }
     }
@@ -155,14 +155,14 @@ impl Store {
         revision: u64,
         descending: bool,
     ) -> Box<dyn Iterator<Item = KeyValue> + 'a> {
-        let now = self.items(keys).cloned();
+        let now = self.items(keys);
         let Past::Versions(versions) = &self.past else {
-            return both_ways(now, descending);
+            return both_ways(now.cloned(), descending);
         };
         if revision >= self.revision {
-            return both_ways(now, descending);
+            return both_ways(now.cloned(), descending);
         }
-        let kept = now.filter(move |item| item.mod_revision <= revision);
+        let kept = now.filter_map(move |item| versions.without_signpost(item, revision));
         Box::new(Merged {
             one: both_ways(kept, descending).peekable(),
             other: both_ways(versions.at(keys, revision), descending).peekable(),

@@ -123,12 +123,12 @@ impl Store {
     }
 
     fn set(&mut self, batch: &mut Batch, put: Put) -> OperationAnswer {
-        let present = self.keys.get(&put.key);
+        let present = || self.keys.get(&put.key);
         let value = put
             .value
-            .or_else(|| present.map(|item| item.value.clone()))
+            .or_else(|| present().map(|item| item.value.clone()))
             .unwrap_or_default();
-        let lease = put.lease.or(present.map(|item| item.lease));
+        let lease = put.lease.or_else(|| present().map(|item| item.lease));
         let previous = self.put(batch, put.key, value, lease.unwrap_or_default());
         OperationAnswer::Put {
             revision: self.revision,

@@ -32,7 +32,7 @@ fn check_request(bytes: &[u8]) {
     if let Ok((request, detail)) = Request::decode_with_detail(bytes) {
         assert_eq!(request.command.validate(), Ok(()));
         let encoded = request.encode_with(detail);
-        let raised = Request::raised(&encoded);
+        let raised = Request::raised(&encoded, bytes[0].max(4));
         assert!(encoded == bytes || raised.as_deref() == Some(bytes));
     }
 }

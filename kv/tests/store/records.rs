@@ -1,7 +1,7 @@
-//! The size of a store, and the records of its hash.
+//! The size of a store, its past, and the records of its hash.
 
 use crate::{Log, bytes};
-use raftwerk_kv::{Command, Operation, Put, Request, Store, Transaction};
+use raftwerk_kv::{Command, Keys, Operation, Put, Range, Request, Store, Transaction};
 
 #[test]
 fn size_and_positions_survive_compactions_and_snapshots() {
@@ -18,6 +18,10 @@ fn size_and_positions_survive_compactions_and_snapshots() {
         ..Transaction::default()
     };
     let mut log = Log::default();
+    log.submit(Request::from(Command::SetSettings {
+        expect: 0,
+        value: bytes(""),
+    }));
     for (command, size, records) in [
         (Command::Transaction(three), 9, "c2.0 a2.1 b2.2"),
         (
@@ -48,5 +52,40 @@ fn size_and_positions_survive_compactions_and_snapshots() {
         });
         assert_eq!(found.collect::<Vec<_>>().join(" "), records);
         assert_eq!(store.bytes(), size);
+    }
+}
+
+/// Long lives of keys, short ones, and times without them, before and after a compaction.
+#[test]
+fn every_revision_of_a_long_history_is_read_as_it_was() {
+    let mut log = Log::default();
+    log.submit(Request::from(Command::Compact { revision: 0 }));
+    let read = |store: &Store, revision| {
+        [Keys::all(), Keys::One(bytes("1"))].map(|keys| {
+            store.read(&Range {
+                revision,
+                ..Range::of(keys)
+            })
+        })
+    };
+    let mut states = Vec::new();
+    for step in 0..600_u64 {
+        let key = (step * step % 7).to_string();
+        log.submit(Request::from(match step % 151 {
+            100..110 | 115 => Command::delete(key),
+            _ => Command::put(key, step.to_string()),
+        }));
+        states.push((log.store.revision(), read(&log.store, 0)));
+    }
+    for oldest in [2, 333] {
+        log.submit(Request::from(Command::Compact { revision: oldest }));
+        for (revision, state) in states.iter().filter(|state| state.0 >= oldest) {
+            assert_eq!(read(&log.store, *revision), *state, "{revision}");
+        }
+        let mut pieces = Vec::new();
+        log.store
+            .encode_in_pieces(7, &mut |piece| pieces.push(piece.to_vec()));
+        assert!(log.store.encode().chunks(7).eq(&pieces));
+        assert_eq!(Store::decode(&pieces.concat()).unwrap(), log.store);
     }
 }

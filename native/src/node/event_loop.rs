@@ -319,7 +319,7 @@ impl EventLoop {
         let view = self.parts.raft.view();
         match view.membership() {
             Some(now) if view.role() == Role::Leader => {
-                let (peers, old) = (&self.parts.peers, !self.store.keeps_versions());
+                let (peers, old) = (&self.parts.peers, self.store.settings().is_none());
                 peers.in_common_form(command, &now.members, old)
             }
             _ => Ok(command),

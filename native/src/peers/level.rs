@@ -125,7 +125,7 @@ impl Peers {
     }
 
     /// Converts a request to a form that all members understand. The older form has the same
-    /// effect, but a session keeps more of the answer. `raise` asks for format 4 if possible:
+    /// effect, but a session keeps more of the answer. `raise` asks for format 5 if possible:
     /// with the first request of that form, the store begins to keep past versions.
     ///
     /// # Errors
@@ -137,8 +137,8 @@ impl Peers {
         raise: bool,
     ) -> Result<Payload, u64> {
         if raise
-            && self.all_understand(TRANSACTION_VERSION, members)
-            && let Some(raised) = Request::raised(&request)
+            && self.all_understand(REQUEST_VERSION, members)
+            && let Some(raised) = Request::raised(&request, REQUEST_VERSION)
         {
             return Ok(raised.into());
         }
@@ -297,11 +297,12 @@ mod tests {
         peers.note_level(2, &headers("4")).unwrap();
         assert_eq!(form(transaction(), false), Ok(4));
         assert_eq!(form(Command::put("x", "1"), false), Ok(2));
-        assert_eq!(form(Command::put("x", "1"), true), Ok(4));
+        assert_eq!(form(Command::put("x", "1"), true), Ok(2));
         let long = || Command::put("x", vec![0; raftwerk_kv::MAX_LONG_VALUE_BYTES]);
         assert_eq!(form(long(), true), Err(2));
         peers.note_level(2, &headers("5")).unwrap();
         assert_eq!(form(long(), true), Ok(5));
+        assert_eq!(form(Command::put("x", "1"), true), Ok(5));
     }
 
     /// This holds from the first newer entry on, even if that is only proposed and not written yet.

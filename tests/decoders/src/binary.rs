@@ -151,7 +151,7 @@ fn one_request(bytes: &[u8]) -> bool {
     };
     assert!(Request::is_intact(bytes));
     let encoded = request.encode_with(detail);
-    let raised = Request::raised(&encoded);
+    let raised = Request::raised(&encoded, bytes[0].max(4));
     assert!(
         encoded == bytes || raised.as_deref() == Some(bytes) || bytes[0] == 1,
         "the first version is still read"

@@ -49,7 +49,7 @@ pub fn requests() -> Samples {
         ),
         (
             "raised",
-            Request::raised(&plain(Command::delete("key"))).expect("it is older"),
+            Request::raised(&plain(Command::delete("key")), 4).expect("it is older"),
         ),
     ]
 }
@@ -114,12 +114,14 @@ pub fn stores() -> Samples {
     vec![
         ("empty", empty),
         ("full", store.encode()),
-        ("versions", versions().encode()),
+        ("versions", versions(Store::new()).encode()),
+        ("settings", versions(with_settings()).encode()),
     ]
 }
 
 /// A store that keeps versions, with leases and answers of transactions, after a compaction.
-fn versions() -> Store {
+fn versions(mut store: Store) -> Store {
+    let session = store.applied() + 2;
     let mut leased = Put::new("a", "1");
     leased.lease = Some(5);
     let success = vec![Operation::Put(leased), Operation::Put(Put::new("b", "1"))];
@@ -133,17 +135,26 @@ fn versions() -> Store {
             seconds: 60,
         }),
         Command::OpenSession.into(),
-        Request::tagged(2, 1, Command::Transaction(first)),
+        Request::tagged(session, 1, Command::Transaction(first)),
         Command::put("c", "1").into(),
         Command::delete("c").into(),
         Command::Compact { revision: 3 }.into(),
-        Request::tagged(2, 2, Command::Transaction(transaction())),
+        Request::tagged(session, 2, Command::Transaction(transaction())),
         Command::put("b", [0, 0xff]).into(),
     ];
-    let mut store = Store::new();
-    for (at, request) in requests.iter().enumerate() {
-        store.apply(at as u64 + 1, 0, &request.encode());
+    for request in requests {
+        store.apply(store.applied() + 1, 0, &request.encode());
     }
+    store
+}
+
+fn with_settings() -> Store {
+    let (mut store, value) = (Store::new(), b"{}"[..].into());
+    store.apply(
+        1,
+        0,
+        &Request::from(Command::SetSettings { expect: 0, value }).encode(),
+    );
     store
 }
 
