@@ -25,7 +25,7 @@ use incoming::{ChunkOutcome, Incoming};
 use raftwerk_core::{Lane, LogId, SnapshotMeta};
 use raftwerk_kv::Store;
 use raftwerk_wire::frame::{Chunk, Got};
-use raftwerk_wire::snapshot::sign;
+use raftwerk_wire::snapshot::Hash;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
@@ -245,23 +245,30 @@ impl<F: Files, H: Hears> Worker<F, H> {
     }
 
     fn take(&self, mut meta: SnapshotMeta, store: &Store) {
-        let state = store.encode();
-        if state.len() as u64 > SNAPSHOT_BYTES {
+        // The file begins with length and hash, so the state is encoded twice rather than kept.
+        let (mut bytes, mut hash) = (0, Hash::default());
+        store.encode_in_pieces(Hash::BLOCK, &mut |block| {
+            bytes += block.len() as u64;
+            hash.block(block);
+        });
+        (meta.bytes, meta.hash) = (bytes, hash.finish());
+        if bytes > SNAPSHOT_BYTES {
             let why = format!(
-                "the state has {} bytes, and the limit of a snapshot is {SNAPSHOT_BYTES}",
-                state.len()
+                "the state has {bytes} bytes, and the limit of a snapshot is {SNAPSHOT_BYTES}"
             );
             return self.hears.report(Report::NotTaken(why));
         }
         // The last space on a disk is for the log, since a write of the log that fails ends the
         // node.
         let room = self.folder.room();
-        if room.is_some_and(|room| room < self.reserve / 2 + state.len() as u64) {
+        if room.is_some_and(|room| room < self.reserve / 2 + bytes) {
             let why = "there is not enough space on the disk".to_string();
             return self.hears.report(Report::NotTaken(why));
         }
-        sign(&mut meta, &state);
-        self.hears.report(match self.folder.write(&meta, &state) {
+        let written = self.folder.write_pieces(&meta, |take| {
+            store.encode_in_pieces(folder::SYNC_BYTES, take)
+        });
+        self.hears.report(match written {
             Ok(()) => Report::Taken(meta.into()),
             Err(error) => {
                 let name = folder::new(&folder::snap(meta.last));

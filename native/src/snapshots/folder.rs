@@ -114,16 +114,30 @@ impl<F: Files> Folder<F> {
     /// # Errors
     /// See [`Folder::in_force`].
     pub fn write(&self, meta: &SnapshotMeta, state: &[u8]) -> io::Result<()> {
+        self.write_pieces(meta, |take| state.chunks(SYNC_BYTES).for_each(take))
+    }
+
+    /// The same for a state that is made piece by piece, each of at most [`SYNC_BYTES`].
+    ///
+    /// # Errors
+    /// See [`Folder::in_force`].
+    pub fn write_pieces(
+        &self,
+        meta: &SnapshotMeta,
+        state: impl FnOnce(&mut dyn FnMut(&[u8])),
+    ) -> io::Result<()> {
         let name = snap(meta.last);
         let head = self.head(meta)?;
         let mut file = self.create(&new(&name))?;
         file.write_at(0, &head)?;
-        let mut offset = head.len() as u64;
-        for piece in state.chunks(SYNC_BYTES) {
-            file.write_at(offset, piece)?;
-            file.sync()?;
-            offset += piece.len() as u64;
-        }
+        let (mut offset, mut written) = (head.len() as u64, Ok(()));
+        state(&mut |piece| {
+            if written.is_ok() {
+                written = file.write_at(offset, piece).and_then(|()| file.sync());
+                offset += piece.len() as u64;
+            }
+        });
+        written?;
         self.rename(&new(&name), &name)
     }
 

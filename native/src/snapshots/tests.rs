@@ -9,6 +9,7 @@ use crate::wal::State;
 use crate::wal::faulty::{Crash, MemFiles};
 use raftwerk_core::{ClusterId, Index, Members, Membership, NodeId, Term};
 use raftwerk_kv::{Command, Request};
+use raftwerk_wire::snapshot::sign;
 use std::sync::mpsc::Receiver as Reports;
 use std::time::Duration;
 
