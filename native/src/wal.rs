@@ -183,16 +183,16 @@ impl WalError {
     }
 }
 
-fn io_error(what: impl Into<String>) -> impl FnOnce(io::Error) -> WalError {
+fn io_error(what: impl fmt::Display) -> impl FnOnce(io::Error) -> WalError {
     move |source| WalError::Io {
-        what: what.into(),
+        what: what.to_string(),
         source,
     }
 }
 
-fn sync_error(what: impl Into<String>) -> impl FnOnce(io::Error) -> WalError {
+fn sync_error(what: impl fmt::Display) -> impl FnOnce(io::Error) -> WalError {
     move |source| WalError::Sync {
-        what: what.into(),
+        what: what.to_string(),
         source,
     }
 }
@@ -335,14 +335,14 @@ impl<F: Files> Wal<F> {
                 let zeros = usize::try_from(length - end).expect("growth fits in memory");
                 wal.buffer.resize(content + zeros, 0);
             }
-            let what = format!("writing the log file {}", wal.name);
             let done = wal.file.write_at(wal.offset, &wal.buffer);
-            done.map_err(io_error(what))?;
+            done.map_err(io_error(format_args!("writing the log file {}", wal.name)))?;
             Ok(wal.offset + wal.buffer.len() as u64)
         })?;
-        self.file
-            .sync()
-            .map_err(sync_error(format!("syncing the log file {}", self.name)))?;
+        self.file.sync().map_err(sync_error(format_args!(
+            "syncing the log file {}",
+            self.name
+        )))?;
         self.offset = end;
         self.length = self.length.max(written);
         self.buffer.clear();
@@ -357,7 +357,7 @@ impl<F: Files> Wal<F> {
         let bytes = watermark::bytes(self.synced);
         self.with_reserve(|wal| {
             let done = wal.watermark.write_at(0, &bytes);
-            done.map_err(io_error(format!("writing {WATERMARK}")))
+            done.map_err(io_error(format_args!("writing {WATERMARK}")))
         })
     }
 

@@ -126,7 +126,10 @@ impl Keeper {
 
     /// The state machine has applied everything up to this entry.
     pub fn reached(&self, applied: LogId) {
-        self.mailbox.change(|task| task.applied = Some(applied));
+        // If a record is waiting, the thread knows.
+        if self.mailbox.lock().applied.replace(applied).is_none() {
+            self.mailbox.changed.notify_one();
+        }
     }
 }
 
