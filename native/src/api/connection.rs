@@ -81,6 +81,7 @@ struct Context {
     /// All places of clients were taken when it was opened.
     crowded: bool,
     routes: Router,
+    stages: Stages,
     /// Another node has upgraded this connection, to forward requests over it.
     forwards: Mutex<Option<(&'static str, OnUpgrade)>>,
 }
@@ -105,6 +106,7 @@ pub async fn connection(
         crowded: seat.is_reserved(),
         seat: Arc::clone(&seat),
         routes,
+        stages: stages.clone(),
         forwards: Mutex::default(),
     };
     let phase = Phase::default();
@@ -207,7 +209,10 @@ impl Context {
             if watch {
                 self.places.begin_stream(&self.seat);
             }
-            if self.crowded || watch {
+            // The next request then goes to a server that stays, and none meets a connection that is just
+            // being closed.
+            let leaving = *self.stages.borrow() >= Stage::Leaving;
+            if self.crowded || watch || leaving {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(header::CONNECTION, close);
             }

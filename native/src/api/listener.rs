@@ -5,9 +5,8 @@ use super::connection::connection;
 use super::door::Door;
 use super::places::Places;
 use crate::open_files::Shares;
-use crate::stage::{Stage, Stages, last_answer, reached};
+use crate::stage::{Stage, Stages, reached};
 use axum::Router;
-use axum::middleware::map_response_with_state;
 use futures_util::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +28,6 @@ pub async fn serve(
     node: Option<Arc<Server>>,
     stages: Stages,
 ) {
-    let routes = routes.layer(map_response_with_state(stages.clone(), last_answer));
     let places = Arc::new(Places::new(Shares::now()));
     let accept = |listener| accept(listener, &places, &routes, node.as_ref(), &stages);
     join_all(listeners.into_iter().map(accept)).await;
