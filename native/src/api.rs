@@ -69,7 +69,7 @@ use crate::errands::Errands;
 use crate::guard::Guard;
 use crate::inbox::Inbox;
 use crate::leadership::Leaderships;
-use crate::limits::{FORWARDED_REQUESTS, HTTP_REQUESTS};
+use crate::limits::{FORWARDED_REQUESTS, HTTP_REQUESTS, PEER_READ_BYTES};
 use crate::logbook::Logbook;
 use crate::metrics::Metrics;
 use crate::observe::Observer;
@@ -368,6 +368,7 @@ async fn peer(State(server): State<Arc<Server>>, headers: HeaderMap, upgrade: Up
     }
     let upgrade = websocket::open(upgrade)?;
     let upgrade = upgrade
+        .read_buffer_size(PEER_READ_BYTES)
         .max_message_size(MAX_FRAME_BYTES)
         .max_frame_size(MAX_FRAME_BYTES);
     let peers = Arc::clone(&server.peers);

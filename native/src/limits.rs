@@ -58,6 +58,16 @@ pub const PEER_CONNECT: Duration = Duration::from_millis(1_000);
 /// Pause before the next try when a peer refused this node for a reason that lasts.
 pub const PEER_REFUSED_PAUSE: Duration = Duration::from_millis(1_000);
 
+/// Bytes that are read from a peer at a time. The library fills them with zeros before each read.
+pub const PEER_READ_BYTES: usize = 16 << 10;
+
+/// Routine events and messages that a watched node reports in a second. Under load there are a
+/// hundred times as many, which nobody can follow, and which would slow the node down.
+pub const OBSERVE_ROUTINE: u64 = 1_000;
+
+/// And in a row, after a quiet time.
+pub const OBSERVE_BURST: u64 = 4_096;
+
 /// Items of the observe stream that are kept for subscribers that reconnect.
 pub const OBSERVE_KEPT: usize = 16_384;
 

@@ -6,9 +6,8 @@
 //! needs a queue of its own.
 //!
 //! Items are made only while there are subscribers, and a little longer, so that one that
-//! reconnects has no gap. While all nodes are watched, a small write costs them about a third more
-//! processor time. For those who come later, the node always keeps the little that matters (see
-//! `past`).
+//! reconnects has no gap. For those who come later, the node always keeps the little that matters
+//! (see `past`).
 
 use crate::clock;
 use crate::limits::{OBSERVE_BATCH, OBSERVE_KEPT, OBSERVE_LINGER, OBSERVE_SUBSCRIBERS};

@@ -53,6 +53,7 @@ pub async fn observe(
     let own = place.0.filter(|(boot, _)| *boot == server.observer.boot());
     let after = own.map(|(_, after)| after);
     let upgrade = upgrade
+        .read_buffer_size(OBSERVE_INCOMING_BYTES)
         .max_message_size(OBSERVE_INCOMING_BYTES)
         .max_frame_size(OBSERVE_INCOMING_BYTES);
     Ok(upgrade.on_upgrade(async move |mut socket| {

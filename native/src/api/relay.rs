@@ -12,12 +12,14 @@ use super::websocket::{GOING, TOO_SLOW, hang_up};
 use super::{Answer, Server, closed};
 use crate::client::{Stream, connect::Patience};
 use crate::limits::{
-    HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_ITEM_BYTES, OBSERVE_WRITE, PEER_CONNECT, REQUEST,
+    HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_ITEM_BYTES, OBSERVE_WRITE, PEER_CONNECT,
+    PEER_READ_BYTES, REQUEST,
 };
 use crate::problem::Trouble;
 use axum::extract::ws::{Message as Ws, Utf8Bytes, WebSocket, WebSocketUpgrade};
 use axum::http::{HeaderMap, StatusCode};
-use futures_util::StreamExt;
+use futures_util::{FutureExt, SinkExt, StreamExt};
+use std::pin::pin;
 use std::sync::Arc;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
@@ -45,6 +47,7 @@ pub async fn relay(
     };
     let mut theirs = dial(&server, node, place, headers).await?;
     let upgrade = upgrade
+        .read_buffer_size(OBSERVE_INCOMING_BYTES)
         .max_message_size(OBSERVE_INCOMING_BYTES)
         .max_frame_size(OBSERVE_INCOMING_BYTES);
     Ok(upgrade.on_upgrade(async move |mut socket| {
@@ -81,6 +84,7 @@ async fn dial(
         address.push_str(&format!("?boot={boot}&after={after}"));
     }
     let config = WebSocketConfig::default()
+        .read_buffer_size(PEER_READ_BYTES)
         .max_message_size(Some(OBSERVE_ITEM_BYTES))
         .max_frame_size(Some(OBSERVE_ITEM_BYTES));
     let patience = Patience {
@@ -118,6 +122,7 @@ fn reason(code: u16, why: &'static str) -> End {
 
 /// Relays everything until one of the two is gone.
 async fn pass_on(theirs: &mut Theirs, socket: &mut WebSocket) -> End {
+    let mut theirs = pin!(theirs.peekable());
     loop {
         tokio::select! {
             item = theirs.next() => {
@@ -130,7 +135,14 @@ async fn pass_on(theirs: &mut Theirs, socket: &mut WebSocket) -> End {
                     }
                     _ => return reason(GOING, "the other node's stream ended"),
                 };
-                match timeout(OBSERVE_WRITE, socket.send(text)).await {
+                // What has arrived together leaves together.
+                let next = theirs.as_mut().peek().now_or_never();
+                let write = if matches!(next, Some(Some(Ok(Message::Text(_))))) {
+                    socket.feed(text).left_future()
+                } else {
+                    socket.send(text).right_future()
+                };
+                match timeout(OBSERVE_WRITE, write).await {
                     Ok(Ok(())) => {}
                     Ok(Err(_)) => return None,
                     Err(_) => return reason(TOO_SLOW, "too slow: nothing was read for a while"),

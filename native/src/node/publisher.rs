@@ -6,11 +6,14 @@
 //! the last event before the write or the apply. The cause of a message is on another node: serial
 //! and boot in `Received` name it. The first observer gets the start event, too, with its
 //! original time and state.
+//!
+//! A busy node reports only samples of its routine ([`OBSERVE_ROUTINE`]), and everything else. A message
+//! that its sender leaves out has the number 0, so that its receiver leaves it out, too.
 
-use crate::limits::OBSERVE_VIEW_PAUSE;
+use crate::limits::{OBSERVE_BURST, OBSERVE_ROUTINE, OBSERVE_VIEW_PAUSE};
 use crate::observe::Observer;
 use raftwerk_core::trace::{Cause, Event};
-use raftwerk_core::{Index, Message, Raft, Span, Time, WriteSeq};
+use raftwerk_core::{Body, Index, Message, Raft, Span, Time, WriteSeq};
 use raftwerk_kv::Store;
 use raftwerk_wire::frame::Frame;
 use raftwerk_wire::observe::ReportKind;
@@ -22,13 +25,19 @@ use std::sync::Arc;
 /// Links kept for reports that have not come yet; more are forgotten, oldest first.
 const LINKS: usize = 64;
 
+/// A busy node's samples of a second. Each is a stretch without a gap, in which causes can be seen.
+const SAMPLES: u64 = 4;
+
 /// See the module.
 pub struct Publisher {
     observer: Arc<Observer>,
     on: bool,
+    /// Routine items that may still be published, and when more were last allowed.
+    credit: u64,
+    credited: Time,
     /// The start event, until it is published.
     start: Option<Event>,
-    /// Number of the last message sent; every message has one, watched or not.
+    /// Number of the last message sent, watched or not.
     serial: u64,
     /// Number of the last published event.
     event: u64,
@@ -49,6 +58,8 @@ impl Publisher {
         Publisher {
             observer,
             on: false,
+            credit: OBSERVE_BURST,
+            credited: Time(0),
             start: None,
             serial: 0,
             event: 0,
@@ -72,6 +83,11 @@ impl Publisher {
 
     /// Begins to publish when somebody watches, and stops when nobody does.
     pub fn start_turn(&mut self, now: Time) {
+        let waited = now.since(self.credited).0 / 1_000;
+        if waited >= 1_000 / SAMPLES {
+            self.credit = OBSERVE_BURST.min(self.credit + waited * OBSERVE_ROUTINE / 1_000);
+            self.credited = now;
+        }
         let on = self.observer.wanted(now);
         if on != self.on {
             self.on = on;
@@ -141,7 +157,7 @@ impl Publisher {
 
     fn publish(&mut self, event: Event) {
         let routine = worth(&event.kind) == Worth::Routine;
-        if routine && !self.on {
+        if routine && !self.sample() {
             return;
         }
         let cause = if self.last_cause == Some(event.cause) {
@@ -164,6 +180,18 @@ impl Publisher {
         if self.on {
             self.push(id, cause, event);
         }
+    }
+
+    /// Whether to publish a routine item.
+    fn sample(&mut self) -> bool {
+        let wanted = self.is_complete();
+        self.credit -= u64::from(wanted);
+        wanted
+    }
+
+    /// Whether everything is published at the moment.
+    fn is_complete(&self) -> bool {
+        self.on && self.credit > 0
     }
 
     fn push(&self, id: u64, cause: Option<u64>, event: Event) {
@@ -197,7 +225,7 @@ impl Publisher {
     /// A write was passed to the disk.
     pub fn wrote(&mut self, raft: &mut Raft, seq: WriteSeq) {
         self.events(raft);
-        if self.on && self.event > 0 {
+        if self.is_complete() && self.event > 0 {
             bounded(&mut self.writes, (seq, self.event));
         }
     }
@@ -205,13 +233,16 @@ impl Publisher {
     /// Entries were passed to the state machine.
     pub fn applying(&mut self, raft: &mut Raft, to: Index) {
         self.events(raft);
-        if self.on && self.event > 0 {
+        if self.is_complete() && self.event > 0 {
             bounded(&mut self.applies, (to, self.event));
         }
     }
 
     /// A message leaves; returns its number.
     pub fn sent(&mut self, message: &Message) -> u64 {
+        if self.on && !self.sample() && is_routine(&message.body) {
+            return 0;
+        }
         self.serial += 1;
         let (serial, to) = (self.serial, message.to.0);
         if self.on {
@@ -227,12 +258,25 @@ impl Publisher {
 
     /// A message arrived.
     pub fn received(&mut self, frame: &Frame) {
-        if self.on {
+        if self.on && frame.serial > 0 {
             let (serial, from, boot) = (frame.serial, frame.message.from.0, frame.boot);
             self.observer
                 .push(|_| ReportKind::Received { serial, from, boot });
         }
     }
+}
+
+/// Whether the number of such messages grows with the load.
+fn is_routine(body: &Body) -> bool {
+    matches!(
+        body,
+        Body::Append { .. }
+            | Body::AppendReply { .. }
+            | Body::ReadIndex { .. }
+            | Body::ReadIndexReply { .. }
+            | Body::ReadMark { .. }
+            | Body::ReadMarkReply { .. }
+    )
 }
 
 fn bounded<T>(links: &mut VecDeque<T>, link: T) {

@@ -211,6 +211,8 @@ async fn greet(
     let lost = |error: &dyn std::fmt::Display| End::Lost(format!("cannot connect: {error}"));
     let url = format!("ws://{}/v1/peer", place.authority);
     let config = WebSocketConfig::default()
+        // Only a greeting and pongs come back.
+        .read_buffer_size(256)
         .max_message_size(Some(MAX_FRAME_BYTES))
         .max_frame_size(Some(MAX_FRAME_BYTES));
     let mut request = url.into_client_request().map_err(|error| lost(&error))?;

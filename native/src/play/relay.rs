@@ -6,7 +6,7 @@
 
 use super::board::Board;
 use super::fleet::Fleet;
-use crate::limits::OBSERVE_ITEM_BYTES;
+use crate::limits::{OBSERVE_ITEM_BYTES, PEER_READ_BYTES};
 use futures_util::StreamExt;
 use raftwerk_wire::observe::Report;
 use raftwerk_wire::view::NodeCondition;
@@ -82,6 +82,7 @@ async fn connect(board: &Board, node: u64) -> Option<Stream> {
     let mut request = url.into_client_request().ok()?;
     crate::access::supervisor::sign(request.headers_mut());
     let config = WebSocketConfig::default()
+        .read_buffer_size(PEER_READ_BYTES)
         .max_message_size(Some(OBSERVE_ITEM_BYTES))
         .max_frame_size(Some(OBSERVE_ITEM_BYTES));
     let connecting = tokio_tungstenite::connect_async_with_config(request, Some(config), true);
