@@ -345,7 +345,12 @@ impl From<String> for Failed {
 
 /// Runs a command that continues until it is stopped.
 fn serve<E: Into<Failed>>(name: &str, work: impl Future<Output = Result<(), E>>) -> ExitCode {
-    let runtime = runtime(Builder::new_multi_thread()).map_err(Failed::from);
+    // The other cores are for the log, for snapshots and for the system's work on sockets and disks.
+    // An idle worker is not free: it is woken to look for tasks again and again.
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let mut builder = Builder::new_multi_thread();
+    builder.worker_threads(cores.div_ceil(2));
+    let runtime = runtime(builder).map_err(Failed::from);
     let ended = runtime.and_then(|runtime| {
         let ended = runtime.block_on(work).map_err(E::into);
         // Tasks that are still running, such as the wait for a browser, must not delay the exit.

@@ -16,9 +16,8 @@ use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Payload, ReadPath, Strea
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::frame::Frame;
 use std::collections::VecDeque;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
-use tokio::sync::oneshot;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use tokio::sync::{Notify, oneshot};
 
 /// Input from peers, from the disk and from the node itself.
 #[derive(Debug)]
@@ -149,7 +148,7 @@ pub struct Full;
 #[derive(Debug, Default)]
 pub struct Inbox {
     queues: Mutex<Queues>,
-    filled: Condvar,
+    filled: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -189,6 +188,7 @@ impl Inbox {
         queues.messages += 1;
         queues.message_bytes += bytes;
         queues.urgent.push_back(Urgent::Message(frame));
+        drop(queues);
         self.filled.notify_one();
         Ok(())
     }
@@ -204,6 +204,7 @@ impl Inbox {
         }
         queues.questions += usize::from(question);
         queues.urgent.push_back(what);
+        drop(queues);
         self.filled.notify_one();
     }
 
@@ -221,19 +222,22 @@ impl Inbox {
         }
         queues.request_bytes += bytes;
         queues.requests.push_back(request);
+        drop(queues);
         self.filled.notify_one();
         Ok(())
     }
 
-    /// Waits for input, at most for this time; then takes everything urgent and a limited number of
-    /// requests.
-    pub fn take(&self, wait: Duration) -> Batch {
-        let queues = self.lock();
-        let empty = |queues: &mut Queues| queues.urgent.is_empty() && queues.requests.is_empty();
-        let (mut queues, _) = self
-            .filled
-            .wait_timeout_while(queues, wait, empty)
-            .unwrap_or_else(PoisonError::into_inner);
+    /// Returns when there is input.
+    pub async fn filled(&self) {
+        let is_empty = |queues: &Queues| queues.urgent.is_empty() && queues.requests.is_empty();
+        while is_empty(&self.lock()) {
+            self.filled.notified().await;
+        }
+    }
+
+    /// Takes everything urgent and a limited number of requests.
+    pub fn take(&self) -> Batch {
+        let mut queues = self.lock();
         (queues.messages, queues.message_bytes, queues.questions) = (0, 0, 0);
         let urgent = std::mem::take(&mut queues.urgent);
         let count = queues.requests.len().min(REQUESTS_PER_TURN);
@@ -303,7 +307,7 @@ mod tests {
         }
         let disk = DiskReport::Synced(raftwerk_core::WriteSeq(1));
         inbox.urgent(Urgent::Disk(disk));
-        let batch = inbox.take(Duration::ZERO);
+        let batch = inbox.take();
         assert_eq!(
             (batch.urgent.len(), batch.requests.len()),
             (INBOX_QUESTIONS + 1, REQUESTS_PER_TURN)
@@ -311,7 +315,7 @@ mod tests {
         assert_eq!(inbox.request(read().0), Ok(()));
         let mut left = INBOX_REQUESTS - REQUESTS_PER_TURN + 1;
         while left > 0 {
-            left -= inbox.take(Duration::ZERO).requests.len();
+            left -= inbox.take().requests.len();
         }
         assert_eq!(inbox.lock().request_bytes, 0);
         let (command, (reply, _)) = (vec![0; 8 << 20].into(), oneshot::channel());

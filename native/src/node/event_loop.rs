@@ -1,11 +1,15 @@
-//! The event loop: the one thread that owns the core and the store.
+//! The event loop: the one task that owns the core and the store.
 //!
 //! Each turn takes the queued input, feeds it to the core, and drains the core once: writes go to
 //! the log thread, messages to the connections, and results to the callers. Then it sleeps until
 //! there is new input, or until the core's next deadline. Nothing here blocks.
+//!
+//! It shares the threads of the connections: handing a request to another thread and back costs more
+//! than Raft's work on it.
 
 mod applying;
 mod changes;
+mod gathering;
 mod orders;
 mod reads;
 mod schedule;
@@ -36,10 +40,13 @@ use raftwerk_core::{Fence, Index, NodeId, Outcome, Output, Payload, Raft, Ticket
 use raftwerk_kv::{Answer, Command, Store};
 use raftwerk_wire::client::Status;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep};
 
 /// The longest sleep of the loop. The machine may be suspended meanwhile, and a sleep does not
 /// count that time.
@@ -86,6 +93,7 @@ pub struct EventLoop {
     store: Store,
     snapshot_work: snapshots::SnapshotWork,
     waiting: BTreeMap<u64, Waiter>,
+    gathering: gathering::Gathering,
     next_ticket: u64,
     /// Answers of this drain, for tickets that end in it.
     answers: BTreeMap<Index, Answer>,
@@ -123,6 +131,7 @@ impl EventLoop {
             store,
             snapshot_work: snapshots::SnapshotWork::default(),
             waiting: BTreeMap::new(),
+            gathering: gathering::Gathering::default(),
             next_ticket: 1,
             answers: BTreeMap::new(),
             again: Vec::new(),
@@ -142,16 +151,29 @@ impl EventLoop {
     ///
     /// # Errors
     /// Why it had to stop.
-    pub fn run(mut self) -> Result<(), NodeError> {
+    pub async fn run(&mut self) -> Result<(), NodeError> {
         // The first turn publishes the start, and handles the outputs of the boot.
         let mut batch = Batch::default();
+        let mut alarm = pin!(sleep(Duration::ZERO));
         loop {
             self.turn(batch);
             if let Some(end) = self.ended.take() {
                 self.parts.inbox.close();
                 return end;
             }
-            batch = self.parts.inbox.take(self.sleep());
+            // An alarm that is too early only costs an empty turn; moving it costs in every turn.
+            let due = Instant::now() + self.sleep();
+            if alarm.is_elapsed() || due + Duration::from_millis(1) < alarm.deadline() {
+                alarm.as_mut().reset(due);
+            }
+            tokio::select! {
+                biased;
+                () = self.parts.inbox.filled() => {}
+                () = &mut alarm => {}
+            }
+            // The connections first deliver what has arrived, which makes batches larger.
+            yield_now().await;
+            batch = self.parts.inbox.take();
         }
     }
 
@@ -161,6 +183,7 @@ impl EventLoop {
             .parts
             .raft
             .deadline()
+            .min(self.gathering.due())
             .min(self.parts.publisher.view_due());
         Duration::from_micros(until.since(now).0.min(LONGEST_SLEEP_MICROS))
     }
@@ -171,7 +194,9 @@ impl EventLoop {
         for urgent in batch.urgent {
             self.urgent(now, urgent);
         }
-        for request in batch.requests {
+        let view = self.parts.raft.view();
+        let busy = view.role() == Role::Leader && view.commit() < view.last().index;
+        for request in self.gathering.pass(batch.requests, busy, now) {
             self.request(now, request);
         }
         if now >= self.parts.raft.deadline() {

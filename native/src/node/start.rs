@@ -39,14 +39,14 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{oneshot, watch};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, spawn_blocking};
 
 /// A running node.
 pub struct Node {
     listens: Vec<ListenUrl>,
     inbox: Arc<Inbox>,
     end: End,
-    event_loop: Option<std::thread::JoinHandle<()>>,
+    event_loop: JoinHandle<()>,
     peers: Arc<Peers>,
     joining: Option<JoinHandle<()>>,
     /// Receives the reason if this node can never be a member.
@@ -164,7 +164,7 @@ impl Node {
             listens,
             inbox: common.inbox,
             end,
-            event_loop: Some(event_loop),
+            event_loop,
             peers,
             joining,
             refused,
@@ -342,15 +342,17 @@ impl Hears for SnapshotListener {
 
 type End = oneshot::Receiver<Result<(), NodeError>>;
 
-/// Starts the thread of the event loop. The receiver learns of its end even if it panics.
-fn start_loop(parts: Parts) -> (std::thread::JoinHandle<()>, End) {
+/// Starts the event loop. The receiver learns of its end even if it panics.
+fn start_loop(parts: Parts) -> (JoinHandle<()>, End) {
     let (report_end, end) = oneshot::channel();
-    let event_loop = EventLoop::new(parts);
-    let work = move || drop(report_end.send(event_loop.run()));
-    let thread = std::thread::Builder::new()
-        .name("raft loop".to_string())
-        .spawn(work);
-    (thread.expect("a thread for the loop"), end)
+    let mut event_loop = EventLoop::new(parts);
+    let task = tokio::spawn(async move {
+        let ended = event_loop.run().await;
+        // That waits for the threads that write to the disk.
+        let _ = spawn_blocking(|| drop(event_loop)).await;
+        let _ = report_end.send(ended);
+    });
+    (task, end)
 }
 
 fn constant_status(options: &NodeOptions, disk: &Disk) -> Status {

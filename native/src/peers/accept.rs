@@ -317,7 +317,7 @@ mod tests {
         assert_eq!(rig.peers.metrics.damaged.load(Relaxed), flips);
         assert!(receiver.damage_logged);
         receiver.deliver(&rig.peers, append(whole));
-        let came = rig.inbox.take(Duration::ZERO).urgent;
+        let came = rig.inbox.take().urgent;
         assert_eq!(came.len(), 1, "the whole one only");
     }
 }

@@ -40,9 +40,7 @@ impl Node {
             let _ = task.await;
         }
         self.inbox.urgent(Urgent::Stop);
-        let event_loop = self.event_loop.take();
-        let finished = spawn_blocking(|| event_loop.map(std::thread::JoinHandle::join));
-        match timeout(STOP, finished).await {
+        match timeout(STOP, &mut self.event_loop).await {
             Ok(_) => {
                 // A client that does not hang up holds on to the node for a moment.
                 self.peers.unlock();
@@ -62,7 +60,7 @@ impl Node {
     /// not for an election timeout. Does not wait if no other node can take over.
     async fn hand_over(&self) {
         let until = Instant::now() + TAKE_OVER;
-        while Instant::now() < until && self.is_running() {
+        while Instant::now() < until && !self.event_loop.is_finished() {
             let (reply, ended) = oneshot::channel();
             let what = Order::Transfer(None);
             if self.inbox.request(Request::Order { what, reply }).is_err() {
@@ -97,10 +95,5 @@ impl Node {
         while self.peers.ids().any(|id| self.peers.state(id).0) {
             sleep(PAUSE).await;
         }
-    }
-
-    fn is_running(&self) -> bool {
-        let event_loop = self.event_loop.as_ref();
-        event_loop.is_some_and(|event_loop| !event_loop.is_finished())
     }
 }

@@ -109,9 +109,9 @@ impl Rig {
 
     /// How the stream ended, and whether its own file was damaged.
     async fn end(&self) -> (Streamed, bool) {
-        let inbox = Arc::clone(&self.inbox);
-        let taken = spawn_blocking(move || inbox.take(Duration::from_secs(20))).await;
-        let mut urgent = taken.expect("no panic").urgent;
+        let filled = tokio::time::timeout(Duration::from_secs(20), self.inbox.filled());
+        filled.await.expect("it ends");
+        let mut urgent = self.inbox.take().urgent;
         assert_eq!(urgent.len(), 1);
         match urgent.pop_front() {
             Some(Urgent::Streamed {

@@ -37,7 +37,7 @@ fn a_damaged_write_is_not_taken() {
 fn a_damaged_entry_is_not_executed_and_ends_the_node() {
     let (mut event_loop, rig) = leading(false);
     let answer = propose(&mut event_loop, damaged_command());
-    let rig = rig(std::thread::spawn(move || event_loop.run()));
+    let rig = rig(event_loop.on_a_thread());
     assert!(answer.blocking_recv().is_err(), "it is not answered");
     let end = rig.end().expect_err("it ends");
     assert!(end.to_string().contains("damaged in the memory"), "{end}");

@@ -9,7 +9,7 @@ fn an_entry_of_a_newer_version_ends_the_node_and_is_not_skipped() {
         let (mut event_loop, rig) = leading(false);
         let command = raftwerk_kv::Request::sealed(said.to_vec());
         let answer = propose(&mut event_loop, command.into());
-        let rig = rig(std::thread::spawn(move || event_loop.run()));
+        let rig = rig(event_loop.on_a_thread());
         assert!(answer.blocking_recv().is_err(), "it is not answered");
         let end = rig.end().expect_err("it ends");
         assert!(matches!(end, NodeError::Newer(_)), "{end}");
@@ -32,7 +32,7 @@ fn a_node_that_ends_at_such_an_entry_takes_no_snapshot() {
     }
     event_loop.turn(Batch::default());
     while event_loop.ended.is_none() {
-        let batch = event_loop.parts.inbox.take(event_loop.sleep());
+        let batch = event_loop.next_batch();
         // The disk reports: what it has is committed and executed in this turn.
         if !batch.urgent.is_empty() {
             event_loop.want_snapshot();

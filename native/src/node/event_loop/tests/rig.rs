@@ -52,11 +52,30 @@ pub struct Rig {
 
 pub fn start() -> Rig {
     let (event_loop, rig) = build(false);
-    let end = std::thread::spawn(move || event_loop.run());
+    let end = event_loop.on_a_thread();
     rig(end)
 }
 
 pub type Join = std::thread::JoinHandle<Result<(), NodeError>>;
+
+impl EventLoop {
+    pub(super) fn on_a_thread(mut self) -> Join {
+        std::thread::spawn(move || block_on(self.run()))
+    }
+
+    pub(super) fn next_batch(&self) -> Batch {
+        let inbox = &self.parts.inbox;
+        let _ = block_on(async { tokio::time::timeout(self.sleep(), inbox.filled()).await });
+        inbox.take()
+    }
+}
+
+fn block_on<T>(work: impl Future<Output = T>) -> T {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build();
+    runtime.expect("a runtime").block_on(work)
+}
 
 /// The loop, not running yet, and what is left when it runs.
 pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
@@ -147,7 +166,7 @@ pub fn leading(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
     let (mut event_loop, rig) = build(lease_reads);
     event_loop.turn(Batch::default());
     while event_loop.parts.raft.view().applied() < Index(2) {
-        let batch = event_loop.parts.inbox.take(event_loop.sleep());
+        let batch = event_loop.next_batch();
         event_loop.turn(batch);
     }
     (event_loop, rig)
