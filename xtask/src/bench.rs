@@ -4,6 +4,9 @@
 //! writes tables and charts into docs/measurements.md. With `--quick` nothing is written, because
 //! the rounds are too short to publish.
 
+mod cluster;
+mod server;
+
 use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -30,15 +33,13 @@ const STORM: [&str; 7] = [
     "--json",
 ];
 
-/// Runs the named benchmark; there is only `core`.
+/// Runs the named benchmark.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
-    match args.split_first() {
-        Some((what, rest)) if what == "core" => core(workspace, rest),
-        _ => bail!("unknown benchmark; run: cargo xtask bench core"),
-    }
-}
-
-fn core(workspace: &Workspace, args: &[String]) -> Result<()> {
+    let (benchmark, args): (fn(_, _, _) -> _, _) = match args {
+        [what, rest @ ..] if what == "core" => (core, rest),
+        [what, rest @ ..] if what == "server" => (server::run, rest),
+        _ => bail!("unknown benchmark; run `cargo xtask bench core` or `cargo xtask bench server`"),
+    };
     crate::only(args, &["--json", "--quick"])?;
     let quick = crate::has(args, "--quick");
     let load: f64 = load().parse().unwrap_or_default();
@@ -47,6 +48,10 @@ fn core(workspace: &Workspace, args: &[String]) -> Result<()> {
         "the machine is busy (load {load}), so the tables would be wrong. Wait until the load is below \
          {MOST_LOAD}, or use --quick, which writes nothing"
     );
+    benchmark(workspace, quick, crate::has(args, "--json"))
+}
+
+fn core(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
     let mut bench = workspace.cargo();
     bench.args([
         "bench",
@@ -79,7 +84,7 @@ fn core(workspace: &Workspace, args: &[String]) -> Result<()> {
     if !quick {
         write(workspace, &result)?;
     }
-    if crate::has(args, "--json") {
+    if as_json {
         println!("{result}");
     } else {
         println!("{}", table(&result)?);
@@ -131,6 +136,23 @@ fn machine() -> Value {
     })
 }
 
+/// The machine in a sentence.
+fn describe(machine: &Value) -> String {
+    let [cpu, system, architecture, date, commit, load] = [
+        "cpu",
+        "system",
+        "architecture",
+        "date",
+        "commit",
+        "load_before",
+    ]
+    .map(|field| machine[field].as_str().unwrap_or_default());
+    let cores = &machine["cores"];
+    format!(
+        "{cpu}, {cores} cores, {system} {architecture}, {date}, at {commit}; load before: {load}."
+    )
+}
+
 /// The output of a small program; empty if it does not exist.
 fn said_by(program: &str, args: &[&str]) -> String {
     let output = Command::new(program).args(args).output();
@@ -148,7 +170,11 @@ fn write(workspace: &Workspace, result: &Value) -> Result<()> {
     fs::write(pictures.join("speed.svg"), picture.svg())?;
     let picture = chart(result, "allocations", "Allocations per entry", count)?;
     fs::write(pictures.join("allocations.svg"), picture.svg())?;
-    page::fill(&docs.join("measurements.md"), &table(result)?)
+    page::fill_section(
+        &docs.join("measurements.md"),
+        "## The core",
+        &table(result)?,
+    )
 }
 
 /// One panel per payload, one curve per contestant.
@@ -204,17 +230,11 @@ fn table(result: &Value) -> Result<String> {
     let (machine, core) = (&result["machine"], &result["core"]);
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let mut out = format!(
-        "{}, {} cores, {} {}, {}, at {}; load of the machine before it began: {}. The best of {} \
-         rounds, contestants in turn. Each cell lists `raftwerk`, `raft` and `openraft`.\n\n\
+        "{} The best of {} rounds, contestants in turn. Each cell lists `raftwerk`, `raft` and \
+         `openraft`.\n\n\
          | bytes | per drain | ours is, times | ns/entry | allocations/entry | messages/entry |\n\
          |---:|---:|---:|---:|---:|---:|\n",
-        text(&machine["cpu"]),
-        machine["cores"],
-        text(&machine["system"]),
-        text(&machine["architecture"]),
-        text(&machine["date"]),
-        text(&machine["commit"]),
-        text(&machine["load_before"]),
+        describe(machine),
         core["rounds"],
     );
     for cell in list(&core["cells"])? {

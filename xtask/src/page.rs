@@ -10,10 +10,16 @@ const END: &str = "<!-- written by the command: end -->";
 
 /// Replaces the text between the marks of the page; everything else stays.
 pub fn fill(path: &Path, text: &str) -> Result<()> {
+    fill_section(path, "", text)
+}
+
+/// The same for the first marks after a heading.
+pub fn fill_section(path: &Path, heading: &str, text: &str) -> Result<()> {
     let page = fs::read_to_string(path).with_context(|| path.display().to_string())?;
-    let filled = filled(&page, text)
+    let (before, section) = page.split_at(page.find(heading).unwrap_or(page.len()));
+    let filled = filled(section, text)
         .with_context(|| format!("{} lacks the marks `{BEGIN}`, `{END}`", path.display()))?;
-    fs::write(path, filled)?;
+    fs::write(path, format!("{before}{filled}"))?;
     Ok(())
 }
 

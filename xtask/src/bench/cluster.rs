@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 /// Whose servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,10 +37,17 @@ impl Cluster {
             peers.clone_from(&addresses);
         }
         let members = [1, 2, 3].map(|id| format!("{id}=http://{}", peers[id - 1]));
-        let mut cluster = Cluster { addresses, processes: Vec::new(), folder };
+        let mut cluster = Cluster {
+            addresses,
+            processes: Vec::new(),
+            folder,
+        };
         for (id, (own, peer)) in (1..).zip(cluster.addresses.iter().zip(peers)) {
             let (program, flags) = match system {
-                System::Raftwerk => (raftwerk, format!("node --cluster b --id {id} --listen {own} --data")),
+                System::Raftwerk => (
+                    raftwerk,
+                    format!("node --cluster b --id {id} --listen {own} --data"),
+                ),
                 System::Etcd => (
                     Path::new("etcd"),
                     format!(
@@ -57,11 +64,16 @@ impl Cluster {
                 .stdout(Stdio::null())
                 .stderr(Stdio::null())
                 .spawn();
-            cluster.processes.push(started.with_context(|| format!("cannot start {program:?}"))?);
+            cluster
+                .processes
+                .push(started.with_context(|| format!("cannot start {program:?}"))?);
         }
         for _ in 0..100 {
             sleep(Duration::from_millis(100));
-            if cluster.metric("etcd_server_has_leader").is_ok_and(|all| all == [1.0; 3]) {
+            if cluster
+                .metric("etcd_server_has_leader")
+                .is_ok_and(|all| all == [1.0; 3])
+            {
                 return Ok(cluster);
             }
         }
@@ -75,16 +87,23 @@ impl Cluster {
             stream.set_read_timeout(Some(Duration::from_secs(10)))?;
             stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
             stream.read_to_string(&mut text)?;
-            let line = text.lines().find(|line| line.split([' ', '{']).next() == Some(name));
+            let line = text
+                .lines()
+                .find(|line| line.split([' ', '{']).next() == Some(name));
             let value = line.and_then(|line| line.rsplit(' ').next());
-            Ok(value.with_context(|| format!("there is no metric {name}"))?.parse()?)
+            Ok(value
+                .with_context(|| format!("there is no metric {name}"))?
+                .parse()?)
         };
         self.addresses.iter().map(of).collect()
     }
 
     /// Microseconds of CPU that all nodes have used.
     pub fn cpu(&self) -> Result<f64> {
-        self.processes.iter().map(|process| cpu(process.id(), 14)).sum()
+        self.processes
+            .iter()
+            .map(|process| cpu(process.id(), 14))
+            .sum()
     }
 
     /// The largest number of MiB that the system reports for a node under this name.
@@ -95,6 +114,23 @@ impl Cluster {
             let kib: f64 = words.nth(1).context("the node has ended")?.parse()?;
             Ok(most.max(kib / 1024.0))
         })
+    }
+
+    /// Reads what a page of the first node reads, for as long as the cluster runs.
+    pub fn watch(&self) -> Result<()> {
+        for node in 1..=3 {
+            let mut stream = TcpStream::connect(self.addresses[0])?;
+            write!(
+                stream,
+                "GET /v1/observe?node={node} HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\n\
+                 Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: 1\r\n\r\n"
+            )?;
+            let mut status = [0; 12];
+            stream.read_exact(&mut status)?;
+            ensure!(status.ends_with(b"101"), "node {node} cannot be watched");
+            std::thread::spawn(move || std::io::copy(&mut stream, &mut std::io::sink()));
+        }
+        Ok(())
     }
 
     pub fn kill_leader(&mut self) -> Result<()> {

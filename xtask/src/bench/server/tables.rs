@@ -1,0 +1,104 @@
+//! The results of the server as Markdown: first beside the goals, then load by load.
+
+use std::fmt::Write;
+
+use anyhow::Result;
+
+use super::{LOADS, Results};
+use crate::bench::yes;
+use crate::chart::grouped;
+
+const WRITES: &[&str] = &["writes, 16", "writes, 64", "writes, 256"];
+const HTTP: &[&str] = &["HTTP writes, 16", "HTTP writes, 64", "HTTP writes, 256"];
+
+/// What is compared, its loads and field, and the goal. Above 1, more is better.
+#[rustfmt::skip]
+const GOALS: [(&str, &[&str], &str, f64); 9] = [
+    ("writes a second; 16, 64, 256 clients", WRITES, "per_second", 3.0),
+    ("their p99", WRITES, "p99_ms", 1.0 / 3.0),
+    ("their server CPU", WRITES, "server_us", 0.25),
+    ("HTTP writes a second", HTTP, "per_second", 4.0),
+    ("their p99", HTTP, "p99_ms", 1.0 / 3.0),
+    ("linearizable reads a second", &["reads, 64"], "per_second", 4.0),
+    ("one client, p50", &["writes, 1"], "p50_ms", 2.0 / 3.0),
+    ("resident memory", &["filled"], "resident", 0.5),
+    ("gap after the leader is killed", &["killed"], "longest_gap_ms", 1.0),
+];
+
+pub fn write(results: &Results) -> Result<String> {
+    let ours = |load: &str, field| median(results, &format!("Raftwerk {load}"), field);
+    // etcd has no such HTTP API, so its gRPC stands in.
+    let etcd = |load: &str, field| {
+        median(
+            results,
+            &format!("Etcd {}", load.trim_start_matches("HTTP ")),
+            field,
+        )
+    };
+    let both = |load, field| {
+        format!(
+            "{} / {}",
+            rounded(ours(load, field)),
+            rounded(etcd(load, field))
+        )
+    };
+    let mut out = "| etcd = 1 | goal | measured | reached |\n|---|---:|---:|---|\n".to_owned();
+    for (what, loads, field, goal) in GOALS {
+        let ratios = loads
+            .iter()
+            .map(|load| ours(load, field) / etcd(load, field));
+        let reached = ratios.clone().all(|ratio| {
+            if goal > 1.0 {
+                ratio >= goal
+            } else {
+                ratio <= goal
+            }
+        });
+        let ratios = ratios.map(rounded).collect::<Vec<_>>().join(", ");
+        writeln!(out, "| {what} | {goal:.2} | {ratios} | {} |", yes(reached))?;
+    }
+    out += "\nRaftwerk / etcd; CPU and log syncs per request, of all nodes together:\n\n\
+            | load, clients | a second | p50 ms | p99 ms | servers µs | driver µs | syncs |\n\
+            |---|---:|---:|---:|---:|---:|---:|\n";
+    for (load, _) in LOADS {
+        let fields = [
+            "per_second",
+            "p50_ms",
+            "p99_ms",
+            "server_us",
+            "driver_us",
+            "syncs",
+        ];
+        writeln!(
+            out,
+            "| {load} | {} |",
+            fields.map(|field| both(load, field)).join(" | ")
+        )?;
+    }
+    write!(
+        out,
+        "\nMemory of a node with {} keys: {} MiB, without mapped files {}. Gap: {} ms. A watched \
+         cluster does {:.1} % of its writes.",
+        rounded(ours("filled", "answered")),
+        both("filled", "resident"),
+        both("filled", "without_files"),
+        both("killed", "longest_gap_ms"),
+        100.0 * ours("watched", "per_second") / ours("unwatched", "per_second"),
+    )?;
+    Ok(out)
+}
+
+fn median(results: &Results, name: &str, field: &str) -> f64 {
+    let rounds = results[name].iter();
+    let mut values: Vec<f64> = rounds.filter_map(|round| round[field].as_f64()).collect();
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+fn rounded(value: f64) -> String {
+    if value < 10.0 {
+        format!("{value:.2}")
+    } else {
+        grouped(value.round() as u64)
+    }
+}
