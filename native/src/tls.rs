@@ -12,6 +12,7 @@ mod configs;
 mod files;
 mod name;
 mod options;
+mod self_signed;
 
 pub use configs::{Configs, client_config};
 pub use name::common_name;

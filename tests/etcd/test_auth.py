@@ -2,11 +2,14 @@
 
 import ssl
 import time
+from datetime import datetime
 from http.client import HTTPSConnection
 
 import grpc
 import pytest
 import trustme
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
 
 from client import PATIENCE, Client, delete, eventually, get, nested, put, refused
 
@@ -169,16 +172,51 @@ def test_U15_a_grant_without_a_permission_is_refused(root):
         root.RoleGrantPermission(name="ada")
 
 
-def test_U16_the_common_name_of_a_certificate_is_the_user_but_not_in_the_gateway(start, tmp_path):
-    cluster, authority = start(), trustme.CA()
-    [node], port, pem, ca = cluster.nodes, cluster.free_port(), tmp_path / "pem", tmp_path / "ca"
-    authority.cert_pem.write_to_path(ca)
+def restart_with_tls(cluster, authority, also_trusted=b""):
+    """Returns the port that requires a certificate, and the file of the authorities."""
+    [node], port = cluster.nodes, cluster.free_port()
+    pem, ca = cluster.folder / "pem", cluster.folder / "ca"
+    ca.write_bytes(authority.cert_pem.bytes() + also_trusted)
     authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(pem)
-    node.enable_auth()
     node.kill()
     url = f"https://127.0.0.1:{port}"
     node.command += [flag.format(url=url, pem=pem, ca=ca, node=node) for flag in cluster.TLS]
     node.start()
+    return port, ca
+
+
+def test_a_self_signed_certificate_is_accepted_only_if_it_is_trusted_and_valid(start, tmp_path):
+    def self_signed(last_year):
+        pem = trustme.CA().private_key_pem.bytes()
+        key = serialization.load_pem_private_key(pem, None)
+        name = x509.Name.from_rfc4514_string("CN=a")
+        dates = datetime(2000, 1, 1), datetime(last_year, 1, 1)
+        draft = x509.CertificateBuilder(name, name, key.public_key(), 1, *dates)
+        draft = draft.add_extension(x509.BasicConstraints(True, None), critical=True)
+        return draft.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM), pem
+
+    good, expired, foreign = map(self_signed, [3000, 2001, 3000])
+    port, ca = restart_with_tls(start(), trustme.CA(), good[0] + expired[0])
+
+    def status(identity):
+        context = ssl.create_default_context(cafile=ca)
+        if identity:
+            (tmp_path / "own").write_bytes(b"".join(identity))
+            context.load_cert_chain(tmp_path / "own")
+        connection = HTTPSConnection("127.0.0.1", port, timeout=PATIENCE, context=context)
+        connection.request("GET", "/version")
+        return connection.getresponse().status
+
+    assert eventually(lambda: status(good)) == 200
+    for identity in expired, foreign, None:
+        with pytest.raises((ssl.SSLError, ConnectionError)):
+            status(identity)
+
+
+def test_U16_the_common_name_of_a_certificate_is_the_user_but_not_in_the_gateway(start):
+    cluster, authority = start(), trustme.CA()
+    cluster.nodes[0].enable_auth()
+    port, ca = restart_with_tls(cluster, authority)
 
     root = authority.issue_cert("root.invalid", common_name="root")
     pems = authority.cert_pem, root.private_key_pem, root.cert_chain_pems[0]

@@ -1,6 +1,7 @@
 //! Turns certificates into the configurations of rustls.
 
 use super::files::{Files, at};
+use super::self_signed::SelfSignedVerifier;
 use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, authority, provider};
 use std::sync::Arc;
 use tokio_rustls::rustls::pki_types::{CertificateRevocationListDer, UnixTime};
@@ -55,7 +56,14 @@ impl Configs {
                     verifier = verifier.allow_unauthenticated();
                 }
                 let verifier = verifier.with_crls(revoked.clone()).build();
-                verifier.map_err(|why| at(path, why))?
+                let usual = verifier.map_err(|why| at(path, why))?;
+                // The exception would skip the lists of revoked certificates.
+                if revoked.is_empty() {
+                    let trusted = files.certificates(path)?;
+                    Arc::new(SelfSignedVerifier { usual, trusted })
+                } else {
+                    usual
+                }
             }
         };
         let nodes = sources

@@ -78,7 +78,7 @@ impl Files {
         Ok(lists)
     }
 
-    fn certificates(&mut self, path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    pub fn certificates(&mut self, path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
         pem(&self.read(path)?).ok_or_else(|| at(path, "it must hold certificates as PEM"))
     }
 
