@@ -55,9 +55,11 @@ impl Server {
     /// Runs as long as the node does. Whatever fails is tried again in the next round.
     pub(in crate::api) async fn keep_member_list(&self, log: &Logbook) {
         let mut news = self.leader.clone();
+        let mut logged = false;
         loop {
             let leader = news.borrow_and_update().leader;
-            if leader.is_some() && matches!(self.publish().await, Ok(true)) {
+            if leader.is_some() && matches!(self.publish().await, Ok(true)) && !logged {
+                logged = true;
                 log.line(format!(
                     "is in etcd's member list as {:?}",
                     self.profile.name
@@ -72,12 +74,12 @@ impl Server {
         }
     }
 
-    /// Enters this node's profile into the settings. Returns whether that was needed.
+    /// Enters this node's profile into the settings. Returns whether it has an entry there.
     async fn publish(&self) -> Result<bool, Trouble> {
         let (settings, plain) = (self.settings(), Member::plain(self.id));
         let listed = settings.members.get(&self.id).unwrap_or(&plain);
         if self.profile.matches(listed) {
-            return Ok(false);
+            return Ok(settings.members.contains_key(&self.id));
         }
         self.change_settings(|settings: &mut Settings| {
             let member = settings.members.entry(self.id).or_default();
