@@ -6,6 +6,7 @@ use std::borrow::Cow;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[expect(missing_docs, reason = "gRPC defines them")]
 pub enum Code {
+    Canceled = 1,
     Unknown = 2,
     InvalidArgument = 3,
     NotFound = 5,

@@ -8,13 +8,14 @@ use crate::api::closed;
 use crate::budget::ANSWERS;
 use crate::grpc::{Code, Messages, Status};
 use crate::limits::{BUDGET_SMALL, ETCD_CALLS, ETCD_LEADERLESS, ETCD_REQUEST_BYTES};
+use crate::metrics::Metrics;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
 use std::sync::Arc;
 use std::task::{Poll, ready};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -98,6 +99,20 @@ const AT_LEARNERS: [&str; 5] = ["/Range", "/Status", "/Snapshot", "/Authenticate
 
 static CALLS: Semaphore = Semaphore::const_new(ETCD_CALLS);
 
+/// Counts a call when it is dropped, since a call that its client cancels never reaches its end.
+struct RunningCall {
+    metrics: Arc<Metrics>,
+    path: &'static str,
+    code: Option<Code>,
+    _permit: Option<SemaphorePermit<'static>>,
+}
+
+impl Drop for RunningCall {
+    fn drop(&mut self) {
+        self.metrics.calls.count(self.path, self.code);
+    }
+}
+
 /// The responses of a call.
 pub fn run(call: Call, requests: Messages) -> Messages {
     let refuse = |status| stream::iter([Err(status)]).boxed();
@@ -122,19 +137,23 @@ pub fn run(call: Call, requests: Messages) -> Messages {
     } else {
         (method.run)(call, requests)
     };
-    let mut running = Some(permit);
+    let mut running = Some(RunningCall {
+        metrics,
+        path: method.path,
+        code: Some(Code::Canceled),
+        _permit: permit.ok(),
+    });
     let counted = stream::poll_fn(move |context| {
-        if running.is_none() {
+        let Some(call) = &mut running else {
             return Poll::Ready(None);
-        }
+        };
         let response = ready!(responses.poll_next_unpin(context));
-        let code = match &response {
+        call.code = match &response {
             Some(Ok(_)) => return Poll::Ready(response),
             Some(Err(status)) => Some(status.code),
             None => None,
         };
         running = None;
-        metrics.calls.count(method.path, code);
         Poll::Ready(response)
     });
     counted.boxed()
