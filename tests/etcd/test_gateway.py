@@ -139,6 +139,11 @@ def test_a_watch_outlasts_its_request_body_and_sends_each_message_as_one_chunk(n
         assert chunk(response)["events"][0]["type"] == "DELETE"
 
 
+def test_a_watch_leaves_its_socket_to_the_client_so_that_patroni_can_interrupt_it(node):
+    with node.http("POST", "/v3/watch", WATCH_A) as response:
+        assert not response.will_close
+
+
 def test_a_body_may_hold_several_watch_requests(node):
     with node.http("POST", "/v3/watch", WATCH_A * 2 + "\n" + WATCH_A) as response:
         assert [chunk(response).get("watch_id") for _ in range(3)] == [None, "1", "2"]

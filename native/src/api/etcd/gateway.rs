@@ -76,7 +76,7 @@ pub async fn serve(
     let mut requests = Box::pin(requests.peekable());
     // No stream has begun yet.
     if let Some(Err(status)) = requests.as_mut().peek().await {
-        let (status, body) = error(status, false);
+        let (status, body) = error(status, false, has_details(&call));
         return (status, FORM, body).into_response();
     }
     let streams = method.is_server_streaming();
@@ -89,8 +89,10 @@ pub async fn serve(
     }
     let lines = stream::iter([first]).chain(lines.map(|(_, line)| line));
     let mut response = (FORM, Body::from_stream(lines.map(Ok::<_, Infallible>))).into_response();
-    // Patroni keeps its lease alive with one request after the other, on one connection.
-    if !path.ends_with("KeepAlive") {
+    // The mark brings `Connection: close`. Patroni renews its lease again on the same connection,
+    // and it cannot interrupt a watch that has this header. Without the mark a quiet watch counts
+    // as idle, so a crowded node also gets rid of those whose clients have gone.
+    if !path.ends_with("KeepAlive") && !path.ends_with("Watch") {
         response.extensions_mut().insert(Endless);
     }
     response
@@ -194,14 +196,15 @@ fn responses(
     method: MethodDescriptor,
     requests: Messages,
 ) -> impl Stream<Item = (StatusCode, Bytes)> {
+    let details = has_details(&call);
     let start = Some((methods::run(call, requests), method));
-    let lines = stream::unfold(start, async |state| {
+    let lines = stream::unfold(start, move |state| async move {
         let (mut messages, method) = state?;
         let streams = method.is_server_streaming();
         Some(
             match line(messages.next().await?, method.output(), streams).await {
                 Ok(line) => ((StatusCode::OK, line), Some((messages, method))),
-                Err(status) => (error(&status, streams), None),
+                Err(status) => (error(&status, streams, details), None),
             },
         )
     });
@@ -238,8 +241,13 @@ fn to_json(message: Bytes, output: MessageDescriptor, streams: bool) -> Vec<u8> 
     text
 }
 
+/// Scripts for etcd 3.4 compare the whole text of an error, which has no `details` there.
+fn has_details(call: &Call) -> bool {
+    !call.server.etcd_version.starts_with("3.4.")
+}
+
 /// An error with the fields of etcd 3.5, in their order, and those of later versions.
-fn error(status: &Status, streams: bool) -> (StatusCode, Bytes) {
+fn error(status: &Status, streams: bool, details: bool) -> (StatusCode, Bytes) {
     let http = match status.code {
         Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => {
             StatusCode::BAD_REQUEST
@@ -261,7 +269,8 @@ fn error(status: &Status, streams: bool) -> (StatusCode, Bytes) {
         });
         format!("{{\"error\":{error}}}\n")
     } else {
-        format!(r#"{{"error":{text},"message":{text},"code":{code},"details":[]}}"#)
+        let details = if details { r#","details":[]"# } else { "" };
+        format!(r#"{{"error":{text},"message":{text},"code":{code}{details}}}"#)
     };
     (http, body.into())
 }
