@@ -1,0 +1,118 @@
+"""What the judges share: programs, a cluster of the server that is judged, and waiting."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+import traceback
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+# Builds and logs are kept in the virtual environment, which is below target/.
+WORK = Path(sys.prefix, "work")
+
+
+def need(program):
+    found = shutil.which(program) or shutil.which(program, path="/usr/sbin:/sbin")
+    return found or sys.exit(f"{program} is not on the PATH; `.ci/run` shows how to install it")
+
+
+def enter(run, case):
+    """The first process of a case's namespaces. When it exits, the kernel ends all others."""
+    try:
+        output(need("ip"), "link", "set", "lo", "up")
+        run(case)
+    except BaseException:
+        traceback.print_exc()
+        os._exit(1)
+    # An ordinary exit would wait for the threads of client libraries.
+    os._exit(0)
+
+
+def output(*command, **options):
+    """The standard output of a command, which must succeed."""
+    done = subprocess.run(command, stdout=subprocess.PIPE, text=True, errors="replace", **options)
+    if done.returncode:
+        print(done.stdout)
+    done.check_returncode()
+    return done.stdout
+
+
+def until(what, look, seconds=60):
+    """Repeats `look` until it returns something true. A server may not be listening yet."""
+    end, last = time.monotonic() + seconds, None
+    while time.monotonic() < end:
+        try:
+            if last := look():
+                return last
+        except OSError as error:
+            last = error
+        time.sleep(0.05)
+    raise TimeoutError(f"waited in vain for {what}; last seen: {last!r}")
+
+
+def fetch(url, body=None):
+    """The status and the text of the answer to a GET, or to a POST of `body` as JSON."""
+    # Most cases never need this import, which takes as long as starting a node.
+    from urllib.request import HTTPError, urlopen
+
+    try:
+        answer = urlopen(url, None if body is None else json.dumps(body).encode(), timeout=10)
+    except HTTPError as error:
+        answer = error
+    with answer:
+        return answer.status, answer.read().decode()
+
+
+def gateway(endpoint, path, **request):
+    return json.loads(fetch(f"http://{endpoint}/v3/{path}", request)[1])
+
+
+def wait_until_ready(endpoints):
+    """Until every member is healthy and lists all client URLs, which clients switch to."""
+
+    def ready(endpoint):
+        if fetch(f"http://{endpoint}/health")[0] != 200:
+            return False
+        members = gateway(endpoint, "cluster/member/list")["members"]
+        listed = {url for member in members for url in member.get("clientURLs", [])}
+        return listed == {f"http://{endpoint}" for endpoint in endpoints}
+
+    until("the cluster", lambda: all(map(ready, endpoints)))
+
+
+def leader(endpoints):
+    """The endpoint of the leader."""
+
+    def leads(endpoint):
+        status = gateway(endpoint, "maintenance/status")
+        return status.get("leader") == status["header"]["member_id"]
+
+    return until("a leader", lambda: next(filter(leads, endpoints), None))
+
+
+class Cluster:
+    """Members that are started as `etcd`; the first serves clients on port 2379."""
+
+    def __init__(self, size, *flags):
+        peers = {f"m{n}": f"http://127.0.0.1:{2380 + 10 * n}" for n in range(size)}
+        first = ",".join(f"{name}={url}" for name, url in peers.items())
+        self.endpoints = [f"127.0.0.1:{2379 + 10 * n}" for n in range(size)]
+        self.processes = {}
+        for endpoint, (name, peer) in zip(self.endpoints, peers.items()):
+            command = f"""etcd --name {name} --data-dir {name} --initial-cluster {first}
+                --listen-peer-urls {peer} --initial-advertise-peer-urls {peer}
+                --listen-client-urls http://{endpoint} --advertise-client-urls http://{endpoint}"""
+            self.processes[endpoint] = subprocess.Popen([*command.split(), *flags])
+        wait_until_ready(self.endpoints)
+
+    def kill_leader(self):
+        endpoint = leader(self.endpoints)
+        self.processes[endpoint].kill()
+        self.processes[endpoint].wait()
+        self.endpoints.remove(endpoint)
+
+    def etcdctl(self, *words):
+        return output("etcdctl", "--endpoints", ",".join(self.endpoints), *words)
