@@ -22,7 +22,7 @@ from cluster import Etcd, Raftwerk
 def pytest_addoption(parser):
     parser.addoption("--raftwerk", default=str(ROOT / "target/debug/raftwerk"), help="the program")
     parser.addoption("--real-etcd", action="store_true", help="test the etcd on the PATH instead")
-    parser.addoption("--seeds", type=int, default=4, help="number of random programs")
+    parser.addoption("--seeds", type=int, default=2, help="number of random programs")
 
 
 def pytest_generate_tests(metafunc):

@@ -41,7 +41,10 @@ Build and test commands of Raftwerk
                                run every check, or the named ones; --fast skips the browser, the
                                server's processes and most seeds; --soak runs the weekly checks:
                                every schedule of small clusters, the installed program, that of
-                               the Docker image, other Raft crates, and Trunk
+                               the Docker image, other Raft crates, all judges, and Trunk
+  cargo xtask judges [judge...] [--only raftwerk|etcd] [--cases PATTERN] [--program FILE]
+                               run other people's suites and programs on Raftwerk and on etcd:
+                               e2e, etcd-client, etcd3gw, patroni, juicefs, traefik
   cargo xtask ui [--dev]       build the page into dist/; --dev builds faster, but a bigger page;
                                --into DIR builds it elsewhere
   cargo xtask site             build target/site, the page for any web server, without a cluster
@@ -95,6 +98,7 @@ fn run(args: &[String]) -> Result<()> {
     match command.as_str() {
         "play" => play::run(&workspace, rest),
         "test" => test::run(&workspace, rest),
+        "judges" => steps::judges::run(&workspace, rest),
         "bench" => bench::run(&workspace, rest),
         "figures" => figures::run(&workspace, rest),
         "image" => match rest {

@@ -4,6 +4,8 @@
 //! checked anything.
 
 mod axe;
+mod etcd;
+pub mod judges;
 mod mutants;
 mod python;
 mod schemathesis;
@@ -130,6 +132,30 @@ pub const STEPS: &[Step] = &[
         When::Full,
         "requests generated from the description of the HTTP API",
         schemathesis::run,
+    ),
+    step(
+        "etcd",
+        When::Full,
+        "the corner cases of the etcd API, and random programs beside etcd",
+        |workspace| etcd::run(workspace, &[]),
+    ),
+    step(
+        "etcd-random",
+        When::Soak,
+        "30 random programs beside etcd",
+        |workspace| etcd::run(workspace, &["-k=random", "--seeds=30", "--dist=load"]),
+    ),
+    step(
+        "judges",
+        When::Full,
+        "a part of etcd's own suite, and Patroni's driver",
+        |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"]),
+    ),
+    step(
+        "judges-all",
+        When::Soak,
+        "etcd's own suite, those of its clients, Patroni, JuiceFS and Traefik",
+        |workspace| judges::step(workspace, &["--only=raftwerk"]),
     ),
     step(
         "sabotage",
