@@ -53,6 +53,12 @@ def test_P6_ignore_value_and_ignore_lease_need_an_existing_key(node):
             node.Put(key=b"a", **{flag: True})
 
 
+def test_P6_a_missing_lease_is_reported_before_a_missing_key(node):
+    for lease, error in (UNKNOWN_ID, LEASE_NOT_FOUND), (node.grant(), KEY_NOT_FOUND):
+        with refused(*error):
+            node.Put(key=b"a", ignore_value=True, lease=lease)
+
+
 def test_P7_ignore_value_takes_no_value(node):
     with refused("INVALID_ARGUMENT", "value is provided"):
         node.put(b"a", ignore_value=True)

@@ -4,7 +4,7 @@ use super::errors::{COMPACTED, LEARNER, WRONG_ANSWER};
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, requests, responses};
 use crate::grpc::Status;
-use raftwerk_kv::{Answer, Command, Operation, Put, Transaction};
+use raftwerk_kv::{Answer, Command, Operation, Put, StoreError, Transaction};
 
 pub async fn range(call: Call, request: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
     if !request.serializable && call.at_learner() {
@@ -26,7 +26,15 @@ pub async fn put(call: Call, request: pb::PutRequest) -> Result<pb::PutResponse,
         }) => Command::Put { key, value },
         operation => alone(operation),
     };
-    let (header, prev_kv) = match call.write(command).await? {
+    let written = call.write(command).await;
+    // If both are missing, etcd reports the key in a transaction, but the lease here.
+    if request.lease != 0
+        && written.as_ref().err() == Some(&StoreError::NoSuchKey.into())
+        && call.store(true).await?.lease(request.lease).is_none()
+    {
+        return Err(StoreError::NoSuchLease.into());
+    }
+    let (header, prev_kv) = match written? {
         Answer::Put { revision, .. } => (call.header(revision), None),
         answer => match only(&call, answer)? {
             (header, Response::ResponsePut(put)) => (header, put.prev_kv),
