@@ -72,7 +72,10 @@ proptest! {
         damaged(content, |content| {
             let sealed = Request::sealed(content.to_vec());
             check_request(&sealed);
-            assert_ne!(Request::decode_with_detail(&sealed), Ok((request.clone(), detail)));
+            // Versions 4 and 5 are one bit apart, and a request may be raised from one to the other.
+            let is_raised = Request::raised(&bytes, 5).as_ref() == Some(&sealed);
+            let is_same = Request::decode_with_detail(&sealed) == Ok((request.clone(), detail));
+            assert_eq!(is_same, is_raised);
         });
         for end in 0..content.len() {
             assert!(Request::decode(&Request::sealed(content[..end].to_vec())).is_err());
