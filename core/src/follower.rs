@@ -267,10 +267,7 @@ impl Raft {
         if !self.ack.reply_due && durable <= self.ack.acknowledged {
             return;
         }
-        if durable > self.ack.acknowledged
-            && self.ack.acknowledged > Index(0)
-            && !self.ack.reply_due
-        {
+        if self.ack.acknowledged > Index(0) && !self.ack.reply_due {
             let what = Held::Acknowledgement {
                 to: leader,
                 received: proven,
