@@ -57,7 +57,7 @@ impl Row for Revision {
 
 /// A version of a key that is not the current one any more.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Replaced {
+pub(crate) struct PastVersion {
     /// The revision that replaced or removed it, and the key.
     id: (u64, Payload),
     has_signpost: bool,
@@ -68,14 +68,14 @@ pub(crate) struct Replaced {
     pub lease: i64,
 }
 
-impl Row for Replaced {
+impl Row for PastVersion {
     type Key = (u64, Payload);
     fn key(&self) -> &(u64, Payload) {
         &self.id
     }
 }
 
-impl Replaced {
+impl PastVersion {
     fn item(&self) -> KeyValue {
         KeyValue {
             key: self.id.1.clone(),
@@ -119,7 +119,7 @@ impl Row for Position {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Versions {
     revisions: Table<Revision>,
-    replaced: Table<Replaced>,
+    replaced: Table<PastVersion>,
     signposts: Table<Signpost>,
     /// For the keys as they were at the compaction revision, unless it is 0.
     pub positions: Table<Position>,
@@ -170,7 +170,7 @@ impl Versions {
         if has_signpost {
             self.signposts.insert(Signpost((old.key.clone(), until)));
         }
-        let old = Replaced {
+        let old = PastVersion {
             id: (until, old.key),
             has_signpost,
             mod_revision: old.mod_revision,
@@ -240,7 +240,7 @@ impl Versions {
 
     /// For each revision after the compaction, one version that it wrote and that was replaced since.
     /// One pass finds them all much sooner than a search for each.
-    pub fn replaced_by_revision(&self) -> Vec<Option<&Replaced>> {
+    pub fn replaced_by_revision(&self) -> Vec<Option<&PastVersion>> {
         let mut found = vec![None; self.revisions.len()];
         let first = self
             .after(self.compacted)

@@ -119,7 +119,7 @@ pub struct Server {
     /// The URL of this node.
     own_url: PeerUrl,
     profile: etcd::Profile,
-    /// The version that etcd's clients are told.
+    /// The version that is reported to etcd's clients.
     etcd_version: String,
     quota_bytes: Option<u64>,
     chaos: bool,

@@ -221,7 +221,7 @@ mod tests {
         let files = MemFiles::default();
         let (wal, _) = Wal::open(files.clone(), OPENING, Sizes::default()).expect("a new log");
         let calls = files.calls();
-        let (reports, told) = channel();
+        let (reports, received) = channel();
         let gate = Arc::new(std::sync::Mutex::new(()));
         let (held, in_thread) = (gate.lock().expect("free"), Arc::clone(&gate));
         let report = move |report| {
@@ -237,7 +237,8 @@ mod tests {
         );
         flusher.write(write(1));
         let next = || {
-            told.recv_timeout(Duration::from_secs(10))
+            received
+                .recv_timeout(Duration::from_secs(10))
                 .expect("a report")
         };
         assert!(matches!(next(), DiskReport::Synced(WriteSeq(1))));
@@ -255,7 +256,7 @@ mod tests {
         assert_eq!(found.state.hard_state.term, Term(40));
     }
 
-    /// Trap D7: that there is no space is told, after the write that needed the reserve; and that
+    /// Trap D7: a full disk is reported, after the write that needed the reserve; and that
     /// there is again, without anything being written.
     #[test]
     fn d7_a_full_disk_is_told_and_when_there_is_space_again() {
@@ -265,7 +266,7 @@ mod tests {
             ..Sizes::default()
         };
         let (wal, _) = Wal::open(files.clone(), OPENING, growing).expect("a new log");
-        let (reports, told) = channel();
+        let (reports, received) = channel();
         let report = move |report| reports.send(report).expect("the test listens");
         let metrics = Arc::new(Metrics::default());
         files.set_space(Some(files.used() + 2_000));
@@ -279,7 +280,8 @@ mod tests {
             report,
         );
         let next = || {
-            told.recv_timeout(Duration::from_secs(30))
+            received
+                .recv_timeout(Duration::from_secs(30))
                 .expect("a report")
         };
         flusher.write(write(1));
@@ -301,7 +303,7 @@ mod tests {
         let files = MemFiles::default();
         let (wal, _) = Wal::open(files.clone(), OPENING, Sizes::default()).expect("a new log");
         files.fail_after(1);
-        let (reports, told) = channel();
+        let (reports, received) = channel();
         let report = move |report| reports.send(report).expect("the test listens");
         let flusher = Flusher::start(
             LogDisk { wal, reserve: 0 },
@@ -310,14 +312,14 @@ mod tests {
             report,
         );
         flusher.write(write(1));
-        let failed = told.recv().expect("a report");
+        let failed = received.recv().expect("a report");
         assert!(
             matches!(&failed, DiskReport::Failed { seq: WriteSeq(1), why } if why.contains("sync"))
         );
         let calls = files.calls();
         flusher.write(write(2));
         drop(flusher);
-        assert!(told.recv().is_err(), "the thread has ended");
+        assert!(received.recv().is_err(), "the thread has ended");
         assert_eq!(files.calls(), calls, "nothing was written any more");
     }
 }

@@ -1,6 +1,6 @@
 //! Keeps pages of other servers away from a node, and from the supervisor of `raftwerk play`.
 //!
-//! Neither asks for a password, and a browser sends a request wherever a page tells it to. So any
+//! By default neither asks for a password, and a page can make a browser send any request. So any
 //! page that someone opens on this machine could use a server on loopback. Two ways are blocked:
 //!
 //! - A request that changes something, or opens a stream, must come from a page of this very server:

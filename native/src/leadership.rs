@@ -44,18 +44,18 @@ mod tests {
     #[tokio::test]
     async fn only_a_leader_of_a_later_term_counts() {
         let known = |term, leader| Leadership { term, leader };
-        let (tell, mut news) = watch::channel(known(3, Some(1)));
+        let (sender, mut news) = watch::channel(known(3, Some(1)));
         let moment = Duration::from_millis(1);
         for not_yet in [known(3, Some(1)), known(3, None), known(4, None)] {
-            tell.send_replace(not_yet);
+            sender.send_replace(not_yet);
             let waited = timeout(moment, after(&mut news, 3)).await;
             assert!(waited.is_err(), "{not_yet:?}");
         }
         assert!(timeout(moment, any(&mut news)).await.is_err());
-        tell.send_replace(known(4, Some(2)));
+        sender.send_replace(known(4, Some(2)));
         assert_eq!(any(&mut news).await, known(4, Some(2)));
         assert_eq!(after(&mut news, 3).await, known(4, Some(2)));
-        drop(tell);
+        drop(sender);
         assert!(timeout(moment, after(&mut news, 4)).await.is_err());
     }
 }

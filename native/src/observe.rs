@@ -106,13 +106,13 @@ impl Observer {
         left > 0 && soon
     }
 
-    /// Adds an item; `told` is given its number, which is returned. Call [`Observer::announce`]
+    /// Adds an item; `kind` is given its number, which is returned. Call [`Observer::announce`]
     /// afterwards, once for any number of items.
-    pub fn push(&self, told: impl FnOnce(u64) -> ReportKind) -> u64 {
+    pub fn push(&self, kind: impl FnOnce(u64) -> ReportKind) -> u64 {
         let mut ring = self.ring();
         ring.newest += 1;
         let number = ring.newest;
-        let item = Arc::new(self.tell(number, told(number)));
+        let item = Arc::new(self.report(number, kind(number)));
         ring.items.push_back(item);
         if ring.items.len() > OBSERVE_KEPT {
             ring.items.pop_front();
@@ -121,8 +121,8 @@ impl Observer {
     }
 
     /// Keeps a report for those who come later, if it is worth it.
-    pub fn keep(&self, told: ReportKind) {
-        let report = self.tell(0, told);
+    pub fn keep(&self, kind: ReportKind) {
+        let report = self.report(0, kind);
         self.past().report(report.clock, &report);
     }
 
@@ -139,9 +139,9 @@ impl Observer {
     }
 
     /// Adds an item and announces it, if anybody watches: for those outside the loop.
-    pub fn push_now(&self, told: ReportKind) {
+    pub fn push_now(&self, kind: ReportKind) {
         if self.wanted(clock::now()) {
-            self.push(|_| told);
+            self.push(|_| kind);
             self.announce();
         }
     }
@@ -155,18 +155,18 @@ impl Observer {
 
     /// Publishes a view; subscribers that were busy see only the newest.
     pub fn publish_view(&self, view: ReportKind) {
-        self.view.send_replace(Some(Arc::new(self.tell(0, view))));
+        self.view.send_replace(Some(Arc::new(self.report(0, view))));
     }
 
     /// An item with the envelope of this node.
     #[must_use]
-    pub fn tell(&self, number: u64, told: ReportKind) -> Report {
+    pub fn report(&self, number: u64, kind: ReportKind) -> Report {
         Report {
             node: self.node,
             boot: self.boot,
             number,
             clock: clock::now().0,
-            kind: told,
+            kind,
         }
     }
 
@@ -239,7 +239,7 @@ impl Drop for Subscription {
 mod tests {
     use super::*;
 
-    fn told(to: u64) -> ReportKind {
+    fn kind(to: u64) -> ReportKind {
         ReportKind::Cuts { to: vec![to] }
     }
 
@@ -249,7 +249,7 @@ mod tests {
         assert_eq!(observer.after(0), After::Items(Vec::new()));
         let kept = OBSERVE_KEPT as u64;
         for n in 1..=kept + 10 {
-            assert_eq!(observer.push(told), n);
+            assert_eq!(observer.push(kind), n);
         }
         assert_eq!(observer.after(0), After::Gap { from: 1, to: 10 });
         let After::Items(items) = observer.after(10) else {
@@ -279,7 +279,7 @@ mod tests {
         drop(subscriptions);
         assert!(observer.subscribe().is_some());
         let now = clock::now();
-        observer.push(told);
+        observer.push(kind);
         assert!(observer.wanted(now));
         assert!(matches!(observer.after(0), After::Items(items) if items.len() == 1));
         assert!(!observer.wanted(now + raftwerk_core::Span(11_000_000)));

@@ -87,7 +87,7 @@ pub struct NodeOptions {
     pub etcd_advertise: Vec<String>,
     /// `--name`: its name in that list.
     pub name: Option<String>,
-    /// `--etcd-version`: the version that etcd's clients are told.
+    /// `--etcd-version`: the version that is reported to etcd's clients.
     pub etcd_version: Option<String>,
     /// `--quota-bytes`: the size of the store above which it takes no more data.
     pub quota_bytes: Option<u64>,

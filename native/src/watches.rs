@@ -15,7 +15,7 @@ use raftwerk_kv::{Compacted, Store, Update, Watch, Watchers};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
-use uncompacted::Uncompacted;
+use uncompacted::StoreCopies;
 
 /// All watches of a node.
 #[derive(Clone, Debug)]
@@ -28,7 +28,7 @@ pub struct Watches {
 struct Shared {
     /// Empty while all watches are quiet: as long as a copy exists, writes have to copy tree nodes.
     store: Arc<Store>,
-    uncompacted: Uncompacted,
+    uncompacted: StoreCopies,
     waiting: Watchers,
     readers: BTreeMap<u64, Arc<Notify>>,
     last_id: u64,

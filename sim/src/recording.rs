@@ -254,8 +254,8 @@ impl Recording {
             None => at == 0,
             Some((parent, _)) => parent < at,
         };
-        let told = self.lesson.iter().flat_map(|lesson| &lesson.ways);
-        let shown = told.map(|(branch, _)| *branch).chain([self.here.branch]);
+        let ways = self.lesson.iter().flat_map(|lesson| &lesson.ways);
+        let shown = ways.map(|(branch, _)| *branch).chain([self.here.branch]);
         let sum = |of: fn(&Line) -> u64| lines.iter().map(of).fold(0, u64::saturating_add);
         let remarks = || lines.iter().flat_map(|line| &line.remarks);
         let long = |remark: &Remark| remark.text.chars().count() > MAX_REMARK;

@@ -261,9 +261,9 @@ mod tests {
             event(2, 1, 2, disk()),
             event(3, 2, 2, disk()),
         ];
-        let told = lines(&events, &[], None, false);
+        let shown = lines(&events, &[], None, false);
         assert!(matches!(
-            told.as_slice(),
+            shown.as_slice(),
             [
                 Line::Term(2),
                 Line::Folded(2),
@@ -289,9 +289,9 @@ mod tests {
             what: Some(clog),
         };
         let (events, faults) = ([won(1, 1), won(3, 2)], [fault]);
-        let told = lines(&events, &faults, None, false);
+        let shown = lines(&events, &faults, None, false);
         assert!(matches!(
-            told.as_slice(),
+            shown.as_slice(),
             [
                 Line::Term(2),
                 Line::Event(_),

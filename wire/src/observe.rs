@@ -107,7 +107,8 @@ pub enum FromSupervisor {
         /// Milliseconds since the supervisor heard it.
         age_ms: u64,
         /// What it said.
-        tell: Box<Report>,
+        #[serde(rename = "tell")]
+        report: Box<Report>,
     },
     /// The supervisor's connection to a node's stream went up or down.
     Stream {

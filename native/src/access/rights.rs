@@ -65,7 +65,7 @@ impl Access {
     /// The rights of a caller.
     ///
     /// # Errors
-    /// It is no user, or not any more.
+    /// It is not a user, or not any more.
     pub fn rights(&self, caller: &Caller) -> Result<Rights<'_>, AccessError> {
         let user = match caller {
             _ if !self.enabled => return Ok(Rights::All),

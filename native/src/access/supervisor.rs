@@ -12,7 +12,7 @@ const HEADER: &str = "raftwerk-supervisor";
 /// The secret of this process.
 static OWN: LazyLock<Secret> = LazyLock::new(Secret::random);
 
-/// For the supervisor: tells a node the key.
+/// For the supervisor: gives a node the key.
 pub fn introduce(node: &mut Command) {
     node.env(VARIABLE, OWN.sign(HEADER));
 }

@@ -184,9 +184,12 @@ fn credentials(request: &Parts, remote: Option<&Remote>) -> Credentials {
     let joins = request.uri.path() == "/v1/cluster/members"
         && !request.headers.contains_key(HEADER_FORWARDED);
     // Whatever else a node asks, it asks for a client, which must not profit from its certificate.
-    let name = remote.and_then(|remote| match remote.is_node {
-        true => joins.then_some(ROOT),
-        false => remote.common_name.as_deref(),
+    let name = remote.and_then(|remote| {
+        if remote.is_node {
+            joins.then_some(ROOT)
+        } else {
+            remote.common_name.as_deref()
+        }
     });
     Credentials::new(header.map(HeaderValue::as_bytes), name)
 }

@@ -76,11 +76,11 @@ async fn stream(server: &Server, socket: &mut WebSocket, after: Option<u64>) -> 
     };
     // Before the view is taken: whatever the view misses follows as an item.
     let mut at = after.unwrap_or_else(|| observer.newest());
-    for told in server.opening().await {
-        send(socket, &observer.tell(0, told)).await?;
+    for kind in server.opening().await {
+        send(socket, &observer.report(0, kind)).await?;
     }
     if let After::Gap { from, to } = observer.after(at) {
-        send(socket, &observer.tell(0, ReportKind::Gap { from, to })).await?;
+        send(socket, &observer.report(0, ReportKind::Gap { from, to })).await?;
         at = to;
     }
     subscription.view.mark_unchanged();
@@ -93,7 +93,7 @@ async fn stream(server: &Server, socket: &mut WebSocket, after: Option<u64>) -> 
 impl Server {
     /// Hello, the whole state, and the links that are cut.
     pub(super) async fn opening(&self) -> Vec<ReportKind> {
-        let mut told = vec![ReportKind::Hello {
+        let mut kinds = vec![ReportKind::Hello {
             protocol: PROTOCOL,
             cluster: self.cluster.clone(),
             members: self.known_nodes(),
@@ -104,12 +104,12 @@ impl Server {
         self.inbox.urgent(Urgent::View(reply));
         // Without an answer the loop is busy or ending; views follow when it is not.
         if let Ok(Ok(view)) = timeout(HEALTH, answer).await {
-            told.push(ReportKind::View(view));
+            kinds.push(ReportKind::View(view));
         }
-        told.push(ReportKind::Cuts {
+        kinds.push(ReportKind::Cuts {
             to: self.peers.cuts(),
         });
-        told
+        kinds
     }
 }
 
@@ -161,8 +161,8 @@ async fn wait(
     }
 }
 
-async fn send(socket: &mut WebSocket, tell: &Report) -> Result<(), End> {
-    finished(timeout(OBSERVE_WRITE, socket.send(text(tell))).await)
+async fn send(socket: &mut WebSocket, report: &Report) -> Result<(), End> {
+    finished(timeout(OBSERVE_WRITE, socket.send(text(report))).await)
 }
 
 fn finished(
@@ -175,6 +175,6 @@ fn finished(
     }
 }
 
-fn text(tell: &Report) -> Ws {
-    Ws::Text(serde_json::to_string(tell).unwrap_or_default().into())
+fn text(report: &Report) -> Ws {
+    Ws::Text(serde_json::to_string(report).unwrap_or_default().into())
 }

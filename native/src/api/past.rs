@@ -36,8 +36,8 @@ pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> 
     let end = End::now();
     let mut kept = server.observer.kept(end.clock);
     // The state of now is the end of it.
-    for told in server.opening().await {
-        let report = Box::new(server.observer.tell(0, told));
+    for kind in server.opening().await {
+        let report = Box::new(server.observer.report(0, kind));
         kept.push((0, Arc::new(FromSupervisor::Node(report))));
     }
     let mut items = Vec::new();

@@ -2,7 +2,7 @@
 
 mod bodies;
 
-pub use bodies::{AccessChange, AccessList, Login, Permitted, Token};
+pub use bodies::{AccessChange, AccessList, KeyPermission, Login, Token};
 
 use super::checks::Need;
 use super::query::bytes::key_text;
@@ -35,7 +35,7 @@ pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> 
     server.refresh_settings(true).await?;
     let access = &server.settings().access;
     access.rights(&call.caller)?.root()?;
-    let shown = |one: &Permission| Permitted {
+    let shown = |one: &Permission| KeyPermission {
         right: one.right,
         key: key_text(&one.key).into(),
         end: key_text(&one.end).into(),

@@ -4,7 +4,7 @@ use super::ClientFlags;
 use super::endpoints::{Endpoints, read};
 use super::output::{Failure, Output};
 use super::words::shown;
-use crate::api::users::{AccessChange, AccessList, Permitted};
+use crate::api::users::{AccessChange, AccessList, KeyPermission};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use hyper::body::Bytes;
@@ -96,7 +96,7 @@ async fn list(to: &Endpoints) -> Result<Output, Failure> {
     }
     for (name, permissions) in &list.roles {
         lines.push(format!("role {}", text(name)));
-        for Permitted { right, key, end } in permissions {
+        for KeyPermission { right, key, end } in permissions {
             let keys = match end.as_str() {
                 "" => text(key),
                 "\0" => format!("from {}", text(key)),

@@ -374,9 +374,9 @@ impl EventLoop {
         self.parts.publisher.events(&mut self.parts.raft);
     }
 
-    fn wait(&mut self, ticket: u64, who: Waiter) {
+    fn wait(&mut self, ticket: u64, waiter: Waiter) {
         self.next_ticket += 1;
-        self.waiting.insert(ticket, who);
+        self.waiting.insert(ticket, waiter);
     }
 
     /// Handles all outputs of the core. Applied entries and repeated reads are new input, so this

@@ -78,20 +78,20 @@ impl Board {
         for (&node, heard) in heard.iter() {
             let connected = heard.connected;
             first.push(text(&FromSupervisor::Stream { node, connected }));
-            for (since, tell) in [&heard.hello, &heard.view, &heard.cuts]
+            for (since, report) in [&heard.hello, &heard.view, &heard.cuts]
                 .into_iter()
                 .flatten()
             {
                 let age_ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
-                let tell = Box::new(tell.clone());
-                first.push(text(&FromSupervisor::Kept { age_ms, tell }));
+                let report = Box::new(report.clone());
+                first.push(text(&FromSupervisor::Kept { age_ms, report }));
             }
         }
         (first, next)
     }
 
     /// Sends the state of the processes to every page.
-    pub fn tell_processes(&self) {
+    pub fn publish_processes(&self) {
         let _heard = self.lock();
         let processes = self.processes();
         self.publish(&processes);
@@ -111,34 +111,34 @@ impl Board {
     }
 
     /// A node said something; it is kept and passed on word for word.
-    pub fn relay(&self, tell: Report) {
+    pub fn relay(&self, report: Report) {
         let mut heard = self.lock();
-        let one = heard.entry(tell.node).or_default();
-        if one.boot != tell.boot {
+        let one = heard.entry(report.node).or_default();
+        if one.boot != report.boot {
             *one = NodeRecord {
                 connected: one.connected,
-                boot: tell.boot,
+                boot: report.boot,
                 past: std::mem::take(&mut one.past),
                 ..NodeRecord::default()
             };
         }
-        one.number = one.number.max(tell.number);
-        one.past.report(clock::now().0, &tell);
-        let place = match &tell.kind {
+        one.number = one.number.max(report.number);
+        one.past.report(clock::now().0, &report);
+        let place = match &report.kind {
             ReportKind::Hello { .. } => Some(&mut one.hello),
             ReportKind::View(_) => Some(&mut one.view),
             ReportKind::Cuts { .. } => Some(&mut one.cuts),
             _ => None,
         };
         if let Some(place) = place {
-            *place = Some((Instant::now(), tell.clone()));
+            *place = Some((Instant::now(), report.clone()));
         }
-        if matches!(tell.kind, ReportKind::View(_)) {
+        if matches!(report.kind, ReportKind::View(_)) {
             let newest = self.newest(&heard);
             self.leader
                 .send_if_modified(|known| std::mem::replace(known, newest) != newest);
         }
-        self.publish(&FromSupervisor::Node(Box::new(tell)));
+        self.publish(&FromSupervisor::Node(Box::new(report)));
     }
 
     /// The life of a node and the last number received from it, to continue from there; `None` if
@@ -194,13 +194,13 @@ impl Board {
         for one in heard.values() {
             items.extend(one.past.items(now));
             // The last state of a node is the end of it.
-            for (since, tell) in [&one.hello, &one.view].into_iter().flatten() {
-                if let ReportKind::Hello { cluster: id, .. } = &tell.kind {
+            for (since, report) in [&one.hello, &one.view].into_iter().flatten() {
+                if let ReportKind::Hello { cluster: id, .. } = &report.kind {
                     cluster.clone_from(id);
                 }
                 let age = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
-                let tell = FromSupervisor::Node(Box::new(tell.clone()));
-                items.push((age, Arc::new(tell)));
+                let report = FromSupervisor::Node(Box::new(report.clone()));
+                items.push((age, Arc::new(report)));
             }
         }
         (cluster, items)

@@ -37,7 +37,7 @@ pub fn start(board: &Arc<Board>) {
     tokio::spawn(async move {
         let mut changes = board.fleet().changes();
         loop {
-            board.tell_processes();
+            board.publish_processes();
             if changes.changed().await.is_err() {
                 return;
             }
@@ -101,9 +101,9 @@ async fn listen(board: &Board, node: u64, mut stream: Stream) -> bool {
             _ => continue,
         };
         match serde_json::from_str::<Report>(&text) {
-            Ok(tell) if tell.node == node => {
+            Ok(report) if report.node == node => {
                 received = true;
-                board.relay(tell);
+                board.relay(report);
             }
             // Another program took the port, or this is a node of another version.
             _ => break,

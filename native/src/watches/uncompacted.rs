@@ -17,7 +17,7 @@ const ENTRY_BYTES: u64 = 1 << 10;
 
 /// The copies, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Uncompacted {
+pub(super) struct StoreCopies {
     copies: VecDeque<StoreCopy>,
     /// The bytes of all entries so far, and the index of the last.
     written: u64,
@@ -32,7 +32,7 @@ struct StoreCopy {
     last_watch: u64,
 }
 
-impl Uncompacted {
+impl StoreCopies {
     /// Keeps the store if this entry is going to compact it.
     pub fn keep(&mut self, store: &Store, entry: &[u8], last_watch: u64) {
         if entry.len() <= COMPACTION_BYTES

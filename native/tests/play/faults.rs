@@ -72,7 +72,7 @@ async fn faults_are_real_and_the_stream_tells_them() {
         .collect();
     assert_eq!(frozen, [leader]);
     let old = |item: &FromSupervisor| match item {
-        FromSupervisor::Kept { tell, .. } => tell.node == leader,
+        FromSupervisor::Kept { report, .. } => report.node == leader,
         _ => false,
     };
     assert!(

@@ -123,9 +123,9 @@ impl Play {
             let item: FromSupervisor = serde_json::from_str(&text).unwrap();
             match &item {
                 FromSupervisor::Processes { nodes, .. } => processes.clone_from(nodes),
-                FromSupervisor::Node(tell) | FromSupervisor::Kept { tell, .. } => {
-                    if matches!(tell.kind, ReportKind::View(_)) && !views.contains(&tell.node) {
-                        views.push(tell.node);
+                FromSupervisor::Node(report) | FromSupervisor::Kept { report, .. } => {
+                    if matches!(report.kind, ReportKind::View(_)) && !views.contains(&report.node) {
+                        views.push(report.node);
                     }
                 }
                 FromSupervisor::Stream { .. } => {}

@@ -94,12 +94,12 @@ impl Driver {
     pub(super) fn run_to(&mut self, target: f64) -> bool {
         let (begun, since) = (real_now(), self.history.position());
         let mut played = 0;
-        let mut told;
+        let mut narrated;
         loop {
             let count;
-            (count, told) = self.several(target as u64, BATCH);
+            (count, narrated) = self.several(target as u64, BATCH);
             played += count;
-            if told {
+            if narrated {
                 (self.playing, self.skipping) = (false, false);
                 break;
             }
@@ -113,12 +113,12 @@ impl Driver {
             }
         }
         self.clamp();
-        if played > 0 || told {
+        if played > 0 || narrated {
             self.stop_at_remark(since);
             self.stop_at_violation();
             self.refresh();
         }
-        played > 0 || told
+        played > 0 || narrated
     }
 
     /// Stops the clock at the event at which a check fails for the first time.

@@ -56,9 +56,9 @@ impl Driver {
         let claim = recording.claim.as_ref();
         let claim = claim.filter(|claim| self.history.hash_at(0, claim.event) == claim.hash);
         self.claim = claim.cloned();
-        if let Some(told) = &recording.lesson {
-            let file = lessons::find(&told.lesson).ok();
-            self.lesson = file.and_then(|file| Lesson::resume(file, told, &mut self.history));
+        if let Some(saved) = &recording.lesson {
+            let file = lessons::find(&saved.lesson).ok();
+            self.lesson = file.and_then(|file| Lesson::resume(file, saved, &mut self.history));
         }
         self.refresh();
         let same = recording.claim.is_some() == claim.is_some()

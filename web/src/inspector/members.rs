@@ -19,13 +19,13 @@ pub fn members(view: &NodeView, now: u64) -> Vec<Field> {
         fields.push(field("change", changing(change)));
     }
     if let Some(transfer) = &view.transfer {
-        let told = if transfer.sent {
+        let sent = if transfer.sent {
             ", asked to campaign"
         } else {
             ""
         };
         let value = format!(
-            "to S{}{told}, timeout {}",
+            "to S{}{sent}, timeout {}",
             transfer.to,
             remaining(transfer.limit, now)
         );

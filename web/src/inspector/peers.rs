@@ -58,7 +58,7 @@ pub fn table(props: &PanelProps, view: &NodeView) -> Html {
 
 /// What leaders report about a node: second-hand, and marked as such.
 pub fn hearsay(props: &PanelProps, id: u64) -> Html {
-    let told = props.view.nodes.iter().filter_map(|card| {
+    let reported = props.view.nodes.iter().filter_map(|card| {
         let view = card.view.as_ref()?;
         let peer = view.peers.iter().find(|peer| peer.id == id)?;
         let leads = view.role == Role::Leader && card.condition != NodeCondition::Crashed;
@@ -82,7 +82,7 @@ pub fn hearsay(props: &PanelProps, id: u64) -> Html {
             </li>
         }
     };
-    let lines: Vec<Html> = told.map(line).collect();
+    let lines: Vec<Html> = reported.map(line).collect();
     if lines.is_empty() {
         return html! {};
     }

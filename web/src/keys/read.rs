@@ -310,11 +310,11 @@ mod tests {
     #[test]
     fn real_processes_must_be_armed_for_faults() {
         let (live, node) = (Mode::Live, Selection::Node(2));
-        let told = one(Action::Toast(ARM_FIRST.to_string()));
+        let toast = one(Action::Toast(ARM_FIRST.to_string()));
         for key in ["X", "Z", "T", "Shift+T", "I", "P", "H"] {
-            assert_eq!(press_in(live, false, key, node), told, "{key}");
+            assert_eq!(press_in(live, false, key, node), toast, "{key}");
             let armed = press_in(live, true, key, node);
-            assert!(armed.is_some() && armed != told, "{key}");
+            assert!(armed.is_some() && armed != toast, "{key}");
         }
         // Looking is always possible; what no real cluster can do never.
         assert_eq!(press_in(live, false, "Enter", node), Some(Wish::Menu));

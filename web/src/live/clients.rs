@@ -169,8 +169,8 @@ impl Operation {
         flight.content.reply = true;
         flight.content.accepted = Some(outcome == Some("ok"));
         if let Some(answer) = &then.answer {
-            let told = ("answer".to_string(), answer.clone());
-            flight.content.fields.push(told);
+            let field = ("answer".to_string(), answer.clone());
+            flight.content.fields.push(field);
         }
         Some(flight)
     }

@@ -79,10 +79,7 @@ impl Fold {
                 self.connect(report.node, true);
                 self.take(at, at, at, *report);
             }
-            FromSupervisor::Kept {
-                age_ms,
-                tell: report,
-            } => {
+            FromSupervisor::Kept { age_ms, report } => {
                 let heard = at.saturating_sub(age_ms.saturating_mul(1_000));
                 self.take(at, heard, heard, *report);
             }

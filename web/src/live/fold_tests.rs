@@ -151,7 +151,7 @@ fn what_the_supervisor_kept_comes_with_its_age() {
         60_000_000,
         FromSupervisor::Kept {
             age_ms: 40_000,
-            tell: report,
+            report,
         },
     );
     let card = &fold.view(61_000_000, true).nodes[0];

@@ -405,7 +405,7 @@ impl Open {
         self.redraw();
         let scene = self.scene(film);
         let (elements, text) = match self.pointed {
-            Some(thing) => (scene.elsewhere(thing), scene.tell(history, thing)),
+            Some(thing) => (scene.elsewhere(thing), scene.describe(history, thing)),
             None => Default::default(),
         };
         light(&elements);

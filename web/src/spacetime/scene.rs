@@ -266,7 +266,7 @@ impl Scene<'_> {
 
     /// A thing in words.
     #[must_use]
-    pub fn tell(&self, history: &History, thing: Thing) -> String {
+    pub fn describe(&self, history: &History, thing: Thing) -> String {
         match thing {
             Thing::Node(node) => format!("S{node}"),
             Thing::Entry { node, index } => {
@@ -274,7 +274,7 @@ impl Scene<'_> {
                 format!("Entry {index} of S{node}: {said}")
             }
             Thing::Message(id) => match self.messages.get(id) {
-                Some(passage) => told(passage),
+                Some(passage) => description(passage),
                 None => String::new(),
             },
             Thing::Event(step) => {
@@ -317,14 +317,14 @@ impl Scene<'_> {
         all.dedup();
         let line = |(_, thing)| Line {
             thing,
-            text: self.tell(history, thing),
+            text: self.describe(history, thing),
         };
         all.into_iter().take(MOST_LINES).map(line).collect()
     }
 }
 
 /// A message in words, with its times.
-fn told(passage: &Passage) -> String {
+fn description(passage: &Passage) -> String {
     let message = Message::from(&passage.sent);
     let end = match (passage.end, message.held) {
         (Some(end), _) if end.heard => format!("arrived at {}", moment(end.time)),

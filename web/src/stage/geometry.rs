@@ -447,10 +447,10 @@ mod tests {
         let geometry = five(&Layout::default());
         let dock = geometry.client_place(1).unwrap();
         assert!(dock.y == 600.0 && dock.x < geometry.client_place(2).unwrap().x);
-        let (ask, tell) = (Way::Request(1, 3), Way::Answer(1, 3));
-        let (ask, tell) = (geometry.way(ask).unwrap(), geometry.way(tell).unwrap());
-        assert_eq!((ask.start, tell.end), (dock, dock));
-        assert!(ask.at(0.5).distance(tell.at(0.5)) > 15.0);
+        let (ask, answer) = (Way::Request(1, 3), Way::Answer(1, 3));
+        let (ask, answer) = (geometry.way(ask).unwrap(), geometry.way(answer).unwrap());
+        assert_eq!((ask.start, answer.end), (dock, dock));
+        assert!(ask.at(0.5).distance(answer.at(0.5)) > 15.0);
         let (from, to) = geometry.belief(1, 3).unwrap();
         let middle = geometry.place(3).unwrap();
         assert!(from == dock && to.distance(middle) > geometry.node);

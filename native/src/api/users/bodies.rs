@@ -105,12 +105,12 @@ pub struct AccessList {
     /// Each user with its roles.
     pub users: BTreeMap<String, Vec<String>>,
     /// Each role with its permissions.
-    pub roles: BTreeMap<String, Vec<Permitted>>,
+    pub roles: BTreeMap<String, Vec<KeyPermission>>,
 }
 
 /// A right for an interval of keys.
 #[derive(Serialize, Deserialize, ToSchema)]
-pub struct Permitted {
+pub struct KeyPermission {
     pub right: Right,
     /// The first key.
     pub key: String,

@@ -51,7 +51,7 @@ impl EventLoop {
         let keep = self
             .waiting
             .values()
-            .any(|who| matches!(who, Waiter::Write(_)));
+            .any(|waiter| matches!(waiter, Waiter::Write(_)));
         let mut newer = None;
         for entry in self.parts.raft.entries(from, to) {
             let bytes = match &entry.body {

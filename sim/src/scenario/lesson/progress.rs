@@ -29,51 +29,51 @@ impl Lesson {
     /// The lesson as it was played on this history, which was recorded with it. It is played again on
     /// another one, beside it. `None`: the file has changed, and tells another story now.
     #[must_use]
-    pub fn resume(file: Arc<File>, told: &Progress, history: &mut History) -> Option<Lesson> {
+    pub fn resume(file: Arc<File>, saved: &Progress, history: &mut History) -> Option<Lesson> {
         let (mut lesson, mut copy) = Lesson::begin(file).ok()?;
-        for (_, name) in &told.ways {
+        for (_, name) in &saved.ways {
             let leaves = |lesson: &Lesson| {
                 let way = lesson.ways.iter().find(|way| way.name == *name);
                 way.map(|way| way.position)
             };
             // More ways may leave at the same place.
             while leaves(&lesson).is_none_or(|place| copy.position() <= place)
-                && lesson.tell(&mut copy)
+                && lesson.play_on(&mut copy)
             {}
             lesson.take(&mut copy, name).ok()?;
         }
         let branch_of = |own: usize| match own.checked_sub(1) {
             None => Some(0),
-            Some(way) => told.ways.get(way).map(|(branch, _)| *branch),
+            Some(way) => saved.ways.get(way).map(|(branch, _)| *branch),
         };
-        let branch = branch_of(told.ways.len())?;
+        let branch = branch_of(saved.ways.len())?;
         let known = history.branches();
         let end = known.iter().find(|one| one.id == branch)?.end;
         let is_there = |lesson: &Lesson, copy: &History| {
             copy.position() >= end
-                && lesson.remarks.len() >= told.notes
-                && (lesson.standing == Standing::Over || !told.over)
+                && lesson.remarks.len() >= saved.notes
+                && (lesson.standing == Standing::Over || !saved.over)
         };
-        while !is_there(&lesson, &copy) && lesson.tell(&mut copy) {}
+        while !is_there(&lesson, &copy) && lesson.play_on(&mut copy) {}
         // At its end the run may have gone on without it.
         let same = copy.position() <= end
-            && lesson.remarks.len() == told.notes
+            && lesson.remarks.len() == saved.notes
             && history.hash_at(branch, copy.position()) == copy.hash();
         if !same {
             return None;
         }
-        for (at, choice) in &told.answers {
+        for (at, choice) in &saved.answers {
             lesson.remarks.get_mut(*at)?.chosen = Some(*choice);
         }
         for way in &mut lesson.ways {
             way.branch = branch_of(way.branch)?;
         }
-        (lesson.branch, lesson.taken) = (branch, told.ways.clone());
+        (lesson.branch, lesson.taken) = (branch, saved.ways.clone());
         Some(lesson)
     }
 
-    /// Tells on, whatever the reader would do meanwhile; false if there is nothing more.
-    fn tell(&mut self, history: &mut History) -> bool {
+    /// Plays on, whatever the reader would do meanwhile; false if there is nothing more.
+    fn play_on(&mut self, history: &mut History) -> bool {
         self.do_deed();
         matches!(self.advance(history, u64::MAX), Pace::Played | Pace::Stop)
     }

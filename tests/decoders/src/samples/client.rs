@@ -87,7 +87,7 @@ pub fn reports() -> Samples {
             "kept",
             json(&FromSupervisor::Kept {
                 age_ms: 9,
-                tell: Box::new(report(0, gap)),
+                report: Box::new(report(0, gap)),
             }),
         ),
         ("processes", json(&processes)),
