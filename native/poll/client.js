@@ -48,26 +48,26 @@ export class Client {
   }
 
   /** Calls `show` with a map of all keys under a prefix whenever they change. Ends only if refused. */
-  mirror(prefix, show, showConnected) {
+  mirror(prefix, show, showNode) {
     const query = `prefix=${encodeURIComponent(prefix)}`;
     let items, revision;
     return this.#repeat(async (node) => {
       try {
         if (!items) [items, revision] = await this.#list(query);
         for await (const update of this.#watch(node, `${query}&from=${revision + 1}`)) {
-          for (const { did, key, item } of update.changes) {
+          for (const { did, ...item } of update.changes) {
             if (did === "put") items.set(item.key, item);
-            else items.delete(key);
+            else items.delete(item.key);
           }
           revision = update.revision;
-          showConnected(true);
+          showNode(node);
           show(items);
         }
       } catch (error) {
         if (error.kind !== "compacted") throw error;
         items = null;
       } finally {
-        showConnected(false);
+        showNode(null);
       }
       throw new Error("the watch has ended");
     });
@@ -133,6 +133,7 @@ export class Client {
         return await attempt(node);
       } catch (error) {
         if (error instanceof Refusal) throw error;
+        console.info(`${node}: ${error}`);
         if (node === this.#nodes[0]) this.#nodes.push(this.#nodes.shift());
         await pause();
       }

@@ -43,8 +43,17 @@ function showEnd() {
   for (const id of ["answers", "total", "connection"]) $(id).replaceChildren();
 }
 
-function showConnected(connected) {
-  setText($("connection"), connected ? "" : "Reconnecting…");
+function showNode(node) {
+  setText($("connection"), node ? "" : "Reconnecting…");
+  if (node && !isStudent) invite(node);
+}
+
+/** Latecomers need a node that is still alive. */
+function invite(node) {
+  const link = `${node}/poll#${poll.code}`;
+  if ($("link").textContent === link) return;
+  $("link").href = $("link").textContent = link;
+  $("code").src = `${node}/poll/code.svg?text=${encodeURIComponent(link)}`;
 }
 
 function showError(error) {
@@ -64,7 +73,7 @@ function makeRow(answer, at) {
 }
 
 function follow() {
-  poll.follow(voter, show, showConnected).catch((error) => {
+  poll.follow(voter, show, showNode).catch((error) => {
     if (error.kind === "unauthenticated") showEnd();
     else showError(error);
   });
@@ -103,13 +112,11 @@ async function ask() {
 async function end() {
   await poll.close(lecturer);
   delete sessionStorage.poll;
-  location.reload();
+  location.replace(`${$("link").origin}/poll`);
 }
 
 async function startLecturer() {
-  const link = `${location.origin}/poll#${poll.code}`;
-  $("link").href = $("link").textContent = link;
-  $("code").src = `/poll/code.svg?text=${encodeURIComponent(link)}`;
+  invite(location.origin);
   $("invite").hidden = $("next").hidden = false;
   $("local").hidden = !/^(localhost$|127\.|\[::1\])/.test(location.hostname);
   $("form").onsubmit = (event) => {

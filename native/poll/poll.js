@@ -73,9 +73,9 @@ export class Poll {
   }
 
   /** Calls `show` with the question and its counts whenever they change; with null if there is none. */
-  async follow(voter, show, showConnected) {
+  async follow(voter, show, showNode) {
     await this.student.discover();
-    await this.student.mirror(this.prefix, (items) => show(this.#count(items, voter)), showConnected);
+    await this.student.mirror(this.prefix, (items) => show(this.#count(items, voter)), showNode);
   }
 
   #count(items, voter) {

@@ -32,7 +32,7 @@ const FILES: [(&str, &str, &str); 5] = [
 ];
 
 /// The page may connect to other servers, since it has to outlive this one.
-const POLICY: &str = "default-src 'self'; img-src 'self' data:; connect-src *; base-uri 'none'; \
+const POLICY: &str = "default-src 'self'; img-src * data:; connect-src *; base-uri 'none'; \
                       form-action 'none'; frame-ancestors 'none'";
 
 /// Longest text in a QR code, in bytes.

@@ -73,6 +73,8 @@ async fn the_poll_outlives_the_leader_that_served_it() -> Result<()> {
     phone.wait_for("return answers === 4").await?;
     counts(&wall, "1,1,0,0").await?;
     counts(&phone, "1,1,0,0").await?;
+    wall.wait_for("return link.origin !== location.origin && code.complete && code.naturalWidth")
+        .await?;
     wall.screenshot(&artifact("poll-wall.png")).await?;
     phone.screenshot(&artifact("poll-phone.png")).await?;
     let survivor = ports[leader % 3];

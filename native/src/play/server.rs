@@ -17,7 +17,7 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get, post};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -72,6 +72,7 @@ pub fn shared_routes(board: &Arc<Board>, client: &Client, address: IpAddr) -> Ro
     guarded(
         for_poll()
             .with_state(Forwarder { board, client })
+            .route("/", get(async || Redirect::temporary("/poll")))
             .fallback(unknown),
         address,
     )
