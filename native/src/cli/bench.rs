@@ -32,7 +32,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 #[derive(Debug, Args)]
 pub struct BenchFlags {
     /// The API to use.
-    #[arg(long, default_value = "etcd")]
+    #[arg(long, default_value = "http")]
     api: Api,
     /// Requests in progress at the same time, spread over all endpoints.
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = value_parser!(u16).range(1..))]
@@ -71,7 +71,7 @@ pub struct BenchFlags {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Api {
-    /// gRPC, for Raftwerk and for etcd.
+    /// gRPC, for nodes of Raftwerk, and for etcd without users.
     Etcd,
     /// /v1/kv of Raftwerk.
     Http,

@@ -91,6 +91,8 @@ impl Bench {
     /// All loads, and then the leader is killed.
     fn turn(&mut self, system: System) -> Result<()> {
         let mut cluster = self.start(system)?;
+        // Until its history is full, a store has nothing to compact, and is faster.
+        self.measure(&cluster, "--seconds 3 --clients 256")?;
         for (name, flags) in LOADS {
             if system == System::Raftwerk || !name.starts_with("HTTP") {
                 let clients = name.rsplit(' ').next().unwrap_or_default();
@@ -142,6 +144,9 @@ impl Bench {
         let endpoints: Vec<_> = cluster.addresses.iter().map(ToString::to_string).collect();
         let mut driver = Command::new(&self.raftwerk);
         driver.args(["bench", "--json", "--endpoint", &endpoints.join(",")]);
+        if !flags.contains("--api") {
+            driver.args(["--api", "etcd"]);
+        }
         driver.args(flags.split_whitespace());
         driver
     }

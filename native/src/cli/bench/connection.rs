@@ -8,7 +8,7 @@ use crate::peer_url::PeerUrl;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
-use hyper::http::{HeaderValue, Request, StatusCode, Uri, header};
+use hyper::http::{HeaderValue, Request, StatusCode, Uri, header, request::Builder};
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::sync::Mutex;
@@ -112,6 +112,15 @@ impl Connection<'_> {
         }
     }
 
+    fn signed(&self, request: Builder) -> Builder {
+        self.to
+            .credentials
+            .iter()
+            .fold(request, |request, (name, value)| {
+                request.header(name, value)
+            })
+    }
+
     fn http(&self, work: Work) -> Result<Request<Full<Bytes>>> {
         let (request, body) = match work {
             Work::Put(key, value) => (Request::put(format!("/v1/kv/{key}")), value),
@@ -121,7 +130,8 @@ impl Connection<'_> {
             ),
             Work::Nothing => (Request::get("/version"), Bytes::new()),
         };
-        Ok(request
+        Ok(self
+            .signed(request)
             .header(header::HOST, &self.url.authority)
             .body(body.into())?)
     }
@@ -148,7 +158,8 @@ impl Connection<'_> {
             ),
             Work::Nothing => (health, Vec::new()),
         };
-        let request = Request::post(method)
+        let request = self
+            .signed(Request::post(method))
             .header(
                 header::CONTENT_TYPE,
                 HeaderValue::from_static("application/grpc"),
