@@ -112,7 +112,10 @@ impl Door {
             // rustls has sent the reason.
             Err((_, socket)) => return refuse(socket, b"").await,
         };
-        if nodes.is_some() {
+        if let Some(nodes) = nodes {
+            if !nodes.is_of_node(stream.get_ref().1.peer_certificates()?) {
+                return None;
+            }
             (remote.is_node, remote.node_routes) = (true, true);
         } else if let Some([certificate, ..]) = stream.get_ref().1.peer_certificates() {
             remote.common_name = common_name(certificate);

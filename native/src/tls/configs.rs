@@ -4,9 +4,10 @@ use super::files::{Files, at};
 use super::self_signed::SelfSignedVerifier;
 use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, authority, provider};
 use std::sync::Arc;
-use tokio_rustls::rustls::pki_types::{CertificateRevocationListDer, UnixTime};
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
+use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
+use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
 
@@ -31,6 +32,23 @@ pub struct Configs {
 pub struct NodeConfigs {
     pub accept: Arc<ServerConfig>,
     pub dial: Arc<ClientConfig>,
+    roots: Arc<RootCertStore>,
+}
+
+impl NodeConfigs {
+    /// Whether a certificate is valid for a server, too. Where one authority signs for both, only
+    /// that distinguishes a node from a client.
+    pub fn is_of_node(&self, chain: &[CertificateDer]) -> bool {
+        let Some(Ok(own)) = chain.first().map(ParsedCertificate::try_from) else {
+            return false;
+        };
+        let (now, algorithms) = (
+            UnixTime::now(),
+            provider().signature_verification_algorithms.all,
+        );
+        verify_server_cert_signed_by_trust_anchor(&own, &self.roots, &chain[1..], now, algorithms)
+            .is_ok()
+    }
 }
 
 impl Configs {
@@ -123,11 +141,12 @@ fn between_nodes(
         .with_crls(revoked.to_vec())
         .allow_unknown_revocation_status();
     let verifier = verifier.build().map_err(|why| at(ca, why))?;
-    let mut dial = dialing(Some(Arc::clone(&identity)), roots);
+    let mut dial = dialing(Some(Arc::clone(&identity)), Arc::clone(&roots));
     dial.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
     Ok(NodeConfigs {
         accept: accepting(identity, verifier, &[NODE_PROTOCOL]),
         dial: Arc::new(dial),
+        roots,
     })
 }
 

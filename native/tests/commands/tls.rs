@@ -5,10 +5,12 @@ mod site;
 
 use crate::rig::BOUND;
 use authority::Authority;
+use raftwerk_native::tls::{ClientTlsOptions, NODE_PROTOCOL, client_config};
 use site::Site;
 use std::fs::{copy, write};
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
 const DONE: &str = "status: 0";
 const ALONE: &str = "--listen https://@1 --initial-cluster 1=@1";
@@ -80,6 +82,53 @@ fn a_node_needs_a_certificate_of_the_nodes_authority() {
         "nodes_only",
     );
     site.answers("--cacert nodes.pem https://@1/healthz", "200 OK");
+}
+
+#[test]
+fn a_client_of_the_nodes_authority_is_not_a_node() {
+    let site = Site::new();
+    let authority = Authority::new(site.path(), "ca");
+    let files = |name| {
+        authority.sign(name);
+        format!("--peer-cert {name}.pem --peer-key {name}.key --peer-ca ca.pem")
+    };
+    let _node = site.node(1, &format!("{ALONE} {}", files("node")));
+    authority.sign("client");
+    for (name, accepted) in [("node", true), ("client", false)] {
+        let file = |name: &str, kind| Some(site.path().join(name).with_extension(kind));
+        let given = ClientTlsOptions {
+            cacert: file("ca", "pem"),
+            cert: file(name, "pem"),
+            cert_key: file(name, "key"),
+        };
+        let mut config = (*client_config(&given).unwrap().unwrap()).clone();
+        config.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
+        let tls = ClientConnection::new(config.into(), "127.0.0.1".try_into().unwrap()).unwrap();
+        let mut stream = StreamOwned::new(tls, TcpStream::connect(site.fill("@1")).unwrap());
+        let sent = stream.write_all(b"GET /healthz HTTP/1.0\r\n\r\n");
+        assert_eq!(
+            sent.and(stream.read_exact(&mut [0])).is_ok(),
+            accepted,
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn bench_runs_on_both_apis_with_tls_and_a_user() {
+    let site = Site::new();
+    let _node = site.node(1, ALONE);
+    let reach = "--endpoint https://@1 --cacert n1/tls/ca.pem --user root:pw --timeout 60";
+    for change in ["add-user root pw", "grant root root", "enable"] {
+        site.says(&format!("access {change} {reach}"), DONE);
+    }
+    for load in ["--api etcd --rate 500", "--api http --reads 50"] {
+        site.says(
+            &format!("bench {load} --clients 2 --requests 20 --value-bytes 3 --json {reach}"),
+            r#""errors":0"#,
+        );
+        site.says(&format!("get bench/0000000000 {reach}"), "abc");
+    }
 }
 
 #[test]

@@ -72,5 +72,8 @@ fn params(name: &str) -> CertificateParams {
     let mut params = CertificateParams::new(["127.0.0.1".to_string()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
     params.serial_number = Some(SerialNumber::from_slice(name.as_bytes()));
+    if name == "client" {
+        params.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ClientAuth];
+    }
     params
 }
