@@ -153,7 +153,9 @@ impl Call {
                 ..Range::of(range.keys.clone())
             })
         };
-        let found = if matches!(range.keys, Keys::One(_)) || count()?.count <= LIST_MAX as u64 {
+        let found = if matches!(range.keys, Keys::One(_))
+            || (range.revision == 0 && count()?.count <= LIST_MAX as u64)
+        {
             store.read(&range)
         } else {
             spawn_blocking(move || store.read(&range)).await?

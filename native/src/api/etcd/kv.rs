@@ -4,7 +4,9 @@ use super::errors::{COMPACTED, LEARNER, WRONG_ANSWER};
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, requests, responses};
 use crate::grpc::Status;
+use crate::limits::LIST_MAX;
 use raftwerk_kv::{Answer, Command, Operation, Put, StoreError, Transaction};
+use tokio::task::spawn_blocking;
 
 pub async fn range(call: Call, request: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
     if !request.serializable && call.at_learner() {
@@ -12,7 +14,12 @@ pub async fn range(call: Call, request: pb::RangeRequest) -> Result<pb::RangeRes
     }
     let range = requests::range(&request)?;
     let (revision, found) = call.range(range, !request.serializable).await?;
-    Ok(responses::range(call.header(revision), found))
+    let header = call.header(revision);
+    if found.items.len() > LIST_MAX {
+        // The event loop runs on this thread, too.
+        return Ok(spawn_blocking(move || responses::range(header, found)).await?);
+    }
+    Ok(responses::range(header, found))
 }
 
 pub async fn put(call: Call, request: pb::PutRequest) -> Result<pb::PutResponse, Status> {
