@@ -121,7 +121,7 @@ pub struct NodeFlags {
     /// Version to report to etcd's clients [default: 3.5.21].
     #[arg(long, value_name = "VERSION", value_parser = version)]
     etcd_version: Option<String>,
-    /// Size of the store above which it takes no more data.
+    /// Size of the store above which it takes no more data [default: 0, no limit].
     #[arg(long, value_name = "BYTES")]
     quota_bytes: Option<u64>,
     /// How long the token of a user is valid.
@@ -210,7 +210,7 @@ impl NodeFlags {
             etcd_advertise: self.etcd_advertise,
             name: self.name,
             etcd_version: self.etcd_version,
-            quota_bytes: self.quota_bytes,
+            quota_bytes: self.quota_bytes.filter(|bytes| *bytes > 0),
             token_seconds: self.token_seconds,
             page: Some(ui::page),
         })
