@@ -2,7 +2,7 @@
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, read};
-use super::output::{Failure, Output};
+use super::output::{Failure, Output, complain};
 use super::words::shown;
 use crate::api::users::{AccessChange, AccessList, KeyPermission};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -10,7 +10,7 @@ use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::{HeaderMap, HeaderValue, Method, header};
 use serde_json::json;
-use std::io::{BufRead, Read};
+use std::io::{BufRead, IsTerminal, Read};
 
 pub const HELP: &str = "\
 Without a command, it lists users and roles. The password - is read from standard input.
@@ -71,6 +71,9 @@ pub async fn access(to: &Endpoints, change: Option<&AccessChange>) -> Result<Out
 }
 
 fn read_password() -> Result<String, Failure> {
+    if std::io::stdin().is_terminal() {
+        complain("Type the password; it will be visible. A pipe avoids that.");
+    }
     let (mut input, mut line) = (
         std::io::stdin().lock().take(LINE_BYTES as u64),
         String::new(),

@@ -98,7 +98,8 @@ fn done(dir: &Path, node: u64, cluster: ClusterId, held: Option<(usize, u64)>) -
     let (keys, revision) = held.unzip();
     let text = format!(
         "Node {node} is the only member of the new cluster {:x}. Start it with\n\n    \
-         {start}\n\nIf other machines have to reach it, use its address instead of 127.0.0.1. Then \
+         {start}\n\nIf other machines have to reach it, use its address instead of 127.0.0.1. If \
+         the cluster had TLS, put https:// before the address and keep its certificate flags. Then \
          add nodes with new ids and empty directories. The old files are in {}, or in the \
          directory of that name with the highest number. Delete them when the new cluster \
          works.\n",

@@ -127,6 +127,9 @@ async fn ask(to: &Endpoints, url: &str, patience: Duration) -> Report {
     let url = format!("{url}/v1/cluster");
     let answer = to.ask_one(&url, patience).await;
     let answer = answer.map_err(|why| why.to_string())?;
+    if answer.status == 401 {
+        return Err("it needs a valid user: use --user NAME:PASSWORD".to_string());
+    }
     if !answer.status.is_success() {
         return Err(format!("it answered {}", answer.status));
     }
