@@ -13,7 +13,7 @@ const HTTP: &[&str] = &["HTTP writes, 16", "HTTP writes, 64", "HTTP writes, 256"
 
 /// What is compared, its loads and field, and the goal. Above 1, more is better.
 #[rustfmt::skip]
-const GOALS: [(&str, &[&str], &str, f64); 9] = [
+const GOALS: [(&str, &[&str], &str, f64); 10] = [
     ("writes a second; 16, 64, 256 clients", WRITES, "per_second", 3.0),
     ("their p99", WRITES, "p99_ms", 1.0 / 3.0),
     ("their server CPU", WRITES, "server_us", 0.25),
@@ -22,6 +22,7 @@ const GOALS: [(&str, &[&str], &str, f64); 9] = [
     ("linearizable reads a second", &["reads, 64"], "per_second", 4.0),
     ("one client, p50", &["writes, 1"], "p50_ms", 2.0 / 3.0),
     ("resident memory", &["filled"], "resident", 0.5),
+    ("without mapped files", &["filled"], "without_files", 0.5),
     ("gap after the leader is killed", &["killed"], "longest_gap_ms", 1.0),
 ];
 
@@ -78,7 +79,7 @@ pub fn write(results: &Results) -> Result<String> {
     write!(
         out,
         "\nMemory of a node with {} keys: {} MiB, without mapped files {}. Gap: {} ms. A watched \
-         cluster does {:.1} % of its writes.",
+         cluster does {:.1} % of its writes (goal: 97).",
         rounded(ours("filled", "answered")),
         both("filled", "resident"),
         both("filled", "without_files"),
