@@ -13,7 +13,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, System, children_cpu};
-use super::{describe, last_line, machine, number, said_by};
+use super::{describe, machine, number, said_by};
 use crate::workspace::Workspace;
 use crate::{page, play};
 
@@ -104,8 +104,8 @@ impl Bench {
             }
         }
         // Without a short limit, a write that etcd has passed to its dead leader waits 7 seconds.
-        let mut driver = self.driver(&cluster, "--seconds 5 --clients 16 --give-up-ms 100");
-        let driving = std::thread::spawn(move || last_line(&mut driver));
+        let driver = self.driver(&cluster, "--seconds 5 --clients 16 --give-up-ms 100");
+        let driving = std::thread::spawn(move || drive(driver));
         std::thread::sleep(Duration::from_secs(1));
         cluster.kill_leader()?;
         self.note(system, "killed", driving.join().expect("no panic")?);
@@ -162,7 +162,7 @@ impl Bench {
             ])
         };
         let before = costs()?;
-        let mut result = last_line(&mut self.driver(cluster, flags))?;
+        let mut result = drive(self.driver(cluster, flags))?;
         ensure!(result["errors"] == 0, "requests have failed: {result}");
         for ((name, before), (_, after)) in before.into_iter().zip(costs()?) {
             result[name] = ((after - before) / number(&result["answered"])?).into();
@@ -171,9 +171,16 @@ impl Bench {
     }
 
     fn note(&mut self, system: System, load: &str, result: Value) {
+        eprintln!("{system:?} {load}: {result}");
         self.results
             .entry(format!("{system:?} {load}"))
             .or_default()
             .push(result);
     }
+}
+
+fn drive(mut driver: Command) -> Result<Value> {
+    let output = driver.output()?;
+    ensure!(output.status.success(), "the driver has failed: {output:?}");
+    Ok(serde_json::from_slice(&output.stdout)?)
 }
