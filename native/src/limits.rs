@@ -61,12 +61,12 @@ pub const PEER_REFUSED_PAUSE: Duration = Duration::from_millis(1_000);
 /// Bytes that are read from a peer at a time. The library fills them with zeros before each read.
 pub const PEER_READ_BYTES: usize = 16 << 10;
 
-/// Routine events and messages that a watched node reports in a second. Under load there are a
-/// hundred times as many, which nobody can follow, and which would slow the node down.
+/// Routine events and messages that a watched node reports in half a second. Under load there are
+/// fifty times as many, which nobody can follow, and which would slow the node down.
 pub const OBSERVE_ROUTINE: u64 = 1_000;
 
-/// And in a row, after a quiet time.
-pub const OBSERVE_BURST: u64 = 4_096;
+/// And while it has more than that.
+pub const OBSERVE_SAMPLE: u64 = 100;
 
 /// Items of the observe stream that are kept for subscribers that reconnect.
 pub const OBSERVE_KEPT: usize = 16_384;

@@ -7,10 +7,12 @@
 //! and boot in `Received` name it. The first observer gets the start event, too, with its
 //! original time and state.
 //!
-//! A busy node reports only samples of its routine ([`OBSERVE_ROUTINE`]), and everything else. A message
+//! A busy node reports only samples of its routine (`sampler`), and everything else. A message
 //! that its sender leaves out has the number 0, so that its receiver leaves it out, too.
 
-use crate::limits::{OBSERVE_BURST, OBSERVE_ROUTINE, OBSERVE_VIEW_PAUSE};
+mod sampler;
+
+use crate::limits::OBSERVE_VIEW_PAUSE;
 use crate::observe::Observer;
 use raftwerk_core::trace::{Cause, Event};
 use raftwerk_core::{Body, Index, Message, Raft, Span, Time, WriteSeq};
@@ -19,22 +21,18 @@ use raftwerk_wire::frame::Frame;
 use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::past::{Worth, worth};
 use raftwerk_wire::view::{EventView, MessageView, NodeView, SHOWN_ENTRIES};
+use sampler::Sampler;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Links kept for reports that have not come yet; more are forgotten, oldest first.
 const LINKS: usize = 64;
 
-/// A busy node's samples of a second. Each is a stretch without a gap, in which causes can be seen.
-const SAMPLES: u64 = 4;
-
 /// See the module.
 pub struct Publisher {
     observer: Arc<Observer>,
     on: bool,
-    /// Routine items that may still be published, and when more were last allowed.
-    credit: u64,
-    credited: Time,
+    sampler: Sampler,
     /// The start event, until it is published.
     start: Option<Event>,
     /// Number of the last message sent, watched or not.
@@ -58,8 +56,7 @@ impl Publisher {
         Publisher {
             observer,
             on: false,
-            credit: OBSERVE_BURST,
-            credited: Time(0),
+            sampler: Sampler::default(),
             start: None,
             serial: 0,
             event: 0,
@@ -83,11 +80,7 @@ impl Publisher {
 
     /// Begins to publish when somebody watches, and stops when nobody does.
     pub fn start_turn(&mut self, now: Time) {
-        let waited = now.since(self.credited).0 / 1_000;
-        if waited >= 1_000 / SAMPLES {
-            self.credit = OBSERVE_BURST.min(self.credit + waited * OBSERVE_ROUTINE / 1_000);
-            self.credited = now;
-        }
+        self.sampler.advance(now);
         let on = self.observer.wanted(now);
         if on != self.on {
             self.on = on;
@@ -126,7 +119,7 @@ impl Publisher {
             return Time::NEVER;
         }
         let pause = u64::try_from(OBSERVE_VIEW_PAUSE.as_micros()).unwrap_or(u64::MAX);
-        self.last_view + Span(pause)
+        self.last_view + Span(if self.sampler.busy { 4 * pause } else { pause })
     }
 
     /// The whole state of the node.
@@ -157,7 +150,7 @@ impl Publisher {
 
     fn publish(&mut self, event: Event) {
         let routine = worth(&event.kind) == Worth::Routine;
-        if routine && !self.sample() {
+        if routine && !(self.on && self.sampler.take()) {
             return;
         }
         let cause = if self.last_cause == Some(event.cause) {
@@ -180,18 +173,6 @@ impl Publisher {
         if self.on {
             self.push(id, cause, event);
         }
-    }
-
-    /// Whether to publish a routine item.
-    fn sample(&mut self) -> bool {
-        let wanted = self.is_complete();
-        self.credit -= u64::from(wanted);
-        wanted
-    }
-
-    /// Whether everything is published at the moment.
-    fn is_complete(&self) -> bool {
-        self.on && self.credit > 0
     }
 
     fn push(&self, id: u64, cause: Option<u64>, event: Event) {
@@ -225,7 +206,7 @@ impl Publisher {
     /// A write was passed to the disk.
     pub fn wrote(&mut self, raft: &mut Raft, seq: WriteSeq) {
         self.events(raft);
-        if self.is_complete() && self.event > 0 {
+        if self.on && self.sampler.is_open() && self.event > 0 {
             bounded(&mut self.writes, (seq, self.event));
         }
     }
@@ -233,14 +214,14 @@ impl Publisher {
     /// Entries were passed to the state machine.
     pub fn applying(&mut self, raft: &mut Raft, to: Index) {
         self.events(raft);
-        if self.is_complete() && self.event > 0 {
+        if self.on && self.sampler.is_open() && self.event > 0 {
             bounded(&mut self.applies, (to, self.event));
         }
     }
 
     /// A message leaves; returns its number.
     pub fn sent(&mut self, message: &Message) -> u64 {
-        if self.on && !self.sample() && is_routine(&message.body) {
+        if self.on && !self.sampler.take() && is_routine(&message.body) {
             return 0;
         }
         self.serial += 1;
