@@ -125,7 +125,7 @@ fn bench_runs_on_both_apis_with_tls_and_a_user() {
     for load in ["--api etcd --rate 500", "--api http --reads 50"] {
         site.says(
             &format!("bench {load} --clients 2 --requests 20 --value-bytes 3 --json {reach}"),
-            r#""errors":0"#,
+            r#""errors": 0"#,
         );
         site.says(&format!("get bench/0000000000 {reach}"), "abc");
     }
