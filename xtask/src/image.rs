@@ -39,6 +39,10 @@ pub fn run(workspace: &Workspace, tag: &str) -> Result<()> {
 /// Builds the static program with the embedded page; returns its path.
 pub fn program(workspace: &Workspace) -> Result<PathBuf> {
     let target = target()?;
+    ensure!(
+        tools::find("musl-gcc").is_some(),
+        "TLS and the allocator contain C, which needs `musl-gcc` here: install it (Debian: musl-tools)"
+    );
     // Has no effect if the target is already installed.
     must(workspace.command("rustup").args(["target", "add", &target]))?;
     ui::run(workspace, Profile::Small)?;
