@@ -27,6 +27,9 @@ use std::sync::Arc;
 pub const MAX_SNAPSHOT_BYTES: u64 = 32 << 20;
 /// Most snapshots of one branch.
 const MAX_SNAPSHOTS: usize = 512;
+/// Most events that are played again for the timeline of a new branch, since a click waits for that.
+/// A later branch keeps the coarser timeline of its parent.
+const MAX_REDRAWN: u64 = 50_000;
 /// Most branches. Beyond that, the oldest one without children is dropped.
 pub const MAX_BRANCHES: usize = 64;
 /// Most events of a run.
@@ -185,7 +188,12 @@ impl History {
     pub fn branch_here(&mut self) -> Result<(), String> {
         let room = self.room()?;
         let parent = self.owner(self.position());
-        let timeline = parent.timeline.until(&self.world);
+        // The parent may have given up details of the shared past to make room for its own future.
+        let timeline = if self.position() < parent.timeline.thinned.min(MAX_REDRAWN) {
+            self.redrawn_timeline()
+        } else {
+            parent.timeline.until(&self.world)
+        };
         let fork = Branch::new(self.next_branch, Some(parent.id), &self.world, timeline);
         self.branches.push(fork);
         self.next_branch += 1;
@@ -194,6 +202,21 @@ impl History {
         }
         self.current = self.branches.len() - 1;
         Ok(())
+    }
+
+    /// The timeline up to here, as it was when it was first recorded.
+    fn redrawn_timeline(&self) -> Recorder {
+        let mut world = self.owner(0).nearest(0).expect("the start is kept").clone();
+        let mut timeline = Recorder::new(&world);
+        for position in 0..self.position() {
+            let act = self.act_at(position);
+            repeat(&mut world, act.clone());
+            if let Some((_, what)) = &act {
+                timeline.intervention(&world, what);
+            }
+            timeline.after(&world);
+        }
+        timeline
     }
 
     /// Plays an event that is already recorded.

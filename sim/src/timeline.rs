@@ -90,6 +90,8 @@ pub(crate) struct Recorder {
     violated: bool,
     /// Only every n-th commit gets a mark; the number doubles when there are too many.
     commit_step: u64,
+    /// The last event at which spans were merged or marks dropped.
+    pub thinned: u64,
 }
 
 impl Recorder {
@@ -106,6 +108,7 @@ impl Recorder {
             elections,
             violated: false,
             commit_step: 1,
+            thinned: 0,
         };
         recorder.lanes(world);
         recorder
@@ -203,6 +206,7 @@ impl Recorder {
             });
             if lane.spans.len() > MAX_SPANS {
                 join_shortest(&mut lane.spans);
+                self.thinned = position;
             }
         }
     }
@@ -223,6 +227,7 @@ impl Recorder {
         // Every second commit mark is dropped; if that is not enough, every second mark of any kind
         // except violations.
         self.commit_step *= 2;
+        self.thinned = position;
         for all in [false, true] {
             let mut count = 0_u32;
             let marks = &mut self.timeline.marks;

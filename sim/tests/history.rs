@@ -235,6 +235,24 @@ proptest! {
     }
 }
 
+#[test]
+fn a_branch_has_the_spans_that_its_parent_merged_later() {
+    let mut history = History::new(Setup::playground(3, 0));
+    for step in [
+        Move::Act(Intervention::StallDisk(1)),
+        Move::Act(Intervention::Clog { from: 3, to: 2 }),
+        Move::Play(3_709),
+        Move::Seek(1_132),
+        Move::Act(Intervention::TimeOut(1)),
+    ] {
+        carry_out(&mut history, step);
+    }
+    assert_eq!(
+        alone(&history.recording(), 1).timeline(),
+        history.timeline()
+    );
+}
+
 /// The interesting events of a branch, newest first.
 fn landmarks(history: &mut History) -> Vec<u64> {
     history.seek(history.end());
