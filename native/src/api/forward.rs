@@ -238,7 +238,7 @@ impl Server {
         loop {
             let Leadership { leader, term } = *self.leader.borrow();
             let ended = match leader {
-                // The core would say the same, two changes of thread later.
+                // The core would say the same, a turn of the loop later.
                 Some(other) if other != self.id && !rule.forwarded => {
                     Attempt::NotLeader { leader, term }
                 }
