@@ -106,6 +106,22 @@ impl Keys {
         }
     }
 
+    /// The keys that are in both intervals, if there are any.
+    #[must_use]
+    pub fn overlap(&self, other: &Keys) -> Option<Keys> {
+        let (first, end) = match (self, other) {
+            (Keys::One(key), rest) | (rest, Keys::One(key)) => {
+                return rest.contains(key).then(|| Keys::One(key.clone()));
+            }
+            (Keys::From(a), Keys::From(b)) => return Some(Keys::From(a.max(b).clone())),
+            (Keys::From(a), Keys::Between(b, end)) | (Keys::Between(b, end), Keys::From(a)) => {
+                (a.max(b), end)
+            }
+            (Keys::Between(a, a_end), Keys::Between(b, b_end)) => (a.max(b), a_end.min(b_end)),
+        };
+        (first < end).then(|| Keys::Between(first.clone(), end.clone()))
+    }
+
     /// Whether the interval contains a key.
     pub fn contains(&self, key: &[u8]) -> bool {
         !self.begins_after(key) && !self.ends_before(key)

@@ -12,6 +12,7 @@
 //! | `lease`    | a client and any node: bodies of leases              |
 //! | `frame`    | two nodes, over WebSocket                            |
 //! | `newer`    | a node and what a newer version of it wrote          |
+//! | `ranges`   | all nodes: the map of ranges, and its rules          |
 //! | `record`   | a node and its own log file                          |
 //! | `snapshot` | a node and its own snapshot files                    |
 //! | `transaction` | a client and any node: bodies of transactions     |
@@ -28,6 +29,7 @@ mod node_view;
 pub mod observe;
 mod packed;
 pub mod past;
+pub mod ranges;
 pub mod record;
 pub mod snapshot;
 pub mod transaction;

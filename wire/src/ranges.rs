@@ -1,0 +1,258 @@
+//! The partitioned store: which keys belong to which Raft group, and which nodes hold its replicas.
+//!
+//! Every node is a member of group 0, [`MAIN`], which has the map and all keys outside the ranges.
+//! The bounds of a range never change, so an old map can only be wrong in two ways. It may lack a
+//! range: then `main` refuses the request (`keys`). Or it may name replicas that are gone: their ids
+//! are never used again, so nobody answers for them.
+//!
+//! Server and simulator run the same rules: the leader of `main` changes the map (`placement`,
+//! `scaling`), and the leader of each range follows it (`steps`).
+
+mod decision;
+mod health;
+mod keys;
+mod placement;
+mod requests;
+mod scaling;
+mod steps;
+
+pub use decision::{Action, Decision};
+pub use health::{Health, HealthTracker};
+pub use keys::{DNS_PREFIX, keys_of};
+pub use requests::check_name;
+pub use steps::{LeaderReport, Step};
+
+use serde::{Deserialize, Serialize};
+
+/// The name of group 0.
+pub const MAIN: &str = "main";
+/// The most ranges of a server's cluster.
+pub const MAX_RANGES: usize = 64;
+/// Replicas of a range, if there are enough nodes.
+pub const REPLICAS: usize = 3;
+/// Names the range of a request or an answer.
+pub const HEADER_RANGE: &str = "raftwerk-range";
+
+/// The ranges and their places.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RangeMap {
+    /// Counts the changes of the map.
+    pub generation: u64,
+    /// In the order of their keys.
+    pub ranges: Vec<KeyRange>,
+    /// Nodes that have a zone, or are being emptied.
+    pub labels: Vec<NodeLabel>,
+    /// The last changes with their reasons, a sentence each. The last one made this generation.
+    pub decisions: Vec<String>,
+}
+
+/// An interval of keys with a Raft group and a store of its own.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KeyRange {
+    /// Its group, from 1.
+    pub group: u32,
+    /// Its name.
+    pub name: String,
+    /// Its first key.
+    pub from: String,
+    /// The first key after it; empty if there is none.
+    pub to: String,
+    /// In the order of their ids.
+    pub replicas: Vec<Replica>,
+    /// The replicas with ids up to this one were its first voters.
+    pub founders: u64,
+    /// The highest id that a replica has had.
+    pub last_replica: u64,
+    /// The replica that should lead; 0: any.
+    pub preferred: u64,
+    /// The generation at which the move in progress was decided; 0: there is none.
+    pub moving: u64,
+    /// An operator has moved it, so it is not moved just to spread the load.
+    pub pinned: bool,
+}
+
+/// One member of a range's group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Replica {
+    /// Its id in the group. A replica that returned under its old id would have forgotten its votes.
+    pub id: u64,
+    /// The node that holds it.
+    pub node: u64,
+    /// The move in progress adds it.
+    pub arriving: bool,
+    /// The move in progress removes it.
+    pub leaving: bool,
+}
+
+/// What placement has to know about a node beside its health.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct NodeLabel {
+    /// The node.
+    pub node: u64,
+    /// Nodes of one zone may fail together; empty if it has none.
+    pub zone: String,
+    /// An operator wants it to hold no replicas.
+    pub draining: bool,
+    /// It is stopping, and wants to be emptied and removed.
+    pub leaving: bool,
+}
+
+/// A member of `main`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct NodeState {
+    /// The node.
+    pub id: u64,
+    /// It votes in `main`.
+    pub voter: bool,
+    /// Whether it answers.
+    pub health: Health,
+}
+
+/// The cluster as one node sees it: the answer of `GET /v1/ranges`, and the input of placement.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RangesView {
+    /// The map.
+    pub map: RangeMap,
+    /// The leader of `main`.
+    pub leader: Option<u64>,
+    /// The members of `main`, in the order of their ids.
+    pub nodes: Vec<NodeState>,
+    /// The ranges whose leader was heard lately, in the order of their groups.
+    pub reports: Vec<LeaderReport>,
+}
+
+/// Body of `POST /v1/ranges`. Each may be asked for twice.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
+pub enum RangeChange {
+    /// Makes a range of keys that do not exist yet.
+    Add {
+        /// Up to 32 lower-case letters, digits and hyphens.
+        name: String,
+        /// Its first key.
+        from: String,
+        /// The first key after it; empty if there is none.
+        to: String,
+    },
+    /// Begins to move a replica.
+    Move {
+        /// The range.
+        name: String,
+        /// The node that has it.
+        from: u64,
+        /// The node that gets it.
+        to: u64,
+    },
+    /// Begins to move all replicas off a node.
+    Drain {
+        /// The node.
+        node: u64,
+    },
+    /// Lets a drained node hold replicas again.
+    Undrain {
+        /// The node.
+        node: u64,
+    },
+}
+
+impl RangeMap {
+    /// The range with this name.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<&KeyRange> {
+        self.ranges.iter().find(|range| range.name == name)
+    }
+
+    /// The range with this group.
+    #[must_use]
+    pub fn group(&self, group: u32) -> Option<&KeyRange> {
+        self.ranges.iter().find(|range| range.group == group)
+    }
+
+    /// The ranges with a replica on this node.
+    pub fn held_by(&self, node: u64) -> impl Iterator<Item = &KeyRange> {
+        self.ranges
+            .iter()
+            .filter(move |range| range.on(node).is_some())
+    }
+
+    /// The label of a node, which may be blank.
+    #[must_use]
+    pub fn label(&self, node: u64) -> NodeLabel {
+        let found = self.labels.iter().find(|label| label.node == node);
+        NodeLabel {
+            node,
+            ..found.cloned().unwrap_or_default()
+        }
+    }
+
+    /// Whether the map has no use in this cluster so far.
+    #[must_use]
+    pub fn is_unused(&self) -> bool {
+        self.generation == 0
+    }
+}
+
+impl KeyRange {
+    /// Its replica on a node.
+    #[must_use]
+    pub fn on(&self, node: u64) -> Option<&Replica> {
+        self.replicas.iter().find(|replica| replica.node == node)
+    }
+
+    /// The node of a replica.
+    #[must_use]
+    pub fn node_of(&self, id: u64) -> Option<u64> {
+        Some(self.replicas.iter().find(|replica| replica.id == id)?.node)
+    }
+
+    /// Whether a replica may be destroyed. That the map lacks it is not enough: the map may be old.
+    #[must_use]
+    pub fn has_retired(&self, id: u64) -> bool {
+        id <= self.last_replica && self.node_of(id).is_none()
+    }
+}
+
+impl NodeLabel {
+    /// Whether the node may hold replicas.
+    #[must_use]
+    pub fn serves(&self) -> bool {
+        !self.draining && !self.leaving
+    }
+}
+
+impl RangesView {
+    /// The report of a range's leader.
+    #[must_use]
+    pub fn report(&self, group: u32) -> Option<&LeaderReport> {
+        let at = self
+            .reports
+            .binary_search_by_key(&group, |report| report.group);
+        at.ok().map(|at| &self.reports[at])
+    }
+
+    /// The health of a node. One that is not a member is dead.
+    #[must_use]
+    pub fn health(&self, node: u64) -> Health {
+        self.position(node)
+            .map_or(Health::Dead, |at| self.nodes[at].health)
+    }
+
+    fn position(&self, node: u64) -> Option<usize> {
+        self.nodes
+            .binary_search_by_key(&node, |state| state.id)
+            .ok()
+    }
+
+    /// Whether most of these nodes answer.
+    fn has_majority(&self, nodes: &[u64]) -> bool {
+        let alive = nodes.iter().filter(|node| self.health(**node).is_alive());
+        alive.count() > nodes.len() / 2
+    }
+}

@@ -1,0 +1,127 @@
+//! A change of the map or of the members of `main`, with its reason.
+
+use super::{KeyRange, NodeLabel, RangeMap, Replica};
+use crate::client::MemberChange;
+
+/// How many reasons the map keeps.
+const KEPT: usize = 24;
+
+/// What to do, and why.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Decision {
+    /// What.
+    pub action: Action,
+    /// What and why, as a sentence.
+    pub reason: String,
+}
+
+/// What a decision does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Makes a range.
+    Add(KeyRange),
+    /// Begins a move.
+    Move {
+        /// The range.
+        group: u32,
+        /// The node that loses its replica.
+        from: Option<u64>,
+        /// The node that gets one.
+        to: Option<u64>,
+        /// An operator asked for it.
+        pinned: bool,
+    },
+    /// Turns the move of this group back.
+    CallOff(u32),
+    /// Ends the move of this group; the replica that left may be destroyed.
+    Finish(u32),
+    /// Names the replica that should lead.
+    Prefer {
+        /// The range.
+        group: u32,
+        /// The replica.
+        replica: u64,
+    },
+    /// Replaces the label of a node.
+    Label(NodeLabel),
+    /// The host changes the members of `main`.
+    Members(MemberChange),
+    /// The host transfers the leadership of `main` to this node.
+    HandOver(u64),
+}
+
+impl Action {
+    pub(super) fn because(self, reason: String) -> Option<Decision> {
+        Some(Decision {
+            action: self,
+            reason,
+        })
+    }
+}
+
+impl RangeMap {
+    /// Makes the next generation. The decision must have been made for this one.
+    pub fn apply(&mut self, decision: &Decision) {
+        self.generation += 1;
+        let generation = self.generation;
+        self.decisions.push(decision.reason.clone());
+        if self.decisions.len() > KEPT {
+            self.decisions.remove(0);
+        }
+        match decision.action {
+            Action::Add(ref new) => {
+                let at = self.ranges.partition_point(|range| range.from < new.from);
+                self.ranges.insert(at, new.clone());
+            }
+            Action::Move {
+                group,
+                from,
+                to,
+                pinned,
+            } => {
+                let range = self.range_mut(group);
+                (range.moving, range.pinned) = (generation, pinned);
+                for replica in &mut range.replicas {
+                    replica.leaving = Some(replica.node) == from;
+                }
+                if let Some(node) = to {
+                    range.last_replica += 1;
+                    range.replicas.push(Replica {
+                        id: range.last_replica,
+                        node,
+                        arriving: true,
+                        leaving: false,
+                    });
+                }
+            }
+            Action::CallOff(group) => {
+                let range = self.range_mut(group);
+                range.moving = generation;
+                for replica in &mut range.replicas {
+                    replica.leaving = std::mem::take(&mut replica.arriving);
+                }
+            }
+            Action::Finish(group) => {
+                let range = self.range_mut(group);
+                range.moving = 0;
+                range.replicas.retain(|replica| !replica.leaving);
+                for replica in &mut range.replicas {
+                    replica.arriving = false;
+                }
+            }
+            Action::Prefer { group, replica } => self.range_mut(group).preferred = replica,
+            Action::Label(ref label) => {
+                self.labels.retain(|old| old.node != label.node);
+                if !label.serves() || !label.zone.is_empty() {
+                    self.labels.push(label.clone());
+                }
+            }
+            Action::Members(_) | Action::HandOver(_) => {}
+        }
+    }
+
+    fn range_mut(&mut self, group: u32) -> &mut KeyRange {
+        let found = self.ranges.iter_mut().find(|range| range.group == group);
+        found.expect("a range is never removed")
+    }
+}

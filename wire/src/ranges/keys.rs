@@ -1,0 +1,110 @@
+//! Which groups a request touches, and the two rules that keep `main` and the ranges apart.
+//!
+//! Both are checked when an entry of `main` is applied, since only the order of the log decides whether
+//! a write came before a new range: [`RangeMap::claims`] and [`KeyRange::hides_keys_of`].
+
+use super::{KeyRange, MAIN, RangeMap};
+use raftwerk_kv::{Command, Keys, Operation, Range, Store, Transaction};
+
+/// These keys always belong to `main`, so that every node can answer DNS from its memory.
+pub const DNS_PREFIX: &str = "/skydns/";
+
+impl KeyRange {
+    /// Its interval.
+    #[must_use]
+    pub fn keys(&self) -> Keys {
+        match self.to.as_bytes() {
+            [] => Keys::From(self.from.as_bytes().into()),
+            to => Keys::Between(self.from.as_bytes().into(), to.into()),
+        }
+    }
+
+    /// Whether the store of `main` has keys that this range would take over.
+    #[must_use]
+    pub fn hides_keys_of(&self, main: &Store) -> bool {
+        let count = |keys| {
+            let read = main.read(&Range {
+                count_only: true,
+                ..Range::of(keys)
+            });
+            read.map_or(0, |found| found.count)
+        };
+        count(self.keys()) > self.keys().overlap(&dns()).map_or(0, count)
+    }
+}
+
+impl RangeMap {
+    /// The range of a key; `None`: it belongs to `main`.
+    #[must_use]
+    pub fn range_of(&self, key: &[u8]) -> Option<&KeyRange> {
+        let after = self
+            .ranges
+            .partition_point(|range| range.from.as_bytes() <= key);
+        let range = self.ranges[..after].last()?;
+        let inside = range.to.is_empty() || key < range.to.as_bytes();
+        (inside && !key.starts_with(DNS_PREFIX.as_bytes())).then_some(range)
+    }
+
+    /// The names of the groups that have a part of these keys: `main` first, then in the order of keys.
+    #[must_use]
+    pub fn owners(&self, keys: &Keys) -> Vec<&str> {
+        let (first, end) = match keys {
+            Keys::One(key) => return vec![self.range_of(key).map_or(MAIN, |range| &range.name)],
+            Keys::Between(first, end) => (first, Some(&end[..])),
+            Keys::From(first) => (first, None),
+        };
+        let (mut owners, mut has_gap) = (Vec::new(), keys.overlap(&dns()).is_some());
+        let mut covered = Some(&first[..]);
+        for range in &self.ranges {
+            let part = range.keys().overlap(keys);
+            if part.is_some_and(|part| part.overlap(&dns()) != Some(part)) {
+                has_gap |= covered < Some(range.from.as_bytes());
+                covered = Some(range.to.as_bytes()).filter(|to| !to.is_empty());
+                owners.push(range.name.as_str());
+            }
+        }
+        has_gap |= covered.is_some_and(|covered| end.is_none_or(|end| covered < end));
+        if has_gap || owners.is_empty() {
+            owners.insert(0, MAIN);
+        }
+        owners
+    }
+
+    /// A range that has some of these keys, so that `main` must not answer for them.
+    #[must_use]
+    pub fn claims(&self, keys: &[Keys]) -> Option<&str> {
+        let mut owners = keys.iter().flat_map(|keys| self.owners(keys));
+        owners.find(|owner| *owner != MAIN)
+    }
+}
+
+fn dns() -> Keys {
+    Keys::prefix(DNS_PREFIX.as_bytes())
+}
+
+/// The keys that a command may read or change by name.
+#[must_use]
+pub fn keys_of(command: &Command) -> Vec<Keys> {
+    match command {
+        Command::Put { key, .. } | Command::Delete { key } | Command::CompareAndSet { key, .. } => {
+            vec![Keys::One(key.clone())]
+        }
+        Command::Transaction(transaction) => keys_in(transaction),
+        _ => Vec::new(),
+    }
+}
+
+fn keys_in(transaction: &Transaction) -> Vec<Keys> {
+    let compared = transaction.compares.iter();
+    let mut all: Vec<Keys> = compared.map(|compare| compare.keys.clone()).collect();
+    for operation in transaction.success.iter().chain(&transaction.failure) {
+        match operation {
+            Operation::Range(Range { keys, .. }) | Operation::Delete { keys, .. } => {
+                all.push(keys.clone())
+            }
+            Operation::Put(put) => all.push(Keys::One(put.key.clone())),
+            Operation::Transaction(inner) => all.extend(keys_in(inner)),
+        }
+    }
+    all
+}

@@ -1,0 +1,272 @@
+//! Decides where replicas and leaders belong. The first rule that applies to any range is used:
+//!
+//! | rule           | when                                                   |
+//! |----------------|--------------------------------------------------------|
+//! | follow         | a move is complete, or cannot be completed             |
+//! | evacuate       | a replica is on a node that is dead, or being emptied  |
+//! | replenish      | a range has too few replicas                           |
+//! | separate       | two replicas share a zone, and another zone has none   |
+//! | balance        | a node holds two replicas more than another            |
+//! | spread leaders | a node leads two ranges more than another              |
+//!
+//! Guarantees: one move at a time, not counting a range that has lost its majority; most replicas of a
+//! range answer after each move; while nodes stay as they are, the decisions come to an end.
+
+use super::{Action, Decision, Health, KeyRange, NodeLabel, REPLICAS, RangesView};
+
+/// A node with its load.
+pub(super) struct Host {
+    pub label: NodeLabel,
+    health: Health,
+    replicas: usize,
+    pub leads: usize,
+}
+
+/// A view with the load of its nodes, in their order.
+pub(super) struct Placement<'a> {
+    view: &'a RangesView,
+    hosts: Vec<Host>,
+}
+
+impl RangesView {
+    /// The next decision of the leader of `main`. With a `floor`, the voters follow the nodes that are
+    /// there, and dead nodes are removed down to that number.
+    #[must_use]
+    pub fn decide(&self, floor: Option<usize>) -> Option<Decision> {
+        self.scale(floor).or_else(|| self.place())
+    }
+
+    /// The next decision about ranges alone.
+    #[must_use]
+    pub fn place(&self) -> Option<Decision> {
+        let placement = Placement::new(self);
+        let followed = self
+            .map
+            .ranges
+            .iter()
+            .find_map(|range| placement.follow(range));
+        if followed.is_some() || self.move_in_progress().is_some() {
+            return followed;
+        }
+        let rules = [
+            Placement::evacuate,
+            Placement::replenish,
+            Placement::separate,
+            Placement::balance,
+            Placement::spread_leaders,
+        ];
+        let is_ready = |range: &&KeyRange| range.moving == 0 && self.report(range.group).is_some();
+        rules.iter().find_map(|rule| {
+            let mut ready = self.map.ranges.iter().filter(is_ready);
+            ready.find_map(|range| rule(&placement, range))
+        })
+    }
+
+    /// The range whose move keeps others waiting.
+    #[must_use]
+    pub fn move_in_progress(&self) -> Option<&KeyRange> {
+        self.map.ranges.iter().find(|range| {
+            let mut replicas = range.replicas.iter();
+            range.moving > 0
+                && (self.report(range.group).is_some()
+                    || replicas.all(|replica| self.health(replica.node) != Health::Dead))
+        })
+    }
+}
+
+impl<'a> Placement<'a> {
+    pub fn new(view: &'a RangesView) -> Placement<'a> {
+        let hosts = view.nodes.iter().map(|node| Host {
+            label: view.map.label(node.id),
+            health: node.health,
+            replicas: 0,
+            leads: 0,
+        });
+        let mut placement = Placement {
+            view,
+            hosts: hosts.collect(),
+        };
+        for range in &view.map.ranges {
+            let leader = placement.leader(range);
+            for replica in &range.replicas {
+                if let Some(at) = view.position(replica.node) {
+                    placement.hosts[at].replicas += 1;
+                    placement.hosts[at].leads += usize::from(leader == Some(replica.node));
+                }
+            }
+        }
+        placement
+    }
+
+    fn follow(&self, range: &KeyRange) -> Option<Decision> {
+        let (view, name) = (self.view, &range.name);
+        let report = view.report(range.group).filter(|_| range.moving > 0)?;
+        if report.generation >= range.moving && range.matches(report) {
+            return Action::Finish(range.group).because(format!(
+                "The move of {name} has ended: its leader reports the members as committed."
+            ));
+        }
+        let staying = range.replicas.iter().filter(|replica| !replica.leaving);
+        let nodes: Vec<u64> = staying.clone().map(|replica| replica.node).collect();
+        let mut needed = staying.filter(|replica| replica.arriving || !view.has_majority(&nodes));
+        let dead = needed
+            .find(|replica| view.health(replica.node) == Health::Dead)?
+            .node;
+        let mut replicas = range.replicas.iter();
+        if !replicas.any(|replica| replica.arriving || replica.leaving) {
+            return None;
+        }
+        Action::CallOff(range.group).because(format!(
+            "The move of {name} is called off: node {dead} is gone."
+        ))
+    }
+
+    fn evacuate(&self, range: &KeyRange) -> Option<Decision> {
+        range.replicas.iter().find_map(|replica| {
+            let from = replica.node;
+            let host = self.host(from);
+            let why = match host {
+                None => "was removed",
+                Some(host) if host.label.leaving => "is leaving",
+                Some(host) if host.label.draining => "is being drained",
+                Some(host) if host.health == Health::Dead => "has been silent for too long",
+                Some(_) => return None,
+            };
+            let to = self.best(range, Some(from), Health::Alive);
+            // A dead node may return, and so may a silent one that could take the replica.
+            let waits = host.is_some_and(|host| host.label.serves())
+                || self.best(range, Some(from), Health::Silent).is_some();
+            if to.is_none() && waits {
+                return None;
+            }
+            self.shift(range, Some(from), to, &format!("node {from} {why}"))
+        })
+    }
+
+    fn replenish(&self, range: &KeyRange) -> Option<Decision> {
+        let count = range.replicas.len();
+        if count >= REPLICAS {
+            return None;
+        }
+        let to = self.best(range, None, Health::Steady)?;
+        self.shift(
+            range,
+            None,
+            Some(to),
+            &format!("it has only {count} of {REPLICAS}"),
+        )
+    }
+
+    fn separate(&self, range: &KeyRange) -> Option<Decision> {
+        self.calm(range)?.into_iter().find_map(|host| {
+            let from = Some(host.label.node);
+            if self.neighbours(range, from, host) == 0 {
+                return None;
+            }
+            let to = self.best(range, from, Health::Steady);
+            let to = to.filter(|to| self.neighbours(range, from, to) == 0)?;
+            let why = format!("two of its replicas are in zone {}", host.label.zone);
+            self.shift(range, from, Some(to), &why)
+        })
+    }
+
+    fn balance(&self, range: &KeyRange) -> Option<Decision> {
+        let pairs = self.calm(range)?.into_iter().filter_map(|host| {
+            let from = Some(host.label.node);
+            let to = self.best(range, from, Health::Steady)?;
+            let as_safe = self.neighbours(range, from, to) <= self.neighbours(range, from, host);
+            (as_safe && host.replicas >= to.replicas + 2).then_some((host, to))
+        });
+        let (from, to) = pairs.max_by_key(|(from, to)| from.replicas - to.replicas)?;
+        let why = format!("they hold {} and {} replicas", from.replicas, to.replicas);
+        self.shift(range, Some(from.label.node), Some(to), &why)
+    }
+
+    fn spread_leaders(&self, range: &KeyRange) -> Option<Decision> {
+        let from = self.host(self.leader(range)?)?;
+        let able = self
+            .holders(range)
+            .filter(|host| host.health == Health::Steady && host.label.serves());
+        let to = able
+            .min_by_key(|host| host.leads)
+            .filter(|to| from.leads >= to.leads + 2)?;
+        let (group, replica) = (range.group, range.on(to.label.node)?.id);
+        Action::Prefer { group, replica }.because(format!(
+            "Node {} takes the lead of {} from node {}: they lead {} and {} ranges.",
+            to.label.node, range.name, from.label.node, to.leads, from.leads
+        ))
+    }
+
+    /// A move, if most replicas answer after it.
+    pub fn shift(
+        &self,
+        range: &KeyRange,
+        from: Option<u64>,
+        to: Option<&Host>,
+        why: &str,
+    ) -> Option<Decision> {
+        let (group, name, to) = (range.group, &range.name, to.map(|host| host.label.node));
+        let nodes = range.replicas.iter().map(|replica| replica.node);
+        let after: Vec<u64> = nodes.filter(|node| Some(*node) != from).chain(to).collect();
+        let what = match (from, to) {
+            _ if !self.view.has_majority(&after) => return None,
+            (Some(from), Some(to)) => format!("moves from node {from} to node {to}"),
+            (None, Some(to)) => format!("gets a replica on node {to}"),
+            (_, None) => "loses a replica that no other node can take".to_string(),
+        };
+        let pinned = false;
+        Action::Move {
+            group,
+            from,
+            to,
+            pinned,
+        }
+        .because(format!("Range {name} {what}: {why}."))
+    }
+
+    /// The best node for another replica, if the one on `from` goes.
+    pub fn best(&self, range: &KeyRange, from: Option<u64>, worst: Health) -> Option<&Host> {
+        let free = self.hosts.iter().filter(|host| {
+            host.health <= worst && host.label.serves() && range.on(host.label.node).is_none()
+        });
+        free.min_by_key(|host| (self.neighbours(range, from, host), host.replicas))
+    }
+
+    /// The replicas in the zone of a node, without the one on `from`.
+    fn neighbours(&self, range: &KeyRange, from: Option<u64>, host: &Host) -> usize {
+        if host.label.zone.is_empty() {
+            return 0;
+        }
+        let others = self
+            .holders(range)
+            .filter(|other| Some(other.label.node) != from);
+        others
+            .filter(|other| other.label.zone == host.label.zone)
+            .count()
+    }
+
+    /// The nodes of a range, if it may be moved without need.
+    fn calm(&self, range: &KeyRange) -> Option<Vec<&Host>> {
+        let hosts: Vec<&Host> = self.holders(range).collect();
+        let steady = hosts.iter().all(|host| host.health == Health::Steady);
+        (steady && !range.pinned).then_some(hosts)
+    }
+
+    /// The node that leads a range, or is about to.
+    fn leader(&self, range: &KeyRange) -> Option<u64> {
+        let preferred = range.node_of(range.preferred);
+        let preferred = preferred.filter(|node| self.view.health(*node).is_alive());
+        preferred.or_else(|| range.node_of(self.view.report(range.group)?.replica))
+    }
+
+    fn holders<'s>(&'s self, range: &KeyRange) -> impl Iterator<Item = &'s Host> {
+        range
+            .replicas
+            .iter()
+            .filter_map(|replica| self.host(replica.node))
+    }
+
+    pub fn host(&self, node: u64) -> Option<&Host> {
+        self.view.position(node).map(|at| &self.hosts[at])
+    }
+}

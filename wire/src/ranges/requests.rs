@@ -1,0 +1,164 @@
+//! Checks what an operator asks of the map, and turns it into a decision.
+
+use super::placement::Placement;
+use super::{
+    Action, Decision, Health, KeyRange, MAIN, MAX_RANGES, NodeLabel, REPLICAS, RangeChange,
+    RangesView, Replica,
+};
+use raftwerk_kv::MAX_KEY_BYTES;
+
+/// Longest name of a range or a zone.
+const NAME_BYTES: usize = 32;
+
+/// Checks the name of a range or a zone. It has to fit into paths, headers and lists as it is.
+///
+/// # Errors
+/// What it must look like.
+pub fn check_name(name: &str) -> Result<(), String> {
+    let plain = name
+        .bytes()
+        .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    if plain && (1..=NAME_BYTES).contains(&name.len()) {
+        return Ok(());
+    }
+    Err(format!(
+        "a name has 1 to {NAME_BYTES} lower-case letters, digits and hyphens"
+    ))
+}
+
+impl RangesView {
+    /// The decision for a request; `None` if the map already is that way.
+    ///
+    /// # Errors
+    /// Why it is not possible.
+    pub fn request(&self, change: &RangeChange) -> Result<Option<Decision>, String> {
+        match change {
+            RangeChange::Add { name, .. }
+                if self.map.ranges.len() >= MAX_RANGES && self.map.named(name).is_none() =>
+            {
+                Err(format!(
+                    "there are {MAX_RANGES} ranges already, which is the limit"
+                ))
+            }
+            RangeChange::Add { name, from, to } => self.add(name, from, to),
+            RangeChange::Move { name, from, to } => self.move_replica(name, *from, *to),
+            RangeChange::Drain { node } => self.drain(*node, true),
+            RangeChange::Undrain { node } => self.drain(*node, false),
+        }
+    }
+
+    /// [`RangeChange::Add`] without the limit on the number of ranges.
+    ///
+    /// # Errors
+    /// Why it is not possible.
+    pub fn add(&self, name: &str, from: &str, to: &str) -> Result<Option<Decision>, String> {
+        check_name(name)?;
+        if from.len().max(to.len()) > MAX_KEY_BYTES || (!to.is_empty() && from >= to) {
+            return Err(format!(
+                "FROM must come before TO, and each has at most {MAX_KEY_BYTES} bytes"
+            ));
+        }
+        match self.map.named(name) {
+            Some(same) if same.from == from && same.to == to => return Ok(None),
+            None if name != MAIN => {}
+            _ => return Err(format!("the name {name} is taken; choose another")),
+        }
+        let mut range = KeyRange {
+            group: self.map.ranges.len() as u32 + 1,
+            name: name.into(),
+            from: from.into(),
+            to: to.into(),
+            ..KeyRange::default()
+        };
+        let (keys, mut others) = (range.keys(), self.map.ranges.iter());
+        if let Some(KeyRange { name, from, to, .. }) =
+            others.find(|other| other.keys().overlap(&keys).is_some())
+        {
+            return Err(format!(
+                "it overlaps range {name}, {from}..{to}; choose other bounds"
+            ));
+        }
+        let (placement, mut fewest) = (Placement::new(self), usize::MAX);
+        while range.replicas.len() < REPLICAS
+            && let Some(host) = placement.best(&range, None, Health::Alive)
+        {
+            let id = range.founders + 1;
+            (range.founders, range.last_replica) = (id, id);
+            range.replicas.push(Replica {
+                id,
+                node: host.label.node,
+                arriving: false,
+                leaving: false,
+            });
+            if host.leads < fewest {
+                (fewest, range.preferred) = (host.leads, id);
+            }
+        }
+        if range.replicas.is_empty() {
+            return Err("every node is silent or drained".to_string());
+        }
+        Ok(Action::Add(range).because(format!(
+            "Range {name} begins on the nodes that hold the fewest replicas."
+        )))
+    }
+
+    fn move_replica(&self, name: &str, from: u64, to: u64) -> Result<Option<Decision>, String> {
+        let range = self
+            .map
+            .named(name)
+            .ok_or("there is no range of that name")?;
+        let keeps = |node| range.on(node).is_some_and(|replica| !replica.leaving);
+        if keeps(to) && !keeps(from) {
+            return Ok(None);
+        }
+        if let Some(busy) = self
+            .move_in_progress()
+            .or((range.moving > 0).then_some(range))
+        {
+            return Err(format!(
+                "range {} is moving; try again when it has arrived",
+                busy.name
+            ));
+        }
+        if keeps(to) || !keeps(from) {
+            return Err(format!(
+                "node {from} must have a replica of {name}, and node {to} none"
+            ));
+        }
+        if !self.health(to).is_alive() || !self.map.label(to).serves() {
+            return Err(format!("node {to} is silent, drained, or not a member"));
+        }
+        let placement = Placement::new(self);
+        let decision = placement.shift(
+            range,
+            Some(from),
+            placement.host(to),
+            "an operator asked for it",
+        );
+        let mut decision = decision.ok_or("too few of its replicas would answer after the move")?;
+        if let Action::Move { pinned, .. } = &mut decision.action {
+            *pinned = true;
+        }
+        Ok(Some(decision))
+    }
+
+    fn drain(&self, node: u64, draining: bool) -> Result<Option<Decision>, String> {
+        self.position(node)
+            .ok_or_else(|| format!("there is no member {node}"))?;
+        let label = self.map.label(node);
+        if label.draining == draining {
+            return Ok(None);
+        }
+        let mut others = self.nodes.iter().filter(|other| other.id != node);
+        if draining && !others.any(|other| self.map.label(other.id).serves()) {
+            return Err("no other node could hold replicas; add one first".to_string());
+        }
+        let what = if draining {
+            "is emptied"
+        } else {
+            "may hold replicas again"
+        };
+        Ok(Action::Label(NodeLabel { draining, ..label })
+            .because(format!("Node {node} {what}: an operator asked for it.")))
+    }
+}

@@ -1,0 +1,128 @@
+//! Lets the members of `main` follow the nodes that are there: 1, 3, 5 or 7 vote, and the rest learn.
+//!
+//! Guarantees: most voters answer after each change, and a node is removed only when it holds no
+//! replica. So a range that has lost its majority can still get it back.
+
+use super::{Action, Decision, Health, NodeLabel, NodeState, RangesView};
+use crate::client::MemberChange;
+
+/// More voters make commits slower, and add little safety.
+const MAX_VOTERS: usize = 7;
+
+impl RangesView {
+    /// Without a floor, only nodes that ask for it are removed.
+    pub(super) fn scale(&self, floor: Option<usize>) -> Option<Decision> {
+        self.hand_over()
+            .or_else(|| self.adjust_voters(floor?))
+            .or_else(|| self.remove(floor))
+            .or_else(|| self.forget())
+    }
+
+    fn hand_over(&self) -> Option<Decision> {
+        let leader = self.leader.filter(|id| !self.map.label(*id).serves())?;
+        let mut able = self
+            .nodes
+            .iter()
+            .filter(|node| node.voter && node.health.is_alive());
+        let to = able.find(|node| self.map.label(node.id).serves())?.id;
+        Action::HandOver(to).because(format!(
+            "Node {to} takes the lead of main: node {leader} is being emptied."
+        ))
+    }
+
+    fn adjust_voters(&self, floor: usize) -> Option<Decision> {
+        let stays =
+            |node: &&NodeState| node.health != Health::Dead && !self.map.label(node.id).leaving;
+        let staying = || self.nodes.iter().filter(stays);
+        let present = staying()
+            .filter(|node| node.voter || node.health == Health::Steady)
+            .count();
+        let wanted = (present.max(floor).clamp(1, MAX_VOTERS) - 1) | 1;
+        let why = format!("{wanted} should vote, of {present} that are there to stay");
+        if self.voters().len() > wanted {
+            let others = self
+                .nodes
+                .iter()
+                .filter(|node| node.voter && Some(node.id) != self.leader);
+            let id = others.max_by_key(|node| (!stays(node), node.health))?.id;
+            let change = self.can_spare(id).then_some(MemberChange::Demote { id })?;
+            return Action::Members(change).because(format!("Node {id} becomes a learner: {why}."));
+        }
+        let id = staying()
+            .find(|node| !node.voter && node.health == Health::Steady)?
+            .id;
+        let too_few = staying().filter(|node| node.voter).count() < wanted;
+        let change = too_few.then_some(MemberChange::Promote { id })?;
+        Action::Members(change).because(format!("Node {id} becomes a voter: {why}."))
+    }
+
+    fn remove(&self, floor: Option<usize>) -> Option<Decision> {
+        self.nodes.iter().find_map(|node| {
+            let id = node.id;
+            let why = if self.map.label(id).leaving {
+                "is leaving"
+            } else if node.health == Health::Dead && self.not_leaving().count() > floor? {
+                "has been silent for too long"
+            } else {
+                return None;
+            };
+            // With a floor, a voter first gives its place to another node.
+            let is_needed =
+                (node.voter && floor.is_some()) || self.map.held_by(id).next().is_some();
+            let change =
+                (!is_needed && self.can_spare(id)).then_some(MemberChange::Remove { id })?;
+            Action::Members(change).because(format!(
+                "Node {id} is removed: it {why}, and holds no replica."
+            ))
+        })
+    }
+
+    fn forget(&self) -> Option<Decision> {
+        let mut labelled = self.map.labels.iter().map(|label| label.node);
+        let node = labelled.find(|node| self.position(*node).is_none())?;
+        Action::Label(NodeLabel {
+            node,
+            ..NodeLabel::default()
+        })
+        .because(format!("Node {node} has left the cluster."))
+    }
+
+    /// Lets a node that is stopping leave, unless fewer than `floor` living nodes would stay. So a cluster
+    /// that is stopped as a whole does not dissolve.
+    #[must_use]
+    pub fn leave(&self, node: u64, floor: usize) -> Option<Decision> {
+        let others = self
+            .not_leaving()
+            .filter(|other| other.id != node && other.health.is_alive());
+        if others.count() < floor.max(1) {
+            return None;
+        }
+        Action::Label(NodeLabel {
+            leaving: true,
+            ..self.map.label(node)
+        })
+        .because(format!(
+            "Node {node} is emptied: it was stopped, and wants to leave."
+        ))
+    }
+
+    fn not_leaving(&self) -> impl Iterator<Item = &NodeState> {
+        self.nodes
+            .iter()
+            .filter(|node| !self.map.label(node.id).leaving)
+    }
+
+    fn voters(&self) -> Vec<u64> {
+        self.nodes
+            .iter()
+            .filter(|node| node.voter)
+            .map(|node| node.id)
+            .collect()
+    }
+
+    fn can_spare(&self, id: u64) -> bool {
+        let mut voters = self.voters();
+        voters.retain(|voter| *voter != id);
+        self.has_majority(&voters)
+    }
+}

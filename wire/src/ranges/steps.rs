@@ -1,0 +1,125 @@
+//! What the leader of a range does to make its group match the map, and what it reports about that.
+//!
+//! A move is one change of members, in which the core adds a learner, lets it catch up, and goes through
+//! a joint membership (thesis 4.2.1, 4.3). The old replica is destroyed only after a report has shown
+//! the result as committed.
+
+use super::{Health, KeyRange, RangesView};
+use raftwerk_core::trace::Role;
+use raftwerk_core::{Members, NodeId, Raft};
+use raftwerk_kv::Store;
+use serde::{Deserialize, Serialize};
+
+/// A replica that lacks more committed entries than this would keep clients waiting if it had to lead.
+const SLACK: u64 = 1_000;
+
+/// What the leader of a range sends to all nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct LeaderReport {
+    /// The group.
+    pub group: u32,
+    /// The term.
+    pub term: u64,
+    /// The replica that leads.
+    pub replica: u64,
+    /// The generation of the map that it follows.
+    pub generation: u64,
+    /// The replicas that vote.
+    pub voters: Vec<u64>,
+    /// Those that only receive the log.
+    pub learners: Vec<u64>,
+    /// Those that have yet to catch up.
+    pub behind: Vec<u64>,
+    /// These members are committed, and not joint.
+    pub settled: bool,
+    /// The revision of the store.
+    pub revision: u64,
+    /// How many keys it has.
+    pub keys: u64,
+}
+
+/// What a leader asks of its core. If that is refused, it asks again later.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Change to these members.
+    Reconfigure(Members),
+    /// Transfer leadership to this replica.
+    Transfer(u64),
+}
+
+impl LeaderReport {
+    /// The report of a replica, if it leads.
+    #[must_use]
+    pub fn of(group: u32, generation: u64, raft: &Raft, store: &Store) -> Option<LeaderReport> {
+        let view = raft.view();
+        let membership = view.membership().filter(|_| view.role() == Role::Leader)?;
+        let members = &membership.members;
+        let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
+        let enough = view.commit().0.saturating_sub(SLACK);
+        let peers = view.peers().into_iter();
+        let behind = peers.filter(|peer| peer.suspect || peer.matched.0 <= enough);
+        Some(LeaderReport {
+            group,
+            term: view.term().0,
+            replica: view.id().0,
+            generation,
+            voters: ids(&members.voters),
+            learners: ids(&members.learners),
+            behind: behind.map(|peer| peer.id.0).collect(),
+            settled: membership.index() <= view.commit() && !members.is_joint(),
+            revision: store.revision(),
+            keys: store.keys() as u64,
+        })
+    }
+}
+
+impl KeyRange {
+    /// The voters after the move in progress.
+    #[must_use]
+    pub fn target(&self) -> Vec<u64> {
+        let staying = self.replicas.iter().filter(|replica| !replica.leaving);
+        staying.map(|replica| replica.id).collect()
+    }
+
+    /// Whether the group is as the map wants it.
+    pub(super) fn matches(&self, report: &LeaderReport) -> bool {
+        report.settled && report.learners.is_empty() && report.voters == self.target()
+    }
+}
+
+impl RangesView {
+    /// The next step of the leader that made this report. Its host should first confirm the map with the
+    /// leader of `main`: by an old map, it would undo a move.
+    #[must_use]
+    pub fn next_step(&self, report: &LeaderReport) -> Option<Step> {
+        let range = self.map.group(report.group)?;
+        let mut members = report.voters.iter().chain(&report.learners);
+        if !report.settled || members.any(|id| *id > range.last_replica) {
+            return None;
+        }
+        let target = range.target();
+        let health = |id: u64| {
+            range
+                .node_of(id)
+                .map_or(Health::Dead, |node| self.health(node))
+        };
+        let may_lead = |id: u64| {
+            id != report.replica && report.voters.contains(&id) && !report.behind.contains(&id)
+        };
+        if range.matches(report) {
+            let to = range.preferred;
+            return (may_lead(to) && health(to) == Health::Steady).then_some(Step::Transfer(to));
+        }
+        if !target.contains(&report.replica)
+            && let Some(to) = target
+                .iter()
+                .find(|id| may_lead(**id) && health(**id).is_alive())
+        {
+            return Some(Step::Transfer(*to));
+        }
+        let alive = target.iter().filter(|id| health(**id).is_alive()).count();
+        let members = Members::of_voters(target.iter().copied().map(NodeId));
+        (alive > target.len() / 2).then_some(Step::Reconfigure(members))
+    }
+}
