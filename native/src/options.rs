@@ -4,6 +4,7 @@
 //! describes each in one sentence that names the flag.
 
 mod listen;
+pub mod placement;
 mod tls;
 
 pub use listen::ListenUrl;
@@ -55,6 +56,8 @@ pub struct NodeOptions {
     pub autopilot_stable_ms: Option<u64>,
     /// `--autopilot-dead-ms`: for how long a dead voter was silent; `None`: 30,000.
     pub autopilot_dead_ms: Option<u64>,
+    /// Ranges and scaling.
+    pub placement: placement::PlacementOptions,
     /// `--allowed-hosts`: further names by which browsers may open this node.
     pub allowed_hosts: Vec<String>,
     /// `--enable-chaos`: open `POST /v1/chaos`.
@@ -138,6 +141,7 @@ impl NodeOptions {
             autopilot: None,
             autopilot_stable_ms: None,
             autopilot_dead_ms: None,
+            placement: placement::PlacementOptions::default(),
             allowed_hosts: Vec::new(),
             enable_chaos: false,
             heartbeat_ms: None,
@@ -317,7 +321,7 @@ impl NodeOptions {
     }
 
     /// The numbers of the autopilot.
-    fn policy(&self, target: u64, timing: &Timing) -> Policy {
+    pub(crate) fn policy(&self, target: u64, timing: &Timing) -> Policy {
         let server = Policy::server(target);
         let or = |ms: Option<u64>, other: Span| ms.map_or(other, millis);
         let stable_after = or(self.autopilot_stable_ms, server.stable_after);

@@ -61,10 +61,10 @@ pub struct NodeFlags {
     autopilot: Option<u64>,
     /// How long a learner must be connected and up to date before it becomes a voter [default:
     /// 10000].
-    #[arg(long, value_name = "MS", requires = "autopilot")]
+    #[arg(long, value_name = "MS")]
     autopilot_stable_ms: Option<u64>,
-    /// How long a voter must be silent before it is replaced [default: 30000].
-    #[arg(long, value_name = "MS", requires = "autopilot")]
+    /// How long a node must be silent before it is replaced [default: 30000].
+    #[arg(long, value_name = "MS")]
     autopilot_dead_ms: Option<u64>,
     /// Additional host names under which browsers may open this node. Addresses, localhost and the
     /// names of the cluster's nodes always work.
@@ -128,6 +128,8 @@ pub struct NodeFlags {
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
     token_seconds: Option<u64>,
     #[command(flatten)]
+    placement: crate::options::placement::PlacementOptions,
+    #[command(flatten)]
     tls: TlsOptions,
     /// Exit when standard input closes; `raftwerk play` uses this.
     #[arg(long, hide = true)]
@@ -187,6 +189,7 @@ impl NodeFlags {
             listen: listen.address,
             listen_tls: listen.tls,
             tls: self.tls,
+            placement: self.placement,
             advertise: self.advertise,
             cluster,
             initial_cluster: self.initial_cluster,

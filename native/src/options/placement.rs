@@ -1,0 +1,63 @@
+//! The flags about ranges, and about a cluster that grows and shrinks by itself.
+
+use clap::Args;
+use raftwerk_wire::ranges::{RangeChange, check_name};
+
+/// See the module.
+#[derive(Clone, Debug, Default, Args)]
+pub struct PlacementOptions {
+    /// With --join: if there is no cluster yet, found one when this many nodes have met. Its voters
+    /// follow the nodes that are there, and dead nodes are removed, down to this number. Must be the same
+    /// for all nodes.
+    #[arg(long, value_name = "NODES", conflicts_with = "autopilot", value_parser = clap::value_parser!(u8).range(1..=7))]
+    pub expect: Option<u8>,
+    /// When stopped, give all replicas away and leave the cluster, if enough nodes stay: as many as
+    /// --expect, or else 3.
+    #[arg(long)]
+    pub leave: bool,
+    /// Rack or site of this node. The replicas of a range are kept in different zones.
+    #[arg(long, value_name = "NAME", value_parser = name)]
+    pub zone: Option<String>,
+    /// Ranges to add if they are missing, such as low=a..n,high=n..
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = range)]
+    pub ranges: Vec<RangeChange>,
+    /// The range that a port of --etcd-listen serves, such as 2380=users [default: main].
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = port)]
+    pub etcd_range: Vec<(u16, String)>,
+}
+
+/// The name of a range or a zone.
+///
+/// # Errors
+/// What it must look like.
+pub fn name(text: &str) -> Result<String, String> {
+    check_name(text).map(|()| text.to_string())
+}
+
+/// The two ends of `FROM..TO`.
+///
+/// # Errors
+/// What it must look like.
+pub fn bounds(text: &str) -> Result<(String, String), String> {
+    let ends = text
+        .split_once("..")
+        .filter(|(from, to)| to.is_empty() || from < to);
+    let (from, to) = ends.ok_or("bounds look like a..n, ..n or n.., with the lower one first")?;
+    Ok((from.to_string(), to.to_string()))
+}
+
+fn range(text: &str) -> Result<RangeChange, String> {
+    let (range, keys) = text
+        .split_once('=')
+        .ok_or("it must look like NAME=FROM..TO")?;
+    let (name, (from, to)) = (name(range)?, bounds(keys)?);
+    Ok(RangeChange::Add { name, from, to })
+}
+
+fn port(text: &str) -> Result<(u16, String), String> {
+    let pair = text
+        .split_once('=')
+        .and_then(|(port, range)| Some((port.parse().ok()?, range)));
+    let (port, range) = pair.ok_or("it must look like PORT=NAME")?;
+    Ok((port, name(range)?))
+}
