@@ -36,6 +36,7 @@ mod reserve;
 mod rot;
 mod scan;
 mod segment;
+pub mod shared;
 #[cfg(test)]
 mod tests;
 mod trim;

@@ -21,6 +21,10 @@
 //! Guarantees: decoding never panics and allocates at most a fixed multiple of the record; no
 //! length is trusted before the header's checksum holds (trap D6).
 
+mod shared;
+
+pub use shared::{CopyHead, SharedBody, SharedRecord};
+
 use raftwerk_core::{ClusterId, Entry, HardState, Index, LogId, NodeId};
 use serde::{Deserialize, Serialize};
 
