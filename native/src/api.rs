@@ -10,6 +10,7 @@
 //! | `/v1/sessions`, `/v1/sessions/{id}` | `sessions` |
 //! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `status` |
 //! | `/v1/cluster/members`, `/v1/cluster/members/{id}`, `/v1/cluster/transfer` | `members` |
+//! | `/v1/ranges`                        | `ranges`   |
 //! | `/v1/tokens`, `/v1/access`          | `users`    |
 //! | `/poll`                             | `crate::poll` |
 //! | `/v1/observe`                       | `observe`  |
@@ -46,14 +47,16 @@ mod openapi;
 pub(crate) mod past;
 pub(crate) mod places;
 pub mod query;
+mod ranges;
 mod reads;
-mod relay;
+pub(crate) mod relay;
 mod sessions;
 mod settings;
 mod socket;
 mod status;
 mod txn;
 mod unread;
+mod uplinks;
 pub(crate) mod users;
 mod watch;
 pub(crate) mod websocket;
@@ -64,8 +67,7 @@ pub use kv::session;
 
 use crate::access::{Caller, Logins};
 use crate::budget::{ANSWERS, Part};
-use crate::client::{Client, line::Line};
-use crate::errands::Errands;
+use crate::client::Client;
 use crate::guard::Guard;
 use crate::inbox::Inbox;
 use crate::leadership::Leaderships;
@@ -110,41 +112,44 @@ pub struct Shared {
     pub stages: Stages,
 }
 
-/// The HTTP side of one node.
+/// The HTTP side of one node, for one group. Routes get that of `main`, which finds the others (`ranges`).
+#[derive(Clone)]
 pub struct Server {
+    /// The range that it serves; `None`: `main`.
+    range: Option<ranges::RangeScope>,
+    servers: Arc<ranges::Servers>,
+    placer: Arc<ranges::Placer>,
     id: u64,
     cluster: String,
     /// The id of the cluster in the 64 bits of the etcd API.
     short_cluster_id: u64,
     /// The URL of this node.
     own_url: PeerUrl,
-    profile: etcd::Profile,
+    profile: Arc<etcd::Profile>,
     /// The version that is reported to etcd's clients.
     etcd_version: String,
     quota_bytes: Option<u64>,
     chaos: bool,
     lease_reads: bool,
     page: Option<PageFn>,
-    guard: Guard,
+    guard: Arc<Guard>,
     /// The warning of a node that is open to other machines: without users, and with them.
     unguarded: [Option<String>; 2],
-    logins: Logins,
+    logins: Arc<Logins>,
     inbox: Arc<Inbox>,
     peers: Arc<Peers>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
     leader: Leaderships,
     client: Client,
-    /// The connection over which requests are forwarded to the leader.
-    line: Line,
-    /// The connection over which writes go to the leader.
-    errands: Errands,
+    /// The connections over which requests are forwarded.
+    uplinks: Arc<uplinks::Uplinks>,
     /// The last entry that this node has acknowledged on the leader's word.
-    acknowledged: AtomicU64,
+    acknowledged: Arc<AtomicU64>,
     /// Permits for requests of clients.
-    requests: Semaphore,
+    requests: Arc<Semaphore>,
     /// Permits for requests of other nodes, probes and operators.
-    reserved_requests: Semaphore,
+    reserved_requests: Arc<Semaphore>,
     /// Permits for streams of other nodes that are relayed.
     relays: Arc<Semaphore>,
     stages: Stages,
@@ -174,6 +179,7 @@ fn table() -> Vec<(&'static str, MethodRouter<Arc<Server>>)> {
         ("/v1/cluster/members", members),
         ("/v1/cluster/members/{id}", delete(members::remove)),
         ("/v1/cluster/transfer", post(members::transfer)),
+        ("/v1/ranges", get(ranges::list).post(ranges::change)),
         ("/v1/observe", get(observe::observe)),
         ("/v1/past", get(past::past)),
         ("/v1/chaos", post(chaos::chaos)),
@@ -211,14 +217,16 @@ impl Server {
         let names = names.chain(options.own_hosts(checked));
         let exposed = options.exposed_urls().next();
         let address = exposed.map_or(options.listen, |url| url.address);
-        let guard = Guard::new(address.ip(), names);
+        let guard = Arc::new(Guard::new(address.ip(), names));
         Server {
             id: options.id,
             cluster: options.cluster.to_string(),
             short_cluster_id: (options.cluster.0 ^ (options.cluster.0 >> 64)) as u64,
-            errands: Errands::default(),
-            acknowledged: AtomicU64::new(0),
-            profile: etcd::Profile::new(options, &own_url),
+            range: None,
+            servers: Arc::default(),
+            placer: Arc::new(ranges::Placer::new(options, checked)),
+            acknowledged: Arc::new(AtomicU64::new(0)),
+            profile: Arc::new(etcd::Profile::new(options, &own_url)),
             etcd_version: options.etcd_version.clone().unwrap_or(etcd::VERSION.into()),
             quota_bytes: options.quota_bytes,
             own_url,
@@ -227,29 +235,30 @@ impl Server {
             page: options.page,
             guard,
             unguarded: [false, true].map(|users| options.unguarded(users)),
-            logins: Logins::new(options.token_seconds),
+            logins: Arc::new(Logins::new(options.token_seconds)),
             inbox,
             peers,
             observer,
             metrics,
             leader,
-            line: Line::new(client.clone(), shares.forwards),
+            uplinks: Arc::default(),
             client,
-            requests: Semaphore::new(HTTP_REQUESTS),
-            reserved_requests: Semaphore::new(FORWARDED_REQUESTS as usize),
+            requests: Arc::new(Semaphore::new(HTTP_REQUESTS)),
+            reserved_requests: Arc::new(Semaphore::new(FORWARDED_REQUESTS as usize)),
             relays: Arc::new(Semaphore::new(shares.relays)),
             stages,
         }
     }
 
     /// Serves until the node stops, then finishes the requests in progress.
-    pub async fn serve(self, listeners: Vec<listener::Listener>, log: Logbook) {
+    pub async fn serve(self: Arc<Self>, listeners: Vec<listener::Listener>, log: Logbook) {
         let stages = self.stages.clone();
-        let server = Arc::new(self);
+        let server = self;
         let routes = Server::routes(Arc::clone(&server));
         tokio::select! {
             () = listener::serve(listeners, routes, Some(Arc::clone(&server)), stages) => {}
             () = server.keep_member_list(&log) => {}
+            () = server.keep_placement(&log) => {}
         }
     }
 
@@ -261,6 +270,8 @@ impl Server {
         routes
             .route("/v3/{*method}", any(etcd::gateway::serve))
             .route("/v3beta/{*method}", any(etcd::gateway::serve))
+            .route("/ranges/{range}/v3/{*method}", any(etcd::gateway::serve))
+            .route("/ranges/{range}/version", get(etcd::probes::version))
             .route("/version", get(etcd::probes::version))
             .route("/health", get(etcd::probes::health))
             .route("/livez", get(status::healthz))
@@ -275,10 +286,7 @@ impl Server {
 
     /// The URL of a node.
     fn url(&self, id: u64) -> Option<String> {
-        if id == self.id {
-            return Some(self.own_url.to_string());
-        }
-        self.peers.url(id).map(|url| url.to_string())
+        self.address(id).map(|url| url.to_string())
     }
 
     /// Every known node, with its URL.
@@ -291,6 +299,7 @@ impl Server {
 }
 
 /// A request with its body, ready to be answered here or forwarded.
+#[derive(Clone)]
 struct ApiCall {
     caller: Caller,
     method: Method,
@@ -382,9 +391,16 @@ async fn peer(State(server): State<Arc<Server>>, headers: HeaderMap, upgrade: Up
     Ok(response)
 }
 
-/// Returns when the connections of clients have to close.
+/// Returns when the connections of clients have to close, or the replica that serves them has ended.
 async fn closed(server: &Server) {
-    reached(server.stages.clone(), Stage::Closing).await;
+    let closing = reached(server.stages.clone(), Stage::Closing);
+    let Some(mut ended) = server.replica().map(|replica| replica.ended.clone()) else {
+        return closing.await;
+    };
+    tokio::select! {
+        () = closing => {}
+        _ = ended.changed() => {}
+    }
 }
 
 /// The page, or 404.

@@ -18,6 +18,7 @@ mod member;
 mod node;
 mod output;
 mod progress;
+mod range;
 mod record;
 mod recover;
 mod reference;
@@ -125,6 +126,11 @@ enum Verb {
         #[command(subcommand)]
         what: member::What,
     },
+    /// Show or change the ranges, which partition the keys over the nodes.
+    #[command(subcommand)]
+    Range(range::What),
+    /// Move all replicas of ranges off a node, before it is removed.
+    Drain(range::DrainFlags),
     /// Show or change users and roles.
     #[command(after_help = access::HELP)]
     Access(access::AccessFlags),
@@ -189,6 +195,9 @@ struct ClientFlags {
     /// Log in; other people on this machine can see a flag [env: RAFTWERK_USER]
     #[arg(long = "user", value_name = "NAME:PASSWORD")]
     login: Option<String>,
+    /// Use the store of this range, or `main`; needed for its leases, locks and backups [default: by key]
+    #[arg(long, value_name = "NAME", value_parser = crate::options::placement::name)]
+    range: Option<String>,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -264,6 +273,8 @@ pub fn main() -> ExitCode {
             let kind = order.as_ref().map_or(Kind::Question, |_| Kind::Change);
             ask(&reach, kind, async |to| member::member(to, order).await)
         }
+        Verb::Range(what) => range::run(what),
+        Verb::Drain(flags) => range::drain(&flags),
         Verb::Access(flags) => {
             let change = flags.change.as_ref();
             let kind = change.map_or(Kind::Question, |_| Kind::Change);
@@ -391,6 +402,11 @@ fn answer<T>(
 ) -> Result<T, Failure> {
     let mut endpoints = reach.connect()?;
     endpoints.credentials = access::credentials(reach.login.as_deref())?;
+    if let Some(range) = reach.range.as_ref().and_then(|name| name.parse().ok()) {
+        endpoints
+            .credentials
+            .insert(raftwerk_wire::ranges::HEADER_RANGE, range);
+    }
     runtime(Builder::new_current_thread())
         .map_err(|why| Failure::new("runtime", why))?
         .block_on(work(&endpoints))

@@ -45,6 +45,9 @@ pub struct Errand {
     /// A client without a user asks for it. The sender may not know yet that users are enabled.
     #[prost(bool, tag = "5")]
     pub anonymous: bool,
+    /// The group that it is for.
+    #[prost(uint32, tag = "6")]
+    pub group: u32,
 }
 
 /// How an errand has ended.
@@ -76,12 +79,12 @@ pub struct Reply {
 type Waiter = oneshot::Sender<Result<Reply, ClientError>>;
 type Queued = (Errand, Waiter);
 
-/// The connection to the leader, behind the term in which it was opened.
+/// The connection to a leader, behind the term of `main` in which it was opened.
 #[derive(Default)]
 pub struct Errands(Mutex<Option<(u64, mpsc::Sender<Queued>)>>);
 
 impl Errands {
-    /// Sends an errand to the leader of a term, with no time limit. `open` connects to it if needed.
+    /// Sends an errand, with no time limit. `open` connects if needed, and anew in each term.
     ///
     /// # Errors
     /// See [`ClientError`].

@@ -34,3 +34,14 @@ impl fmt::Display for NodeError {
 }
 
 impl std::error::Error for NodeError {}
+
+impl NodeError {
+    /// The disk has failed while the node ran.
+    #[must_use]
+    pub fn disk(detail: &str) -> NodeError {
+        NodeError::Disk(format!(
+            "the disk failed, and the node has stopped. Everything it acknowledged is safe. Check the \
+             disk, then start the node again. The error was: {detail}"
+        ))
+    }
+}

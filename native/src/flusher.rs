@@ -44,6 +44,14 @@ pub struct LogDisk<F: Files> {
     pub reserve: u64,
 }
 
+/// Where an event loop sends its writes. They are reported to its inbox.
+pub trait LogQueue: Send {
+    /// Queues a write. After a failure, which was reported, it is dropped.
+    fn write(&self, write: Write);
+    /// Forgets that the log had rotted.
+    fn forget_suspicion(&self) {}
+}
+
 /// The log thread. Dropping it lets the thread finish what waits and end.
 pub struct Flusher {
     queue: Option<Sender<Job>>,
@@ -79,16 +87,16 @@ impl Flusher {
             thread: Some(thread),
         }
     }
+}
 
-    /// Queues a write. After a failure, which was reported, it is dropped.
-    pub fn write(&self, write: Write) {
+impl LogQueue for Flusher {
+    fn write(&self, write: Write) {
         if let Some(queue) = &self.queue {
             let _ = queue.send(Job::Write(write));
         }
     }
 
-    /// Forgets that the log had rotted.
-    pub fn forget_suspicion(&self) {
+    fn forget_suspicion(&self) {
         if let Some(queue) = &self.queue {
             let _ = queue.send(Job::ForgetSuspicion);
         }

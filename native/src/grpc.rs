@@ -43,6 +43,10 @@ pub struct Head {
     pub token: Bytes,
     /// `hasleader`: the client prefers an error to waiting for a leader.
     pub needs_leader: bool,
+    /// `raftwerk-range`; empty if there is none.
+    pub range: Bytes,
+    /// `raftwerk-forwarded`: a node without a replica of that range passes the call on.
+    pub forwarded: bool,
 }
 
 /// What answers the calls of a connection.

@@ -56,6 +56,8 @@ pub enum Urgent {
     Status(StatusReply),
     /// Fire the election timer now.
     TimeOut,
+    /// Another part of the node cannot go on.
+    Fail(crate::error::NodeError),
     /// Stop the loop.
     Stop,
 }
@@ -103,6 +105,8 @@ pub enum Request {
 pub enum Order {
     /// Change the members.
     Change(MemberChange),
+    /// Give a range these members.
+    Reconfigure(Box<raftwerk_core::Members>),
     /// Transfer leadership, to this node or to one that the leader picks.
     Transfer(Option<u64>),
 }

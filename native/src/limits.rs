@@ -41,7 +41,7 @@ pub const REQUESTS_PER_TURN: usize = 512;
 pub const KEPT_ANSWERS: usize = 16_384;
 
 /// Messages that wait for the connection to one peer; older ones are dropped first.
-pub const PEER_QUEUE_MESSAGES: usize = 256;
+pub const PEER_QUEUE_MESSAGES: usize = 960;
 
 /// Bytes of entries in those messages; a single message is always taken.
 pub const PEER_QUEUE_BYTES: u64 = 8 << 20;
@@ -329,3 +329,9 @@ pub const SNAPSHOT_RESTARTS: u32 = 3;
 
 /// Frames that wait behind the messages to a peer: chunks, and answers to chunks.
 pub const PEER_BULK_FRAMES: usize = 8;
+
+/// How often a node reports the ranges that it leads, and looks whether placement has work to do.
+pub const RANGE_REPORTS: Duration = Duration::from_millis(100);
+
+/// A node with `--leave` waits this long for its replicas to move; then it stops as a member.
+pub const LEAVE: Duration = Duration::from_secs(80);

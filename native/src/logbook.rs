@@ -16,7 +16,8 @@ pub struct Logbook {
     /// `None` ends the thread.
     lines: SyncSender<Option<String>>,
     lost: Arc<AtomicU64>,
-    node: u64,
+    /// What stands before each line.
+    speaker: Arc<str>,
 }
 
 /// The thread that writes.
@@ -53,15 +54,32 @@ impl Logbook {
             lines: lines.clone(),
             thread: thread.expect("a thread for log lines"),
         };
-        (Logbook { lines, lost, node }, thread)
+        let speaker = format!("node {node}").into();
+        (
+            Logbook {
+                lines,
+                lost,
+                speaker,
+            },
+            thread,
+        )
+    }
+
+    /// The same log for a replica of a range. The ids in its lines are those of replicas.
+    #[must_use]
+    pub fn of_replica(&self, range: &str, id: u64) -> Logbook {
+        Logbook {
+            speaker: format!("{}, replica {id} of {range}", self.speaker).into(),
+            ..self.clone()
+        }
     }
 
     /// Writes one line.
     pub fn line(&self, text: impl AsRef<str>) {
         let line = format!(
-            "{} node {}: {}\n",
+            "{} {}: {}\n",
             utc(SystemTime::now()),
-            self.node,
+            self.speaker,
             text.as_ref()
         );
         if self.lines.try_send(Some(line)).is_err() {

@@ -9,6 +9,7 @@ mod disk;
 mod event_loop;
 mod join;
 mod publisher;
+mod replicas;
 mod report;
 pub mod start;
 

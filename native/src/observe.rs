@@ -26,6 +26,7 @@ pub struct Observer {
     boot: u64,
     ring: Mutex<Ring>,
     past: Mutex<Past>,
+    keeps_past: bool,
     /// Number of the newest item, announced once per turn.
     head: watch::Sender<u64>,
     view: watch::Sender<Option<Arc<Report>>>,
@@ -76,11 +77,21 @@ impl Observer {
                 newest: 0,
             }),
             past: Mutex::default(),
+            keeps_past: true,
             head: watch::Sender::new(0),
             view: watch::Sender::new(None),
             subscribers: AtomicU64::new(0),
             left: AtomicU64::new(0),
             metrics,
+        }
+    }
+
+    /// Keeps nothing for those who come later: a node may have many ranges.
+    #[must_use]
+    pub fn without_past(self) -> Observer {
+        Observer {
+            keeps_past: false,
+            ..self
         }
     }
 
@@ -123,13 +134,15 @@ impl Observer {
     /// Keeps a report for those who come later, if it is worth it.
     pub fn keep(&self, kind: ReportKind) {
         let report = self.report(0, kind);
-        self.past().report(report.clock, &report);
+        if self.keeps_past {
+            self.past().report(report.clock, &report);
+        }
     }
 
     /// Whether it is time to keep the state of the node again.
     #[must_use]
     pub fn wants_state(&self, now: Time) -> bool {
-        self.past().wants_state(now.0)
+        self.keeps_past && self.past().wants_state(now.0)
     }
 
     /// What was kept in the last minutes, in no order, with its age in microseconds.

@@ -16,6 +16,7 @@
 //! |----------------|------------------------------------------------------------|
 //! | `queue`        | the messages that wait for one connection                  |
 //! | `bulk`         | snapshots, which are sent behind the messages              |
+//! | `groups`       | the groups of the ranges, which share the connections      |
 //! | `cuts`         | links that are cut on purpose                              |
 //! | `dial`         | the outgoing connection: handshake, sending, back-off      |
 //! | `accept`       | the incoming connections                                   |
@@ -33,6 +34,7 @@ pub mod contacts;
 mod cuts;
 pub mod dial;
 pub mod greet;
+pub mod groups;
 pub mod level;
 mod place;
 pub mod queue;
@@ -40,7 +42,7 @@ pub mod seek;
 
 use crate::client::Client;
 use crate::identity::{Addresses, PeerDisks};
-use crate::inbox::{Inbox, Urgent};
+use crate::inbox::Inbox;
 use crate::logbook::Logbook;
 use crate::metrics::Metrics;
 use crate::observe::Observer;
@@ -50,7 +52,7 @@ pub use cluster_flags::flags;
 use contacts::Contacts;
 use place::Place;
 use queue::{Outgoing, Queue};
-use raftwerk_core::{Membership, Message, NodeId, Timing};
+use raftwerk_core::{Membership, Message, Timing};
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::observe::ReportKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,6 +80,7 @@ pub struct Peers {
     flags: String,
     timing: Timing,
     links: RwLock<BTreeMap<u64, Arc<Link>>>,
+    groups: groups::Groups,
     dialers: Mutex<Dialers>,
     cuts: Mutex<BTreeSet<u64>>,
     contacts: Mutex<Contacts>,
@@ -112,6 +115,8 @@ pub struct Link {
     place: Mutex<Place>,
     queue: Mutex<Queue>,
     bulk: Mutex<bulk::Bulk>,
+    /// Held while a snapshot is sent: the chunks of several would push each other out.
+    sending: tokio::sync::Mutex<()>,
     filled: Notify,
     up: AtomicBool,
     /// Why there is no connection; `None` before the first try.
@@ -193,6 +198,7 @@ impl Peers {
             cuts,
             contacts,
             streams: Mutex::default(),
+            groups: groups::Groups::default(),
             chunks: OnceLock::new(),
             settings: Default::default(),
             held: Mutex::new(level::of_layout(disks.layout())),
@@ -244,7 +250,7 @@ impl Peers {
     /// Stops dialing. Returns the tasks that did it.
     #[must_use]
     pub fn hang_up(&self) -> Vec<JoinHandle<()>> {
-        self.end_streams();
+        self.streams().clear();
         let mut dialers = self.dialers();
         dialers.runtime = None;
         let tasks = std::mem::take(&mut dialers.tasks).into_values();
@@ -355,9 +361,9 @@ impl Peers {
     }
 
     /// Sends a message, best effort: it is queued or dropped at once.
-    pub fn send(&self, serial: u64, message: Message) {
-        let to = message.to.0;
-        let outgoing = Outgoing::new(serial, message);
+    pub fn send(&self, group: u32, serial: u64, message: Message) {
+        let to = self.node_of(group, message.to);
+        let outgoing = Outgoing::new(group, serial, message);
         let Some(link) = self.find(to) else {
             return self.dropped(
                 &outgoing,
@@ -380,6 +386,9 @@ impl Peers {
 
     fn dropped(&self, outgoing: &Outgoing, why: &str) {
         self.metrics.dropped.count(&outgoing.message.body);
+        if outgoing.group != 0 {
+            return;
+        }
         let (serial, to, why) = (outgoing.serial, outgoing.message.to.0, why.to_string());
         self.observer
             .push_now(ReportKind::Dropped { serial, to, why });
@@ -435,10 +444,7 @@ impl Peers {
         self.count_connected();
         self.log
             .line(format!("connected to node {} at {}", link.id, link.url()));
-        self.inbox.urgent(Urgent::Link {
-            peer: NodeId(link.id),
-            up: true,
-        });
+        self.report_link(link.id, true);
     }
 
     fn went_down(&self, link: &Link, why: &str) {
@@ -450,10 +456,7 @@ impl Peers {
         for outgoing in link.queue().clear() {
             self.dropped(&outgoing, "the connection ended");
         }
-        self.inbox.urgent(Urgent::Link {
-            peer: NodeId(link.id),
-            up: false,
-        });
+        self.report_link(link.id, false);
     }
 
     fn count_connected(&self) {
@@ -485,6 +488,7 @@ impl Link {
             place: Mutex::new(place),
             queue: Mutex::default(),
             bulk: Mutex::default(),
+            sending: tokio::sync::Mutex::default(),
             filled: Notify::new(),
             up: AtomicBool::new(false),
             trouble: Mutex::default(),

@@ -111,6 +111,17 @@ impl Survivor {
             };
             return Err(format!("{place} holds no data that can be read: {why}"));
         }
+        if !crate::settings::Settings::of(&store)
+            .ranges
+            .ranges
+            .is_empty()
+        {
+            return Err(format!(
+                "{place} belongs to a cluster with ranges, which one node cannot recover. Start the nodes that \
+                 are left, save main and each range with `raftwerk backup --read stale --range NAME`, and \
+                 restore the files to a new cluster"
+            ));
+        }
         Ok(Survivor {
             path: path.to_path_buf(),
             identity,

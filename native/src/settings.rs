@@ -1,4 +1,4 @@
-//! What a cluster agrees on beside its keys: users, alarms, and the names of its members.
+//! What a cluster agrees on beside its keys: users, alarms, the names of its members, and its ranges.
 //!
 //! The store replicates all of it as one piece of JSON that it does not read, so none of these rules
 //! has to be deterministic. A node drops fields that it does not know when it writes the settings:
@@ -6,6 +6,7 @@
 
 use crate::access::Access;
 use raftwerk_kv::{Command, Request, Store, TRANSACTION_VERSION};
+use raftwerk_wire::ranges::{RangeMap, keys_of};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,6 +26,9 @@ pub struct Settings {
     pub alarms: BTreeSet<(u64, Alarm)>,
     /// What etcd's clients learn about each member.
     pub members: BTreeMap<u64, Member>,
+    /// The ranges. Unlike the rest, they decide which entries are applied ([`Settings::admit`]).
+    #[serde(skip_serializing_if = "RangeMap::is_unused")]
+    pub ranges: RangeMap,
 }
 
 /// An alarm of the etcd API.
@@ -74,6 +78,24 @@ impl Settings {
         match store.settings() {
             None | Some((0, _)) => Settings::default(),
             Some((revision, json)) => Settings::read(*revision, json),
+        }
+    }
+
+    /// Whether the store of `main`, whose settings these are, may apply an entry. It must not touch the
+    /// keys of a range, nor add a range where keys exist: both would hide a write that was acknowledged.
+    #[must_use]
+    pub fn admit(&self, entry: &[u8], store: &Store) -> bool {
+        let map = &self.ranges;
+        if map.ranges.is_empty() && Request::version_of(entry) <= TRANSACTION_VERSION {
+            return true;
+        }
+        match Request::decode(entry).map(|request| request.command) {
+            Ok(Command::SetSettings { value, .. }) => {
+                let mut after = Settings::read(0, &value).ranges.ranges.into_iter();
+                after.all(|range| map.group(range.group).is_some() || !range.hides_keys_of(store))
+            }
+            Ok(command) => map.claims(&keys_of(&command)).is_none(),
+            Err(_) => true,
         }
     }
 

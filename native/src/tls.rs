@@ -37,6 +37,8 @@ const RELOAD: Duration = Duration::from_secs(1);
 pub struct Remote {
     /// Its address.
     pub address: SocketAddr,
+    /// The port of this node to which it has connected.
+    pub port: u16,
     /// The common name in the verified certificate of a client.
     pub common_name: Option<String>,
     /// It has shown the certificate of a node.

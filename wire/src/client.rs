@@ -136,7 +136,20 @@ pub struct ListPage {
     /// Where the next page begins, if more follow: ask for it with `?next=`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-    /// Revision of the store.
+    /// Revision of the store; 0 if the prefix spans several ranges.
+    pub revision: u64,
+    /// Then: the revision at which each range of this page was read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub revisions: Vec<RangeRevision>,
+}
+
+/// A revision of one range.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RangeRevision {
+    /// The range.
+    pub range: String,
+    /// Its revision.
     pub revision: u64,
 }
 

@@ -5,10 +5,11 @@
 //!                                                      | message: group u32, serial u64,
 //!                                                      |   boot u64, postcard(Message)
 //!                                                      | chunk, got: see `chunk`
+//!                                                      | leaders: postcard([LeaderReport])
 //! ```
 //!
 //! Numbers are little-endian. The checksum is there because TCP's own is weak and a command
-//! damaged on the way would be committed as it arrived. The group is 0 until there are several.
+//! damaged on the way would be committed as it arrived.
 //!
 //! **To change the format** ([`PeerHello`], or `Message` and any type of the core inside it): postcard
 //! numbers variants and fields and knows no defaults, so nodes of two versions would not understand
@@ -25,6 +26,7 @@ mod chunk;
 
 pub use chunk::{Chunk, Got, MAX_CHUNK_BYTES};
 
+use crate::ranges::LeaderReport;
 use raftwerk_core::{Body, ClusterId, Message, NodeId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -45,6 +47,7 @@ const KIND_HELLO: u8 = 1;
 const KIND_MESSAGE: u8 = 2;
 const KIND_CHUNK: u8 = 3;
 const KIND_GOT: u8 = 4;
+const KIND_LEADERS: u8 = 5;
 /// Group, serial, boot.
 const ENVELOPE: usize = 20;
 
@@ -73,7 +76,7 @@ pub struct PeerHello {
 /// One message with what the transport adds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// Raft group; 0 today.
+    /// Raft group.
     pub group: u32,
     /// The sender's number for the message; grows within one boot.
     pub serial: u64,
@@ -94,6 +97,8 @@ pub enum Incoming {
     Chunk(Box<Chunk>),
     /// How much of a snapshot has arrived.
     Got(Got),
+    /// The ranges that the sender leads.
+    Leaders(Vec<LeaderReport>),
 }
 
 /// Why bytes are not a frame.
@@ -179,6 +184,18 @@ pub fn encode(
     Ok(seal(bytes))
 }
 
+/// The frame of [`Incoming::Leaders`].
+///
+/// # Panics
+/// Never: reports are always encodable.
+#[must_use]
+pub fn encode_leaders(reports: &[LeaderReport]) -> Vec<u8> {
+    seal(
+        postcard::to_extend(reports, start(KIND_LEADERS, 256))
+            .expect("reports are always encodable"),
+    )
+}
+
 /// Reads one frame.
 ///
 /// # Errors
@@ -201,6 +218,7 @@ pub fn decode(bytes: &[u8]) -> Result<Incoming, FrameError> {
         KIND_HELLO => whole(body).map(Incoming::Hello),
         KIND_MESSAGE => decode_message(body).map(|frame| Incoming::Message(Box::new(frame))),
         KIND_CHUNK => Chunk::read(body).map(|chunk| Incoming::Chunk(Box::new(chunk))),
+        KIND_LEADERS if body.len() <= MAX_CHUNK_BYTES => whole(body).map(Incoming::Leaders),
         KIND_GOT => whole(body).map(Incoming::Got),
         _ => Err(FrameError::Malformed),
     }

@@ -9,13 +9,20 @@ pub const EVENT_STREAM: &str = "text/event-stream";
 pub const HEADER_LAST_EVENT: &str = "last-event-id";
 
 /// One revision of a watch. No change up to this revision follows it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct WatchUpdate {
     /// The revision, which is also the id of the event.
     pub revision: u64,
     /// What it did to the watched keys, in order; empty in a `progress` event.
     pub changes: Vec<WatchChange>,
+    /// In a watch over ranges: the one whose revision this is. The last event of a watch with
+    /// `follow=false` has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range: Option<String>,
+    /// In a watch over ranges: how far each is covered, such as `main:7,users:3`. This is then the id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub covered: Option<String>,
 }
 
 /// A change of one key.

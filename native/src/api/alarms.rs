@@ -36,7 +36,7 @@ impl Server {
                 Ok::<_, Trouble>(settings.alarms.insert((self.id, Alarm::NoSpace)))
             };
             // If this fails, the next write tries again. Boxed to keep the future of a write small.
-            let _ = Box::pin(self.change_settings(raise)).await;
+            let _ = Box::pin(self.main().change_settings(raise)).await;
         }
         Err(Trouble::later("no_space", FULL))
     }

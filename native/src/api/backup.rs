@@ -15,7 +15,7 @@ use crate::problem::Trouble;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, header};
-use raftwerk_kv::{Payload, Store};
+use raftwerk_kv::{Keys, Payload, Store};
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -43,6 +43,11 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = Query::parse(call.query(), &["read", "prefix"])?;
     let path = own_path(&query, "a backup")?;
+    let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
+    let server = server.route(&call, || vec![Keys::prefix(&prefix)]).await?;
+    if !server.has_store() {
+        return server.forward_stream(&call).await;
+    }
     let place = place()?;
     let found = match server.read_checked(&call, path, inbox::Query::All).await? {
         ServedBy::ThisNode(found) => found,
@@ -51,7 +56,7 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
     let QueryResult::All(store) = found.result else {
         return Err(Trouble::wrong_result());
     };
-    let prefix = query.bytes("prefix").unwrap_or_default().into();
+    server.check_map(&call, || Some(Keys::prefix(&prefix)))?;
     let copy = copy(&server, *store, prefix).await?;
     let (length, revision) = (copy.length(), copy.revision());
     let body = match call.method {

@@ -51,7 +51,7 @@ fn works_without_leader(request: &Parts) -> bool {
     match request.uri.path() {
         "/" | "/index.html" | "/v1/chaos" | "/v1/cluster" | "/v1/observe" | "/v1/past" => true,
         _ if !request.method.is_safe() => false,
-        "/v1/cluster/members" => true,
+        "/v1/cluster/members" | "/v1/ranges" => true,
         _ => parameters.any(|one| matches!(one, "read=stale" | "read=quorum")),
     }
 }
@@ -132,7 +132,12 @@ impl Server {
         if self.authorize(caller, |rights| rights.root()).is_ok() {
             return Ok(());
         }
-        let store = Box::pin(self.store(false)).await?;
+        // Without a replica the request is forwarded, and checked again there.
+        let store = if self.has_store() {
+            Box::pin(self.store(false)).await?
+        } else {
+            Store::new()
+        };
         Ok(self.authorize(caller, |rights| check(rights, &store))?)
     }
 
@@ -167,6 +172,14 @@ impl Server {
         check().await?;
         let found = self.read(call, path, what.clone()).await?;
         check().await?;
+        // The map is now at least as new as what was read.
+        self.check_map(call, || match &what {
+            Query::Get(key) => Some(Keys::One(key.clone())),
+            Query::List { prefix, .. } => Some(Keys::prefix(prefix)),
+            Query::Range(range) => Some(range.keys.clone()),
+            Query::Watch { watch, .. } => Some(watch.keys.clone()),
+            _ => None,
+        })?;
         Ok(found)
     }
 

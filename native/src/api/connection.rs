@@ -36,7 +36,7 @@ use tokio::time::{sleep, timeout};
 const LEAVE: Duration = Duration::from_millis(100);
 
 /// Paths of the cluster itself, of probes and of operators.
-const RESERVED: [&str; 10] = [
+const RESERVED: [&str; 11] = [
     "/health",
     "/healthz",
     "/livez",
@@ -47,6 +47,7 @@ const RESERVED: [&str; 10] = [
     "/v1/forward",
     "/v1/peer",
     "/v1/propose",
+    "/v1/ranges",
 ];
 
 /// The paths and protocols with which other nodes pass requests on.

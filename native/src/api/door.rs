@@ -52,6 +52,7 @@ impl Door {
         stream.set_nodelay(true).ok()?;
         let mut remote = Remote {
             address: stream.peer_addr().ok()?,
+            port: stream.local_addr().ok()?.port(),
             common_name: None,
             is_node: false,
             node_routes: self.nodes && self.tls.is_none(),

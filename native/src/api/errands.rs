@@ -109,7 +109,7 @@ impl Server {
     async fn send(&self, leader: u64, term: u64, until: Instant, errand: Errand) -> Attempt<Reply> {
         self.metrics.forwarded.fetch_add(1, Relaxed);
         let open = || {
-            let (client, url) = (self.client.clone(), self.peers.url(leader));
+            let (client, url) = (self.client.clone(), self.address(leader));
             async move {
                 let url = url.ok_or("its address is not known")?;
                 let opened = client
@@ -118,10 +118,12 @@ impl Server {
                 opened.ok_or_else(|| format!("node {leader} has to be upgraded"))
             }
         };
+        let (uplink, group) = (self.uplink(leader), self.group());
+        let (errand, epoch) = (Errand { group, ..errand }, self.main().leader.borrow().term);
         let unknown = |why| Attempt::Unknown(Trouble::outcome_unknown(why));
         tokio::select! {
             biased;
-            reply = self.errands.send(term, errand, open) => match reply {
+            reply = uplink.errands.send(epoch, errand, open) => match reply {
                 Ok(Reply { problem: Some(json), .. }) => match serde_json::from_str(&json) {
                     Ok(problem) => meaning(problem),
                     Err(_) => unknown("the answer of the leader cannot be read"),
@@ -132,7 +134,7 @@ impl Server {
             },
             () = overtaken(self.leader.clone(), term) => unknown("a newer leader was elected meanwhile"),
             () = sleep_until(until) => {
-                self.errands.distrust();
+                uplink.errands.distrust();
                 unknown("the leader did not answer within the time limit")
             }
         }
@@ -154,7 +156,13 @@ impl Server {
 
     async fn reply(&self, errand: Errand) -> Reply {
         let id = errand.id;
-        let trouble = match self.run(errand).await {
+        let range = self.replica_server(errand.group);
+        let attempt = if errand.group != 0 && range.is_none() {
+            Attempt::NotExecuted(Trouble::not_leader())
+        } else {
+            range.as_deref().unwrap_or(self).run(errand).await
+        };
+        let trouble = match attempt {
             Attempt::Answered(Ok(reply)) if reply.answer.len() < ERRAND_REPLY_BYTES / 2 => {
                 return Reply { id, ..reply };
             }

@@ -15,6 +15,8 @@ mod maintenance;
 mod methods;
 pub(super) mod probes;
 mod profile;
+pub(super) mod proxy;
+mod range;
 mod requests;
 mod responses;
 mod watch;
@@ -39,6 +41,7 @@ use crate::watches::{WatchRefusal, Watcher};
 use proto::etcdserverpb as pb;
 use raftwerk_kv::{Answer, Command, Compacted, Detail, Keys, Range, RangeResult};
 use raftwerk_kv::{Request, Store, Transaction, Watch};
+use raftwerk_wire::ranges::keys_of;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::task::spawn_blocking;
@@ -58,7 +61,10 @@ impl grpc::Service for Connection {
     fn call(&self, head: Head, requests: Messages) -> Messages {
         let server = Arc::clone(&self.server);
         let remote = Some(Arc::clone(&self.remote));
-        methods::run(Call::new(server, head, remote), requests)
+        methods::run(
+            Call::new(server, head, remote).at_port(self.remote.port),
+            requests,
+        )
     }
 
     fn set_busy(&self, busy: bool) {
@@ -74,6 +80,8 @@ struct Call {
     /// Its certificate may name a user. `None` in the gateway, where etcd ignores that name, too.
     remote: Option<Arc<Remote>>,
     caller: Caller,
+    /// The port of the listener, if that has chosen the range.
+    range_port: Option<u16>,
 }
 
 impl Call {
@@ -83,6 +91,7 @@ impl Call {
             head,
             remote,
             caller: Caller::Anonymous,
+            range_port: None,
         }
     }
 
@@ -105,10 +114,13 @@ impl Call {
         self.server.leader.borrow().leader.is_some()
     }
 
-    /// Whether this node is a learner, and not just on its way to becoming a voter.
+    /// Whether this node is a learner, and not just on its way to becoming a voter. Where the cluster
+    /// chooses its learners by itself, clients cannot avoid them, so they serve everything.
     fn at_learner(&self) -> bool {
         let Server { id, metrics, .. } = &*self.server;
         metrics.learner.load(Relaxed) != 0
+            && !self.names_range()
+            && self.server.placer.floor().is_none()
             && !self
                 .server
                 .settings()
@@ -120,6 +132,7 @@ impl Call {
     /// Executes a command. What the store refuses is an error.
     async fn write(&self, command: Command) -> Result<Answer, Status> {
         command.validate()?;
+        self.server.check_claims(|| keys_of(&command))?;
         self.server
             .check_command::<Status>(&self.caller, &command)
             .await?;
@@ -145,6 +158,9 @@ impl Call {
     async fn range(&self, range: Range, fresh: bool) -> Result<(u64, RangeResult), Status> {
         let store = self.store(fresh).await?;
         self.may_read(&range.keys)?;
+        if let Keys::One(_) = range.keys {
+            self.server.check_claims(|| vec![range.keys.clone()])?;
+        }
         let revision = store.revision();
         let count = || {
             let count_only = true;

@@ -26,6 +26,7 @@
 //!
 //! Reads that any node can serve follow another rule: see [`reads`](super::reads).
 
+use super::ranges::{HEADER_ROUTED, address};
 use super::{ApiCall, Server};
 use crate::client::{ClientError, Limits, Response as Reply};
 use crate::inbox::answer::{AppliedWrite, EndedOrder, OrderOutcome, WriteOutcome};
@@ -38,6 +39,8 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCod
 use raftwerk_core::{BadMembers, Payload, Refusal};
 use raftwerk_kv::Answer;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SEQUENCE, HEADER_SESSION, Problem};
+use raftwerk_wire::ranges::HEADER_RANGE;
+use raftwerk_wire::watch::HEADER_LAST_EVENT;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -161,7 +164,12 @@ impl Server {
                 .map(ServedBy::ThisNode)
         };
         let there = |leader, term, until| async move {
-            if self.peers.level(leader) < Some(crate::errands::LEVEL) {
+            // Without the store, this node could not check the rights for the keys of a lease.
+            let unchecked = !self.has_store()
+                && self
+                    .authorize(&call.caller, |rights| rights.root())
+                    .is_err();
+            if unchecked || self.peers.level(leader) < Some(crate::errands::LEVEL) {
                 return Box::pin(self.forward(call, leader, term, until)).await;
             }
             self.propose_at(
@@ -232,6 +240,7 @@ impl Server {
         self.takes_part(rule.forwarded)?;
         let now = Instant::now();
         let (until, soon) = (now + FORWARD, now + LEADERLESS);
+        let is_elsewhere = |id: &u64| *id != self.id || !self.has_store();
         // Term of the last leader tried, and the error of the first attempt that may have been
         // executed.
         let (mut tried, mut unknown) = (0, None);
@@ -242,10 +251,17 @@ impl Server {
                 Some(other) if other != self.id && !rule.forwarded => {
                     Attempt::NotLeader { leader, term }
                 }
-                _ => here().await,
+                _ if !self.has_store() => Attempt::NotLeader { leader, term },
+                _ => match here().await {
+                    // The hint of a range's core names a replica, not a node.
+                    Attempt::NotLeader { .. } if self.range.is_some() => {
+                        Attempt::NotLeader { leader, term }
+                    }
+                    ended => ended,
+                },
             };
             let ended = match ended {
-                Attempt::NotLeader { leader, term } => match leader.filter(|id| *id != self.id) {
+                Attempt::NotLeader { leader, term } => match leader.filter(is_elsewhere) {
                     other if rule.forwarded => {
                         let url = other.and_then(|id| self.url(id));
                         Attempt::NotExecuted(Trouble::not_leader().leader(url))
@@ -309,6 +325,7 @@ impl Server {
                      upgrade it first"
                 ),
             ))),
+            Ok(Ok(WriteOutcome::OldMap)) => Attempt::Answered(Err(super::ranges::old_map())),
             Ok(Ok(WriteOutcome::Lost)) => Attempt::NotExecuted(Trouble::later(
                 "lost",
                 "the leader changed before the write was committed. The write did not happen; try \
@@ -355,6 +372,29 @@ impl Server {
             .map_err(|_| trouble(Refusal::Overloaded))
     }
 
+    /// The headers with which a request goes to another node.
+    pub(super) fn forwarded_headers(&self, call: &ApiCall) -> HeaderMap {
+        let mut headers = super::checks::proxy_headers(&call.headers);
+        headers.insert(HEADER_FORWARDED, HeaderValue::from(self.id));
+        for name in [
+            HEADER_SESSION,
+            HEADER_SEQUENCE,
+            HEADER_LAST_EVENT,
+            HEADER_RANGE,
+            HEADER_ROUTED,
+        ] {
+            if let Some(value) = call.headers.get(name) {
+                headers.insert(name, value.clone());
+            }
+        }
+        if let Some(range) = &self.range
+            && !call.names_range()
+        {
+            address(&mut headers, &range.name);
+        }
+        headers
+    }
+
     /// An attempt at another node, given up when a leader of a later term than `term` is known.
     async fn forward<T>(
         &self,
@@ -367,14 +407,7 @@ impl Server {
             return Attempt::NotExecuted(Trouble::no_leader());
         };
         self.metrics.forwarded.fetch_add(1, Relaxed);
-        let mut headers = super::checks::proxy_headers(&call.headers);
-        let mark = HeaderName::from_static(HEADER_FORWARDED);
-        headers.insert(mark, HeaderValue::from(self.id));
-        for name in [HEADER_SESSION, HEADER_SEQUENCE] {
-            if let Some(value) = call.headers.get(name) {
-                headers.insert(HeaderName::from_static(name), value.clone());
-            }
-        }
+        let (headers, uplink) = (self.forwarded_headers(call), self.uplink(leader));
         // Values may be longer than the page limit; room for JSON around both.
         let limits = Limits {
             connect: CONNECT,
@@ -385,7 +418,9 @@ impl Server {
         let url = format!("{url}{}", call.target);
         let (method, body) = (call.method.clone(), call.body.clone());
         let room = call.room.clone();
-        let answer = self.line.request(method, &url, headers, body, limits, room);
+        let answer = uplink
+            .line
+            .request(method, &url, headers, body, limits, room);
         tokio::select! {
             answer = answer => judge(call, answer).map(ServedBy::Leader),
             () = overtaken(self.leader.clone(), term) => {

@@ -2,16 +2,19 @@
 
 pub(super) mod conditions;
 mod leased;
+mod list;
+mod merged;
+
+pub use list::list;
 
 use super::forward::ServedBy;
 use super::query::{self, Query, bytes};
 use super::txn::refused;
 use super::{Answer, ApiCall, Server, json_in, leases, room, stamped};
 use crate::access::Right;
-use crate::budget::Part;
 use crate::inbox;
 use crate::inbox::answer::{AppliedWrite, QueryResult};
-use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
@@ -22,27 +25,29 @@ use raftwerk_core::ReadPath;
 use raftwerk_kv::Payload;
 use raftwerk_kv::{
     Answer as Stored, Command, CommandError, Detail, Expect, KeyValue, Keys, MAX_LONG_VALUE_BYTES,
-    MAX_VALUE_BYTES, Page, Put, Range, SessionTag,
+    MAX_VALUE_BYTES, Put, Range, SessionTag,
 };
 use raftwerk_wire::client::{
-    HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ListPage, ReadMode, WriteResult,
+    HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ReadMode, WriteResult,
 };
 use std::sync::Arc;
-use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
-
-/// Encoding a page of this many bytes takes a moment, so it must not block a thread of the runtime.
-const LARGE: usize = 256 << 10;
-
-/// How many large pages are encoded at a time: each takes twice its memory until it is done.
-static WRITERS: Semaphore = Semaphore::const_new(2);
 
 /// `GET /v1/kv/{key}`.
 pub async fn get(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let key = checked_key(&call)?;
+    loop {
+        let group = server.route(&call, || vec![Keys::One(key.clone())]).await?;
+        let answer = read(&group, &call, key.clone()).await;
+        if !server.has_newer_map(&call, answer.as_ref().err()).await {
+            return group.with_range(answer);
+        }
+    }
+}
+
+async fn read(server: &Server, call: &ApiCall, key: Payload) -> Answer {
     let query = Query::parse(call.query(), &["read", "revision"])?;
     let path = path_of(&query)?;
-    let key = checked_key(&call)?;
     let what = match query.number("revision")? {
         None => inbox::Query::Get(key),
         Some(revision) => inbox::Query::Range(Range {
@@ -50,7 +55,7 @@ pub async fn get(State(server): State<Arc<Server>>, request: Request<Body>) -> A
             ..Range::of(Keys::One(key))
         }),
     };
-    let found = match server.read_checked(&call, path, what).await? {
+    let found = match server.read_checked(call, path, what).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(conditions::tagged(&call.headers, response)),
     };
@@ -79,90 +84,6 @@ pub async fn get(State(server): State<Arc<Server>>, request: Request<Body>) -> A
 pub async fn no_key() -> Trouble {
     let list = "to list keys, use /v1/kv without the last slash";
     Trouble::bad("bad_key", format!("{}; {list}", CommandError::EmptyKey))
-}
-
-/// `GET /v1/kv?prefix=&limit=&next=&revision=`.
-pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
-    let mut call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
-    let names = ["read", "prefix", "after", "next", "limit", "revision"];
-    let query = Query::parse(call.query(), &names)?;
-    let path = path_of(&query)?;
-    let limit = match query.number("limit")? {
-        None => LIST_DEFAULT,
-        Some(0) => return Err(Trouble::bad("bad_parameter", "limit must be at least 1")),
-        Some(limit) => usize::try_from(limit).unwrap_or(LIST_MAX).min(LIST_MAX),
-    };
-    let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
-    let after = after(&query)?;
-    if let Some(after) = query.bytes("next").and(after.as_ref()) {
-        // The leader may run a version that has no cursors.
-        call.target = query::with(&call.target, "after", &bytes::after(after), "next");
-    }
-    let past = query.number("revision")?.filter(|revision| *revision > 0);
-    let what = match past {
-        None => inbox::Query::List {
-            prefix,
-            after,
-            limit,
-        },
-        Some(revision) => inbox::Query::Range(Range {
-            revision,
-            limit: limit as u64,
-            ..Range::of(Keys::prefix(&prefix).after(after.as_deref()))
-        }),
-    };
-    let found = match server.read_checked(&call, path, what).await? {
-        ServedBy::ThisNode(found) => found,
-        ServedBy::Leader(response) => return Ok(response),
-    };
-    let page = match found.result {
-        QueryResult::Page(page) => page,
-        QueryResult::Range(read) => {
-            let read = read.map_err(refused)?;
-            Page {
-                items: read.items,
-                more: read.more,
-                revision: past.unwrap_or(found.revision),
-            }
-        }
-        _ => return Err(Trouble::wrong_result()),
-    };
-    let (bytes, revision) = (json_bound(&page.items), page.revision);
-    let part = room(bytes).await?;
-    let response = if bytes < LARGE {
-        encode_page(part, &page)
-    } else {
-        let _writer = WRITERS.acquire().await;
-        let written = spawn_blocking(move || encode_page(part, &page)).await;
-        written.map_err(|_| Trouble::stopping())?
-    };
-    let response = stamped(response, server.id, found.term, revision);
-    Ok(aged(response, found.age_ms.filter(|_| path.is_none())))
-}
-
-fn encode_page(part: Part, page: &Page) -> Response<Body> {
-    let items = fitting(&page.items, &mut { LIST_BYTES });
-    let more = page.more || items.len() < page.items.len();
-    let last = items.len().checked_sub(1).map(|last| &page.items[last]);
-    let list = ListPage {
-        next: last.filter(|_| more).map(|last| bytes::cursor(&last.key)),
-        items,
-        more,
-        revision: page.revision,
-    };
-    json_in(part, StatusCode::OK, &list)
-}
-
-/// The key after which a page begins. If both parameters name one, the later key counts.
-fn after(query: &Query) -> Result<Option<Payload>, Trouble> {
-    let named = query
-        .bytes("after")
-        .map(|text| bytes::key_of(text).into_owned());
-    let cursor = query.bytes("next").map(|cursor| {
-        let why = "next must be the value of \"next\" in the previous page";
-        bytes::last_key(cursor).ok_or_else(|| Trouble::bad("bad_parameter", why))
-    });
-    Ok(named.max(cursor.transpose()?).map(Payload::from))
 }
 
 /// `PUT /v1/kv/{key}`.
@@ -208,8 +129,18 @@ pub async fn delete(State(server): State<Arc<Server>>, request: Request<Body>) -
     change(&server, call, command, query.prev).await
 }
 
-async fn change(server: &Server, mut call: ApiCall, command: Command, prev: bool) -> Answer {
+async fn change(main: &Arc<Server>, mut call: ApiCall, command: Command, prev: bool) -> Answer {
     command.validate().map_err(|error| limit(&error))?;
+    loop {
+        let group = main.route_write(&call, &command).await?;
+        let answer = write(&group, &mut call, command.clone(), prev).await;
+        if !main.has_newer_map(&call, answer.as_ref().err()).await {
+            return group.with_range(answer);
+        }
+    }
+}
+
+async fn write(server: &Server, call: &mut ApiCall, command: Command, prev: bool) -> Answer {
     // Whether a comparison that succeeds removes a key.
     let removed = match &command {
         Command::CompareAndSet {
@@ -223,10 +154,10 @@ async fn change(server: &Server, mut call: ApiCall, command: Command, prev: bool
         .check_command::<Trouble>(&call.caller, &command)
         .await?;
     if prev {
-        let key = checked_key(&call)?;
+        let key = checked_key(call)?;
         server.authorize(&call.caller, |rights| rights.key(Right::Read, &key))?;
     }
-    let session = server.session_of(&call)?;
+    let session = server.session_of(call)?;
     // Sessions keep answers and leaders pass them on, so they hold no more than the client gets.
     let detail = match session {
         _ if !prev => Detail::Revisions,
@@ -241,7 +172,7 @@ async fn change(server: &Server, mut call: ApiCall, command: Command, prev: bool
         term,
         leader,
         ..
-    } = match server.write_key(&call, request.into()).await? {
+    } = match server.write_key(call, request.into()).await? {
         ServedBy::ThisNode(answered) => answered,
         ServedBy::Leader(response) => return Ok(response),
     };
@@ -279,7 +210,7 @@ async fn change(server: &Server, mut call: ApiCall, command: Command, prev: bool
         deleted,
     };
     Ok(stamped(
-        json_in(call.room, StatusCode::OK, &written),
+        json_in(std::mem::take(&mut call.room), StatusCode::OK, &written),
         leader,
         term,
         revision,

@@ -20,6 +20,7 @@ use std::sync::Arc;
 /// `POST /v1/leases`.
 pub async fn grant(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let server = server.route(&call, Vec::new).await?;
     let NewLease { seconds, id } = serde_json::from_slice(&call.body).map_err(|error| {
         let why = format!("this is not a lease: {error}. Example: {{\"seconds\":30}}");
         Trouble::bad("bad_lease", why)
@@ -46,18 +47,21 @@ pub async fn grant(State(server): State<Arc<Server>>, request: Request<Body>) ->
 /// `POST /v1/leases/{id}`: keeps it alive.
 pub async fn keep(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let server = server.route(&call, Vec::new).await?;
     ask_leader(&server, &call, Query::KeepAlive(id(&call)?)).await
 }
 
 /// `GET /v1/leases/{id}`.
 pub async fn show(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let server = server.route(&call, Vec::new).await?;
     ask_leader(&server, &call, Query::Lease(id(&call)?)).await
 }
 
 /// `GET /v1/leases?after=`.
 pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let server = server.route(&call, Vec::new).await?;
     let query = query::Query::parse(call.query(), &["after"])?;
     let after = query.text("after")?.map(parse).transpose()?;
     ask_leader(&server, &call, Query::LeasesAfter(after)).await
@@ -99,6 +103,7 @@ async fn ask_leader(server: &Server, call: &ApiCall, what: Query) -> Answer {
 /// `DELETE /v1/leases/{id}`.
 pub async fn revoke(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let server = server.route(&call, Vec::new).await?;
     let leases = vec![id(&call)?];
     let command = Command::RevokeLeases { leases };
     server

@@ -127,6 +127,7 @@ impl Server {
 
     async fn change(&self, call: &ApiCall, wish: ChangeRequest) -> Answer {
         self.check(&wish.change)?;
+        self.check_removal(&wish)?;
         let until = Instant::now() + REQUEST;
         let done = self
             .at_leader(call, || self.try_change(&wish, until))

@@ -4,21 +4,23 @@
 //! item N of that run of the process, and reports a gap for items that are no longer kept. The
 //! connection of a subscriber that does not keep up is closed with a reason; it may reconnect with
 //! the last number it has. With `?node=N` it is the stream of another node (see `relay`).
+//! With `?range=NAME` it is that of a range, and all ids, N included, are those of its replicas.
 
 use super::query::Query;
 use super::relay::{Place, relay};
 use super::websocket::{self, GOING, TOO_SLOW, TRY_AGAIN, Upgrade, hang_up};
 use super::{Answer, Server, closed};
-use crate::access::Caller;
+use crate::access::{Caller, Logins};
 use crate::inbox::Urgent;
 use crate::limits::{HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_WRITE};
 use crate::observe::{After, Observer, Subscription};
 use crate::problem::Trouble;
 use axum::extract::ws::{Message as Ws, WebSocket};
 use axum::extract::{Extension, RawQuery, State};
-use axum::http::HeaderMap;
+use axum::http::{HeaderMap, StatusCode, header::AUTHORIZATION};
 use futures_util::SinkExt;
 use raftwerk_wire::observe::{Report, ReportKind};
+use raftwerk_wire::ranges::MAIN;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -36,7 +38,10 @@ pub async fn observe(
 ) -> Answer {
     let Extension(caller) = caller.unwrap_or_default();
     let upgrade = websocket::open(upgrade)?;
-    let query = Query::parse(query.as_deref().unwrap_or(""), &["after", "boot", "node"])?;
+    let query = Query::parse(
+        query.as_deref().unwrap_or(""),
+        &["after", "boot", "node", "range"],
+    )?;
     let place = match (query.number("boot")?, query.number("after")?) {
         (Some(boot), Some(after)) => Place(Some((boot, after))),
         (None, None) => Place(None),
@@ -46,7 +51,20 @@ pub async fn observe(
             return Err(Trouble::bad("bad_parameter", why));
         }
     };
-    if let Some(node) = query.number("node")?.filter(|node| *node != server.id) {
+    let (name, member) = (
+        query.bytes("range").unwrap_or(MAIN.as_bytes()),
+        query.number("node")?,
+    );
+    let server = server.named(name, true).await?;
+    let node = server.observed_node(member)?;
+    if node != server.id {
+        let mut headers = headers;
+        // Only this node knows that the supervisor is root.
+        if caller == Caller::Supervisor {
+            let access = &server.settings().access;
+            let token = Logins::proxy_token(access, &access.root()).ok();
+            headers.extend(token.and_then(|token| Some((AUTHORIZATION, token.parse().ok()?))));
+        }
         return relay(server, node, place, &headers, upgrade).await;
     }
     // Numbers of an earlier run mean nothing in this one.
@@ -91,13 +109,46 @@ async fn stream(server: &Server, socket: &mut WebSocket, after: Option<u64>) -> 
 }
 
 impl Server {
+    /// The node of a member of the group, or of any.
+    fn observed_node(&self, member: Option<u64>) -> Result<u64, Trouble> {
+        let settings = self.settings();
+        let node = match (member, settings.ranges.group(self.group())) {
+            (None, _) if self.has_store() => Some(self.id),
+            (None, _) => self.holder(false).ok(),
+            (Some(replica), Some(range)) => range.node_of(replica),
+            (node, None) => node,
+        };
+        let gone = || {
+            Trouble::new(
+                StatusCode::NOT_FOUND,
+                "no_such_node",
+                "the range has no such replica now",
+            )
+        };
+        node.filter(|node| *node != self.id || self.has_store())
+            .ok_or_else(gone)
+    }
+
+    /// The members of the group, each with the URL of its node.
+    fn observed_members(&self) -> Vec<(u64, String)> {
+        let settings = self.settings();
+        let Some(range) = settings.ranges.group(self.group()) else {
+            return self.known_nodes();
+        };
+        range
+            .replicas
+            .iter()
+            .filter_map(|one| Some((one.id, self.url(one.node)?)))
+            .collect()
+    }
+
     /// Hello, the whole state, and the links that are cut.
     pub(super) async fn opening(&self) -> Vec<ReportKind> {
         let mut kinds = vec![ReportKind::Hello {
             protocol: PROTOCOL,
             cluster: self.cluster.clone(),
-            members: self.known_nodes(),
-            chaos: self.chaos,
+            members: self.observed_members(),
+            chaos: self.chaos && self.range.is_none(),
             unguarded: self.unguarded().unwrap_or_default(),
         }];
         let (reply, answer) = oneshot::channel();
@@ -106,9 +157,14 @@ impl Server {
         if let Ok(Ok(view)) = timeout(HEALTH, answer).await {
             kinds.push(ReportKind::View(view));
         }
-        kinds.push(ReportKind::Cuts {
-            to: self.peers.cuts(),
-        });
+        let mut to = self.peers.cuts();
+        if let Some(range) = self.settings().ranges.group(self.group()) {
+            to = to
+                .iter()
+                .filter_map(|node| Some(range.on(*node)?.id))
+                .collect();
+        }
+        kinds.push(ReportKind::Cuts { to });
         kinds
     }
 }

@@ -22,6 +22,7 @@ use raftwerk_wire::client::{
 use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::past::ClusterPast;
+use raftwerk_wire::ranges::{RangeChange, RangesView};
 use raftwerk_wire::transaction::{Step, StepResult, Txn, TxnResult};
 use raftwerk_wire::watch::{EVENT_STREAM, WatchUpdate};
 use serde_json::{Value, json};
@@ -55,6 +56,8 @@ const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
     MemberList,
     NewLease,
     Problem,
+    RangeChange,
+    RangesView,
     ReadMode,
     SessionOpened,
     Status,
@@ -253,6 +256,8 @@ const OPERATIONS: &[Operation] = &[
     ("post", "/v1/cluster/members", "Change the members", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
     ("delete", "/v1/cluster/members/{id}", "Remove a member", &[MEMBER, FORCE], None, 200, Some(Type("MemberList"))),
     ("post", "/v1/cluster/transfer", "Transfer leadership", &[], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
+    ("get", "/v1/ranges", "Show the ranges, their leaders, and the last decisions", &[], None, 200, Some(Type("RangesView"))),
+    ("post", "/v1/ranges", "Add or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
     ("get", "/v1/past", "The last minutes of the cluster", PAST, None, 200, Some(Type("ClusterPast"))),
     ("post", "/v1/chaos", "Inject a fault; needs --enable-chaos", &[EVERYWHERE], Some(Type("Chaos")), 204, None),
     ("get", "/v1/openapi.json", "This description", &[], None, 200, Some(Any)),

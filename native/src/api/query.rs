@@ -145,7 +145,7 @@ pub fn encode(bytes: &[u8]) -> String {
 }
 
 /// Percent-decoding; `None` when a sequence is broken.
-fn decode(text: &str) -> Option<Vec<u8>> {
+pub(super) fn decode(text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.bytes();
     while let Some(byte) = rest.next() {

@@ -36,7 +36,7 @@ impl Server {
         what: Query,
     ) -> Result<ServedBy<ReadResult>, Trouble> {
         self.takes_part(call.forwarded())?;
-        if !matches!(path, Some(ReadPath::Leader | ReadPath::Lease)) {
+        if self.has_store() && !matches!(path, Some(ReadPath::Leader | ReadPath::Lease)) {
             let look = || self.look(path, what.clone());
             return again(self.leader.clone(), look)
                 .await
@@ -139,6 +139,10 @@ async fn again<F: Future<Output = Result<ReadOutcome, Trouble>>>(
                 let end = if ended.is_some() { until } else { soon };
                 let known = timeout_at(end, leadership::any(&mut news)).await;
                 known.map_err(|_| trouble(why))?;
+                // The node may know the leader of a range before its replica does.
+                if ended.is_some() {
+                    tokio::time::sleep(crate::limits::AGAIN / 20).await;
+                }
             }
             _ => return Err(trouble(why)),
         }

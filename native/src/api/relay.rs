@@ -21,6 +21,7 @@ use axum::http::{HeaderMap, StatusCode};
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use std::pin::pin;
 use std::sync::Arc;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -34,7 +35,7 @@ type Theirs = WebSocketStream<Stream>;
 pub struct Place(pub Option<(u64, u64)>);
 
 /// Opens the stream of another node, and passes it on.
-pub async fn relay(
+pub(super) async fn relay(
     server: Arc<Server>,
     node: u64,
     place: Place,
@@ -79,10 +80,16 @@ async fn dial(
         );
         return Err(Trouble::new(StatusCode::NOT_FOUND, "no_such_node", why));
     };
-    let mut address = format!("ws://{}/v1/observe", url.authority);
-    if let Place(Some((boot, after))) = place {
-        address.push_str(&format!("?boot={boot}&after={after}"));
+    let mut query = Vec::from_iter(
+        place
+            .0
+            .map(|(boot, after)| format!("boot={boot}&after={after}")),
+    );
+    if let Some(range) = server.settings().ranges.group(server.group()) {
+        let replica = range.on(node).map_or(0, |replica| replica.id);
+        query.push(format!("range={}&node={replica}", range.name));
     }
+    let address = format!("ws://{}/v1/observe?{}", url.authority, query.join("&"));
     let config = WebSocketConfig::default()
         .read_buffer_size(PEER_READ_BYTES)
         .max_message_size(Some(OBSERVE_ITEM_BYTES))
@@ -121,7 +128,10 @@ fn reason(code: u16, why: &'static str) -> End {
 }
 
 /// Relays everything until one of the two is gone.
-async fn pass_on(theirs: &mut Theirs, socket: &mut WebSocket) -> End {
+pub async fn pass_on(
+    theirs: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
+    socket: &mut WebSocket,
+) -> End {
     let mut theirs = pin!(theirs.peekable());
     loop {
         tokio::select! {

@@ -15,6 +15,7 @@ use std::sync::Arc;
 /// `POST /v1/sessions`.
 pub async fn open(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let server = server.route(&call, Vec::new).await?;
     let command = raftwerk_kv::Request::from(Command::OpenSession).encode();
     match server.write(&call, command.into()).await? {
         ServedBy::Leader(response) => Ok(response),
@@ -30,6 +31,7 @@ pub async fn open(State(server): State<Arc<Server>>, request: Request<Body>) -> 
 /// `DELETE /v1/sessions/{id}`.
 pub async fn close(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let server = server.route(&call, Vec::new).await?;
     let Some(session) = call.id() else {
         return Err(Trouble::bad("bad_session", "a session id must be a number"));
     };

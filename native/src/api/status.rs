@@ -94,7 +94,7 @@ pub async fn metrics(State(server): State<Arc<Server>>) -> Response<Body> {
     let (metrics, alarms) = (&server.metrics, server.settings().alarms.len());
     metrics.alarms.store(alarms as u64, Relaxed);
     let etcd = metrics.render_etcd(server.id, &server.etcd_version, server.quota_bytes);
-    text(metrics.render(server.id) + &etcd)
+    text(metrics.render(server.id) + &etcd + &server.range_metrics())
 }
 
 fn silent() -> Trouble {

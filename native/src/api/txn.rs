@@ -34,12 +34,22 @@ pub async fn txn(State(server): State<Arc<Server>>, request: Request<Body>) -> A
     })?;
     let command = Command::Transaction(transaction(txn)?);
     command.validate().map_err(|error| limit(&error))?;
+    loop {
+        let group = server.route_write(&call, &command).await?;
+        let answer = execute(&group, &call, command.clone()).await;
+        if !server.has_newer_map(&call, answer.as_ref().err()).await {
+            return group.with_range(answer);
+        }
+    }
+}
+
+async fn execute(server: &Server, call: &ApiCall, command: Command) -> Answer {
     server
         .check_command::<Trouble>(&call.caller, &command)
         .await?;
-    let session = server.session_of(&call)?;
+    let session = server.session_of(call)?;
     let request = raftwerk_kv::Request { session, command }.encode_with(Detail::Value);
-    let (answer, term) = match server.write(&call, request.into()).await? {
+    let (answer, term) = match server.write(call, request.into()).await? {
         ServedBy::ThisNode(answered) => answered,
         ServedBy::Leader(response) => return Ok(response),
     };

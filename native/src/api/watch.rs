@@ -3,6 +3,7 @@
 //! It begins with a linearizable read, so a watch without a start gets no write that was finished
 //! before the request, and every write that begins after the answer.
 
+mod merged;
 mod stream;
 
 use super::forward::ServedBy;
@@ -17,23 +18,60 @@ use crate::watches::WatchRefusal;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
+use futures_util::StreamExt;
 use raftwerk_kv::{Command, Compacted, Keys, Watch};
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
 use std::sync::Arc;
 use stream::Until;
 
+const PARAMETERS: [&str; 7] = ["key", "prefix", "from", "prev", "only", "follow", "read"];
+
 /// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
 pub async fn watch(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let names = ["key", "prefix", "from", "prev", "only", "follow", "read"];
-    let query = Query::parse(call.query(), &names)?;
-    let (path, after) = (own_path(&query, "a watch")?, after(&call, &query)?);
-    let follow = query.bytes("follow").is_none() || query.flag("follow")?;
+    let query = Query::parse(call.query(), &PARAMETERS)?;
+    let (keys, fresh) = (
+        requested(&query, 0)?.keys,
+        own_path(&query, "a watch")?.is_some(),
+    );
+    loop {
+        let parts = server.parts(&call, &keys, fresh).await?;
+        if !parts.is_empty() {
+            return merged::open(server, call, keys, parts).await;
+        }
+        // Its id may come from a node that already knows of a range.
+        let id = call.headers.get(HEADER_LAST_EVENT);
+        if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
+            server.refresh_settings(true).await?;
+        }
+        let answer = open(&server, &call).await;
+        if !server.has_newer_map(&call, answer.as_ref().err()).await {
+            return answer;
+        }
+    }
+}
+
+/// Opens the watch of the range that the request names, or else of `main`.
+async fn open(main: &Arc<Server>, call: &ApiCall) -> Answer {
+    let server = main.route(call, Vec::new).await?;
+    if !server.has_store() {
+        let response = server.forward_stream(call).await?;
+        let closing = async move { super::closed(&server).await };
+        return Ok(
+            response.map(|body| Body::from_stream(body.into_data_stream().take_until(closing)))
+        );
+    }
+    let query = Query::parse(call.query(), &PARAMETERS)?;
+    let keys = requested(&query, 0)?.keys;
+    server.check_map(call, || Some(keys.clone()))?;
+    let (path, after) = (own_path(&query, "a watch")?, after(call, &query)?);
+    let (follow, mut watch) = (follows(&query)?, requested(&query, after.unwrap_or(0))?);
+    watch.keys = server.visible(call, keys);
     let what = inbox::Query::Watch {
-        watch: requested(&query, after.unwrap_or(0))?,
+        watch,
         from_now: after.is_none(),
     };
-    let found = match server.read_checked(&call, path, what).await? {
+    let found = match server.read_checked(call, path, what).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(response),
     };
@@ -45,12 +83,7 @@ pub async fn watch(State(server): State<Arc<Server>>, request: Request<Body>) ->
         Some(_) => Until::LeaderIsLost,
         None => Until::NodeStops,
     };
-    let body = stream::body(
-        Arc::clone(&server),
-        watcher.map_err(refused)?,
-        until,
-        call.caller,
-    );
+    let body = stream::body(Arc::clone(&server), watcher.map_err(refused)?, until, call);
     let mut response = Response::new(body);
     let form = HeaderValue::from_static(EVENT_STREAM);
     response.headers_mut().insert(header::CONTENT_TYPE, form);
@@ -68,6 +101,10 @@ fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, Trouble> {
     let why = "the header Last-Event-ID must be the id of an event, which is a revision";
     last.map(Some)
         .ok_or_else(|| Trouble::bad("bad_parameter", why))
+}
+
+fn follows(query: &Query) -> Result<bool, Trouble> {
+    Ok(query.bytes("follow").is_none() || query.flag("follow")?)
 }
 
 fn requested(query: &Query, after: u64) -> Result<Watch, Trouble> {

@@ -16,7 +16,8 @@ use std::ffi::OsString;
 
 pub const HELP: &str = "\
 Each change is a line with tabs: the revision, `put` or `delete`, the key, the value of a put, and
-with --prev the value before. With --json each revision is a line.
+with --prev the value before. Over ranges, a revision looks like users:7. With --json each revision is
+a line.
 
 When its node stops or is cut off, the watch continues at another endpoint, and no revision is lost
 or repeated. It exits with status 1 if no node accepts it within --timeout, or if the next revision
@@ -95,7 +96,11 @@ fn lines(update: &WatchUpdate) -> Result<Output, Failure> {
             } => ("delete", key, key_base64, [None, previous.as_ref()]),
         };
         let key = shown(&from_json(key, base64.as_deref())?);
-        let mut line = format!("{}\t{did}\t{key}", update.revision);
+        let range = update
+            .range
+            .as_ref()
+            .map_or_else(String::new, |name| format!("{name}:"));
+        let mut line = format!("{range}{}\t{did}\t{key}", update.revision);
         for Item {
             value,
             value_base64,

@@ -70,7 +70,11 @@ mod tests {
                 .chunks(length)
                 .flat_map(|piece| reader.feed(piece).unwrap());
             let (revision, changes) = (4, Vec::new());
-            assert!(events.eq([WatchEvent::Update(WatchUpdate { revision, changes })]));
+            assert!(events.eq([WatchEvent::Update(WatchUpdate {
+                revision,
+                changes,
+                ..WatchUpdate::default()
+            })]));
         }
         assert!(EventReader::default().feed(b"data: <html>\n\n").is_err());
     }

@@ -87,6 +87,8 @@ impl Head {
         match name {
             b":path" => self.path = value.clone(),
             b"token" | b"authorization" => self.token = value.clone(),
+            b"raftwerk-range" => self.range = value.clone(),
+            b"raftwerk-forwarded" => self.forwarded = true,
             b"hasleader" => self.needs_leader = value == "true",
             _ => {}
         }

@@ -31,6 +31,29 @@ pub struct Status {
 }
 
 impl Code {
+    /// The code with this number.
+    #[must_use]
+    pub fn of(number: u8) -> Code {
+        use Code::*;
+        let all = [
+            Canceled,
+            InvalidArgument,
+            NotFound,
+            PermissionDenied,
+            ResourceExhausted,
+            FailedPrecondition,
+            OutOfRange,
+            Unimplemented,
+            Internal,
+            Unavailable,
+            DataLoss,
+            Unauthenticated,
+        ];
+        all.into_iter()
+            .find(|code| *code as u8 == number)
+            .unwrap_or(Unknown)
+    }
+
     /// An error with a fixed text.
     #[must_use]
     pub const fn says(self, message: &'static str) -> Status {

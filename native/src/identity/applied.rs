@@ -118,6 +118,20 @@ impl Keeper {
         }
     }
 
+    /// Keeps the record in memory, for a caller that stores it with something else. Also returns the way
+    /// to read it.
+    pub fn without_file(complete: bool) -> (Keeper, impl Fn() -> Option<LogId> + Send + use<>) {
+        let shared = Arc::new(Mailbox::default());
+        let mailbox = Arc::clone(&shared);
+        let keeper = Keeper {
+            complete,
+            mailbox,
+            gone: Arc::default(),
+            thread: None,
+        };
+        (keeper, move || shared.lock().applied)
+    }
+
     /// Whether the data directory was removed or renamed while this node was writing to it.
     #[must_use]
     pub fn is_gone(&self) -> bool {

@@ -33,6 +33,8 @@ pub enum WriteOutcome {
     NoSpace,
     /// Nothing was done: this member does not understand the command.
     TooOld(u64),
+    /// Nothing was done: it does not fit the ranges that were there when its turn came.
+    OldMap,
     /// It was not committed, and never will be.
     Lost,
     /// Leadership was lost while it was in the log: it may or may not be committed.

@@ -1,4 +1,4 @@
-//! The event loop: the one task that owns the core and the store.
+//! The event loop: the one task that owns the core and the store of a group.
 //!
 //! Each turn takes the queued input, feeds it to the core, and drains the core once: writes go to
 //! the log thread, messages to the connections, and results to the callers. Then it sleeps until
@@ -11,13 +11,14 @@ mod applying;
 mod changes;
 mod gathering;
 mod orders;
+mod range;
 mod reads;
 mod schedule;
 mod snapshots;
 
 use crate::clock;
 use crate::error::NodeError;
-use crate::flusher::{DiskReport, Flusher};
+use crate::flusher::{DiskReport, LogQueue};
 use crate::identity::applied;
 use crate::inbox::answer::{
     AppliedWrite, EndedOrder, OrderOutcome, OrderReply, ReadOutcome, ReadReply, WriteOutcome,
@@ -54,6 +55,8 @@ const LONGEST_SLEEP_MICROS: u64 = 1_000_000;
 
 /// The parts that the loop works with.
 pub struct Parts {
+    /// The group: 0 for `main`, or that of a range.
+    pub group: u32,
     /// The core, just booted.
     pub raft: Raft,
     /// The state that its snapshot holds, or an empty one.
@@ -61,7 +64,7 @@ pub struct Parts {
     /// All input.
     pub inbox: Arc<Inbox>,
     /// The log thread.
-    pub flusher: Flusher,
+    pub flusher: Box<dyn LogQueue>,
     /// The snapshot thread.
     pub snapshots: Snapshots,
     /// The connections to the peers.
@@ -95,8 +98,10 @@ pub struct EventLoop {
     waiting: BTreeMap<u64, Waiter>,
     gathering: gathering::Gathering,
     next_ticket: u64,
-    /// Answers of this drain, for tickets that end in it.
-    answers: BTreeMap<Index, Answer>,
+    /// Answers of this drain, for tickets that end in it; `None` if the map refused the entry.
+    answers: BTreeMap<Index, Option<Answer>>,
+    /// When the leader of a range renews its report.
+    report_due: Time,
     /// Reads whose lease had expired when the value was ready.
     again: Vec<(Query, ReadReply)>,
     /// The disk is full.
@@ -125,7 +130,9 @@ impl EventLoop {
     pub fn new(mut parts: Parts) -> EventLoop {
         parts.publisher.booted(&mut parts.raft);
         let store = std::mem::take(&mut parts.store);
-        parts.peers.note_store(&store);
+        if parts.group == 0 {
+            parts.peers.note_store(&store);
+        }
         EventLoop {
             parts,
             store,
@@ -134,6 +141,7 @@ impl EventLoop {
             gathering: gathering::Gathering::default(),
             next_ticket: 1,
             answers: BTreeMap::new(),
+            report_due: Time(0),
             again: Vec::new(),
             low: false,
             sent: applying::LastSent::default(),
@@ -183,6 +191,7 @@ impl EventLoop {
             .parts
             .raft
             .deadline()
+            .min(self.shared_beat())
             .min(self.gathering.due())
             .min(self.parts.publisher.view_due());
         Duration::from_micros(until.since(now).0.min(LONGEST_SLEEP_MICROS))
@@ -199,6 +208,7 @@ impl EventLoop {
         for request in self.gathering.pass(batch.requests, busy, now) {
             self.request(now, request);
         }
+        self.keep_beat(now);
         if now >= self.parts.raft.deadline() {
             self.parts.publisher.input();
             self.parts.raft.expire(now);
@@ -215,7 +225,11 @@ impl EventLoop {
         self.parts.metrics.watches.store(watches, Relaxed);
         let commit = self.parts.raft.view().commit();
         self.parts.snapshots.committed(commit.0);
-        self.stay_in_touch(now);
+        if self.is_main() {
+            self.stay_in_touch(now);
+        } else {
+            self.report_lead(now);
+        }
         self.note_losses();
         let Parts {
             raft, publisher, ..
@@ -271,6 +285,7 @@ impl EventLoop {
                 let _ = reply.send(Box::new(report::status(status, raft, &self.store)));
             }
             Urgent::TimeOut => raft.fire(now, Timer::Election),
+            Urgent::Fail(why) => self.end(why),
             Urgent::Stop => self.ended = Some(Ok(())),
         }
         self.parts.publisher.events(&mut self.parts.raft);
@@ -441,9 +456,13 @@ impl EventLoop {
                 let state = if committed { "committed" } else { "in force" };
                 let line = format!("voters {voters:?}, learners {learners:?}, {state}");
                 self.parts.log.line(line);
-                self.members(&membership, committed);
+                if self.is_main() {
+                    self.members(&membership, committed);
+                }
             }
-            Output::Removed => self.removed(),
+            Output::Removed if self.is_main() => self.removed(),
+            // The map decides when a replica is destroyed.
+            Output::Removed => {}
             Output::Trusted => {
                 self.parts.flusher.forget_suspicion();
                 self.parts.log.line(
@@ -479,7 +498,8 @@ impl EventLoop {
         };
         let written = match outcome {
             Outcome::Committed(id) => match self.answers.remove(&id.index) {
-                Some(answer) => WriteOutcome::Applied(AppliedWrite {
+                Some(None) => WriteOutcome::OldMap,
+                Some(Some(answer)) => WriteOutcome::Applied(AppliedWrite {
                     answer,
                     term: id.term.0,
                     index: id.index.0,

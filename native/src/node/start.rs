@@ -23,6 +23,7 @@ use crate::node::disk::{Disk, beyond_help};
 use crate::node::event_loop::{EventLoop, Parts};
 use crate::node::join;
 use crate::node::publisher::Publisher;
+use crate::node::replicas::{Host, Replicas};
 use crate::observe::Observer;
 use crate::options::{ListenUrl, NodeOptions, ValidOptions};
 use crate::peer_url::PeerUrl;
@@ -52,6 +53,8 @@ pub struct Node {
     /// Receives the reason if this node can never be a member.
     refused: oneshot::Receiver<NodeError>,
     server: JoinHandle<()>,
+    api: Arc<api::Server>,
+    replicas: JoinHandle<()>,
     stage: watch::Sender<Stage>,
     log: Logbook,
     lines: Option<LogThread>,
@@ -110,6 +113,14 @@ impl Node {
         let me = NodeId(options.id);
         let is_member = membership.is_some_and(|now| now.members.contains(me));
         let joins = !options.join.is_empty() && !removed && !is_member && !raft.view().is_leaving();
+        let replicas = Replicas::open(Host {
+            options: options.clone(),
+            boot,
+            peers: Arc::clone(&peers),
+            main: Arc::clone(&common.inbox),
+            metrics: Arc::clone(&common.metrics),
+            log: common.log.clone(),
+        })?;
         let complete = disk.applied.is_some_and(|applied| raft.recall(applied));
         let reserve = options.disk_reserve.unwrap_or(RESERVE_BYTES);
         let storage = Storage {
@@ -135,9 +146,10 @@ impl Node {
         peers.dial_all(options.join.clone());
         let (event_loop, end) = start_loop(parts);
         let (stage, stages) = watch::channel(Stage::default());
+        let replicas = tokio::spawn(replicas.run(stages.clone()));
         let shared = common.shared(&peers, leaderships, stages);
-        let server = api::Server::new(&options, &checked, shared);
-        let server = tokio::spawn(server.serve(listeners, common.log.clone()));
+        let api = Arc::new(api::Server::new(&options, &checked, shared));
+        let server = tokio::spawn(Arc::clone(&api).serve(listeners, common.log.clone()));
         let log = common.log;
         let inbox = Arc::clone(&common.inbox);
         tokio::spawn(warning::warn(
@@ -169,6 +181,8 @@ impl Node {
             joining,
             refused,
             server,
+            api,
+            replicas,
             stage,
             log,
             lines: Some(lines),
@@ -196,14 +210,7 @@ impl Node {
             Ok(why) = &mut self.refused => return Err(why),
             end = &mut self.end => end,
         };
-        match end {
-            Ok(end) => end,
-            Err(_) => Err(NodeError::Fenced(
-                "the node has stopped because of a bug. Keep its data directory, and report the \
-                 message above"
-                    .to_string(),
-            )),
-        }
+        end.unwrap_or_else(|_| Err(bug()))
     }
 
     /// Writes a line to its log.
@@ -294,7 +301,8 @@ impl Common {
             raft,
             store: storage.store,
             inbox: Arc::clone(&self.inbox),
-            flusher: Flusher::start(storage.log, metrics, complete, report),
+            group: 0,
+            flusher: Box::new(Flusher::start(storage.log, metrics, complete, report)),
             snapshots,
             peers: Arc::clone(peers),
             publisher: Publisher::new(Arc::clone(&self.observer)),
@@ -325,9 +333,9 @@ impl Common {
 }
 
 /// Passes the reports of the snapshot thread to the loop, and its answers to the peers.
-struct SnapshotListener {
-    inbox: Arc<Inbox>,
-    peers: Arc<Peers>,
+pub(super) struct SnapshotListener {
+    pub inbox: Arc<Inbox>,
+    pub peers: Arc<Peers>,
 }
 
 impl Hears for SnapshotListener {
@@ -343,7 +351,7 @@ impl Hears for SnapshotListener {
 type End = oneshot::Receiver<Result<(), NodeError>>;
 
 /// Starts the event loop. The receiver learns of its end even if it panics.
-fn start_loop(parts: Parts) -> (JoinHandle<()>, End) {
+pub(super) fn start_loop(parts: Parts) -> (JoinHandle<()>, End) {
     let (report_end, end) = oneshot::channel();
     let mut event_loop = EventLoop::new(parts);
     let task = tokio::spawn(async move {
@@ -353,6 +361,12 @@ fn start_loop(parts: Parts) -> (JoinHandle<()>, End) {
         let _ = report_end.send(ended);
     });
     (task, end)
+}
+
+/// The error after an event loop has panicked.
+pub(super) fn bug() -> NodeError {
+    let why = "the node has stopped because of a bug. Keep its data directory, and report the message above";
+    NodeError::Fenced(why.to_string())
 }
 
 fn constant_status(options: &NodeOptions, disk: &Disk) -> Status {

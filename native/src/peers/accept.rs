@@ -16,6 +16,7 @@ use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
 use axum::http::HeaderMap;
 use raftwerk_core::{Body, Term};
 use raftwerk_wire::frame::{self, Chunk, Frame, Got, Incoming, PeerHello};
+use raftwerk_wire::ranges::{LeaderReport, MAX_RANGES};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -142,8 +143,18 @@ async fn listen(
             Err(_) => break "silence".to_string(),
             Ok(None | Some(Err(_))) => return,
             Ok(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, theirs) {
-                Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, frame),
+                Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, theirs.node.0, frame),
                 Ok(_) if !peers.admission().is_open() => {}
+                Ok(PeerFrame::Leaders(reports)) => {
+                    for report in reports {
+                        peers.note_report(theirs.node.0, report);
+                    }
+                }
+                Ok(PeerFrame::Chunk(chunk)) if chunk.group != 0 => {
+                    if let Some(replica) = peers.group(chunk.group).replica() {
+                        replica.chunks.chunk(theirs.node.0, *chunk);
+                    }
+                }
                 Ok(PeerFrame::Chunk(chunk)) => {
                     if let Some(queue) = peers.chunks.get() {
                         queue.chunk(theirs.node.0, *chunk);
@@ -175,6 +186,7 @@ enum PeerFrame {
     Message(Box<Frame>),
     Chunk(Box<Chunk>),
     Got(Got),
+    Leaders(Vec<LeaderReport>),
 }
 
 /// Reads a frame, which must come from the peer that greeted.
@@ -183,16 +195,21 @@ fn read_frame(bytes: &[u8], theirs: &PeerHello) -> Result<PeerFrame, String> {
         Ok(Incoming::Message(frame)) => (frame.group, PeerFrame::Message(frame)),
         Ok(Incoming::Chunk(chunk)) => (chunk.group, PeerFrame::Chunk(chunk)),
         Ok(Incoming::Got(got)) => (got.group, PeerFrame::Got(got)),
+        Ok(Incoming::Leaders(mut reports)) => {
+            reports.retain(|report| report.group != 0);
+            let highest = reports.iter().map(|report| report.group).max();
+            (highest.unwrap_or(0), PeerFrame::Leaders(reports))
+        }
         Ok(Incoming::Hello(_)) => return Err("it sent a second greeting".to_string()),
         Err(error) => return Err(error.to_string()),
     };
-    if group != 0 {
+    if group as usize > MAX_RANGES {
         return Err(format!(
             "it sent a message for group {group}, which does not exist"
         ));
     }
     if let PeerFrame::Message(frame) = &received
-        && (frame.message.from != theirs.node || frame.boot != theirs.boot)
+        && ((group == 0 && frame.message.from != theirs.node) || frame.boot != theirs.boot)
     {
         return Err(format!(
             "it sent a message from node {}",
@@ -212,7 +229,7 @@ struct Receiver {
 impl Receiver {
     /// Passes a message to the loop. It is dropped if there is no room, as on a network, if one of
     /// its commands is damaged, or if this node does not take part in the cluster yet.
-    fn deliver(&mut self, peers: &Peers, frame: Box<Frame>) {
+    fn deliver(&mut self, peers: &Peers, node: u64, frame: Box<Frame>) {
         let kind = frame.message.body.name();
         let admission = peers.admission();
         if !admission.is_open() {
@@ -229,16 +246,25 @@ impl Receiver {
             peers.metrics.dropped.count_name(kind);
             if !std::mem::replace(&mut self.damage_logged, true) {
                 peers.log.line(format!(
-                    "dropped an append of node {}: entry {entry} is not what was proposed. It was \
+                    "dropped an append of node {node}: entry {entry} is not what was proposed. It was \
                      damaged in the memory of that machine or of this one. If it was that one, \
                      that node stops when it has to send the entry again, and another node takes \
-                     the lead. If this happens again, test the memory of both machines",
-                    frame.message.from.0
+                     the lead. If this happens again, test the memory of both machines"
                 ));
             }
             return;
         }
-        if peers.inbox.message(frame).is_err() {
+        let delivered = if frame.group == 0 {
+            peers.inbox.message(frame).is_ok()
+        } else {
+            let group = peers.group(frame.group);
+            group.locate(frame.message.from.0, node);
+            let replica = group
+                .replica()
+                .filter(|replica| replica.id == frame.message.to.0);
+            replica.is_some_and(|replica| replica.inbox.message(frame).is_ok())
+        };
+        if !delivered {
             peers.metrics.dropped.count_name(kind);
         }
     }
@@ -311,12 +337,12 @@ mod tests {
         for bit in 0..whole.len() * 8 {
             let mut command = whole.clone();
             command[bit / 8] ^= 1 << (bit % 8);
-            receiver.deliver(&rig.peers, append(command));
+            receiver.deliver(&rig.peers, 2, append(command));
         }
         let flips = whole.len() as u64 * 8;
         assert_eq!(rig.peers.metrics.damaged.load(Relaxed), flips);
         assert!(receiver.damage_logged);
-        receiver.deliver(&rig.peers, append(whole));
+        receiver.deliver(&rig.peers, 2, append(whole));
         let came = rig.inbox.take().urgent;
         assert_eq!(came.len(), 1, "the whole one only");
     }

@@ -33,8 +33,8 @@ const ANSWERS: usize = 16;
 /// Frames that wait behind the messages to a peer.
 pub(super) type Bulk = VecDeque<Vec<u8>>;
 
-/// Streams under way, by peer.
-pub(super) type Streams = BTreeMap<u64, Stream>;
+/// Streams under way, by group and peer.
+pub(super) type Streams = BTreeMap<(u32, u64), Stream>;
 
 /// A stream under way. When this is dropped, the stream ends without a report.
 pub(super) struct Stream {
@@ -52,6 +52,9 @@ impl Drop for Stream {
 /// A snapshot that is being sent, and its receiver.
 #[derive(Clone)]
 struct Transfer {
+    group: u32,
+    member: NodeId,
+    /// The node of that member.
     to: u64,
     lane: Lane,
     meta: SnapshotMeta,
@@ -75,29 +78,43 @@ enum SourceError {
 impl Peers {
     /// Sends a snapshot to a peer, and ends an earlier stream to it. Its file has one of these
     /// paths. The loop receives a report at the end.
-    pub fn stream(self: &Arc<Self>, to: u64, lane: Lane, meta: SnapshotMeta, paths: [PathBuf; 2]) {
+    pub fn stream(
+        self: &Arc<Self>,
+        group: u32,
+        member: NodeId,
+        lane: Lane,
+        meta: SnapshotMeta,
+        paths: [PathBuf; 2],
+    ) {
         let Some(runtime) = self.dialers().runtime.clone() else {
             return;
         };
         let (answers, received) = channel(ANSWERS);
-        let (peers, transfer) = (Arc::clone(self), Transfer { to, lane, meta });
+        let (peers, to) = (Arc::clone(self), self.node_of(group, member));
+        let transfer = Transfer {
+            group,
+            member,
+            to,
+            lane,
+            meta,
+        };
         let task = runtime.spawn(async move { peers.send_all(transfer, paths, received).await });
         let stream = Stream {
             lane,
             answers,
             task,
         };
-        self.streams().insert(to, stream);
+        self.streams().insert((group, to), stream);
     }
 
-    /// Ends all streams, because this node no longer leads.
-    pub fn end_streams(&self) {
-        self.streams().clear();
+    /// Ends the streams of a group that this node no longer leads.
+    pub fn end_streams(&self, group: u32) {
+        self.streams().retain(|(of, _), _| *of != group);
     }
 
     /// Passes the answer of a peer, which says how much it has, to the stream.
     pub(super) fn got(&self, from: u64, got: Got) {
-        if let Some(stream) = self.streams().get(&from)
+        if let Some(stream) = self.streams().get(&(got.group, from))
             && stream.lane == got.lane
         {
             // If the queue of the stream is full, the peer will repeat this.
@@ -133,7 +150,12 @@ impl Peers {
         received: Receiver<Got>,
     ) {
         let (to, lane, last) = (transfer.to, transfer.lane, transfer.meta.last);
-        let meta = transfer.meta.clone();
+        let (group, member, meta) = (transfer.group, transfer.member, transfer.meta.clone());
+        let link = self.find(to);
+        let _turn = match &link {
+            Some(link) => Some(link.sending.lock().await),
+            None => None,
+        };
         let opened = spawn_blocking(move || Source::open(&paths, &meta)).await;
         let opened = opened.unwrap_or_else(|error| Err(SourceError::Damaged(error.to_string())));
         let damaged = matches!(opened, Err(SourceError::Damaged(_)));
@@ -154,12 +176,17 @@ impl Peers {
                 Streamed::Failed
             }
         };
-        self.inbox.urgent(Urgent::Streamed {
-            to: NodeId(to),
+        let report = Urgent::Streamed {
+            to: member,
             lane,
             outcome,
             damaged,
-        });
+        };
+        if group == 0 {
+            self.inbox.urgent(report);
+        } else if let Some(replica) = self.group(group).replica() {
+            replica.inbox.urgent(report);
+        }
     }
 
     /// Sends what the peer lacks, chunk by chunk.
@@ -285,7 +312,7 @@ impl Source {
         let read = spawn_blocking(move || source.read(offset, length, total)).await;
         let read = read.map_err(|error| error.to_string())?;
         Ok(Chunk {
-            group: 0,
+            group: transfer.group,
             lane: transfer.lane,
             meta: transfer.meta.clone(),
             offset,

@@ -286,7 +286,12 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
             peers.dropped(&outgoing, "it waited too long to be useful");
             continue;
         }
-        match frame::encode(0, outgoing.serial, peers.hello.boot, &outgoing.message) {
+        match frame::encode(
+            outgoing.group,
+            outgoing.serial,
+            peers.hello.boot,
+            &outgoing.message,
+        ) {
             Ok(bytes) => {
                 let sent = socket.feed(Ws::binary(bytes)).await;
                 sent.map_err(|error| End::Lost(error.to_string()))?;
@@ -294,7 +299,8 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
             Err(error) => peers.dropped(&outgoing, &error.to_string()),
         }
     }
-    if let Some(bytes) = bulk {
+    let leaders = link.queue().leaders.take();
+    for bytes in leaders.into_iter().chain(bulk) {
         let sent = socket.feed(Ws::binary(bytes)).await;
         sent.map_err(|error| End::Lost(error.to_string()))?;
     }

@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 /// A message that waits to be sent.
 #[derive(Debug)]
 pub struct Outgoing {
+    /// Its group.
+    pub group: u32,
     /// The number that this node has given it.
     pub serial: u64,
     /// The message.
@@ -22,9 +24,10 @@ pub struct Outgoing {
 impl Outgoing {
     /// A message that is queued now.
     #[must_use]
-    pub fn new(serial: u64, message: Message) -> Outgoing {
+    pub fn new(group: u32, serial: u64, message: Message) -> Outgoing {
         let bytes = message_bytes(&message);
         Outgoing {
+            group,
             serial,
             message,
             queued: Instant::now(),
@@ -43,6 +46,8 @@ impl Outgoing {
 /// its echo would make the leader believe that earlier appends were lost.
 #[derive(Debug, Default)]
 pub struct Queue {
+    /// The frame with the ranges that this node leads.
+    pub leaders: Option<Vec<u8>>,
     appends: VecDeque<Outgoing>,
     others: VecDeque<Outgoing>,
     bytes: u64,
@@ -84,6 +89,7 @@ impl Queue {
 
     /// Takes everything.
     pub fn clear(&mut self) -> Vec<Outgoing> {
+        self.leaders = None;
         self.take(usize::MAX)
     }
 }
@@ -127,7 +133,11 @@ mod tests {
             .into_iter()
             .enumerate()
         {
-            assert!(queue.push(Outgoing::new(serial as u64, message)).is_empty());
+            assert!(
+                queue
+                    .push(Outgoing::new(0, serial as u64, message))
+                    .is_empty()
+            );
         }
         let mut serials =
             |count| -> Vec<u64> { queue.take(count).iter().map(|o| o.serial).collect() };
@@ -140,15 +150,15 @@ mod tests {
     fn the_oldest_append_is_dropped_first() {
         let mut queue = Queue::default();
         let vote = message(Body::VoteReply { granted: true });
-        assert!(queue.push(Outgoing::new(1, vote)).is_empty());
+        assert!(queue.push(Outgoing::new(0, 1, vote)).is_empty());
         for serial in 2..=PEER_QUEUE_MESSAGES as u64 {
-            assert!(queue.push(Outgoing::new(serial, append(10))).is_empty());
+            assert!(queue.push(Outgoing::new(0, serial, append(10))).is_empty());
         }
-        let gone = queue.push(Outgoing::new(1_000, append(10)));
+        let gone = queue.push(Outgoing::new(0, 1_000, append(10)));
         assert_eq!(gone.iter().map(|o| o.serial).collect::<Vec<_>>(), [2]);
         // A large one displaces all appends and, last of all, the vote.
         let size = usize::try_from(PEER_QUEUE_BYTES).expect("fits") - 100;
-        let gone = queue.push(Outgoing::new(1_001, append(size)));
+        let gone = queue.push(Outgoing::new(0, 1_001, append(size)));
         assert_eq!(gone.len(), PEER_QUEUE_MESSAGES);
         assert_eq!(gone.last().map(|o| o.serial), Some(1));
         assert_eq!(

@@ -43,7 +43,11 @@ impl Pages {
 }
 
 /// `GET /v1/observe`.
-pub async fn observe(State(pages): State<Pages>, upgrade: Upgrade) -> Response {
+pub async fn observe(
+    State(pages): State<Pages>,
+    axum::extract::RawQuery(query): axum::extract::RawQuery,
+    upgrade: Upgrade,
+) -> Response {
     let upgrade = match websocket::open(upgrade) {
         Ok(upgrade) => upgrade,
         Err(trouble) => return trouble.into_response(),
@@ -56,10 +60,25 @@ pub async fn observe(State(pages): State<Pages>, upgrade: Upgrade) -> Response {
         .max_message_size(INCOMING_BYTES)
         .max_frame_size(INCOMING_BYTES);
     upgrade.on_upgrade(async move |mut socket| {
-        let end = serve(&pages.board, &mut socket).await;
+        let end = match query.filter(|query| query.contains("range=")) {
+            None => serve(&pages.board, &mut socket).await,
+            Some(query) => serve_range(&pages.board, &query, &mut socket).await,
+        };
         hang_up(&mut socket, end).await;
         drop(place);
     })
+}
+
+/// Passes on the stream of a range's replica.
+async fn serve_range(board: &Board, query: &str, socket: &mut WebSocket) -> Option<(u16, String)> {
+    let Some(mut theirs) = super::relay::dial_range(board, query).await else {
+        return Some((
+            websocket::TRY_AGAIN,
+            "that replica cannot be reached".to_string(),
+        ));
+    };
+    let (code, why) = crate::api::relay::pass_on(&mut theirs, socket).await?;
+    Some((code, why.to_string()))
 }
 
 /// Sends items until the stream ends; returns the reason, unless the page has left.

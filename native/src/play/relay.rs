@@ -73,11 +73,22 @@ async fn until_up(fleet: &Fleet, node: u64, changes: &mut watch::Receiver<u64>) 
 }
 
 async fn connect(board: &Board, node: u64) -> Option<Stream> {
-    let port = board.fleet().port(node)?;
     let after = board.position(node);
     let query = after.map_or_else(String::new, |(boot, number)| {
         format!("?boot={boot}&after={number}")
     });
+    dial(board, node, &query).await
+}
+
+/// Opens the stream of a range at a node that runs, which relays it if it has to.
+pub async fn dial_range(board: &Board, query: &str) -> Option<Stream> {
+    let is_up = |node: &u64| matches!(board.fleet().condition(*node), Some((NodeCondition::Up, _)));
+    let node = board.fleet().ids().into_iter().find(is_up)?;
+    dial(board, node, &format!("?{query}")).await
+}
+
+async fn dial(board: &Board, node: u64, query: &str) -> Option<Stream> {
+    let port = board.fleet().port(node)?;
     let url = format!("ws://127.0.0.1:{port}/v1/observe{query}");
     let mut request = url.into_client_request().ok()?;
     crate::access::supervisor::sign(request.headers_mut());

@@ -45,6 +45,7 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
         .route("/v1/leases", any(forward))
         .route("/v1/kv/", any(forward))
         .route("/v1/openapi.json", any(forward))
+        .route("/v1/ranges", get(ranges).post(forward))
         .route("/readyz", get(forward))
         .route("/v1/backup", get(forward_long));
     for path in ["/v1/kv", "/v1/leases", "/v1/sessions", "/v1/cluster"] {
@@ -114,6 +115,12 @@ async fn enter(State(entrance): State<Arc<Entrance>>, request: Request, next: Ne
         return Trouble::later("overloaded", why).into_response();
     };
     next.run(request).await
+}
+
+/// The page shows the map without a password, as it shows the nodes.
+async fn ranges(to: State<Forwarder>, mut request: Request) -> Response {
+    crate::access::supervisor::sign(request.headers_mut());
+    forward(to, request).await
 }
 
 /// The supervisor has no metrics; each node has its own.

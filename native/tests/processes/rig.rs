@@ -37,7 +37,10 @@ pub struct Fleet {
     pub behind: BTreeMap<u64, String>,
     /// How many files each of them may open, as `ulimit` takes it, where that is less than usual.
     pub files: Option<String>,
-    flags: Vec<String>,
+    /// Further flags of the nodes that are started from now on.
+    pub flags: Vec<String>,
+    /// Nodes that have left for good.
+    pub gone: Vec<u64>,
     /// Keeps connections open.
     pub client: Client,
 }
@@ -64,6 +67,7 @@ impl Fleet {
             programs: BTreeMap::new(),
             behind: BTreeMap::new(),
             files: None,
+            gone: Vec::new(),
             flags: flags.iter().map(ToString::to_string).collect(),
             client: Client::default(),
             ports,
@@ -81,7 +85,9 @@ impl Fleet {
     }
 
     pub fn ids(&self) -> Vec<u64> {
-        (1..=self.ports.len() as u64).collect()
+        (1..=self.ports.len() as u64)
+            .filter(|id| !self.gone.contains(id))
+            .collect()
     }
 
     /// What a node runs.

@@ -14,7 +14,7 @@ pub const MAX_CHUNK_BYTES: usize = 256 << 10;
 /// A piece of a snapshot. An empty one asks how much is there already.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chunk {
-    /// Raft group; 0 today.
+    /// Raft group.
     pub group: u32,
     /// The session it is sent in.
     pub lane: Lane,
@@ -29,7 +29,7 @@ pub struct Chunk {
 /// How much of a snapshot its receiver has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Got {
-    /// Raft group; 0 today.
+    /// Raft group.
     pub group: u32,
     /// The session of the piece that is answered.
     pub lane: Lane,

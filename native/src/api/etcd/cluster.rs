@@ -151,6 +151,9 @@ fn described(call: &Call, members: Vec<MemberStatus>) -> Vec<pb::Member> {
             is_learner: kind == "learner" && !member.promote,
             client_ur_ls: if member.has_started() {
                 or_own(member.client_urls)
+                    .into_iter()
+                    .map(|url| call.client_url(url))
+                    .collect()
             } else {
                 Vec::new()
             },

@@ -44,11 +44,17 @@ pub async fn serve(
     upgrade: Upgrade,
     request: Request<Body>,
 ) -> Response<Body> {
-    let Some((path, method)) = find(request.uri().path()) else {
+    let whole = request.uri().path();
+    let (range, rest) = super::range::split(whole).unwrap_or(("", whole));
+    let Some((path, method)) = find(rest) else {
         return (StatusCode::NOT_FOUND, "Not Found\n").into_response();
     };
-    let head = head(path, request.headers());
-    let call = Call::new(server, head, None);
+    let mut head = head(path, request.headers());
+    if !range.is_empty() {
+        head.range = range.to_string().into();
+    }
+    let remote = request.extensions().get::<Arc<crate::tls::Remote>>();
+    let call = Call::new(server, head, None).at_port(remote.map_or(0, |remote| remote.port));
     if let Ok(upgrade) = upgrade {
         let upgrade = upgrade
             .protocols(["Bearer"])
@@ -121,6 +127,8 @@ fn head(path: &'static str, headers: &HeaderMap) -> Head {
     let token = get("authorization").or_else(of_socket).unwrap_or_default();
     Head {
         path: path.into(),
+        range: Bytes::copy_from_slice(get(raftwerk_wire::ranges::HEADER_RANGE).unwrap_or_default()),
+        forwarded: false,
         token: Bytes::copy_from_slice(token.trim_ascii()),
         needs_leader: get("grpc-metadata-hasleader") == Some(b"true"),
     }

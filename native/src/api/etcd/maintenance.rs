@@ -40,7 +40,11 @@ pub async fn status(call: Call, _: pb::StatusRequest) -> Result<pb::StatusRespon
         version: call.server.etcd_version.clone(),
         db_size: size,
         db_size_in_use: size,
-        leader: status.leader.unwrap_or(0),
+        leader: status.leader.map_or(0, |id| {
+            call.server
+                .peers
+                .node_of(call.server.group(), raftwerk_core::NodeId(id))
+        }),
         raft_index: status.commit,
         raft_term: status.term,
         raft_applied_index: status.applied,
@@ -124,7 +128,9 @@ pub async fn hash_kv(call: Call, request: pb::HashKvRequest) -> Result<pb::HashK
             header: call.header(newest),
             hash: store
                 .records(revision)
-                .fold(crc32c::crc32c(b"key"), add_record),
+                .fold(crc32c::crc32c(b"key"), |hash, (position, change)| {
+                    add_record(hash, position, change)
+                }),
             compact_revision: compacted.map_or(-1, u64::cast_signed),
         })
     })
@@ -145,7 +151,7 @@ async fn hashing<T: Send + 'static>(
 }
 
 /// Continues a hash with the bytes that etcd stores for a change.
-fn add_record(hash: u32, (position, change): (u64, Change)) -> u32 {
+fn add_record(hash: u32, position: u64, change: Change) -> u32 {
     let (revision, position) = (change.revision().to_be_bytes(), position.to_be_bytes());
     let (tombstone, item) = match change {
         Change::Put(item) => ("", responses::key_value(item)),

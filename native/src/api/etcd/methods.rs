@@ -125,13 +125,17 @@ pub fn run(call: Call, requests: Messages) -> Messages {
         refuse(BUSY)
     } else if call.at_learner() && !AT_LEARNERS.iter().any(|name| method.path.ends_with(name)) {
         refuse(LEARNER)
-    } else if call.head.needs_leader && !call.has_leader() {
+    } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         refuse(NO_LEADER)
-    } else if call.server.peers.settings.may_need_users() {
+    } else if call.server.peers.settings.may_need_users() || call.names_range() {
         let admitted = async move {
-            auth::admit(call)
-                .await
-                .map(|call| (method.run)(call, requests))
+            let has_users = call.server.peers.settings.may_need_users();
+            let call = if has_users {
+                auth::admit(call).await?
+            } else {
+                call
+            };
+            call.in_range(method.path, method.run, requests).await
         };
         stream::once(admitted).try_flatten().boxed()
     } else {
@@ -215,7 +219,7 @@ where
 }
 
 /// Ends a long call when its client should go to another node.
-fn interruptible(call: Call, mut responses: Messages) -> Messages {
+pub fn interruptible(call: Call, mut responses: Messages) -> Messages {
     let mut end = Box::pin(async move {
         tokio::select! {
             () = closed(&call.server) => STOPPED,

@@ -29,6 +29,15 @@ impl Profile {
     pub fn new(options: &NodeOptions, own: &PeerUrl) -> Profile {
         let reachable = |url: &ListenUrl| match (url.address.ip(), url.address.port()) {
             (_, 0) => None,
+            (_, port)
+                if options
+                    .placement
+                    .etcd_range
+                    .iter()
+                    .any(|(at, _)| *at == port) =>
+            {
+                None
+            }
             (ip, _) if ip.is_loopback() && !options.listen.ip().is_loopback() => None,
             (ip, port) if ip.is_unspecified() => {
                 let scheme = if url.tls { "https" } else { "http" };

@@ -37,20 +37,28 @@ struct Stream {
     watcher: Watcher,
     until: Until,
     caller: Caller,
+    /// Its keys were routed to `main`, and a new range may take some of them.
+    is_routed: bool,
     /// A part of an event was sent.
     inside_event: bool,
     ended: bool,
 }
 
 /// The events of a watch. The first one gives the client an id from which it can resume.
-pub fn body(server: Arc<Server>, watcher: Watcher, until: Until, caller: Caller) -> Body {
+pub fn body(
+    server: Arc<Server>,
+    watcher: Watcher,
+    until: Until,
+    call: &crate::api::ApiCall,
+) -> Body {
     let first = progress(watcher.progress());
     let stream = Stream {
         ended: matches!(until, Until::Revision(last) if watcher.progress() >= last),
         server,
         watcher,
         until,
-        caller,
+        caller: call.caller.clone(),
+        is_routed: !call.names_range(),
         inside_event: false,
     };
     Body::from_stream(iter([Ok(first)]).chain(try_unfold(stream, Stream::advance)))
@@ -75,7 +83,7 @@ impl Stream {
             Err(why) if self.inside_event => return Err(io::Error::other(why.kind())),
             Err(why) => {
                 self.ended = true;
-                format!("event: end\ndata: {}\n\n", why.json()).into()
+                end(&why)
             }
         };
         Ok(Some((piece, self)))
@@ -96,6 +104,9 @@ impl Stream {
             self.watcher.try_next().map_err(compacted)?
         };
         let keys = self.watcher.keys();
+        if self.is_routed && self.server.check_claims(|| vec![keys.clone()]).is_err() {
+            return Err(crate::api::ranges::old_map());
+        }
         self.server
             .authorize(&self.caller, |rights| rights.keys(Right::Read, keys))?;
         Ok(match update {
@@ -152,6 +163,11 @@ fn head(revision: u64) -> String {
 
 /// An event after its last change.
 const TAIL: &str = "]}\n\n";
+
+/// The last event of a stream that ends for a reason.
+pub fn end(why: &Trouble) -> Bytes {
+    format!("event: end\ndata: {}\n\n", why.json()).into()
+}
 
 fn progress(revision: u64) -> Bytes {
     format!("event: progress\n{}{TAIL}", head(revision)).into()

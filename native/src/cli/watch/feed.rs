@@ -7,7 +7,7 @@ use crate::client::events::{EventReader, WatchEvent};
 use crate::client::stream::ResponseStream;
 use crate::limits::WATCH_SILENCE;
 use raftwerk_wire::client::HEADER_REVISION;
-use raftwerk_wire::watch::WatchUpdate;
+use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT, WatchUpdate};
 use tokio::time::sleep;
 
 /// The revisions of a watch, each once and in order.
@@ -19,6 +19,8 @@ pub struct Feed<'a> {
     from: u64,
     /// The revision of the store when the watch was first opened.
     opened_at: Option<u64>,
+    /// In a watch over ranges: the id of the last event, and whether that ended the past.
+    covered: Option<(String, bool)>,
     stream: Option<(ResponseStream, EventReader)>,
     /// The unread events of one piece of the stream.
     events: std::vec::IntoIter<WatchEvent>,
@@ -32,6 +34,7 @@ impl<'a> Feed<'a> {
             query,
             from,
             opened_at: None,
+            covered: None,
             stream: None,
             events: Vec::new().into_iter(),
         }
@@ -39,7 +42,10 @@ impl<'a> Feed<'a> {
 
     /// Whether everything was returned that had happened when the watch began.
     pub fn has_caught_up(&self) -> bool {
-        self.opened_at.is_some_and(|revision| self.from > revision)
+        match &self.covered {
+            Some((_, is_last)) => *is_last,
+            None => self.opened_at.is_some_and(|revision| self.from > revision),
+        }
     }
 
     /// The next revision. It has no changes if it only reports progress.
@@ -52,6 +58,10 @@ impl<'a> Feed<'a> {
                 // If the reason for an end lasts, the next request is refused with it.
                 if let WatchEvent::Update(update) = event {
                     self.from = update.revision.saturating_add(1);
+                    self.covered = update
+                        .covered
+                        .clone()
+                        .map(|id| (id, update.range.is_none()));
                     return Ok(update);
                 }
             }
@@ -73,13 +83,28 @@ impl<'a> Feed<'a> {
 
     async fn open(&mut self) -> Result<(), Failure> {
         let path = format!("/v1/watch?{}&from={}", self.query, self.from);
-        let mut stream = self.to.open(&path).await?;
+        let mut to = self.to.clone();
+        // Unlike `from`, an id keeps its meaning when a range takes the keys over.
+        let id = self.covered.clone().map(|(id, _)| id);
+        let id = id.or(self.opened_at.map(|_| (self.from - 1).to_string()));
+        if let Some(id) = id {
+            to.credentials
+                .insert(HEADER_LAST_EVENT, id.parse().map_err(not_understood)?);
+        }
+        let mut stream = to.open(&path).await?;
+        if stream
+            .headers
+            .get("content-type")
+            .is_none_or(|form| form != EVENT_STREAM)
+        {
+            return Err(not_understood("it is not a stream of events"));
+        }
         let revision = stream.headers.get(HEADER_REVISION);
-        let revision = revision.and_then(|text| text.to_str().ok()?.parse().ok());
-        let revision: u64 = revision.ok_or_else(|| not_understood("it has no revision"))?;
-        self.opened_at.get_or_insert(revision);
-        if self.from == 0 {
-            self.from = revision.saturating_add(1);
+        if let Some(revision) = revision.and_then(|text| text.to_str().ok()?.parse::<u64>().ok()) {
+            self.opened_at.get_or_insert(revision);
+            if self.from == 0 {
+                self.from = revision.saturating_add(1);
+            }
         }
         stream.allow_silence(WATCH_SILENCE);
         self.stream = Some((stream, EventReader::default()));

@@ -53,19 +53,31 @@ impl EventLoop {
             .values()
             .any(|waiter| matches!(waiter, Waiter::Write(_)));
         let mut newer = None;
+        let mut settings = self.is_main().then(|| self.parts.peers.settings.get());
         for entry in self.parts.raft.entries(from, to) {
             let bytes = match &entry.body {
                 EntryBody::Command(bytes) => bytes,
-                EntryBody::Membership(members) => {
+                EntryBody::Membership(members) if self.is_main() => {
                     self.parts.peers.note_used(members);
                     continue;
                 }
-                EntryBody::Noop => continue,
+                EntryBody::Noop | EntryBody::Membership(_) => continue,
             };
+            if settings
+                .as_ref()
+                .is_some_and(|now| !now.admit(bytes, &self.store))
+            {
+                self.answers.insert(entry.id.index, None);
+                continue;
+            }
             self.watches.prepare(&self.store, entry.id.index.0, bytes);
             let revision = self.store.revision();
             let answer = self.store.apply(entry.id.index.0, 0, bytes);
             self.watches.note(&self.store);
+            if let (Some(settings), Answer::Compared { .. }) = (&mut settings, &answer) {
+                self.parts.peers.settings.publish(&self.store);
+                *settings = self.parts.peers.settings.get();
+            }
             if self.store.revision() > revision {
                 self.parts.metrics.count_changes(&answer);
             }
@@ -78,10 +90,9 @@ impl EventLoop {
                 break;
             }
             if keep && self.answers.len() < KEPT_ANSWERS {
-                self.answers.insert(entry.id.index, answer);
+                self.answers.insert(entry.id.index, Some(answer));
             }
         }
-        self.parts.peers.settings.publish(&self.store);
         if let Some(newer) = newer {
             return self.end(NodeError::Newer(newer));
         }
@@ -96,7 +107,7 @@ impl EventLoop {
             return self.end_damaged(entry);
         }
         let serial = self.parts.publisher.sent(&message);
-        self.parts.peers.send(serial, message);
+        self.parts.peers.send(self.parts.group, serial, message);
     }
 
     /// Stops the node: an entry in its memory is not what was proposed.
@@ -104,7 +115,7 @@ impl EventLoop {
         self.end(NodeError::Fenced(damage_error(entry)));
     }
 
-    fn end(&mut self, error: NodeError) {
+    pub(super) fn end(&mut self, error: NodeError) {
         self.parts.log.line(error.to_string());
         self.ended = Some(Err(error));
     }

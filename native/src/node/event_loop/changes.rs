@@ -119,21 +119,29 @@ impl EventLoop {
 
     /// The core believes in another leader, or in none.
     pub(super) fn leader(&mut self, term: Term, id: Option<NodeId>) {
-        self.parts.leader.send_replace(Leadership {
+        let (peers, group) = (&self.parts.peers, self.parts.group);
+        let leader = id.map(|id| peers.node_of(group, id));
+        let belief = Leadership {
             term: term.0,
-            leader: id.map(|node| node.0),
-        });
+            leader,
+        };
+        if self.is_main() {
+            self.parts.leader.send_replace(belief);
+        } else {
+            peers.group(group).believe(belief);
+            self.report_due = Time(0);
+        }
         let me = self.parts.raft.view().id();
         self.sent.forget();
         if id.is_some() {
             self.parts.metrics.count_leader(term.0);
         }
         if id != Some(me) {
-            self.parts.peers.end_streams();
+            self.parts.peers.end_streams(group);
         }
         self.parts.log.line(match id {
             Some(id) if id == me => format!("leads in term {term}"),
-            Some(id) => format!("follows node {} in term {term}", id.0),
+            Some(id) => format!("follows node {} in term {term}", peers.node_of(group, id)),
             None => format!("knows no leader in term {term}"),
         });
     }
@@ -148,10 +156,7 @@ impl EventLoop {
             return self.parts.log.line(outside);
         }
         let error = match (why, self.disk_error.take()) {
-            (Fence::Storage, Some(detail)) => NodeError::Disk(format!(
-                "the disk failed, and the node has stopped. Everything it acknowledged is safe. \
-                 Check the disk, then start the node again. The error was: {detail}"
-            )),
+            (Fence::Storage, Some(detail)) => NodeError::disk(&detail),
             (why, _) => NodeError::Fenced(format!(
                 "the node has stopped because it reached a state that must not occur ({why:?}). \
                  Keep its data directory, and report this"

@@ -22,6 +22,9 @@ impl EventLoop {
                 let to = to.map(NodeId).or_else(|| self.successor(now));
                 self.parts.raft.transfer(now, ticket, to)
             }
+            Order::Reconfigure(target) => {
+                self.parts.raft.reconfigure(now, ticket, (**target).clone())
+            }
             Order::Change(change) => {
                 if let MemberChange::Demote { id } | MemberChange::Remove { id } = change {
                     self.parts.raft.call_off(now, ticket, NodeId(*id));
@@ -69,7 +72,8 @@ impl EventLoop {
         let able = view.peers().into_iter().filter(|peer| {
             let alive = peer.heard.is_some_and(|heard| now.since(heard) < limit);
             let votes = members.voters.contains(&peer.id) && !peer.suspect;
-            alive && votes && self.parts.peers.state(peer.id.0).0
+            let node = self.parts.peers.node_of(self.parts.group, peer.id);
+            alive && votes && self.parts.peers.state(node).0
         });
         able.max_by_key(|peer| (peer.matched, Reverse(peer.id)))
             .map(|peer| peer.id)

@@ -37,7 +37,9 @@ impl EventLoop {
             }
             Output::Stream { to, meta, lane } => {
                 let paths = self.parts.snapshots.paths(meta.last);
-                self.parts.peers.stream(to.0, lane, *meta, paths);
+                self.parts
+                    .peers
+                    .stream(self.parts.group, to, lane, *meta, paths);
             }
             Output::Discard { meta } => {
                 self.forget_staged(&meta);
@@ -61,7 +63,10 @@ impl EventLoop {
         let place = staged.iter().position(|(staged, _)| staged == meta);
         let place = place.expect("the core installs only what was staged");
         let (SnapshotMeta { last, .. }, store) = staged.swap_remove(place);
-        self.parts.peers.note_store(&store);
+        if self.is_main() {
+            self.parts.peers.note_store(&store);
+            self.parts.peers.note_missed();
+        }
         let old = std::mem::replace(&mut self.store, store);
         // First, so that the watches do not hold the last copy of the old store.
         self.watches.publish(&self.store);
@@ -69,7 +74,6 @@ impl EventLoop {
         self.parts.snapshots.in_force(last);
         self.parts.applied.reached(last);
         self.parts.metrics.installed.fetch_add(1, Relaxed);
-        self.parts.peers.note_missed();
         self.parts.log.line(format!(
             "installed a snapshot up to {last}, revision {}",
             self.store.revision()

@@ -1,5 +1,6 @@
 //! Stops a node in an order in which every client gets its answer.
 //!
+//! 0. With `--leave`, its replicas move to other nodes, and it is removed.
 //! 1. A leader transfers its leadership (thesis 3.10). Writes that arrive meanwhile go to the next
 //!    leader.
 //! 2. New connections of clients are refused, and requests in progress are finished. The node still
@@ -10,10 +11,11 @@
 
 use super::Node;
 use crate::inbox::answer::{EndedOrder, OrderOutcome};
-use crate::inbox::{Order, Request, Urgent};
+use crate::inbox::{Inbox, Order, Request, Urgent};
 use crate::limits::{LAST_LINES, REQUEST, STOP, TAKE_OVER};
 use crate::logbook::LogThread;
 use crate::stage::Stage;
+use futures_util::future::{join, join_all};
 use raftwerk_core::{NodeId, Outcome, Refusal};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -26,6 +28,9 @@ const PAUSE: Duration = Duration::from_millis(5);
 impl Node {
     /// Stops the node; see the module.
     pub async fn stop(mut self) {
+        if !self.event_loop.is_finished() {
+            self.api.leave(&self.log).await;
+        }
         self.stage.send_replace(Stage::Leaving);
         self.hand_over().await;
         self.stage.send_replace(Stage::Closing);
@@ -40,7 +45,7 @@ impl Node {
             let _ = task.await;
         }
         self.inbox.urgent(Urgent::Stop);
-        match timeout(STOP, &mut self.event_loop).await {
+        match timeout(STOP, join(&mut self.event_loop, &mut self.replicas)).await {
             Ok(_) => {
                 // A client that does not hang up holds on to the node for a moment.
                 self.peers.unlock();
@@ -56,38 +61,47 @@ impl Node {
         let _ = timeout(LAST_LINES, written).await;
     }
 
+    /// Hands over `main` and all ranges at once.
+    async fn hand_over(&self) {
+        let replicas: Vec<_> = self.peers.replicas().collect();
+        let ranges = join_all(replicas.iter().map(|replica| self.transfer(&replica.inbox)));
+        if let (Some(next), _) = join(self.transfer(&self.inbox), ranges).await {
+            self.log
+                .line(format!("transferred leadership to node {next}"));
+        }
+    }
+
     /// Transfers leadership, if this node leads, so that writes pause only for a round of votes and
     /// not for an election timeout. Does not wait if no other node can take over.
-    async fn hand_over(&self) {
+    async fn transfer(&self, inbox: &Inbox) -> Option<u64> {
         let until = Instant::now() + TAKE_OVER;
         while Instant::now() < until && !self.event_loop.is_finished() {
             let (reply, ended) = oneshot::channel();
             let what = Order::Transfer(None);
-            if self.inbox.request(Request::Order { what, reply }).is_err() {
+            if inbox.request(Request::Order { what, reply }).is_err() {
                 sleep(PAUSE).await;
                 continue;
             }
             let ended = tokio::select! {
                 ended = ended => ended,
-                () = self.alone() => return,
+                () = self.alone() => break,
             };
             match ended {
                 Ok(OrderOutcome::Ended(EndedOrder {
                     outcome: Outcome::HandedOver(NodeId(next)),
                     ..
                 })) => {
-                    return self
-                        .log
-                        .line(format!("transferred leadership to node {next}"));
+                    return Some(next);
                 }
                 // That one did not take over, or another transfer is under way.
                 Ok(OrderOutcome::Ended(_) | OrderOutcome::Refused(Refusal::Transferring)) => {
                     sleep(PAUSE).await;
                 }
                 // This node does not lead, or no other node can take over.
-                _ => return,
+                _ => break,
             }
         }
+        None
     }
 
     /// Returns when no other node is connected: all may have been stopped at the same moment.

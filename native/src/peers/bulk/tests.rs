@@ -131,7 +131,7 @@ async fn s7_a_stream_sends_what_is_lacking_and_again_what_is_lost() {
     let rig = rig();
     let (meta, state, paths) = rig.file(500_000);
     let mut there = state[..200_000].to_vec();
-    rig.peers.stream(2, lane(), meta.clone(), paths);
+    rig.peers.stream(0, NodeId(2), lane(), meta.clone(), paths);
     let first = rig.next().await;
     assert_eq!((first.offset, first.bytes.len()), (0, 0), "it asks first");
     assert_eq!((first.lane, &first.meta), (lane(), &meta));
@@ -162,7 +162,7 @@ async fn s7_a_stream_sends_what_is_lacking_and_again_what_is_lost() {
 async fn a_stream_is_given_up_when_its_peer_throws_everything_away() {
     let rig = rig();
     let (meta, _, paths) = rig.file(1_000);
-    rig.peers.stream(2, lane(), meta.clone(), paths);
+    rig.peers.stream(0, NodeId(2), lane(), meta.clone(), paths);
     rig.next().await;
     rig.answer(meta.last, 0, false);
     for _ in 0..=SNAPSHOT_RESTARTS {
@@ -182,17 +182,19 @@ async fn a_damaged_file_is_not_sent() {
     let mut bytes = std::fs::read(&paths[1]).expect("readable");
     bytes[250_000] ^= 1;
     std::fs::write(&paths[1], bytes).expect("writable");
-    rig.peers.stream(2, lane(), meta.clone(), paths.clone());
+    rig.peers
+        .stream(0, NodeId(2), lane(), meta.clone(), paths.clone());
     assert_eq!(rig.end().await, (Streamed::Failed, true));
     let other = SnapshotMeta {
         last: LogId::new(2, 91),
         ..meta
     };
-    rig.peers.stream(2, lane(), other.clone(), paths.clone());
+    rig.peers
+        .stream(0, NodeId(2), lane(), other.clone(), paths.clone());
     assert_eq!(rig.end().await, (Streamed::Failed, true));
     // A file that was removed because there is a newer one is not damage.
     std::fs::remove_file(&paths[1]).expect("it is there");
-    rig.peers.stream(2, lane(), other, paths);
+    rig.peers.stream(0, NodeId(2), lane(), other, paths);
     assert_eq!(rig.end().await, (Streamed::Failed, false));
     assert!(rig.peers.find(2).expect("known").bulk().is_empty());
 }

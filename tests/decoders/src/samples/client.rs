@@ -114,6 +114,7 @@ pub fn bodies() -> Samples {
     };
     let groups = vec![vec![1, 2], vec![3]];
     let page = ListPage {
+        revisions: Vec::new(),
         items: vec![item.clone()],
         more: true,
         next: Some("a-_".to_string()),

@@ -43,6 +43,7 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
     let (server, shown) = (&call.server, Credentials::new(Some(&call.head.token), name));
     // A range may be serializable, and is checked when its store is there.
     if names(&call).1 == "Range"
+        && !call.names_range()
         && !server.peers.settings.is_behind()
         && let Ok(caller) = server.identify(shown.clone(), need).await
     {

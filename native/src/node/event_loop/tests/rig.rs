@@ -1,7 +1,7 @@
 //! A loop with all that it needs, and what is seen of it from outside.
 
 use super::super::*;
-use crate::flusher::LogDisk;
+use crate::flusher::{Flusher, LogDisk};
 use crate::identity::{DataDir, PeerDisks};
 use crate::logbook::LogThread;
 use crate::observe::Observer;
@@ -139,7 +139,13 @@ pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
         raft: Raft::boot(config, durable, clock::now()).expect("good"),
         store: Store::new(),
         inbox: Arc::clone(&inbox),
-        flusher: Flusher::start(log_disk, Arc::clone(&metrics), complete, report),
+        group: 0,
+        flusher: Box::new(Flusher::start(
+            log_disk,
+            Arc::clone(&metrics),
+            complete,
+            report,
+        )),
         snapshots: Snapshots::start(snapshots, hears),
         peers,
         publisher: Publisher::new(Arc::clone(&observer)),

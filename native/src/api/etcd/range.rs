@@ -1,0 +1,70 @@
+//! Chooses the range that a call sees as its whole store: by path, else by header, else by listener.
+
+use super::errors::NO_LEADER;
+use super::{Call, proxy};
+use crate::grpc::{Messages, Status};
+use bytes::Bytes;
+use raftwerk_wire::ranges::MAIN;
+
+/// Methods that are about the cluster, not about a store.
+const OF_MAIN: [&str; 5] = [".Cluster/", ".Auth/", ".Health/", "/Alarm", "/MoveLeader"];
+
+/// Divides `/ranges/NAME/rest` into the name and `/rest`.
+pub fn split(path: &str) -> Option<(&str, &str)> {
+    let rest = path.strip_prefix("/ranges/")?;
+    Some(rest.split_at(rest.find('/')?))
+}
+
+impl Call {
+    /// Enters the range into the head of a call that came in at this port.
+    pub(super) fn at_port(mut self, port: u16) -> Call {
+        let path = self.head.path.clone();
+        if let Some((name, rest)) = str::from_utf8(&path).ok().and_then(split) {
+            self.head.range = path.slice_ref(name.as_bytes());
+            self.head.path = path.slice_ref(rest.as_bytes());
+        }
+        let mut listeners = self.server.placer.options.etcd_range.iter();
+        if self.head.range.is_empty()
+            && let Some((_, name)) = listeners.find(|(at, _)| *at == port)
+        {
+            (self.head.range, self.range_port) = (Bytes::from(name.clone()), Some(port));
+        }
+        self
+    }
+
+    /// Whether it is for another store than that of `main`.
+    pub(super) fn names_range(&self) -> bool {
+        !self.head.range.is_empty() && self.head.range != MAIN
+    }
+
+    /// Runs an admitted call in its range, on this node or another.
+    pub(super) async fn in_range(
+        mut self,
+        path: &str,
+        run: fn(Call, Messages) -> Messages,
+        requests: Messages,
+    ) -> Result<Messages, Status> {
+        if self.names_range() && !OF_MAIN.iter().any(|part| path.contains(part)) {
+            self.server = self
+                .server
+                .named(&self.head.range, self.head.forwarded)
+                .await?;
+            if !self.server.has_store() {
+                return Box::pin(proxy::forward(self, path, requests)).await;
+            }
+            if self.head.needs_leader && !self.has_leader() {
+                return Err(NO_LEADER);
+            }
+        }
+        Ok(run(self, requests))
+    }
+
+    /// Clients replace their endpoints by the URLs of the members, and must stay in their range. So the
+    /// listener of a range names its own port.
+    pub(super) fn client_url(&self, url: String) -> String {
+        match (self.range_port, url.rsplit_once(':')) {
+            (Some(port), Some((host, _))) => format!("{host}:{port}"),
+            _ => url,
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
+
+use super::{aged, fitting, json_bound, merged, path_of};
+use crate::api::forward::ServedBy;
+use crate::api::query::{self, Query, bytes};
+use crate::api::ranges::across;
+use crate::api::txn::refused;
+use crate::api::{Answer, ApiCall, Server, json_in, room, stamped};
+use crate::budget::Part;
+use crate::inbox::{self, answer::QueryResult};
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
+use crate::problem::Trouble;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, Response, StatusCode};
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Keys, Page, Payload, Range};
+use raftwerk_wire::client::ListPage;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+
+/// Encoding a page of this many bytes takes a moment, so it must not block a thread of the runtime.
+const LARGE: usize = 256 << 10;
+
+/// How many large pages are encoded at a time: each takes twice its memory until it is done.
+static WRITERS: Semaphore = Semaphore::const_new(2);
+
+/// The parameters of a list.
+#[derive(Clone)]
+pub struct Listing {
+    path: Option<ReadPath>,
+    prefix: Payload,
+    after: Option<Payload>,
+    past: Option<u64>,
+    pub limit: usize,
+}
+
+impl Listing {
+    /// The keys that are left for this page and those after it.
+    pub fn keys(&self) -> Keys {
+        Keys::prefix(&self.prefix).after(self.after.as_deref())
+    }
+}
+
+/// `GET /v1/kv?prefix=&limit=&next=&revision=`.
+pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let mut call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let names = ["read", "prefix", "after", "next", "limit", "revision"];
+    let query = Query::parse(call.query(), &names)?;
+    let path = path_of(&query)?;
+    let limit = match query.number("limit")? {
+        None => LIST_DEFAULT,
+        Some(0) => return Err(Trouble::bad("bad_parameter", "limit must be at least 1")),
+        Some(limit) => usize::try_from(limit).unwrap_or(LIST_MAX).min(LIST_MAX),
+    };
+    let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
+    let after = after(&query)?;
+    if let Some(after) = query.bytes("next").and(after.as_ref()) {
+        // The leader may run a version that has no cursors.
+        call.target = query::with(&call.target, "after", &bytes::after(after), "next");
+    }
+    let past = query.number("revision")?.filter(|revision| *revision > 0);
+    let listing = Listing {
+        path,
+        prefix,
+        after,
+        past,
+        limit,
+    };
+    let answer = routed(&server, &call, &listing).await;
+    if server.has_newer_map(&call, answer.as_ref().err()).await {
+        return routed(&server, &call, &listing).await;
+    }
+    answer
+}
+
+async fn routed(main: &Arc<Server>, call: &ApiCall, listing: &Listing) -> Answer {
+    let keys = Keys::prefix(&listing.prefix);
+    match &main.parts(call, &keys, listing.path.is_some()).await?[..] {
+        [one, other, ..] if listing.past.is_some() => Err(across(one, other)),
+        parts @ [_, _, ..] => merged::page(main, call, listing, parts).await,
+        _ => {
+            let server = main.route(call, || vec![keys]).await?;
+            server.with_range(page(&server, call, listing).await)
+        }
+    }
+}
+
+/// The page of one group.
+pub async fn page(server: &Server, call: &ApiCall, listing: &Listing) -> Answer {
+    let Listing {
+        path,
+        prefix,
+        after,
+        past,
+        limit,
+    } = listing.clone();
+    let what = match past {
+        None if server.range.is_none() => inbox::Query::List {
+            prefix,
+            after,
+            limit,
+        },
+        _ => inbox::Query::Range(Range {
+            revision: past.unwrap_or(0),
+            limit: limit as u64,
+            ..Range::of(server.visible(call, listing.keys()))
+        }),
+    };
+    let found = match server.read_checked(call, path, what).await? {
+        ServedBy::ThisNode(found) => found,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    let page = match found.result {
+        QueryResult::Page(page) => page,
+        QueryResult::Range(read) => {
+            let read = read.map_err(refused)?;
+            Page {
+                items: read.items,
+                more: read.more,
+                revision: past.unwrap_or(found.revision),
+            }
+        }
+        _ => return Err(Trouble::wrong_result()),
+    };
+    let (bytes, revision) = (json_bound(&page.items), page.revision);
+    let part = room(bytes).await?;
+    let response = if bytes < LARGE {
+        encode_page(part, &page)
+    } else {
+        let _writer = WRITERS.acquire().await;
+        let written = spawn_blocking(move || encode_page(part, &page)).await;
+        written.map_err(|_| Trouble::stopping())?
+    };
+    let response = stamped(response, server.id, found.term, revision);
+    Ok(aged(response, found.age_ms.filter(|_| path.is_none())))
+}
+
+fn encode_page(part: Part, page: &Page) -> Response<Body> {
+    let items = fitting(&page.items, &mut { LIST_BYTES });
+    let more = page.more || items.len() < page.items.len();
+    let last = items.len().checked_sub(1).map(|last| &page.items[last]);
+    let list = ListPage {
+        next: last.filter(|_| more).map(|last| bytes::cursor(&last.key)),
+        items,
+        more,
+        revision: page.revision,
+        revisions: Vec::new(),
+    };
+    json_in(part, StatusCode::OK, &list)
+}
+
+/// The key after which a page begins. If both parameters name one, the later key counts.
+fn after(query: &Query) -> Result<Option<Payload>, Trouble> {
+    let named = query
+        .bytes("after")
+        .map(|text| bytes::key_of(text).into_owned());
+    let cursor = query.bytes("next").map(|cursor| {
+        let why = "next must be the value of \"next\" in the previous page";
+        bytes::last_key(cursor).ok_or_else(|| Trouble::bad("bad_parameter", why))
+    });
+    Ok(named.max(cursor.transpose()?).map(Payload::from))
+}

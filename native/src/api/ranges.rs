@@ -1,0 +1,140 @@
+//! `/v1/ranges`: shows and changes the map. The rules are in `raftwerk_wire::ranges`.
+//!
+//! | file      | is                                                     |
+//! |-----------|--------------------------------------------------------|
+//! | `servers` | a [`Server`] for each range, with or without a replica |
+//! | `routing` | which of them gets a request                           |
+//! | `placer`  | the task that carries out placement and scaling        |
+//! | `leave`   | `--leave`                                              |
+
+mod leave;
+mod placer;
+mod routing;
+mod servers;
+
+pub use placer::Placer;
+pub use routing::{HEADER_ROUTED, across, address, old_map};
+pub use servers::{RangeScope, Servers};
+
+use super::{Answer, ApiCall, Server, json, numbers};
+use crate::limits::{JSON_BODY_BYTES, REQUEST};
+use crate::members::ChangeRequest;
+use crate::problem::Trouble;
+use crate::settings::Settings;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::ranges::{Action, Decision, RangeChange, RangesView};
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// `GET /v1/ranges`.
+pub async fn list(State(server): State<Arc<Server>>) -> Answer {
+    Ok(json(StatusCode::OK, &server.ranges_view().await?))
+}
+
+/// `POST /v1/ranges`.
+pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let change = numbers::read(&call.body).map_err(|error| {
+        let like = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
+        Trouble::bad(
+            "bad_change",
+            format!("this is not a change of ranges: {error}. Example: {like}"),
+        )
+    })?;
+    server.change_ranges(&change).await?;
+    list(State(server)).await
+}
+
+impl Server {
+    async fn change_ranges(&self, change: &RangeChange) -> Result<(), Trouble> {
+        self.change_map(|view| view.request(change)).await.map(drop)
+    }
+
+    /// Makes a decision on the newest map, and enters it there.
+    async fn change_map(
+        &self,
+        decide: impl Fn(&RangesView) -> Result<Option<Decision>, String>,
+    ) -> Result<Option<Decision>, Trouble> {
+        let refused = |why| {
+            Trouble::new(
+                StatusCode::CONFLICT,
+                "not_possible",
+                format!("{why}. Nothing was changed"),
+            )
+        };
+        let until = Instant::now() + REQUEST;
+        while Instant::now() < until {
+            let store = self.store(true).await?;
+            let view = self.ranges_view().await?;
+            let Some(decision) = decide(&view).map_err(refused)? else {
+                return Ok(None);
+            };
+            if let Action::Add(range) = &decision.action
+                && range.hides_keys_of(&store)
+            {
+                let why = "keys exist in that interval, and a range begins empty: back them up, delete them, \
+                           add the range, and restore them";
+                return Err(refused(why.to_string()));
+            }
+            let entered = self.change_settings(|settings: &mut Settings| {
+                let is_current = settings.ranges.generation == view.map.generation;
+                Ok::<_, Trouble>(is_current.then(|| settings.ranges.apply(&decision)))
+            });
+            match entered.await {
+                Ok(Some(())) => return Ok(Some(decision)),
+                Err(trouble) if trouble.kind() != "old_map" => return Err(trouble),
+                _ => {}
+            }
+        }
+        Err(old_map())
+    }
+
+    /// A removed node takes its replicas with it for good, so two removals could destroy a majority.
+    pub(super) fn check_removal(&self, wish: &ChangeRequest) -> Result<(), Trouble> {
+        let (MemberChange::Remove { id } | MemberChange::Replace { id, .. }) = wish.change else {
+            return Ok(());
+        };
+        if wish.force || self.settings().ranges.held_by(id).next().is_none() {
+            return Ok(());
+        }
+        let why = format!(
+            "node {id} holds replicas of ranges. Nothing was changed; run `raftwerk drain {id}` first"
+        );
+        Err(Trouble::new(StatusCode::CONFLICT, "not_possible", why))
+    }
+
+    /// The gauges about ranges, if there are any.
+    pub(super) fn range_metrics(&self) -> String {
+        let (settings, id) = (self.settings(), self.id);
+        let ranges = &settings.ranges.ranges;
+        let gauges = [
+            ("ranges", "Ranges of the cluster.", ranges.len()),
+            (
+                "ranges_led",
+                "Ranges whose leader was heard lately.",
+                self.peers.reports().len(),
+            ),
+            (
+                "ranges_moving",
+                "Ranges that are moving.",
+                ranges.iter().filter(|range| range.moving > 0).count(),
+            ),
+            (
+                "replicas",
+                "Replicas of ranges on this node.",
+                self.peers.replicas().count(),
+            ),
+        ];
+        let text = gauges.map(|(name, help, value)| {
+            format!("# HELP raftwerk_{name} {help}\n# TYPE raftwerk_{name} gauge\nraftwerk_{name}{{node=\"{id}\"}} {value}\n")
+        });
+        if ranges.is_empty() {
+            String::new()
+        } else {
+            text.concat()
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Carries out placement and scaling. Every node watches the health of the others, keeps its own label
+//! true, and steers the ranges that it leads; the leader of `main` also decides. Whatever fails is tried
+//! again in the next round.
+
+use crate::api::Server;
+use crate::clock;
+use crate::inbox::{Order, Request};
+use crate::limits::{RANGE_REPORTS, TAKE_OVER};
+use crate::logbook::Logbook;
+use crate::options::placement::PlacementOptions;
+use crate::options::{NodeOptions, ValidOptions};
+use crate::problem::Trouble;
+use raftwerk_wire::ranges::{
+    Action, HealthTracker, NodeLabel, NodeState, REPLICAS, RangeChange, RangeMap, RangesView, Step,
+};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+
+/// The flags and the memory of placement.
+pub struct Placer {
+    pub options: PlacementOptions,
+    /// This node is about to leave.
+    pub(super) leaving: AtomicBool,
+    unseen: HealthTracker,
+    health: Mutex<BTreeMap<u64, HealthTracker>>,
+}
+
+impl Placer {
+    pub fn new(options: &NodeOptions, checked: &ValidOptions) -> Placer {
+        let policy = options.policy(REPLICAS as u64, &checked.config.timing);
+        Placer {
+            options: options.placement.clone(),
+            leaving: AtomicBool::new(false),
+            unseen: HealthTracker::new(policy.stable_after, policy.dead_after),
+            health: Mutex::default(),
+        }
+    }
+
+    /// The size below which the cluster does not shrink, if it scales by itself.
+    pub fn floor(&self) -> Option<usize> {
+        self.options.expect.map(usize::from)
+    }
+
+    fn health(&self) -> MutexGuard<'_, BTreeMap<u64, HealthTracker>> {
+        self.health.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Server {
+    /// The cluster as this node sees it. Each look also counts for the health of the nodes.
+    pub(super) async fn ranges_view(&self) -> Result<RangesView, Trouble> {
+        // The map first: a node in it that is not a member afterwards was really removed.
+        let map = self.settings().ranges.clone();
+        let status = self.status_with_members().await?;
+        let (mut trackers, now) = (self.placer.health(), clock::now());
+        trackers.retain(|id, _| status.members.iter().any(|member| member.id == *id));
+        let nodes = status.members.iter().map(|member| NodeState {
+            id: member.id,
+            voter: member.kind == "voter",
+            health: trackers
+                .entry(member.id)
+                .or_insert(self.placer.unseen)
+                .look(now, member.connected),
+        });
+        Ok(RangesView {
+            map,
+            leader: status.leader,
+            nodes: nodes.collect(),
+            reports: self.peers.reports(),
+        })
+    }
+
+    /// Runs as long as the node does.
+    pub(in crate::api) async fn keep_placement(&self, log: &Logbook) {
+        let options = &self.placer.options;
+        if options.expect.is_none() && options.zone.is_none() && options.ranges.is_empty() {
+            let mut changes = self.peers.settings.changes();
+            let _ = changes
+                .wait_for(|settings| !settings.ranges.is_unused())
+                .await;
+            // Looks from time to time say nothing about the time between them.
+            self.placer.health().clear();
+        }
+        // Apart, since a change of members may wait for seconds.
+        let steer = async {
+            let mut waiting = BTreeMap::new();
+            loop {
+                let _ = self.steer(&mut waiting).await;
+                sleep(RANGE_REPORTS).await;
+            }
+        };
+        let decide = async {
+            let mut missing = options.ranges.clone();
+            loop {
+                let _ = self.keep_label().await;
+                if self.leader.borrow().leader == Some(self.id) {
+                    let _ = self.add_ranges(&mut missing, log).await;
+                    let _ = self.decide(log).await;
+                }
+                sleep(RANGE_REPORTS).await;
+            }
+        };
+        futures_util::future::join(steer, decide).await;
+    }
+
+    /// Gives the ranges that this node leads their next steps. `waiting` says since when each has wanted to
+    /// return to its preferred leader.
+    async fn steer(&self, waiting: &mut BTreeMap<u32, Instant>) -> Result<(), Trouble> {
+        let (view, before) = (self.ranges_view().await?, std::mem::take(waiting));
+        let mut orders = Vec::new();
+        for report in &view.reports {
+            let own = self
+                .peers
+                .group(report.group)
+                .replica()
+                .filter(|own| own.id == report.replica);
+            let (Some(own), Some(step)) = (own, view.next_step(report)) else {
+                continue;
+            };
+            // The preferred leader may have handed over because it is stopping.
+            if view
+                .map
+                .group(report.group)
+                .is_some_and(|range| range.moving == 0)
+            {
+                let since = before
+                    .get(&report.group)
+                    .copied()
+                    .unwrap_or_else(Instant::now);
+                if since.elapsed() < TAKE_OVER {
+                    waiting.insert(report.group, since);
+                    continue;
+                }
+            }
+            orders.push((
+                own,
+                match step {
+                    Step::Reconfigure(members) => Order::Reconfigure(Box::new(members)),
+                    Step::Transfer(to) => Order::Transfer(Some(to)),
+                },
+            ));
+        }
+        if !orders.is_empty() {
+            self.refresh_settings(true).await?;
+        }
+        if self.settings().ranges.generation == view.map.generation {
+            for (own, what) in orders {
+                // The next report shows the outcome.
+                let _ = own.inbox.request(Request::Order {
+                    what,
+                    reply: oneshot::channel().0,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    async fn keep_label(&self) -> Result<(), Trouble> {
+        let wanted = |map: &RangeMap| {
+            let old = map.label(self.id);
+            let zone = self.placer.options.zone.clone().unwrap_or_default();
+            let new = NodeLabel {
+                zone,
+                leaving: old.leaving && self.placer.leaving.load(SeqCst),
+                ..old
+            };
+            (new != old).then_some(new)
+        };
+        if wanted(&self.settings().ranges).is_some() {
+            let decision = |label: NodeLabel| raftwerk_wire::ranges::Decision {
+                reason: match label.zone.as_str() {
+                    "" => format!("Node {} has started again.", self.id),
+                    zone => format!("Node {} has started in zone {zone}.", self.id),
+                },
+                action: Action::Label(label),
+            };
+            self.change_map(|view| Ok(wanted(&view.map).map(decision)))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Adds those of `--ranges`.
+    async fn add_ranges(
+        &self,
+        missing: &mut Vec<RangeChange>,
+        log: &Logbook,
+    ) -> Result<(), Trouble> {
+        while let Some(range) = missing.first() {
+            match self.change_ranges(range).await {
+                Err(why) if why.kind() == "not_possible" => {
+                    log.line(format!("WARNING: --ranges: {}", why.problem().detail))
+                }
+                added => added?,
+            }
+            missing.remove(0);
+        }
+        Ok(())
+    }
+
+    async fn decide(&self, log: &Logbook) -> Result<(), Trouble> {
+        let floor = self.placer.floor();
+        if self.ranges_view().await?.decide(floor).is_none() {
+            return Ok(());
+        }
+        self.refresh_settings(true).await?;
+        let Some(decision) = self.ranges_view().await?.decide(floor) else {
+            return Ok(());
+        };
+        let done = match &decision.action {
+            Action::Members(change) => Some(self.change_members(change.clone()).await.is_ok()),
+            Action::HandOver(to) => Some(self.transfer_to(*to).await.is_ok()),
+            _ => None,
+        };
+        let entered = self.change_map(|view| {
+            Ok(match done {
+                Some(true) => Some(decision.clone()),
+                // A change of `main` that keeps failing must not hold up the ranges.
+                Some(false) => view.place(),
+                None => view.decide(floor).filter(|again| *again == decision),
+            })
+        });
+        if let Some(decision) = entered.await? {
+            log.line(decision.reason);
+        }
+        Ok(())
+    }
+}

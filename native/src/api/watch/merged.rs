@@ -1,0 +1,211 @@
+//! A watch over ranges: the watches of their groups in one stream, each in the order of its revisions.
+//!
+//! The id of an event lists how far each group is covered. A group that the id of a resumed watch lacks is
+//! newer than that id, so it is watched from its beginning. When a replica moves or its node stops, the
+//! watch of that group continues at another one.
+
+use super::{PARAMETERS, follows, stream::end};
+use crate::api::query::Query;
+use crate::api::ranges::{across, old_map};
+use crate::api::{Answer, ApiCall, Server, closed};
+use crate::client::events::{EventReader, WatchEvent};
+use crate::limits::{AGAIN, REQUEST};
+use crate::problem::Trouble;
+use axum::body::{Body, BodyDataStream, Bytes};
+use axum::http::header;
+use axum::response::IntoResponse;
+use futures_util::future::try_join_all;
+use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
+use raftwerk_kv::Keys;
+use raftwerk_wire::ranges::MAIN;
+use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT, WatchUpdate};
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+use std::sync::Arc;
+use tokio::time::{Instant, sleep};
+
+/// The last revision of each group that the client has.
+type Covered = BTreeMap<String, u64>;
+
+/// The watch of one group.
+struct Part {
+    main: Arc<Server>,
+    call: ApiCall,
+    name: String,
+    follows: bool,
+    stream: Option<(BodyDataStream, EventReader)>,
+    events: VecDeque<WatchEvent>,
+}
+
+struct Merged {
+    main: Arc<Server>,
+    keys: Keys,
+    parts: SelectAll<BoxStream<'static, Result<WatchUpdate, Trouble>>>,
+    covered: Covered,
+}
+
+/// Opens the watches of these groups.
+pub async fn open(main: Arc<Server>, call: ApiCall, keys: Keys, mut names: Vec<String>) -> Answer {
+    let query = Query::parse(call.query(), &PARAMETERS)?;
+    let resumed = call.headers.get(HEADER_LAST_EVENT).map(|id| {
+        let why = "the header Last-Event-ID must be the id of an event, such as main:7,users:3";
+        id.to_str()
+            .ok()
+            .and_then(parse)
+            .ok_or_else(|| Trouble::bad("bad_parameter", why))
+    });
+    let (resumed, follows) = (resumed.transpose()?, follows(&query)?);
+    match (&resumed, &names[..]) {
+        // Every group begins at revision 1; later ones have nothing in common.
+        (None, [one, other, ..]) if query.number("from")? > Some(1) => {
+            return Err(across(one, other));
+        }
+        // The keys were in `main` before, and it may still owe their last changes.
+        (Some(covered), [first, ..]) if covered.contains_key(MAIN) && first != MAIN => {
+            names.push(MAIN.into())
+        }
+        _ => {}
+    }
+    let parts = names.into_iter().map(|name| {
+        let mut call = call.part(&name);
+        if let Some(covered) = &resumed {
+            call.headers.insert(
+                HEADER_LAST_EVENT,
+                covered.get(&name).copied().unwrap_or(0).into(),
+            );
+        }
+        Part {
+            main: Arc::clone(&main),
+            call,
+            name,
+            follows,
+            stream: None,
+            events: VecDeque::new(),
+        }
+        .next()
+    });
+    // The first event of each says where it begins.
+    let begun = try_join_all(parts).await?;
+    let mut merged = Merged {
+        main,
+        keys,
+        parts: SelectAll::new(),
+        covered: Covered::new(),
+    };
+    let mut first = Bytes::new();
+    for (start, part) in begun.into_iter().flatten() {
+        first = merged.event(start);
+        merged
+            .parts
+            .push(stream::try_unfold(part, Part::next).boxed());
+    }
+    let rest = stream::unfold(Some(merged), |merged| async { Some(merged?.next().await) });
+    let events = stream::iter([first]).chain(rest).map(Ok::<_, Infallible>);
+    Ok((
+        [(header::CONTENT_TYPE, EVENT_STREAM)],
+        Body::from_stream(events),
+    )
+        .into_response())
+}
+
+/// Reads an id. A bare number is a revision of `main`.
+fn parse(id: &str) -> Option<Covered> {
+    let pairs = id
+        .split(',')
+        .map(|pair| pair.split_once(':').unwrap_or((MAIN, pair)));
+    pairs
+        .map(|(name, revision)| Some((name.to_string(), revision.parse().ok()?)))
+        .collect()
+}
+
+impl Merged {
+    /// The next event, and the stream if it goes on.
+    async fn next(mut self) -> (Bytes, Option<Merged>) {
+        let update = tokio::select! {
+            biased;
+            () = closed(&self.main) => Some(Err(Trouble::stopping())),
+            update = self.parts.next() => update,
+        };
+        let settings = self.main.settings();
+        let is_whole = settings
+            .ranges
+            .owners(&self.keys)
+            .iter()
+            .all(|name| self.covered.contains_key(*name));
+        match update {
+            _ if !is_whole => (end(&old_map()), None),
+            Some(Ok(update)) => (self.event(update), Some(self)),
+            Some(Err(why)) => (end(&why), None),
+            None => (self.event(WatchUpdate::default()), None),
+        }
+    }
+
+    fn event(&mut self, mut update: WatchUpdate) -> Bytes {
+        self.covered
+            .extend(update.range.clone().map(|name| (name, update.revision)));
+        let pairs = self
+            .covered
+            .iter()
+            .map(|(name, revision)| format!("{name}:{revision}"));
+        let id = pairs.collect::<Vec<_>>().join(",");
+        update.covered = Some(id.clone());
+        let kind = if update.changes.is_empty() {
+            "event: progress\n"
+        } else {
+            ""
+        };
+        let data = serde_json::to_string(&update).unwrap_or_default();
+        format!("{kind}id: {id}\ndata: {data}\n\n").into()
+    }
+}
+
+impl Part {
+    async fn next(mut self) -> Result<Option<(WatchUpdate, Part)>, Trouble> {
+        let mut failing = None;
+        loop {
+            match self.read().await {
+                Ok(update) => return Ok(update.map(|update| (update, self))),
+                Err(why)
+                    if why.problem().status < 503
+                        || failing.get_or_insert_with(Instant::now).elapsed() > REQUEST =>
+                {
+                    return Err(why);
+                }
+                Err(_) => self.stream = None,
+            }
+            sleep(AGAIN / 2).await;
+        }
+    }
+
+    /// The next revision; `None` at the end of a watch that does not follow.
+    async fn read(&mut self) -> Result<Option<WatchUpdate>, Trouble> {
+        loop {
+            match (self.events.pop_front(), &mut self.stream) {
+                (Some(WatchEvent::Update(update)), _) => {
+                    self.call
+                        .headers
+                        .insert(HEADER_LAST_EVENT, update.revision.into());
+                    return Ok(Some(WatchUpdate {
+                        range: Some(self.name.clone()),
+                        ..update
+                    }));
+                }
+                (Some(WatchEvent::End(why)), _) => return Err(Trouble::from_problem(why)),
+                (None, None) => {
+                    let body = super::open(&self.main, &self.call).await?.into_body();
+                    self.stream = Some((body.into_data_stream(), EventReader::default()));
+                }
+                (None, Some((body, reader))) => match body.next().await {
+                    Some(Ok(piece)) => {
+                        let events = reader
+                            .feed(&piece)
+                            .map_err(|why| Trouble::bad("answer_too_large", why))?;
+                        self.events = events.into();
+                    }
+                    None if !self.follows => return Ok(None),
+                    _ => return Err(Trouble::no_leader()),
+                },
+            }
+        }
+    }
+}

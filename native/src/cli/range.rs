@@ -1,0 +1,182 @@
+//! `range` and `drain`: the ranges of keys, and the nodes that hold them.
+
+use super::ClientFlags;
+use super::endpoints::{Endpoints, PAUSE, read};
+use super::output::{Failure, Kind, Output};
+use crate::options::placement::{bounds, name};
+use axum::http::Method;
+use bytes::Bytes;
+use clap::{Args, Subcommand};
+use raftwerk_wire::ranges::{KeyRange, REPLICAS, RangeChange, RangesView};
+use serde_json::json;
+use std::process::ExitCode;
+use tokio::time::{Instant, sleep};
+
+const PATH: &str = "/v1/ranges";
+
+/// What `range` can do.
+#[derive(Debug, Subcommand)]
+pub enum What {
+    /// List the ranges with their nodes; + is arriving, - is leaving.
+    List {
+        #[command(flatten)]
+        reach: ClientFlags,
+    },
+    /// Give an interval in which no keys exist yet its own Raft group. This cannot be undone.
+    Add {
+        /// Its name.
+        #[arg(value_parser = name)]
+        name: String,
+        /// Its first key, and the first one after it; either may be left out.
+        #[arg(value_name = "FROM..TO", value_parser = bounds)]
+        bounds: (String, String),
+        #[command(flatten)]
+        reach: ClientFlags,
+    },
+    /// Move a replica. The range then stays on its nodes until one of them is drained or dead.
+    Move {
+        /// The range.
+        name: String,
+        /// The node that has the replica.
+        from: u64,
+        /// The node that gets it.
+        to: u64,
+        #[command(flatten)]
+        reach: ClientFlags,
+    },
+}
+
+/// Flags of `drain`.
+#[derive(Debug, Args)]
+pub struct DrainFlags {
+    /// The node.
+    node: u64,
+    /// Let it hold replicas again.
+    #[arg(long)]
+    undo: bool,
+    #[command(flatten)]
+    reach: ClientFlags,
+}
+
+/// `range`.
+pub fn run(what: What) -> ExitCode {
+    match what {
+        What::List { reach } => super::ask(&reach, Kind::Question, async |to| {
+            Ok(table(&look(to).await?))
+        }),
+        What::Add {
+            name,
+            bounds: (from, to),
+            reach,
+        } => change(&reach, &RangeChange::Add { name, from, to }),
+        What::Move {
+            name,
+            from,
+            to,
+            reach,
+        } => change(&reach, &RangeChange::Move { name, from, to }),
+    }
+}
+
+/// `drain`.
+pub fn drain(flags: &DrainFlags) -> ExitCode {
+    let node = flags.node;
+    change(
+        &flags.reach,
+        &if flags.undo {
+            RangeChange::Undrain { node }
+        } else {
+            RangeChange::Drain { node }
+        },
+    )
+}
+
+/// Asks for a change and waits for its end. The time limit begins again whenever the map changes.
+fn change(reach: &ClientFlags, change: &RangeChange) -> ExitCode {
+    super::ask(reach, Kind::Change, async |to| {
+        let body = json!(change).to_string().into();
+        let mut view: RangesView = read(&to.repeating().ask(Method::POST, PATH, body).await?.1)?;
+        let mut progress = Instant::now();
+        while !is_done(&view, change) {
+            if progress.elapsed() > to.patience() {
+                return Err(Failure::unknown(
+                    "this has begun, but has not ended yet. `raftwerk range list` shows how far it is",
+                ));
+            }
+            sleep(PAUSE).await;
+            if let Ok(next) = look(to).await
+                && next.map.generation >= view.map.generation
+            {
+                if next.map.generation > view.map.generation {
+                    progress = Instant::now();
+                }
+                view = next;
+            }
+        }
+        Ok(table(&view))
+    })
+}
+
+async fn look(to: &Endpoints) -> Result<RangesView, Failure> {
+    read(&to.ask(Method::GET, PATH, Bytes::new()).await?.1)
+}
+
+fn is_done(view: &RangesView, change: &RangeChange) -> bool {
+    let map = &view.map;
+    match change {
+        RangeChange::Add { name, .. } => map
+            .named(name)
+            .is_some_and(|range| view.report(range.group).is_some()),
+        RangeChange::Move { name, from, .. } => map
+            .named(name)
+            .is_some_and(|range| range.on(*from).is_none()),
+        RangeChange::Drain { node } => map.held_by(*node).next().is_none(),
+        RangeChange::Undrain { .. } => true,
+    }
+}
+
+fn table(view: &RangesView) -> Output {
+    let ranges = &view.map.ranges;
+    let lines = ranges.iter().map(|range| line(view, range));
+    let note = match ranges
+        .iter()
+        .filter(|range| range.replicas.len() < REPLICAS)
+        .count()
+    {
+        _ if ranges.is_empty() => Some("there are no ranges: all keys are in main".to_string()),
+        0 => None,
+        few => Some(format!(
+            "ranges with fewer than {REPLICAS} replicas: {few}; add nodes"
+        )),
+    };
+    Output {
+        json: json!(view),
+        plain: lines.collect::<String>().into_bytes(),
+        note,
+    }
+}
+
+fn line(view: &RangesView, range: &KeyRange) -> String {
+    let nodes = range.replicas.iter().map(|replica| match replica.node {
+        node if replica.arriving => format!("+{node}"),
+        node if replica.leaving => format!("-{node}"),
+        node => node.to_string(),
+    });
+    let state = view.report(range.group).and_then(|report| {
+        let leader = range.node_of(report.replica)?;
+        Some(format!(
+            "leader {leader}\trevision {}\tkeys {}",
+            report.revision, report.keys
+        ))
+    });
+    let (nodes, state) = (
+        nodes.collect::<Vec<_>>().join(","),
+        state.unwrap_or("no leader".into()),
+    );
+    format!(
+        "{}\t{}..{}\tnodes {nodes}\t{state}\n",
+        range.name,
+        range.from.escape_debug(),
+        range.to.escape_debug()
+    )
+}

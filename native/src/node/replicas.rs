@@ -1,0 +1,215 @@
+//! Keeps the replicas of this node as the map wants them, and reports those that lead to all nodes.
+//!
+//! Each replica is an event loop like that of `main` (`boot`). They share one log (`disk`) and the
+//! connections of the node. After a start the map may be older than the log, so the log decides: a replica
+//! is never made twice, and one that the map does not know yet waits.
+
+mod boot;
+mod disk;
+
+use crate::error::NodeError;
+use crate::flusher::DiskReport;
+use crate::inbox::{Inbox, Urgent};
+use crate::limits::RANGE_REPORTS;
+use crate::logbook::Logbook;
+use crate::metrics::Metrics;
+use crate::options::NodeOptions;
+use crate::peers::Peers;
+use crate::stage::{Stage, Stages, reached};
+use crate::wal::shared::ReplicaLog;
+use disk::RangeDisk;
+use raftwerk_core::{Durable, Members, NodeId};
+use raftwerk_wire::ranges::KeyRange;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::timeout;
+
+/// What the replicas share with `main`.
+pub struct Host {
+    pub options: NodeOptions,
+    pub boot: u64,
+    pub peers: Arc<Peers>,
+    pub main: Arc<Inbox>,
+    pub metrics: Arc<Metrics>,
+    pub log: Logbook,
+}
+
+/// See the module.
+pub struct Replicas {
+    host: Arc<Host>,
+    /// `None` until this node gets its first replica.
+    disk: Option<Arc<RangeDisk>>,
+    event_loops: BTreeMap<u32, JoinHandle<()>>,
+}
+
+impl Host {
+    fn open_disk(&self) -> Result<Arc<RangeDisk>, String> {
+        RangeDisk::open(
+            &self.options,
+            Arc::clone(&self.metrics),
+            Arc::clone(&self.main),
+        )
+        .map(Arc::new)
+    }
+
+    fn snapshots(&self, group: u32) -> PathBuf {
+        self.options
+            .data
+            .join(disk::FOLDER)
+            .join(format!("snapshots-{group}"))
+    }
+
+    fn error(&self, why: &str) -> NodeError {
+        NodeError::Data(format!(
+            "{}: {why}",
+            self.options.data.join(disk::FOLDER).display()
+        ))
+    }
+}
+
+impl Replicas {
+    /// Reads their log, if there is one.
+    pub fn open(host: Host) -> Result<Replicas, NodeError> {
+        let disk = host
+            .options
+            .data
+            .join(disk::PROOF)
+            .exists()
+            .then(|| host.open_disk());
+        let disk = disk.transpose().map_err(|why| host.error(&why))?;
+        Ok(Replicas {
+            host: Arc::new(host),
+            disk,
+            event_loops: BTreeMap::new(),
+        })
+    }
+
+    /// Runs until the node stops. If a replica cannot go on, neither does the node.
+    pub async fn run(mut self, stages: Stages) {
+        let host = Arc::clone(&self.host);
+        tokio::select! {
+            followed = self.follow_map(stages) => if let Err(why) = followed {
+                host.main.urgent(Urgent::Fail(host.error(&why)));
+            },
+            () = host.peers.report_leaders() => {}
+        }
+        while let Some(group) = self.event_loops.keys().next().copied() {
+            self.stop(group).await;
+        }
+        // That waits for the log thread.
+        let _ = spawn_blocking(|| drop(self)).await;
+    }
+
+    async fn follow_map(&mut self, stages: Stages) -> Result<(), String> {
+        let (mut changes, mut followed) = (self.host.peers.settings.changes(), 0);
+        loop {
+            let settings = Arc::clone(&changes.borrow_and_update());
+            if std::mem::replace(&mut followed, settings.ranges.generation) != followed {
+                for range in &settings.ranges.ranges {
+                    self.follow(range).await?;
+                }
+            }
+            self.report_space();
+            tokio::select! {
+                _ = timeout(RANGE_REPORTS, changes.changed()) => {}
+                () = reached(stages.clone(), Stage::Over) => return Ok(()),
+            }
+        }
+    }
+
+    async fn follow(&mut self, range: &KeyRange) -> Result<(), String> {
+        let (host, group) = (Arc::clone(&self.host), range.group);
+        for replica in &range.replicas {
+            host.peers.group(group).locate(replica.id, replica.node);
+        }
+        let wanted = range.on(host.options.id).map(|replica| replica.id);
+        let disk = match &self.disk {
+            Some(disk) => Arc::clone(disk),
+            None if wanted.is_none() => return Ok(()),
+            None => {
+                let disk = self.blocking(Host::open_disk).await?;
+                Arc::clone(self.disk.insert(disk))
+            }
+        };
+        let (last, exists) = disk.last_replica(group);
+        if exists && range.has_retired(last) {
+            self.stop(group).await;
+            disk.replace(
+                group,
+                ReplicaLog {
+                    replica: last,
+                    destroyed: true,
+                    ..ReplicaLog::default()
+                },
+            )
+            .await?;
+            host.log
+                .line(format!("has given up its replica of range {}", range.name));
+        }
+        if !disk.last_replica(group).1 && host.snapshots(group).exists() {
+            let remove = move |host: &Host| std::fs::remove_dir_all(host.snapshots(group));
+            self.blocking(move |host| remove(host).map_err(|why| why.to_string()))
+                .await?;
+        }
+        let Some(wanted) = wanted else {
+            return Ok(());
+        };
+        if wanted > last {
+            disk.replace(group, first_log(range, wanted)).await?;
+        }
+        if disk.last_replica(group) == (wanted, true) && !self.event_loops.contains_key(&group) {
+            let range = range.clone();
+            let started = self.blocking(move |host| host.start(&range, disk)).await?;
+            self.event_loops.insert(group, started);
+        }
+        Ok(())
+    }
+
+    /// Returns when nothing of the replica runs, so that no snapshot can arrive in its folder any more.
+    async fn stop(&mut self, group: u32) {
+        if let Some(replica) = self.host.peers.group(group).set_replica(None) {
+            replica.inbox.urgent(Urgent::Stop);
+        }
+        if let Some(event_loop) = self.event_loops.remove(&group) {
+            let _ = event_loop.await;
+        }
+        self.host.peers.end_streams(group);
+    }
+
+    fn report_space(&self) {
+        let Some(disk) = &self.disk else { return };
+        for replica in self.host.peers.replicas() {
+            if disk.is_low() != (replica.metrics.low.load(Relaxed) != 0) {
+                replica
+                    .inbox
+                    .urgent(Urgent::Disk(DiskReport::Low(disk.is_low())));
+            }
+        }
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Host) -> Result<T, String> + Send + 'static,
+    ) -> Result<T, String> {
+        let host = Arc::clone(&self.host);
+        spawn_blocking(move || work(&host))
+            .await
+            .map_err(|why| why.to_string())?
+    }
+}
+
+/// The first voters all begin with the same entry. A later replica gets its log from a leader.
+fn first_log(range: &KeyRange, replica: u64) -> ReplicaLog {
+    let mut log = ReplicaLog {
+        replica,
+        ..ReplicaLog::default()
+    };
+    if replica <= range.founders {
+        let founders = Members::of_voters((1..=range.founders).map(NodeId));
+        log.state.entries = Durable::bootstrap(&founders).entries;
+    }
+    log
+}
