@@ -38,7 +38,8 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     let (benchmark, args): (fn(_, _, _) -> _, _) = match args {
         [what, rest @ ..] if what == "core" => (core, rest),
         [what, rest @ ..] if what == "server" => (server::run, rest),
-        _ => bail!("unknown benchmark; run `cargo xtask bench core` or `cargo xtask bench server`"),
+        [what, rest @ ..] if what == "ranges" => (server::ranges::run, rest),
+        _ => bail!("unknown benchmark; choose core, server or ranges"),
     };
     crate::only(args, &["--json", "--quick"])?;
     let quick = crate::has(args, "--quick");

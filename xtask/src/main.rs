@@ -55,6 +55,8 @@ Build and test commands of Raftwerk
                                writes docs/measurements.md unless --quick
   cargo xtask bench server [--quick] [--json]
                                the same for the server, beside the etcd on the PATH
+  cargo xtask bench ranges [--quick] [--json]
+                               the same for up to 64 ranges on three and five nodes
   cargo xtask image [tag]      build a Docker image of the server, named `raftwerk` by default;
                                --program builds only the static program that goes into it
   cargo xtask package          build target/package/raftwerk-VERSION-ARCH-linux.tar.gz, a server

@@ -1,4 +1,4 @@
-//! Three processes of etcd or of Raftwerk on this machine, each with its default settings.
+//! Processes of etcd or of Raftwerk on this machine, each with its default settings.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -27,16 +27,25 @@ pub struct Cluster {
 
 impl Cluster {
     /// Starts an empty cluster, and waits for its leader.
-    pub fn start(system: System, raftwerk: &Path, folder: PathBuf) -> Result<Cluster> {
+    pub fn start(
+        system: System,
+        nodes: usize,
+        raftwerk: &Path,
+        folder: PathBuf,
+    ) -> Result<Cluster> {
         let _ = fs::remove_dir_all(&folder);
-        let taken = [(); 6].map(|()| TcpListener::bind("127.0.0.1:0"));
+        let taken = Vec::from_iter((0..2 * nodes).map(|_| TcpListener::bind("127.0.0.1:0")));
         let free = taken.into_iter().map(|listener| listener?.local_addr());
         let mut addresses = free.collect::<std::io::Result<Vec<_>>>()?;
-        let mut peers = addresses.split_off(3);
+        let mut peers = addresses.split_off(nodes);
         if system == System::Raftwerk {
             peers.clone_from(&addresses);
         }
-        let members = [1, 2, 3].map(|id| format!("{id}=http://{}", peers[id - 1]));
+        let members = Vec::from_iter(
+            (1..)
+                .zip(&peers)
+                .map(|(id, peer)| format!("{id}=http://{peer}")),
+        );
         let mut cluster = Cluster {
             addresses,
             processes: Vec::new(),
@@ -72,7 +81,7 @@ impl Cluster {
             sleep(Duration::from_millis(100));
             if cluster
                 .metric("etcd_server_has_leader")
-                .is_ok_and(|all| all == [1.0; 3])
+                .is_ok_and(|all| all == vec![1.0; nodes])
             {
                 return Ok(cluster);
             }
@@ -83,10 +92,7 @@ impl Cluster {
     /// A metric of each node. Raftwerk reports those that are needed here under etcd's names, too.
     pub fn metric(&self, name: &str) -> Result<Vec<f64>> {
         let of = |address| {
-            let (mut stream, mut text) = (TcpStream::connect(address)?, String::new());
-            stream.set_read_timeout(Some(Duration::from_secs(10)))?;
-            stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
-            stream.read_to_string(&mut text)?;
+            let text = request(address, "GET /metrics", "")?;
             let line = text
                 .lines()
                 .find(|line| line.split([' ', '{']).next() == Some(name));
@@ -136,7 +142,12 @@ impl Cluster {
     pub fn kill_leader(&mut self) -> Result<()> {
         let leads = self.metric("etcd_server_is_leader")?;
         let leader = leads.iter().position(|leads| *leads > 0.0);
-        Ok(self.processes[leader.context("there is no leader")?].kill()?)
+        self.kill(leader.context("there is no leader")?)
+    }
+
+    /// Kills the node at this position.
+    pub fn kill(&mut self, at: usize) -> Result<()> {
+        Ok(self.processes[at].kill()?)
     }
 }
 
@@ -147,6 +158,25 @@ impl Drop for Cluster {
         }
         let _ = fs::remove_dir_all(&self.folder);
     }
+}
+
+/// The body of a successful answer.
+pub fn request(address: &SocketAddr, line: &str, body: &str) -> Result<String> {
+    let (mut stream, mut text) = (TcpStream::connect(address)?, String::new());
+    stream.set_read_timeout(Some(Duration::from_secs(10)))?;
+    let request = format!(
+        "{line} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(request.as_bytes())?;
+    stream.read_to_string(&mut text)?;
+    let answer = text
+        .split_once("\r\n\r\n")
+        .filter(|(head, _)| head.contains(" 200 "));
+    Ok(answer
+        .with_context(|| format!("{line}: {text}"))?
+        .1
+        .to_string())
 }
 
 /// Microseconds of CPU that the ended children of this process have used.

@@ -2,6 +2,7 @@
 //!
 //! `raftwerk bench` drives both. Each turn has a new cluster, and only one cluster runs at a time.
 
+pub mod ranges;
 mod tables;
 
 use std::collections::BTreeMap;
@@ -137,7 +138,7 @@ impl Bench {
     }
 
     fn start(&self, system: System) -> Result<Cluster> {
-        Cluster::start(system, &self.raftwerk, self.folder.clone())
+        Cluster::start(system, 3, &self.raftwerk, self.folder.clone())
     }
 
     fn driver(&self, cluster: &Cluster, flags: &str) -> Command {

@@ -1,0 +1,158 @@
+//! `cargo xtask bench ranges`: what more ranges and more nodes cost.
+//!
+//! `RAFTWERK_BASELINE` may name another build, which is compared with this one on a cluster without ranges.
+
+use super::{Bench, Results};
+use crate::bench::cluster::{Cluster, System, request};
+use crate::bench::{describe, machine, number};
+use crate::workspace::Workspace;
+use crate::{page, play};
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use std::path::Path;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+const COLUMNS: [&str; 7] = [
+    "nodes",
+    "ranges",
+    "writes/s",
+    "syncs/1,000",
+    "idle CPU ms/s",
+    "idle MiB",
+    "leaders back, ms",
+];
+
+pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
+    let machine = machine();
+    let bench = Bench {
+        raftwerk: play::build(workspace)?,
+        folder: workspace.target.join("bench-server"),
+        results: Results::new(),
+    };
+    let mut text = format!(
+        "{}\n\n| {} |\n{}|\n",
+        describe(&machine),
+        COLUMNS.join(" | "),
+        "|---:".repeat(COLUMNS.len())
+    );
+    let mut rows = Vec::new();
+    for nodes in [3, 5] {
+        for ranges in if quick { &[64][..] } else { &[0, 1, 4, 16, 64] } {
+            let row = bench.row(nodes, *ranges)?;
+            text += &format!("| {} |\n", row.map(|cell| format!("{cell:.0}")).join(" | "));
+            rows.push(row);
+        }
+    }
+    if let Some(baseline) = std::env::var_os("RAFTWERK_BASELINE") {
+        let share = 100.0 * bench.beside(Path::new(&baseline))?;
+        text += &format!("\nWithout ranges: {share:.1} % of the baseline's writes.\n");
+    }
+    if !quick {
+        page::fill_section(
+            &workspace.root.join("docs/measurements.md"),
+            "## Ranges",
+            &text,
+        )?;
+    }
+    if as_json {
+        println!(
+            "{}",
+            json!({"machine": machine, "columns": COLUMNS, "rows": rows})
+        );
+    } else {
+        println!("{text}");
+    }
+    Ok(())
+}
+
+impl Bench {
+    fn row(&self, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
+        let mut cluster =
+            Cluster::start(System::Raftwerk, nodes, &self.raftwerk, self.folder.clone())?;
+        // The driver scatters its keys over all numbers of 32 bits.
+        let bound = |at: u64| format!("bench/{:010}", (at << 32) / ranges);
+        for at in 0..ranges {
+            let add = json!({"do": "add", "name": format!("r{at}"), "from": bound(at), "to": bound(at + 1)});
+            request(&cluster.addresses[0], "POST /v1/ranges", &add.to_string())?;
+        }
+        // Leaders are spread when the nodes have been steady for ten seconds.
+        sleep(Duration::from_secs(if ranges == 0 { 0 } else { 14 }));
+        let before = cluster.cpu()?;
+        sleep(Duration::from_secs(3));
+        let (idle, memory) = (
+            (cluster.cpu()? - before) / 3e3 / nodes as f64,
+            cluster.memory("VmRSS:")?,
+        );
+        let load = self.measure(&cluster, "--seconds 4 --clients 256 --api http")?;
+
+        let led = leaders(&cluster, 0)?;
+        let count = |node: &u64| led.iter().filter(|leader| *leader == node).count();
+        let victim = led.iter().copied().max_by_key(count).unwrap_or(1);
+        cluster.kill(victim as usize - 1)?;
+        let killed = Instant::now();
+        while leaders(&cluster, victim as usize % nodes)?
+            .iter()
+            .any(|node| [0, victim].contains(node))
+        {
+            ensure!(killed.elapsed().as_secs() < 30, "a range gets no leader");
+            sleep(Duration::from_millis(10));
+        }
+        let (writes, syncs) = (number(&load["per_second"])?, 1e3 * number(&load["syncs"])?);
+        Ok([
+            nodes as f64,
+            ranges as f64,
+            writes,
+            syncs,
+            idle,
+            memory,
+            killed.elapsed().as_secs_f64() * 1e3,
+        ])
+    }
+
+    /// The writes of this build, as a share of those of another. The difference is small, so it needs many turns.
+    fn beside(&self, baseline: &Path) -> Result<f64> {
+        let mut sums = [0.0; 2];
+        for turn in [0, 1, 1, 0].repeat(5) {
+            let cluster = Cluster::start(
+                System::Raftwerk,
+                3,
+                [&self.raftwerk, baseline][turn],
+                self.folder.clone(),
+            )?;
+            for api in ["etcd", "http"] {
+                sums[turn] += number(
+                    &self.measure(&cluster, &format!("--seconds 2 --api {api}"))?["per_second"],
+                )?;
+            }
+        }
+        Ok(sums[0] / sums[1])
+    }
+}
+
+/// The node that leads `main` and each range, as the node at this position sees it; 0: none.
+fn leaders(cluster: &Cluster, at: usize) -> Result<Vec<u64>> {
+    let view: Value =
+        serde_json::from_str(&request(&cluster.addresses[at], "GET /v1/ranges", "")?)?;
+    let leader = |range: &Value| {
+        let report = view["reports"]
+            .as_array()?
+            .iter()
+            .find(|report| report["group"] == range["group"])?;
+        range["replicas"]
+            .as_array()?
+            .iter()
+            .find(|replica| replica["id"] == report["replica"])?["node"]
+            .as_u64()
+    };
+    let ranges = view["map"]["ranges"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .map(leader);
+    Ok([view["leader"].as_u64()]
+        .into_iter()
+        .chain(ranges)
+        .map(Option::unwrap_or_default)
+        .collect())
+}
