@@ -71,7 +71,7 @@ use crate::client::Client;
 use crate::guard::Guard;
 use crate::inbox::Inbox;
 use crate::leadership::Leaderships;
-use crate::limits::{FORWARDED_REQUESTS, HTTP_REQUESTS, PEER_READ_BYTES};
+use crate::limits::{FORWARDED_REQUESTS, GRPC_STREAMS, HTTP_REQUESTS, PEER_READ_BYTES};
 use crate::logbook::Logbook;
 use crate::metrics::Metrics;
 use crate::observe::Observer;
@@ -129,6 +129,9 @@ pub struct Server {
     /// The version that is reported to etcd's clients.
     etcd_version: String,
     quota_bytes: Option<u64>,
+    /// Calls in progress on a gRPC connection. As in etcd, the gateway counts as one connection.
+    most_streams: usize,
+    gateway_streams: Arc<Semaphore>,
     chaos: bool,
     lease_reads: bool,
     page: Option<PageFn>,
@@ -211,6 +214,9 @@ impl Server {
             stages,
         } = shared;
         let shares = Shares::now();
+        let most_streams = options
+            .max_concurrent_streams
+            .map_or(GRPC_STREAMS, |most| GRPC_STREAMS.min(most as usize));
         let client = peers.client.clone();
         let own_url = checked.urls[&options.id].clone();
         let names = checked.urls.values().map(|url| url.host().to_string());
@@ -229,6 +235,8 @@ impl Server {
             profile: Arc::new(etcd::Profile::new(options, &own_url)),
             etcd_version: options.etcd_version.clone().unwrap_or(etcd::VERSION.into()),
             quota_bytes: options.quota_bytes,
+            most_streams,
+            gateway_streams: Arc::new(Semaphore::new(most_streams)),
             own_url,
             chaos: options.enable_chaos,
             lease_reads: options.lease_reads,

@@ -55,6 +55,11 @@ pub trait Service {
     /// would not wake the connection.
     fn call(&self, head: Head, requests: Messages) -> Messages;
 
+    /// The most calls in progress.
+    fn most_calls(&self) -> usize {
+        crate::limits::GRPC_STREAMS
+    }
+
     /// The first call has begun, or the last one has ended.
     fn set_busy(&self, busy: bool);
 }
@@ -70,7 +75,7 @@ pub async fn serve(
     service: impl Service,
     closing: impl Future<Output = ()>,
 ) -> io::Result<()> {
-    let (streams, mut reader) = (SharedStreams::new(), Reader::default());
+    let (streams, mut reader) = (SharedStreams::new(service.most_calls()), Reader::default());
     // Polled only when they are woken, unlike the socket.
     let mut closing = FuturesUnordered::from_iter([closing]);
     let mut calls = FuturesUnordered::new();

@@ -94,6 +94,8 @@ pub struct NodeOptions {
     pub etcd_version: Option<String>,
     /// `--quota-bytes`: the size of the store above which it takes no more data.
     pub quota_bytes: Option<u64>,
+    /// `--max-concurrent-streams`: calls in progress on one connection of the etcd API.
+    pub max_concurrent_streams: Option<u32>,
     /// `--token-seconds`: how long the token of a user is valid.
     pub token_seconds: Option<u64>,
     /// The embedded page, served for paths outside `/v1/`; `None`: there is none.
@@ -158,6 +160,7 @@ impl NodeOptions {
             name: None,
             etcd_version: None,
             quota_bytes: None,
+            max_concurrent_streams: None,
             token_seconds: None,
             page: None,
         }

@@ -67,6 +67,10 @@ impl grpc::Service for Connection {
         )
     }
 
+    fn most_calls(&self) -> usize {
+        self.server.most_streams
+    }
+
     fn set_busy(&self, busy: bool) {
         self.seat.set_busy(busy);
     }

@@ -124,6 +124,10 @@ pub struct NodeFlags {
     /// Size of the store above which it takes no more data [default: 0, no limit].
     #[arg(long, value_name = "BYTES")]
     quota_bytes: Option<u64>,
+    /// Most calls in progress on one gRPC connection, and in the JSON gateway as a whole; further ones
+    /// wait [default: 32768, which is also the most].
+    #[arg(long, value_name = "CALLS", value_parser = clap::value_parser!(u32).range(1..))]
+    max_concurrent_streams: Option<u32>,
     /// How long the token of a user is valid.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
     token_seconds: Option<u64>,
@@ -214,6 +218,7 @@ impl NodeFlags {
             name: self.name,
             etcd_version: self.etcd_version,
             quota_bytes: self.quota_bytes.filter(|bytes| *bytes > 0),
+            max_concurrent_streams: self.max_concurrent_streams,
             token_seconds: self.token_seconds,
             page: Some(ui::page),
         })

@@ -3,7 +3,7 @@
 use super::Head;
 use super::hpack::Decoder;
 use super::streams::{Stream, Streams};
-use crate::limits::{GRPC_STREAMS, GRPC_WINDOW_BYTES, REQUEST_HEAD_BYTES};
+use crate::limits::{GRPC_WINDOW_BYTES, REQUEST_HEAD_BYTES};
 use bytes::{Buf, BytesMut};
 use futures_util::future::{AbortHandle, AbortRegistration};
 use std::task::Waker;
@@ -143,7 +143,7 @@ impl Reader {
         if id <= self.last_id || id % 2 == 0 {
             return Err(PROTOCOL_ERROR);
         }
-        if self.leaving || streams.open.len() >= GRPC_STREAMS {
+        if self.leaving || streams.open.len() >= streams.most {
             streams.reset(id, REFUSED_STREAM);
             return Ok(None);
         }

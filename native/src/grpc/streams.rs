@@ -2,7 +2,7 @@
 //! how much each side may still send.
 
 use super::frames::{DATA, FRAME_BYTES, RESET, SETTINGS, WINDOW_UPDATE};
-use crate::limits::{GRPC_BUFFER_BYTES, GRPC_STREAMS, GRPC_WINDOW_BYTES};
+use crate::limits::{GRPC_BUFFER_BYTES, GRPC_WINDOW_BYTES};
 use bytes::{Buf, BufMut, BytesMut};
 use futures_util::future::AbortHandle;
 use std::collections::BTreeMap;
@@ -19,6 +19,8 @@ pub struct SharedStreams(Arc<Mutex<Streams>>);
 /// See the module.
 #[derive(Default)]
 pub struct Streams {
+    /// How many may be open.
+    pub most: usize,
     pub open: BTreeMap<u32, Stream>,
     pub output: BytesMut,
     /// How much may be sent on all streams together.
@@ -51,13 +53,14 @@ pub struct Stream {
 
 impl SharedStreams {
     /// A new connection, with its first frames.
-    pub fn new() -> SharedStreams {
+    pub fn new(most: usize) -> SharedStreams {
         let mut streams = Streams {
             window: FIRST_WINDOW as i64,
             stream_window: FIRST_WINDOW as i64,
+            most,
             ..Streams::default()
         };
-        let most_streams = [&[0, 3][..], &(GRPC_STREAMS as u32).to_be_bytes()].concat();
+        let most_streams = [&[0, 3][..], &(most as u32).to_be_bytes()].concat();
         streams.frame(SETTINGS, 0, 0, &most_streams);
         streams.give_room(0, GRPC_WINDOW_BYTES - FIRST_WINDOW);
         SharedStreams(Arc::new(Mutex::new(streams)))

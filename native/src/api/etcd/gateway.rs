@@ -205,7 +205,15 @@ fn responses(
     requests: Messages,
 ) -> impl Stream<Item = (StatusCode, Bytes)> {
     let details = has_details(&call);
-    let start = Some((methods::run(call, requests), method));
+    let messages = stream::once(async move {
+        let permit = Arc::clone(&call.server.gateway_streams)
+            .acquire_owned()
+            .await;
+        methods::run(call, requests).inspect(move |_| {
+            let _held = &permit;
+        })
+    });
+    let start = Some((messages.flatten().boxed(), method));
     let lines = stream::unfold(start, move |state| async move {
         let (mut messages, method) = state?;
         let streams = method.is_server_streaming();
