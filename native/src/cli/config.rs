@@ -11,7 +11,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, Args, Command};
 use serde_json::{Map, json};
 use std::error::Error;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 pub const HELP: &str = "\
@@ -162,6 +162,10 @@ impl Setting {
         if self.source != Source::Default {
             return Ok(());
         }
+        if self.is_bare(&value) {
+            (self.value, self.source) = (Some(value), source);
+            return Ok(());
+        }
         let alone = Arg::new("value")
             .value_parser(self.flag.get_value_parser().clone())
             .value_delimiter(self.flag.get_value_delimiter());
@@ -185,10 +189,19 @@ impl Setting {
         !self.flag.get_action().takes_values()
     }
 
+    /// Whether this value switches a flag on or off whose own value may be left out.
+    fn is_bare(&self, value: &OsStr) -> bool {
+        let is_optional = self
+            .flag
+            .get_num_args()
+            .is_some_and(|count| count.min_values() == 0);
+        is_optional && (value == "true" || value == "false")
+    }
+
     fn word(&self) -> Option<OsString> {
         let value = self.value.as_deref()?;
         let flag = OsString::from(format!("--{}", name(&self.flag)));
-        if self.is_switch() {
+        if self.is_switch() || self.is_bare(value) {
             return (value == "true").then_some(flag);
         }
         Some([&flag, value].join("=".as_ref()))

@@ -40,6 +40,18 @@ fn a_flag_overrides_the_environment_which_overrides_the_file() {
 }
 
 #[test]
+fn a_flag_whose_value_is_optional_is_also_a_switch() {
+    let folder = tempfile::tempdir().unwrap();
+    for value in ["true", "false", "':1'"] {
+        let text = format!("etcd-listen = {value}");
+        let output = with_file(folder.path(), "config", text.as_bytes())
+            .output()
+            .unwrap();
+        assert_eq!(code(&output), 0, "{output:?}");
+    }
+}
+
+#[test]
 fn a_mistake_in_the_file_is_named() {
     let folder = tempfile::tempdir().unwrap();
     for (text, part) in [
