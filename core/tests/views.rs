@@ -177,7 +177,7 @@ fn the_name_of_a_reply_says_that_it_is_one() {
 
 /// Two states have different digests, or comparing them would prove nothing.
 #[test]
-fn a_digest_tells_states_apart() {
+fn a_digest_distinguishes_states() {
     let mut c = Cluster::new(3);
     let fresh = c.node(1).raft.digest();
     assert_ne!(fresh, c.node(2).raft.digest(), "another node");

@@ -118,7 +118,7 @@ fn e8_an_offer_is_as_good_as_a_heartbeat_and_e19_a_second_leader_is_not() {
 }
 
 #[test]
-fn e11_who_offers_in_an_older_term_is_told() {
+fn e11_an_offer_of_an_older_term_is_answered_with_the_newer_one() {
     let (mut c, taken) = behind();
     c.forge(2, 3, 9, Body::VoteReply { granted: false });
     c.mail.clear();

@@ -138,7 +138,7 @@ fn m6_a_removed_leader_steps_down_at_the_latest_when_its_transfer_is_given_up() 
 
 /// M7, E14: a removed node is notified once and disturbs no leader, not even before that.
 #[test]
-fn m7_a_removed_node_is_told_and_campaigns_no_more() {
+fn m7_a_removed_node_is_notified_and_campaigns_no_more() {
     let mut c = led(4);
     c.reconfigure(1, 1, &voters(&[1, 2, 3])).expect("taken");
     c.run(Span::millis(250));
@@ -162,7 +162,7 @@ fn m7_a_removed_node_is_told_and_campaigns_no_more() {
 /// M7: an offer of a snapshot carries no commit index, so a peer that answers offers does not know
 /// of its removal yet.
 #[test]
-fn m7_an_offer_of_a_snapshot_tells_nobody_that_it_is_removed() {
+fn m7_an_offer_of_a_snapshot_is_not_a_notice_of_removal() {
     let mut c = Cluster::with(4, no_tail);
     c.elect(1);
     c.commit_all(1, &["a"]);
@@ -202,7 +202,7 @@ fn m7_an_offer_of_a_snapshot_tells_nobody_that_it_is_removed() {
 
 /// M7: if the leader fails before it could notify the node, the next leader does.
 #[test]
-fn m7_the_next_leader_tells_who_was_removed() {
+fn m7_the_next_leader_notifies_a_removed_node() {
     let mut c = led(4);
     c.partition(&[1], &[4]);
     c.reconfigure(1, 1, &voters(&[1, 2, 3])).expect("taken");

@@ -25,7 +25,7 @@ fn met(c: &Cluster, leader: u64) -> usize {
 }
 
 /// S4 is back, learns of its removal, and from then on sends nothing.
-fn told_and_silent(mut c: Cluster) -> Cluster {
+fn notified_and_silent(mut c: Cluster) -> Cluster {
     let (leaders, term) = (c.leaders(), c.view(1).term());
     c.cut.clear();
     c.run(Span::millis(1_000));
@@ -46,18 +46,18 @@ fn told_and_silent(mut c: Cluster) -> Cluster {
 }
 
 #[test]
-fn m7_a_removed_node_that_was_down_for_a_minute_is_told_when_it_is_back() {
+fn m7_a_removed_node_that_was_down_for_a_minute_is_notified_when_it_is_back() {
     let mut c = without_4(led(4));
     c.run(Span::millis(58_000));
     c.restart(4);
-    let c = told_and_silent(c);
+    let c = notified_and_silent(c);
     assert_eq!(met(&c, 1), 1, "it had to ask once");
 }
 
 /// E14: it asks in vain, raises no term, and then learns of its removal.
 #[test]
 fn e14_a_removed_node_that_comes_back_disturbs_nobody() {
-    let c = told_and_silent(without_4(led(4)));
+    let c = notified_and_silent(without_4(led(4)));
     let refused = |kind: &Kind| {
         matches!(
             kind,
@@ -73,7 +73,7 @@ fn e14_a_removed_node_that_comes_back_disturbs_nobody() {
 
 /// The entry that removed it is gone from the log, and so is the leader that wrote it.
 #[test]
-fn m7_a_later_leader_tells_it_with_a_snapshot() {
+fn m7_a_later_leader_notifies_it_with_a_snapshot() {
     let mut c = without_4({
         let mut c = Cluster::with(4, no_tail);
         c.elect(1);
@@ -86,7 +86,7 @@ fn m7_a_later_leader_tells_it_with_a_snapshot() {
     c.commit_all(2, &["a", "b", "c"]);
     c.snapshot(2);
     assert!(c.view(2).first() > Index(2), "the log starts later");
-    let c = told_and_silent(c);
+    let c = notified_and_silent(c);
     assert_eq!(c.node(4).installed.len(), 1);
     assert_eq!(c.commands(4), ["a", "b", "c"]);
 }

@@ -36,7 +36,7 @@ fn e16_a_suspect_node_gives_no_vote_and_no_pre_vote() {
 }
 
 #[test]
-fn e16_a_suspect_node_does_not_campaign_whoever_tells_it_to() {
+fn e16_a_suspect_node_does_not_campaign_even_when_asked_to() {
     let mut c = with_a_and_b(3);
     c.rot(2, 4);
     c.mail.clear();
@@ -76,7 +76,7 @@ fn e16_a_suspect_node_does_not_campaign_whoever_tells_it_to() {
 
 /// S3 reads from a majority; S2 had acknowledged "b", and what is left of its log ends before it.
 #[test]
-fn l13_a_suspect_node_tells_no_mark() {
+fn l13_a_suspect_node_reports_no_mark() {
     let mut c = with_a_and_b(3);
     c.rot(2, 4);
     c.mail.clear();

@@ -146,7 +146,7 @@ fn l14_a_message_that_was_late_makes_nothing_younger() {
 /// A proof that names an earlier token does not show when the last one was sent. (The leader may
 /// send a proof for the same token again when it is confirmed anew, and that may arrive late.)
 #[test]
-fn l14_the_proof_of_an_earlier_probe_tells_nothing() {
+fn l14_the_proof_of_an_earlier_probe_does_not_count() {
     let mut c = at_work();
     let (prev, term) = (c.view(2).last(), c.view(2).term());
     let prev = (prev.term.0, prev.index.0);

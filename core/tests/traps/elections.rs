@@ -104,7 +104,7 @@ fn e9_each_timeout_is_drawn_anew() {
 }
 
 #[test]
-fn e11_a_leader_of_an_older_term_is_told_of_the_newer_one() {
+fn e11_a_leader_of_an_older_term_learns_of_the_newer_one() {
     let mut c = Cluster::new(3);
     c.elect(1);
     c.partition(&[3], &[1, 2]);

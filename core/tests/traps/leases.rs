@@ -168,7 +168,7 @@ fn l6_two_leaders_never_have_leases_at_once() {
 }
 
 #[test]
-fn l7_the_lease_is_given_up_before_somebody_is_told_to_campaign() {
+fn l7_the_lease_is_given_up_before_a_node_is_asked_to_campaign() {
     let mut c = with_x(3);
     assert!(has_lease(&c, 1));
     c.transfer(1, 9, Some(3)).expect("taken");

@@ -276,7 +276,7 @@ fn l11_a_quorum_read_after_a_start_waits_for_the_commit_index() {
 
 /// A node that has stopped reports no mark and reads nothing.
 #[test]
-fn d2_a_fenced_node_tells_no_mark() {
+fn d2_a_fenced_node_reports_no_mark() {
     let mut c = with_x(3);
     c.slow = [3].into();
     quorum_read(&mut c, 3, 1);

@@ -154,7 +154,7 @@ fn l13_memberships_are_compared_by_term_first() {
 
 /// A node that knows no members does not answer, and one that was removed may not read.
 #[test]
-fn m10_a_node_without_members_tells_no_mark() {
+fn m10_a_node_without_members_reports_no_mark() {
     let mut c = with_x(3);
     c.join(4);
     c.forge(2, 4, 1, Body::ReadMark { request: 5 });

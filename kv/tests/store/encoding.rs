@@ -266,7 +266,7 @@ fn unknown_versions_and_choices_are_named() {
 }
 
 #[test]
-fn an_entry_of_a_newer_build_is_told_from_a_damaged_one() {
+fn an_entry_of_a_newer_build_is_distinguished_from_a_damaged_one() {
     let sealed = |content: &[u8]| Request::sealed(content.to_vec());
     let newer_version = sealed(&[REQUEST_VERSION + 1, 0, 6]);
     let unknown_command = sealed(&[REQUEST_VERSION, 0, 99, 1]);

@@ -8,7 +8,7 @@ use raftwerk_kv::{
 use crate::{Log, bytes, item};
 
 #[test]
-fn every_change_is_told_once_in_order() {
+fn every_change_is_reported_once_in_order() {
     let mut log = Log::default();
     log.put("x", "1");
     log.delete("y");
@@ -42,7 +42,7 @@ fn every_change_is_told_once_in_order() {
 }
 
 #[test]
-fn the_oldest_changes_are_compacted_and_the_gap_is_told() {
+fn the_oldest_changes_are_compacted_and_the_gap_is_reported() {
     let mut log = Log::default();
     for count in 0..MAX_HISTORY_CHANGES + 3 {
         log.put("x", &count.to_string());

@@ -468,7 +468,7 @@ proptest! {
                 continue;
             };
             prop_assert!(after + 1 >= plain.compacted);
-            let told: Vec<(u64, Payload, Option<KeyValue>)> = found.items.iter().map(|change| {
+            let reported: Vec<(u64, Payload, Option<KeyValue>)> = found.items.iter().map(|change| {
                 let item = match change {
                     Change::Put(item) => Some(item.clone()),
                     Change::Deleted { .. } => None,
@@ -481,12 +481,12 @@ proptest! {
                     all.iter().map(move |(key, item)| (revision, key.clone(), item.clone()))
                 })
                 .collect();
-            prop_assert!(right.starts_with(&told));
-            let next = right.get(told.len()).map(|next| next.0);
+            prop_assert!(right.starts_with(&reported));
+            let next = right.get(reported.len()).map(|next| next.0);
             prop_assert_eq!(found.more, next.is_some());
             // A revision is not divided, and there is at least one.
-            prop_assert_ne!(next, told.last().map(|last| last.0).or(Some(0)));
-            prop_assert!(told.len() <= limit || told[0].0 == told[told.len() - 1].0);
+            prop_assert_ne!(next, reported.last().map(|last| last.0).or(Some(0)));
+            prop_assert!(reported.len() <= limit || reported[0].0 == reported[reported.len() - 1].0);
         }
         let leases: Vec<(i64, u64)> = store.leases().map(|one| (one.id, one.seconds)).collect();
         prop_assert!(leases.iter().copied().eq(plain.leases.clone()));

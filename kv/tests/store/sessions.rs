@@ -115,7 +115,7 @@ fn a_session_may_close_itself_and_open_another() {
 }
 
 #[test]
-fn the_sessions_tell_their_last_use() {
+fn the_sessions_report_their_last_use() {
     let mut log = Log::default();
     let (a, b) = (log.open(), log.open());
     log.submit(Request::tagged(a, 3, Command::delete("x")));

@@ -68,7 +68,7 @@ e8-old-term one storm e8_the_election_timer_is_reset_by_the_right_things_only
 e9-same-timeout all storm e9_each_timeout_is_drawn_anew
 e10a-old-yes all storm e10a_a_node_of_an_older_term_helps
 e10c-keep-leader one storm e10c_a_pre_candidate_knows_no_leader
-e11-silent all storm e11_a_leader_of_an_older_term_is_told_of_the_newer_one
+e11-silent all storm e11_a_leader_of_an_older_term_learns_of_the_newer_one
 e12-leader-campaigns one storm e12_a_leader_does_not_campaign
 e13-no-log-check one storm e13_the_target_is_brought_up_to_date_first
 e13-propose one storm e13_proposals_are_refused_meanwhile
@@ -114,7 +114,7 @@ l4-no-round one reads l4_a_read_is_served_after_its_round_is_confirmed_and_not_b
 l5-no-apply one storm l5_a_confirmed_read_waits_for_apply_at_the_leader
 l6-receipt all leases l6_a_lease_counts_from_the_sending_of_its_round
 l6-drift all leases l6_a_lease_counts_from_the_sending_of_its_round
-l7-keep-lease all leases l7_the_lease_is_given_up_before_somebody_is_told_to_campaign
+l7-keep-lease all leases l7_the_lease_is_given_up_before_a_node_is_asked_to_campaign
 l7-regain all leases l7_no_lease_is_taken_again_while_the_word_to_campaign_may_arrive
 l8-start all leases l8_who_starts_is_silent_for_as_long_as_it_may_have_promised
 l9-heard all leases l9_who_forgets_its_leader_keeps_its_promise
@@ -126,11 +126,11 @@ l13-newest-in-log all reads l13_the_newest_membership_in_the_log_is_no_basis
 l13-newer-unseen all reads l13_an_answer_that_names_a_newer_membership_stops_the_fast_path
 l13-old-marks all reads l13_answers_to_an_earlier_round_count_for_nothing
 l13-smallest-mark all reads l13_the_longest_log_of_a_majority_is_waited_for
-l13-suspect-marks all storm l13_a_suspect_node_tells_no_mark
+l13-suspect-marks all storm l13_a_suspect_node_reports_no_mark
 l14-age-of-contact all storm l14_a_node_that_hears_its_leader_and_applies_nothing_grows_old
 l14-not-applied all storm l14_a_node_that_hears_its_leader_and_applies_nothing_grows_old
 l14-no-own-entry all storm l14_a_new_leader_is_old_until_its_opening_entry_is_applied
-l14-any-probe all storm l14_the_proof_of_an_earlier_probe_tells_nothing
+l14-any-probe all storm l14_the_proof_of_an_earlier_probe_does_not_count
 s1-keep-log one storm s1_a_log_that_contradicts_the_snapshot_is_dropped_whole
 s2-go-back one storm s2_a_snapshot_at_or_below_the_commit_index_changes_nothing
 s2-drop-tail one storm s2_a_snapshot_whose_last_entry_is_in_the_log_only_commits
@@ -157,7 +157,7 @@ m4-check-quorum all storm m4_check_quorum_needs_both_halves
 m4-direct one storm section_6_two_voters_at_once_go_through_a_joint_entry
 m5-gone-at-once all last-copy m5_a_removed_node_leads_once_more_where_only_its_log_can
 m6-stays all storm m6_a_removed_leader_goes_on_until_that_is_committed_and_hands_over
-m7-untold all storm m7_a_removed_node_that_was_down_for_a_minute_is_told_when_it_is_back
+m7-untold all storm m7_a_removed_node_that_was_down_for_a_minute_is_notified_when_it_is_back
 m8-no-catch-up one storm m8_an_empty_new_voter_blocks_no_commit
 m8-slow-round one storm section_4_2_1_promotion_waits_for_a_round_shorter_than_an_election_timeout
 m8-for-ever all storm section_4_2_1_a_new_voter_that_never_keeps_up_is_given_up

@@ -355,7 +355,11 @@ async fn lease_reads_are_served_by_the_leader_where_they_are_switched_on() {
     let without = Rig::started(1).await;
     let refused = without.get(1, "colour?read=lease").await;
     assert_eq!(refused.status, 400);
-    let told = problem(&refused);
-    assert_eq!(told.kind, "not_possible");
-    assert!(told.detail.contains("--lease-reads"), "{}", told.detail);
+    let reported = problem(&refused);
+    assert_eq!(reported.kind, "not_possible");
+    assert!(
+        reported.detail.contains("--lease-reads"),
+        "{}",
+        reported.detail
+    );
 }

@@ -52,11 +52,11 @@ async fn a_cut_off_leader_says_so_and_the_rest_goes_on() {
     }
     // Written before it notices: it cannot be known whether the write happens.
     let lonely = rig.put(old, "lonely", b"1").await;
-    let told = problem(&lonely);
+    let reported = problem(&lonely);
     match lonely.status.as_u16() {
-        504 => assert!(told.detail.contains("outcome unknown"), "{told:?}"),
-        503 => assert_eq!(told.kind, "no_leader"),
-        other => panic!("{other}: {told:?}"),
+        504 => assert!(reported.detail.contains("outcome unknown"), "{reported:?}"),
+        503 => assert_eq!(reported.kind, "no_leader"),
+        other => panic!("{other}: {reported:?}"),
     }
     let new = rig.leader_of(&rest).await;
     assert_eq!(rig.put(rest[0], "x", b"2").await.status, 200);
@@ -192,12 +192,12 @@ async fn a_wiped_node_is_not_taken_for_the_old_one() {
     loop {
         let status = rig.status(3).await;
         assert_eq!(status.leader, None, "nobody may talk to it");
-        let told = |m: &raftwerk_wire::client::MemberStatus| {
+        let has_trouble = |m: &raftwerk_wire::client::MemberStatus| {
             m.trouble
                 .as_deref()
                 .is_some_and(|t| t.contains("empty disk"))
         };
-        if status.members.iter().filter(|m| told(m)).count() == 2 {
+        if status.members.iter().filter(|m| has_trouble(m)).count() == 2 {
             break;
         }
         assert!(Instant::now() < deadline, "{status:?}");

@@ -118,8 +118,8 @@ async fn a_removed_node_stays_away_for_good() {
         let refused = rig.send(3, Method::POST, path, &[], add.as_bytes()).await;
         let refused = refused.expect("answers");
         assert_eq!(refused.status, 409, "{refused:?}");
-        let told: Problem = serde_json::from_slice(&refused.body).expect("a problem");
-        assert_eq!(told.kind, "id_used", "{told:?}");
+        let reported: Problem = serde_json::from_slice(&refused.body).expect("a problem");
+        assert_eq!(reported.kind, "id_used", "{reported:?}");
     }
 }
 
@@ -147,7 +147,7 @@ async fn a_node_that_joins_learns_which_ids_were_used() {
 
 /// It is told of its removal when it is back, long after the others have forgotten it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_down_when_it_was_removed_is_told_when_it_is_back() {
+async fn a_node_that_was_down_when_it_was_removed_is_notified_when_it_is_back() {
     let mut rig = Rig::started(4).await;
     rig.stop(4).await;
     change(&rig, 1, r#"{"do":"remove","id":4}"#).await;

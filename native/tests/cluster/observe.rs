@@ -34,7 +34,7 @@ async fn next(socket: &mut Socket) -> Report {
             .await
             .expect("in time");
         match message.expect("open").expect("good") {
-            Message::Text(text) => return serde_json::from_str(&text).expect("a tell"),
+            Message::Text(text) => return serde_json::from_str(&text).expect("a report"),
             Message::Ping(_) | Message::Pong(_) => {}
             other => panic!("{other:?}"),
         }
@@ -45,9 +45,9 @@ async fn next(socket: &mut Socket) -> Report {
 async fn until(socket: &mut Socket, fits: impl Fn(&Report) -> bool) -> Vec<Report> {
     let mut all = Vec::new();
     loop {
-        let tell = next(socket).await;
-        let found = fits(&tell);
-        all.push(tell);
+        let report = next(socket).await;
+        let found = fits(&report);
+        all.push(report);
         if found {
             return all;
         }
@@ -78,8 +78,8 @@ async fn a_write_can_be_followed_from_node_to_node() {
     // What was under way before the stream was opened has causes from before it, too.
     // The others may make it committed before the leader's own disk has it.
     let (appended, ends) = (Cell::new(None), Cell::new((false, false)));
-    let told = until(&mut at_leader, |tell| {
-        let ReportKind::Event(event) = &tell.kind else {
+    let reported = until(&mut at_leader, |report| {
+        let ReportKind::Event(event) = &report.kind else {
             return false;
         };
         let holds_it = |to| appended.get().is_some_and(|(_, at)| to >= at);
@@ -94,7 +94,7 @@ async fn a_write_can_be_followed_from_node_to_node() {
     })
     .await;
     let (appended, index) = appended.get().expect("it was appended first");
-    let mut numbers = told.iter().map(|t| t.number).filter(|n| *n > 0);
+    let mut numbers = reported.iter().map(|t| t.number).filter(|n| *n > 0);
     let first = numbers.next().expect("numbered");
     assert!(
         numbers.zip(first + 1..).all(|(a, b)| a == b),
@@ -102,11 +102,11 @@ async fn a_write_can_be_followed_from_node_to_node() {
     );
     // The disk may still report a write from before the stream, with a cause that nobody was told.
     let (mut reports, mut holds_it) = (0, false);
-    for tell in &told {
-        let ReportKind::Event(event) = &tell.kind else {
+    for report in &reported {
+        let ReportKind::Event(event) = &report.kind else {
             continue;
         };
-        assert_eq!(event.step, tell.number);
+        assert_eq!(event.step, report.number);
         holds_it |= matches!(event.event.kind, Kind::Persisted { durable, .. } if durable >= index);
         if holds_it && matches!(event.event.cause, Cause::Disk(_)) {
             assert!(event.id > appended);
@@ -118,7 +118,7 @@ async fn a_write_can_be_followed_from_node_to_node() {
         }
     }
     assert!(reports > 0, "the disk reported the command");
-    let sent: Vec<(u64, u64)> = told
+    let sent: Vec<(u64, u64)> = reported
         .iter()
         .filter_map(|t| match &t.kind {
             ReportKind::Sent {
@@ -133,9 +133,9 @@ async fn a_write_can_be_followed_from_node_to_node() {
         .iter()
         .find(|(_, to)| *to == follower)
         .expect("an append with it");
-    let boot = told[0].boot;
-    until(&mut at_follower, |tell| {
-        matches!(tell.kind, ReportKind::Received { serial: s, from, boot: b }
+    let boot = reported[0].boot;
+    until(&mut at_follower, |report| {
+        matches!(report.kind, ReportKind::Received { serial: s, from, boot: b }
             if (s, from, b) == (serial, leader, boot))
     })
     .await;
@@ -146,41 +146,41 @@ async fn a_subscriber_that_comes_back_has_no_gap() {
     let mut rig = Rig::started(1).await;
     let mut socket = open(rig.url(1), "", None).await.expect("open");
     assert_eq!(rig.put(1, "x", b"1").await.status, 200);
-    let told = until(&mut socket, |tell| tell.number >= 3).await;
-    let last = told.last().expect("not empty").clone();
+    let reported = until(&mut socket, |report| report.number >= 3).await;
+    let last = reported.last().expect("not empty").clone();
     drop(socket);
     for _ in 0..5 {
         assert_eq!(rig.put(1, "x", b"2").await.status, 200);
     }
     let query = format!("?after={}&boot={}", last.number, last.boot);
     let mut socket = open(rig.url(1), &query, None).await.expect("open");
-    let told = until(&mut socket, |tell| tell.number > 0).await;
-    assert_eq!(told.last().expect("not empty").number, last.number + 1);
+    let reported = until(&mut socket, |report| report.number > 0).await;
+    assert_eq!(reported.last().expect("not empty").number, last.number + 1);
     assert!(
-        !told
+        !reported
             .iter()
             .any(|t| matches!(t.kind, ReportKind::Gap { .. }))
     );
 
     let query = format!("?after=0&boot={}", last.boot);
     let mut socket = open(rig.url(1), &query, None).await.expect("open");
-    let told = until(&mut socket, |tell| tell.number > 0).await;
-    assert_eq!(told.last().expect("not empty").number, 1);
+    let reported = until(&mut socket, |report| report.number > 0).await;
+    assert_eq!(reported.last().expect("not empty").number, 1);
 
     // Another life: its numbers begin anew, and the first event tells the start.
     rig.stop(1).await;
     rig.start(1).expect("it starts again");
     let query = format!("?after={}&boot={}", last.number, last.boot);
     let mut socket = open(rig.url(1), &query, None).await.expect("open");
-    let told = until(&mut socket, |tell| tell.number > 0).await;
-    let first = told.last().expect("not empty");
+    let reported = until(&mut socket, |report| report.number > 0).await;
+    let first = reported.last().expect("not empty");
     assert_ne!(first.boot, last.boot);
     let booted = |t: &Report| matches!(&t.kind, ReportKind::Event(e) if matches!(e.event.kind, Kind::Booted { .. }));
     assert!(booted(first), "{first:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cuts_and_drops_are_told() {
+async fn cuts_and_drops_are_reported() {
     let rig = Rig::started(3).await;
     let leader = rig.leader().await;
     let other = leader % 3 + 1;
@@ -232,16 +232,16 @@ async fn a_node_passes_on_the_stream_of_another_one_word_for_word() {
     let mut straight = open(rig.url(2), "", None).await.expect("open");
     let mut through = open(rig.url(1), "?node=2", None).await.expect("open");
     assert_eq!(rig.put(3, "x", b"1").await.status, 200);
-    let applied = |tell: &Report| matches!(&tell.kind, ReportKind::Event(e) if matches!(e.event.kind, Kind::Applying { .. }));
-    let told = until(&mut straight, applied).await;
+    let applied = |report: &Report| matches!(&report.kind, ReportKind::Event(e) if matches!(e.event.kind, Kind::Applying { .. }));
+    let reported = until(&mut straight, applied).await;
     let passed = until(&mut through, applied).await;
-    assert!(passed.iter().all(|tell| tell.node == 2));
-    let from = passed.iter().map(|tell| tell.number).find(|n| *n > 0);
+    assert!(passed.iter().all(|report| report.node == 2));
+    let from = passed.iter().map(|report| report.number).find(|n| *n > 0);
     let numbered = |all: &[Report]| -> Vec<Report> {
-        let late = all.iter().filter(|tell| Some(tell.number) >= from);
+        let late = all.iter().filter(|report| Some(report.number) >= from);
         late.cloned().collect()
     };
-    assert_eq!(numbered(&told), numbered(&passed));
+    assert_eq!(numbered(&reported), numbered(&passed));
 
     // It goes on where it was, as a straight one does.
     let last = passed.last().expect("not empty").clone();
@@ -249,7 +249,7 @@ async fn a_node_passes_on_the_stream_of_another_one_word_for_word() {
     assert_eq!(rig.put(3, "x", b"2").await.status, 200);
     let query = format!("?node=2&after={}&boot={}", last.number, last.boot);
     let mut through = open(rig.url(1), &query, None).await.expect("open");
-    let passed = until(&mut through, |tell| tell.number > 0).await;
+    let passed = until(&mut through, |report| report.number > 0).await;
     let next_one = passed.last().expect("not empty");
     assert_eq!(
         (next_one.number, next_one.boot),
@@ -258,8 +258,8 @@ async fn a_node_passes_on_the_stream_of_another_one_word_for_word() {
 
     // It ends with the other node, and that is told.
     rig.stop(2).await;
-    let told = end_of(&mut through).await;
-    assert_eq!(told, (1_001, "the node is stopping".to_string()));
+    let reported = end_of(&mut through).await;
+    assert_eq!(reported, (1_001, "the node is stopping".to_string()));
 }
 
 /// Reads until the stream is closed; with which code, and why.
@@ -289,9 +289,9 @@ async fn a_node_passes_on_why_another_one_hangs_up() {
     }
     let mut straight = open(rig.url(2), "", None).await.expect("open");
     let mut through = open(rig.url(1), "?node=2", None).await.expect("open");
-    let told = end_of(&mut straight).await;
-    assert_eq!(told, (1_013, "too many subscribers".to_string()));
-    assert_eq!(end_of(&mut through).await, told);
+    let reported = end_of(&mut straight).await;
+    assert_eq!(reported, (1_013, "too many subscribers".to_string()));
+    assert_eq!(end_of(&mut through).await, reported);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -41,10 +41,12 @@ async fn every_leader_is_there_although_nobody_watched() {
         assert_eq!(rig.put(first, &key.to_string(), b"1").await.status, 200);
     }
     let other = first % 3 + 1;
-    let told = past(&rig, other, "").await;
-    assert_eq!(led(&told).last().map(|led| led.0), Some(first));
+    let reported = past(&rig, other, "").await;
+    assert_eq!(led(&reported).last().map(|led| led.0), Some(first));
     let states = |node| {
-        let states = told.iter().filter(move |(_, report)| report.node == node);
+        let states = reported
+            .iter()
+            .filter(move |(_, report)| report.node == node);
         states.filter(|(_, report)| matches!(report.kind, ReportKind::View(_)))
     };
     for node in 1..=3 {
@@ -52,17 +54,17 @@ async fn every_leader_is_there_although_nobody_watched() {
         assert!(matches!(&last.1.kind, ReportKind::View(view) if view.commit > 50));
     }
     // What happens with every write is not kept.
-    assert!(told.len() < 200, "{}", told.len());
+    assert!(reported.len() < 200, "{}", reported.len());
 
     // Another leads; the one that was restarted has forgotten, and the others have not.
     rig.stop(first).await;
     let second = rig.leader().await;
     rig.start(first).expect("it starts again");
-    let told = past(&rig, other, "").await;
+    let reported = past(&rig, other, "").await;
     assert!(
-        led(&told).iter().any(|led| led.0 == second),
+        led(&reported).iter().any(|led| led.0 == second),
         "{:?}",
-        led(&told)
+        led(&reported)
     );
     let own = past(&rig, first, "?own").await;
     assert!(own.iter().all(|(_, report)| report.node == first));
@@ -72,7 +74,8 @@ async fn every_leader_is_there_although_nobody_watched() {
         _ => false,
     };
     assert!(
-        told.iter()
+        reported
+            .iter()
             .any(|(_, report)| report.node != first && said(report))
     );
 }
@@ -82,7 +85,7 @@ async fn a_node_that_is_gone_is_left_out() {
     let mut rig = Rig::started(3).await;
     rig.leader().await;
     rig.stop(2).await;
-    let told = past(&rig, 1, "").await;
-    let nodes = |node| told.iter().any(|(_, report)| report.node == node);
+    let reported = past(&rig, 1, "").await;
+    let nodes = |node| reported.iter().any(|(_, report)| report.node == node);
     assert_eq!([nodes(1), nodes(2), nodes(3)], [true, false, true]);
 }

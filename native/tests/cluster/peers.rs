@@ -64,7 +64,7 @@ async fn refused(mut socket: Socket, what: Ws) -> Option<(u16, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_does_not_greet_well_is_told_why() {
+async fn a_bad_greeting_is_refused_with_a_reason() {
     let mut rig = Rig::new(3);
     rig.start(1).expect("it starts");
     let other_cluster = PeerHello {
@@ -101,8 +101,8 @@ async fn who_does_not_greet_well_is_told_why() {
         (Ws::binary(vec![PROTOCOL, 2, 3]), "ends too early"),
         (Ws::text("hello"), "no greeting"),
     ] {
-        let told = refused(open(&rig, "/v1/peer").await, what).await;
-        let (code, reason) = told.expect("a reason");
+        let reported = refused(open(&rig, "/v1/peer").await, what).await;
+        let (code, reason) = reported.expect("a reason");
         assert!(code == 4_001 && reason.contains(why), "{code} {reason}");
     }
     let long = Ws::binary(vec![0; MAX_FRAME_BYTES + 1]);
@@ -132,8 +132,8 @@ async fn who_greeted_and_speaks_nonsense_is_hung_up_on() {
         (Ws::binary(hello().encode()), "second greeting"),
         (Ws::text("hello"), "sent text"),
     ] {
-        let told = refused(greeted(&rig).await, what).await;
-        let (code, reason) = told.expect("a reason");
+        let reported = refused(greeted(&rig).await, what).await;
+        let (code, reason) = reported.expect("a reason");
         assert!(code == 1_002 && reason.contains(why), "{code} {reason}");
     }
     let long = Ws::binary(vec![0; MAX_FRAME_BYTES + 1]);

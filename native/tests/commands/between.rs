@@ -59,11 +59,11 @@ async fn a_sweep_that_ends_early_fails_only_if_nothing_was_deleted() {
             _ => None,
         });
         let ended = run(&proxy.await, &sweep);
-        let told: Value = serde_json::from_slice(&ended.stdout).unwrap();
+        let printed: Value = serde_json::from_slice(&ended.stdout).unwrap();
         assert_eq!(
-            (code(&ended), &told["outcome"]),
+            (code(&ended), &printed["outcome"]),
             (status, &outcome.into()),
-            "{told}"
+            "{printed}"
         );
     }
 }

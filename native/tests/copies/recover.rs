@@ -62,8 +62,8 @@ async fn the_last_directory_of_three_becomes_a_cluster_that_grows_again() {
         "{why}"
     );
     assert_eq!(files(&data), before);
-    let told = done(&["recover", text(&data), "--yes", "--cluster", "abc1"]);
-    let command = told
+    let printed = done(&["recover", text(&data), "--yes", "--cluster", "abc1"]);
+    let command = printed
         .lines()
         .find_map(|line| line.trim().strip_prefix("raftwerk "))
         .unwrap();

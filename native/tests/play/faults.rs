@@ -55,7 +55,7 @@ async fn a_cluster_survives_the_crash_of_its_leader_and_a_full_stop() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn faults_are_real_and_the_stream_tells_them() {
+async fn faults_are_real_and_the_stream_reports_them() {
     let place = tempfile::tempdir().unwrap();
     let play = Play::start(place.path(), 3);
     play.said(&["put", "a", "1"]);

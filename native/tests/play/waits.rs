@@ -6,7 +6,7 @@ use rustix::process::{Signal, kill_process};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_write_without_an_answer_is_told_as_unknown() {
+async fn a_write_without_an_answer_is_reported_as_unknown() {
     let place = tempfile::tempdir().unwrap();
     let play = Play::start(place.path(), 1);
     play.said(&["put", "a", "1"]);

@@ -49,9 +49,9 @@ async fn a_write_at_a_frozen_leader_is_unknown_as_soon_as_another_leads() {
             continue;
         }
         assert_eq!(answer.status, 504, "{answer:?}");
-        let told = problem(&answer);
-        assert_eq!(told.kind, "outcome_unknown");
-        if told.detail.contains("newer leader was elected") {
+        let reported = problem(&answer);
+        assert_eq!(reported.kind, "outcome_unknown");
+        if reported.detail.contains("newer leader was elected") {
             agree(&fleet).await;
             return;
         }
@@ -120,11 +120,11 @@ async fn what_was_not_taken_is_tried_again_at_the_next_leader() {
             agree(&fleet).await;
             return;
         }
-        let told = problem(&answer);
+        let reported = problem(&answer);
         assert_eq!(
-            (answer.status.as_u16(), told.kind.as_str()),
+            (answer.status.as_u16(), reported.kind.as_str()),
             (503, "no_leader"),
-            "{told:?}"
+            "{reported:?}"
         );
     }
     panic!("no write was ever taken by the next leader");

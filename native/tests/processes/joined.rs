@@ -167,11 +167,11 @@ async fn members_come_and_go_by_hand_and_nonsense_is_named() {
         ),
     ] {
         let answer = change(&fleet, 2, body).await;
-        let told = problem(&answer);
+        let reported = problem(&answer);
         assert_eq!(
-            (answer.status.as_u16(), told.kind.as_str()),
+            (answer.status.as_u16(), reported.kind.as_str()),
             (status, kind),
-            "{body}: {told:?}"
+            "{body}: {reported:?}"
         );
     }
 

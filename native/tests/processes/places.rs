@@ -91,7 +91,7 @@ async fn idle_connections_shut_nobody_out() {
 }
 
 #[tokio::test]
-async fn busy_clients_leave_room_for_probes_and_are_told_when_there_is_none() {
+async fn busy_clients_leave_room_for_probes_and_are_refused_when_there_is_none() {
     let fleet = start(1, FILES).await;
     // Many more than there are places, those that are kept included.
     let held = hold(&fleet, 1, FILES, UPLOAD).await;

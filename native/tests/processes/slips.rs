@@ -27,10 +27,10 @@ async fn a_healthy_member_is_not_removed_while_another_is_dead() {
     // Whoever is asked, and whether or not the leader has noticed the death yet.
     for (asked, id) in [(leader, healthy), (healthy, healthy), (healthy, leader)] {
         for body in [remove(id, false), format!(r#"{{"do":"demote","id":{id}}}"#)] {
-            let told = refused(&fleet, asked, &body).await;
-            assert_eq!(told.kind, "no_living_majority", "{told:?}");
+            let reported = refused(&fleet, asked, &body).await;
+            assert_eq!(reported.kind, "no_living_majority", "{reported:?}");
             let silent = format!("no answer from node {dead}");
-            assert!(told.detail.contains(&silent), "{told:?}");
+            assert!(reported.detail.contains(&silent), "{reported:?}");
         }
     }
     put(&fleet, healthy, "x", "1").await;
@@ -41,9 +41,9 @@ async fn a_healthy_member_is_not_removed_while_another_is_dead() {
     let insist = remove(healthy, true);
     let answer = fleet.send(healthy, Method::POST, path, &[], &insist).await;
     let answer = answer.unwrap();
-    let told = problem(&answer);
-    assert_eq!(told.kind, "outcome_unknown", "{told:?}");
-    assert!(told.detail.contains("change") && !told.detail.contains("write"));
+    let reported = problem(&answer);
+    assert_eq!(reported.kind, "outcome_unknown", "{reported:?}");
+    assert!(reported.detail.contains("change") && !reported.detail.contains("write"));
     fleet.restart(dead);
     let mut left = [leader, dead];
     left.sort_unstable();
@@ -83,8 +83,8 @@ async fn a_change_that_cannot_succeed_is_refused_or_called_off() {
         "nobody runs there"
     );
     let promote = r#"{"do":"promote","id":8}"#;
-    let told = refused(&fleet, 2, promote).await;
-    assert_eq!(told.kind, "silent_member", "{told:?}");
+    let reported = refused(&fleet, 2, promote).await;
+    assert_eq!(reported.kind, "silent_member", "{reported:?}");
     let insist = async || {
         let path = "/v1/cluster/members";
         let body = r#"{"do":"promote","id":8,"force":true}"#;
@@ -97,10 +97,10 @@ async fn a_change_that_cannot_succeed_is_refused_or_called_off() {
             let body = r#"{"do":"demote","id":3}"#;
             let answer = fleet.send(2, Method::POST, path, &[], body).await.unwrap();
             if answer.status == 409 {
-                let told = problem(&answer);
-                assert_eq!(told.kind, "change_pending", "{told:?}");
+                let reported = problem(&answer);
+                assert_eq!(reported.kind, "change_pending", "{reported:?}");
                 for what in ["node 8 becomes a voter", "node 8 is still"] {
-                    assert!(told.detail.contains(what), "{told:?}");
+                    assert!(reported.detail.contains(what), "{reported:?}");
                 }
                 break;
             }
