@@ -47,6 +47,7 @@ pub mod wal;
 
 // The parts of a node, and how they reach its event loop.
 pub mod client;
+pub mod dns;
 pub mod errands;
 pub mod inbox;
 pub mod members;

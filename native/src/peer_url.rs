@@ -51,6 +51,13 @@ impl PeerUrl {
         }
     }
 
+    /// The port.
+    #[must_use]
+    pub fn port(&self) -> u16 {
+        let port = self.authority.rsplit(':').next();
+        port.and_then(|port| port.parse().ok()).unwrap_or_default()
+    }
+
     /// The host without the port.
     #[must_use]
     pub fn host(&self) -> &str {

@@ -1,0 +1,112 @@
+//! From the bytes of a question to the bytes of its reply.
+
+use super::expiry::Expiries;
+use super::records::Lookup;
+use super::service::Directory;
+use super::{Source, UDP_BYTES, cluster};
+use hickory_proto::op::{
+    Edns, Header, Message, MessageType, Metadata, OpCode, Query, ResponseCode,
+};
+use hickory_proto::rr::{DNSClass, RecordType};
+use hickory_proto::serialize::binary::{BinDecodable, BinEncodable, BinEncoder};
+use std::sync::Arc;
+
+/// How a question came.
+#[derive(Clone, Copy)]
+pub enum Transport {
+    Udp,
+    Tcp,
+}
+
+/// Answers questions from one node.
+pub struct Responder<S> {
+    source: Arc<S>,
+    expiries: Expiries,
+}
+
+impl<S: Source> Responder<S> {
+    pub fn new(source: Arc<S>) -> Self {
+        Responder {
+            source,
+            expiries: Expiries::default(),
+        }
+    }
+
+    /// `None`: this is not a question. Two servers must not answer each other's replies for ever.
+    pub async fn reply(&self, bytes: &[u8], transport: Transport) -> Option<Vec<u8>> {
+        let header = Header::from_bytes(bytes)
+            .ok()
+            .filter(|header| header.message_type == MessageType::Query)?;
+        let mut reply = Message::response(header.id, header.op_code);
+        reply.metadata = Metadata::response_from_request(&header);
+        let Some(question) = Message::from_vec(bytes)
+            .ok()
+            .filter(|question| question.queries.len() == 1)
+        else {
+            reply.metadata.response_code = ResponseCode::FormErr;
+            return reply.to_vec().ok();
+        };
+        let query = question.queries.first()?;
+        reply.add_query(query.clone());
+        if question.edns.is_some() {
+            reply.edns.insert(Edns::new()).set_max_payload(UDP_BYTES);
+        }
+        let is_transfer = matches!(query.query_type, RecordType::AXFR | RecordType::IXFR);
+        let code = if question.version() > 0 {
+            ResponseCode::BADVERS
+        } else if question.op_code != OpCode::Query {
+            ResponseCode::NotImp
+        } else if query.query_class != DNSClass::IN || is_transfer {
+            ResponseCode::Refused
+        } else {
+            self.fill(query, &mut reply)
+                .await
+                .err()
+                .unwrap_or(ResponseCode::NoError)
+        };
+        reply.metadata.response_code = code;
+        reply.metadata.authoritative =
+            matches!(code, ResponseCode::NoError | ResponseCode::NXDomain);
+        let limit = match transport {
+            Transport::Udp => question.max_payload().min(UDP_BYTES),
+            Transport::Tcp => u16::MAX,
+        };
+        encode(&reply, limit)
+    }
+
+    async fn fill(&self, query: &Query, reply: &mut Message) -> Result<(), ResponseCode> {
+        let store = self
+            .source
+            .local_store()
+            .await
+            .ok_or(ResponseCode::ServFail)?;
+        let nodes = self
+            .source
+            .node_urls()
+            .await
+            .ok_or(ResponseCode::ServFail)?;
+        let directory = Directory::new(store, cluster::services(&nodes));
+        // Clients that take the first address spread over all of them.
+        let lookup = Lookup::run(directory, query, reply.id.into())?;
+        let ttl = lookup
+            .ttl
+            .min(self.expiries.shortest(&*self.source, &lookup.leases).await);
+        (reply.answers, reply.additionals) = (lookup.answers, lookup.additionals);
+        // All records of a set must have the same (RFC 2181, section 5.2).
+        for record in reply.answers.iter_mut().chain(&mut reply.additionals) {
+            record.ttl = ttl;
+        }
+        Ok(())
+    }
+}
+
+/// The encoder leaves out the records that do not fit, and sets the truncation bit.
+fn encode(reply: &Message, limit: u16) -> Option<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let mut encoder = BinEncoder::new(&mut bytes);
+    encoder.set_max_size(limit);
+    reply.emit(&mut encoder).ok()?;
+    // The beginning of a record that did not fit may be left over.
+    encoder.trim();
+    Some(bytes)
+}

@@ -1,0 +1,167 @@
+//! The keys below `/skydns/`, and which of them a name stands for.
+//!
+//! `web.example.com` stands for all keys below `/skydns/com/example/web/` or, if there are none, for
+//! that key itself. The labels `*` and `any` match every label. Values that are not records are skipped.
+
+use hickory_proto::op::ResponseCode;
+use hickory_proto::rr::Name;
+use raftwerk_kv::{KeyValue, Store};
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+const ROOT: &str = "/skydns";
+
+/// Keys that are read for one question. Further ones are left out.
+const KEYS: usize = 1_024;
+
+/// The longest value that is read as a record.
+pub const RECORD_BYTES: usize = 4 << 10;
+
+/// A key with its value. As in CoreDNS, 0 stands for the default.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Service {
+    /// An address, or another name.
+    pub host: String,
+    pub port: u16,
+    pub priority: u16,
+    pub weight: u16,
+    pub text: String,
+    pub ttl: u32,
+    /// Labels to drop from the front of its name, where that is the target of an SRV record.
+    pub targetstrip: usize,
+    /// Services of different groups are not returned together.
+    pub group: String,
+    #[serde(skip)]
+    pub key: String,
+    #[serde(skip)]
+    pub lease: i64,
+}
+
+impl Service {
+    fn read(item: &KeyValue) -> Option<Service> {
+        if item.value.len() > RECORD_BYTES {
+            return None;
+        }
+        // Go, in which these records are defined, ignores nulls and the case of names.
+        let fields: Map<String, Value> = serde_json::from_slice(&item.value).ok()?;
+        let fields = fields.into_iter().filter(|(_, value)| !value.is_null());
+        let fields = fields.map(|(name, value)| (name.to_lowercase(), value));
+        Some(Service {
+            key: String::from_utf8(item.key.to_vec()).ok()?,
+            lease: item.lease,
+            ..serde_json::from_value(fields.collect()).ok()?
+        })
+    }
+
+    /// The name under which its address is found.
+    pub fn own_name(&self) -> Option<Name> {
+        let labels = self
+            .key
+            .strip_prefix(ROOT)?
+            .rsplit('/')
+            .filter(|label| !label.is_empty());
+        Name::from_labels(labels.skip(self.targetstrip).map(str::as_bytes)).ok()
+    }
+}
+
+/// The key of a name.
+#[must_use]
+pub fn key_of(name: &str) -> String {
+    let labels = name.rsplit('.').filter(|label| !label.is_empty());
+    labels
+        .fold(ROOT.to_string(), |key, label| key + "/" + label)
+        .to_ascii_lowercase()
+}
+
+/// All services, for one question.
+pub struct Directory {
+    store: Store,
+    /// Those of the cluster itself.
+    own: Vec<Service>,
+    keys_left: usize,
+}
+
+impl Directory {
+    pub fn new(store: Store, own: Vec<Service>) -> Directory {
+        Directory {
+            store,
+            own,
+            keys_left: KEYS,
+        }
+    }
+
+    /// The services of a name.
+    pub fn find(&mut self, name: &Name) -> Vec<Service> {
+        if !self.has_domain(name) {
+            return Vec::new();
+        }
+        let key = key_of(&name.to_ascii());
+        let is_wild = |label: &str| matches!(label, "*" | "any");
+        let fixed: Vec<&str> = key.split('/').take_while(|label| !is_wild(label)).collect();
+        let prefix = fixed.join("/") + "/";
+        let mut items = self
+            .store
+            .range(prefix.as_bytes(), None, self.keys_left)
+            .items;
+        self.keys_left = self.keys_left.saturating_sub(items.len());
+        if items.is_empty() {
+            items.extend(self.store.get(key.as_bytes()).cloned());
+        }
+        let matches = |service: &Service| {
+            let mut labels = service.key.split('/');
+            key.split('/').all(|wanted| {
+                labels
+                    .next()
+                    .is_some_and(|label| label == wanted || is_wild(wanted))
+            })
+        };
+        let stored = items.iter().filter_map(Service::read).filter(matches);
+        one_group(
+            stored
+                .chain(self.own.iter().filter(|own| matches(own)).cloned())
+                .collect(),
+        )
+    }
+
+    /// The answer for a name without services. After a refusal, a resolver asks its next server.
+    pub fn absence(&self, name: &Name) -> ResponseCode {
+        if self.has_domain(name) {
+            ResponseCode::NXDomain
+        } else {
+            ResponseCode::Refused
+        }
+    }
+
+    /// Whether any key lies in the domain of the last two labels.
+    fn has_domain(&self, name: &Name) -> bool {
+        // A top-level domain is never this server's.
+        if name.iter().count() < 2 {
+            return false;
+        }
+        let key = key_of(&name.trim_to(2).to_ascii());
+        key == key_of(super::DOMAIN)
+            || self.store.get(key.as_bytes()).is_some()
+            || !self
+                .store
+                .range((key + "/").as_bytes(), None, 1)
+                .items
+                .is_empty()
+    }
+}
+
+/// If the shortest keys agree on a group, services of other groups are left out.
+fn one_group(mut services: Vec<Service>) -> Vec<Service> {
+    let depth = |service: &Service| service.key.matches('/').count();
+    let least = services.iter().map(depth).min();
+    let top = services
+        .iter()
+        .filter(|service| Some(depth(service)) == least);
+    let mut groups = top.map(|service| service.group.clone());
+    if let Some(group) = groups.next().filter(|group| !group.is_empty())
+        && groups.all(|other| other.is_empty() || other == group)
+    {
+        services.retain(|service| service.group.is_empty() || service.group == group);
+    }
+    services
+}
