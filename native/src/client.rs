@@ -15,6 +15,7 @@ pub mod connect;
 mod dial;
 pub mod events;
 pub mod line;
+pub mod seeds;
 pub mod stream;
 mod upgrade;
 
@@ -130,6 +131,8 @@ type Idle = BTreeMap<PeerUrl, Vec<(Instant, Connection)>>;
 pub struct Client {
     idle: Arc<Mutex<Idle>>,
     trust: dial::Trust,
+    /// Where it connects, whatever addresses the host of a URL has.
+    pin: Option<SocketAddr>,
 }
 
 /// Sends one request on a connection of its own.

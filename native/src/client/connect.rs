@@ -27,7 +27,7 @@ const NAME_LOOKUPS: usize = 64;
 const NAMES_KEPT: usize = 256;
 
 /// Addresses of one name that are tried.
-const NAME_ADDRESSES: usize = 16;
+const NAME_ADDRESSES: usize = 64;
 
 /// How long to wait for the new addresses of a known name, before the last ones are used.
 const SOON: Duration = Duration::from_millis(100);
@@ -52,6 +52,17 @@ static NAMES: Names = Names::new(look_up);
 /// Why none of the addresses answers, or the name has none.
 pub async fn connect(authority: &str, patience: Patience) -> Result<TcpStream, String> {
     NAMES.connect(authority, patience).await
+}
+
+/// The addresses that a host has now.
+///
+/// # Errors
+/// It has none, or the lookup takes too long.
+pub async fn addresses(host: &str, patience: Duration) -> Result<Vec<IpAddr>, String> {
+    match host.trim_matches(['[', ']']).parse() {
+        Ok(address) => Ok(vec![address]),
+        Err(_) => answer_within(host, &mut NAMES.ask(host)?, patience).await,
+    }
 }
 
 fn look_up(host: &str) -> io::Result<Vec<IpAddr>> {
@@ -113,9 +124,7 @@ impl Names {
                 return connected;
             }
         }
-        let found = timeout(patience.name, answer_of(&mut answer)).await;
-        let found = found.map_err(|_| format!("the name {host} is still being looked up"))?;
-        let addresses = found.map_err(|why| format!("the name {host} has no address: {why}"))?;
+        let addresses = answer_within(host, &mut answer, patience.name).await?;
         self.reach(host, port, &addresses, patience.connect).await
     }
 
@@ -195,6 +204,16 @@ impl Names {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Host>> {
         self.hosts.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+async fn answer_within(
+    host: &str,
+    answer: &mut watch::Receiver<Option<Lookup>>,
+    patience: Duration,
+) -> Lookup {
+    let found = timeout(patience, answer_of(answer)).await;
+    let found = found.map_err(|_| format!("the name {host} is still being looked up"))?;
+    found.map_err(|why| format!("the name {host} has no address: {why}"))
 }
 
 async fn answer_of(answer: &mut watch::Receiver<Option<Lookup>>) -> Lookup {

@@ -51,6 +51,15 @@ impl Client {
         })
     }
 
+    /// A client with the same certificates that connects only to this address.
+    pub(super) fn pinned(&self, address: SocketAddr) -> Client {
+        Client {
+            trust: self.trust.clone(),
+            pin: Some(address),
+            ..Client::default()
+        }
+    }
+
     /// Connects to a node.
     ///
     /// # Errors
@@ -69,7 +78,8 @@ impl Client {
     ) -> Result<Stream, ClientError> {
         let not_sent = |why: io::Error| ClientError::NotSent(why.to_string());
         let config = self.config(url)?;
-        let stream = connect(&url.authority, patience).await;
+        let pin = self.pin.map(|address| address.to_string());
+        let stream = connect(pin.as_ref().unwrap_or(&url.authority), patience).await;
         let stream = stream.map_err(ClientError::NotSent)?;
         // Somebody waits for each request: sending at once matters more than full packets.
         stream.set_nodelay(true).map_err(not_sent)?;
