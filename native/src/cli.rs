@@ -22,6 +22,7 @@ mod range;
 mod record;
 mod recover;
 mod reference;
+mod register;
 mod restore;
 mod status;
 mod txn;
@@ -107,6 +108,9 @@ enum Verb {
     /// Campaign in an election among clients, or show its leader.
     #[command(after_help = lock::HELP)]
     Elect(elect::ElectFlags),
+    /// Keep the DNS record of a service while a command runs.
+    #[command(after_help = register::HELP)]
+    Register(register::RegisterFlags),
     /// Show the leader, and the status of every member.
     Status {
         /// Exit with status 1 unless there is a leader and every member is healthy.
@@ -267,6 +271,9 @@ pub fn main() -> ExitCode {
         }),
         Verb::Elect(flags) => follow(&flags.hold.reach, Kind::Change, async |to| {
             elect::elect(to, &flags).await
+        }),
+        Verb::Register(flags) => follow(&flags.reach, Kind::Change, async |to| {
+            register::register(to, &flags).await
         }),
         Verb::Member { what } => {
             let (reach, order) = what.split();

@@ -6,6 +6,7 @@
 mod job;
 mod queue;
 
+pub use job::Job;
 pub use queue::Queue;
 
 use super::ClientFlags;
@@ -17,12 +18,12 @@ use crate::signals::Signals;
 use clap::{Args, value_parser};
 use hyper::body::Bytes;
 use hyper::http::{Method, StatusCode};
-use job::Job;
 use raftwerk_wire::client::Item;
 use raftwerk_wire::lease::NewLease;
 use rustix::process::Signal;
 use serde_json::json;
 use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -108,7 +109,7 @@ pub async fn lock(
 }
 
 /// Whatever became of a request, the command did not run.
-fn not_run(failure: Failure) -> Failure {
+pub fn not_run(failure: Failure) -> Failure {
     Failure {
         unknown: false,
         ..failure
@@ -170,7 +171,14 @@ async fn hold(
             _ = signals.next() => Ok(0),
         };
     };
-    let mut job = Job::start(program, arguments, own)?;
+    let environment = vec![
+        ("RAFTWERK_LOCK_KEY", OsString::from_vec(queue::key_of(own)?)),
+        (
+            "RAFTWERK_LOCK_REVISION",
+            own.create_revision.to_string().into(),
+        ),
+    ];
+    let mut job = Job::start(program, arguments, environment)?;
     let failure = loop {
         tokio::select! {
             // If this process was frozen, the command may have ended without the lock.
@@ -208,7 +216,8 @@ async fn loss(queue: &Queue<'_>, own: &Item, keeper: &Keeper<'_>) -> Failure {
     }
 }
 
-async fn release(to: &Endpoints, lease: i64) {
+/// Revokes a lease. If that fails, it expires.
+pub async fn release(to: &Endpoints, lease: i64) {
     if let Err(failure) = to
         .ask(Method::DELETE, &lease::path(lease), Bytes::new())
         .await

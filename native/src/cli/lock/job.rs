@@ -1,15 +1,12 @@
-//! The command that runs while a lock is held.
+//! The command that runs while a lock is held, or a service is registered.
 //!
 //! It gets a process group of its own, so that signals also reach what it has started. On a
 //! terminal it stays in this group, because only the foreground group can read from a terminal.
 
-use super::queue::key_of;
 use crate::cli::output::Failure;
-use raftwerk_wire::client::Item;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal;
-use std::os::unix::ffi::OsStringExt;
 use std::os::unix::process::ExitStatusExt;
 use tokio::process::{Child, Command};
 
@@ -21,12 +18,14 @@ pub struct Job {
 }
 
 impl Job {
-    /// Starts a program, with the key of the lock in its environment.
-    pub fn start(program: &OsStr, arguments: &[OsString], lock: &Item) -> Result<Job, Failure> {
+    /// Starts a program, with these further variables in its environment.
+    pub fn start(
+        program: &OsStr,
+        arguments: &[OsString],
+        environment: Vec<(&str, OsString)>,
+    ) -> Result<Job, Failure> {
         let mut command = Command::new(program);
-        command.args(arguments);
-        command.env("RAFTWERK_LOCK_KEY", OsString::from_vec(key_of(lock)?));
-        command.env("RAFTWERK_LOCK_REVISION", lock.create_revision.to_string());
+        command.args(arguments).envs(environment);
         let apart = !std::io::stdin().is_terminal();
         if apart {
             command.process_group(0);

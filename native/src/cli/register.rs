@@ -1,0 +1,211 @@
+//! `register`: keeps the DNS record of a service under a lease while its program runs.
+//!
+//! Unlike a lock, a lost record harms no other process. So the program keeps running, and the record
+//! is made again.
+
+use super::ClientFlags;
+use super::endpoints::{Endpoints, encode};
+use super::lease::{self, Keeper};
+use super::lock::{Job, not_run, release};
+use super::output::{Failure, Output, complain, emit};
+use crate::client::seeds;
+use crate::dns::{DOMAIN, RECORD_BYTES, key_of};
+use crate::identity::new_id;
+use crate::signals::Signals;
+use clap::{Args, value_parser};
+use hyper::body::Bytes;
+use hyper::http::Method;
+use raftwerk_wire::lease::NewLease;
+use serde_json::json;
+use std::cell::Cell;
+use std::convert::Infallible;
+use std::ffi::OsString;
+use std::net::IpAddr;
+use std::time::Duration;
+use tokio::time::sleep;
+
+pub const HELP: &str = "\
+Nodes with --dns answer with the addresses and ports of all processes that register a name:
+  raftwerk register web --port 8080 -- ./web
+  dig @127.0.0.1 -p 8600 web.raftwerk.internal SRV
+
+Without COMMAND, the key of the record is printed, and kept until Ctrl-C or SIGTERM. If the lease
+ends during an outage, COMMAND keeps running, and the record is made again. The exit status is that
+of COMMAND, or 1 if it did not run.";
+
+/// Pause before a lost record is made again.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// A name has 253 characters at most, and the label of the process comes in front.
+const NAME_BYTES: usize = 230;
+
+/// Flags of `register`.
+#[derive(Debug, Args)]
+pub struct RegisterFlags {
+    /// The name of the service. Without a dot, it gets the domain raftwerk.internal.
+    #[arg(value_parser = name)]
+    name: String,
+    /// The port of the service, for its SRV record.
+    #[arg(long, value_parser = value_parser!(u16).range(1..))]
+    port: u16,
+    /// Its address or host name [default: the address from which this machine reaches the cluster].
+    #[arg(long, value_parser = host)]
+    host: Option<String>,
+    /// The content of its TXT record.
+    #[arg(long)]
+    text: Option<String>,
+    /// Time of the lease: if this process dies, the record stays this long.
+    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+    #[arg(value_parser = value_parser!(u64).range(2..=86_400))]
+    ttl: u64,
+    #[command(flatten)]
+    pub(super) reach: ClientFlags,
+    /// The program to run, and its arguments.
+    #[arg(last = true)]
+    command: Vec<OsString>,
+}
+
+fn name(text: &str) -> Result<String, String> {
+    let text = text.strip_suffix('.').unwrap_or(text);
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && !label.starts_with('-')
+            && label
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    };
+    if text.len() <= NAME_BYTES && text.split('.').all(is_label) {
+        return Ok(text.to_string());
+    }
+    Err(format!(
+        "a name looks like web or web.example.com: up to 63 letters, digits, - and _ between dots, \
+         and {NAME_BYTES} in all"
+    ))
+}
+
+fn host(text: &str) -> Result<String, String> {
+    text.parse::<IpAddr>()
+        .map(|ip| ip.to_string())
+        .or_else(|_| name(text))
+}
+
+/// Registers a service, runs it and removes the record. Returns the exit status.
+pub async fn register(to: &Endpoints, flags: &RegisterFlags) -> Result<u8, Failure> {
+    // A second grant leaves an empty lease that expires. All other requests are idempotent.
+    let to = &to.repeating();
+    let record = Registration::new(to, flags).await?;
+    let signals = Signals::catch().and_then(Signals::catch_hangup);
+    let mut signals = signals.map_err(|why| Failure::new("runtime", why))?;
+    let published = tokio::select! {
+        published = record.publish() => published.map_err(not_run),
+        signal = signals.next() => Err(Failure::new("interrupted", format!("received {signal}"))),
+    };
+    let status = match published {
+        Ok(keeper) => tokio::select! {
+            status = run(flags, &record.key, &mut signals) => status,
+            never = record.keep(keeper) => match never {},
+        },
+        Err(failure) => Err(failure),
+    };
+    if let Some(lease) = record.lease.get() {
+        tokio::select! {
+            () = release(to, lease) => {}
+            _ = signals.next() => {}
+        }
+    }
+    status
+}
+
+async fn run(flags: &RegisterFlags, key: &str, signals: &mut Signals) -> Result<u8, Failure> {
+    let Some((program, arguments)) = flags.command.split_first() else {
+        emit(
+            &Output::line(json!({ "key": key }), key.to_string()),
+            flags.reach.json,
+        )?;
+        signals.next().await;
+        return Ok(0);
+    };
+    let mut job = Job::start(program, arguments, Vec::new())?;
+    loop {
+        tokio::select! {
+            status = job.end() => return status,
+            signal = signals.next() => job.pass_on(signal),
+        }
+    }
+}
+
+/// The record of this process.
+struct Registration<'a> {
+    to: &'a Endpoints,
+    key: String,
+    value: Bytes,
+    seconds: u64,
+    /// The newest lease.
+    lease: Cell<Option<i64>>,
+}
+
+impl<'a> Registration<'a> {
+    async fn new(to: &'a Endpoints, flags: &RegisterFlags) -> Result<Self, Failure> {
+        let host = match &flags.host {
+            Some(host) => host.clone(),
+            None => {
+                let own = seeds::own_address(&seeds::resolve(to.urls(), false).await.0);
+                let why = "found no route to the cluster, and so no own address: check --endpoint, or add --host";
+                own.ok_or_else(|| Failure::new("unreachable", why))?
+                    .to_string()
+            }
+        };
+        let mut value = json!({"host": host, "port": flags.port, "ttl": flags.ttl});
+        if let Some(text) = &flags.text {
+            value["text"] = json!(text);
+        }
+        let value = Bytes::from(value.to_string());
+        if value.len() > RECORD_BYTES {
+            let why = format!("a record has {RECORD_BYTES} bytes at most: shorten --text");
+            return Err(Failure::new("too_large", why));
+        }
+        let label = new_id().map_err(|why| Failure::new("runtime", why))?;
+        let domain = if flags.name.contains('.') { "" } else { DOMAIN };
+        let key = key_of(&format!("{label:x}.{}.{domain}", flags.name));
+        Ok(Registration {
+            to,
+            key,
+            value,
+            seconds: flags.ttl,
+            lease: Cell::default(),
+        })
+    }
+
+    /// Puts the record under a new lease.
+    async fn publish(&self) -> Result<Keeper<'a>, Failure> {
+        let new = NewLease {
+            seconds: self.seconds,
+            id: None,
+        };
+        let lease = lease::grant(self.to, &new).await?.lease;
+        self.lease.set(Some(lease));
+        let path = format!("/v1/kv/{}?lease={lease}", encode(self.key.as_bytes()));
+        self.to.ask(Method::PUT, &path, self.value.clone()).await?;
+        Keeper::start(self.to, lease).await
+    }
+
+    async fn keep(&self, mut keeper: Keeper<'a>) -> Infallible {
+        loop {
+            let (mut failure, mut reported) = (keeper.keep().await, String::new());
+            keeper = loop {
+                if failure.kind != reported {
+                    complain(&format!(
+                        "raftwerk: registering {} again: {}",
+                        self.key, failure.detail
+                    ));
+                    reported = failure.kind;
+                }
+                sleep(PAUSE).await;
+                match self.publish().await {
+                    Ok(keeper) => break keeper,
+                    Err(next) => failure = next,
+                }
+            };
+        }
+    }
+}
