@@ -31,6 +31,7 @@ mod chaos;
 mod checks;
 pub(crate) mod connection;
 mod cors;
+mod dns;
 pub(crate) mod door;
 mod errands;
 pub(crate) mod etcd;
@@ -259,7 +260,12 @@ impl Server {
     }
 
     /// Serves until the node stops, then finishes the requests in progress.
-    pub async fn serve(self: Arc<Self>, listeners: Vec<listener::Listener>, log: Logbook) {
+    pub async fn serve(
+        self: Arc<Self>,
+        listeners: Vec<listener::Listener>,
+        dns: Option<crate::dns::Sockets>,
+        log: Logbook,
+    ) {
         let stages = self.stages.clone();
         let server = self;
         let routes = Server::routes(Arc::clone(&server));
@@ -267,6 +273,7 @@ impl Server {
             () = listener::serve(listeners, routes, Some(Arc::clone(&server)), stages) => {}
             () = server.keep_member_list(&log) => {}
             () = server.keep_placement(&log) => {}
+            () = dns::serve(&server, dns, &log) => {}
         }
     }
 
@@ -276,6 +283,7 @@ impl Server {
             routes = routes.route(path, route);
         }
         routes
+            .route("/v1/cluster/ids", post(members::ids::reserve))
             .route("/v3/{*method}", any(etcd::gateway::serve))
             .route("/v3beta/{*method}", any(etcd::gateway::serve))
             .route("/ranges/{range}/v3/{*method}", any(etcd::gateway::serve))

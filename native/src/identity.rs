@@ -16,6 +16,7 @@
 //! | `forgot.json`    | nodes that say that this one lost its data (see `admission`) |
 //! | `used.json`      | ids that nodes ever had, so that no new node gets them      |
 //! | `members.json`   | the newest committed members, for when log and snapshot are damaged |
+//! | `joining.json`   | how a node without `--id` got its id (see `node::join`)     |
 //! | `applied`        | the newest entry that was applied (see `applied`)           |
 //! | `log/`           | the log (see `wal`)                                         |
 //! | `snapshots/`     | snapshots (see `snapshots`)                                 |

@@ -27,7 +27,7 @@ pub struct LogThread {
 }
 
 impl Logbook {
-    /// Starts the thread.
+    /// Starts the thread. `node` is 0 while the node has no id.
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
@@ -54,7 +54,10 @@ impl Logbook {
             lines: lines.clone(),
             thread: thread.expect("a thread for log lines"),
         };
-        let speaker = format!("node {node}").into();
+        let speaker = match node {
+            0 => "new node".into(),
+            id => format!("node {id}").into(),
+        };
         (
             Logbook {
                 lines,
@@ -76,12 +79,8 @@ impl Logbook {
 
     /// Writes one line.
     pub fn line(&self, text: impl AsRef<str>) {
-        let line = format!(
-            "{} {}: {}\n",
-            utc(SystemTime::now()),
-            self.speaker,
-            text.as_ref()
-        );
+        let (time, text) = (utc(SystemTime::now()), text.as_ref());
+        let line = format!("{time} {}: {text}\n", self.speaker);
         if self.lines.try_send(Some(line)).is_err() {
             self.lost.fetch_add(1, Ordering::Relaxed);
         }

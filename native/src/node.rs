@@ -13,6 +13,8 @@ mod replicas;
 mod report;
 pub mod start;
 
+pub use join::aside::set_aside_if_removed;
+pub use join::record::FILE as JOINING_FILE;
 pub use start::Node;
 
 use crate::client::Client;
@@ -20,10 +22,19 @@ use crate::error::NodeError;
 use crate::limits::LAST_LINES;
 use crate::logbook::Logbook;
 use crate::open_files;
-use crate::options::NodeOptions;
+use crate::options::{DEFAULT_LISTEN, NodeOptions};
 use crate::signals::Signals;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
+
+/// How a node has ended without an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// It was asked to stop.
+    Stopped,
+    /// It has no `--id` and was removed. Started again, it joins as a new node.
+    Removed,
+}
 
 /// Runs a node until it must stop, or until a signal arrives. The first signal stops it in order, a
 /// second one at once.
@@ -32,45 +43,76 @@ use tokio::time::timeout;
 ///
 /// # Errors
 /// Why it did not start, or why it had to stop.
-pub async fn run(options: NodeOptions, mut signals: Signals) -> Result<(), NodeError> {
+pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Ending, NodeError> {
     let few_files = open_files::raise();
     open_files::check().map_err(|why| NodeError::Options(vec![why]))?;
-    let id = options.id;
-    let mut node = tokio::select! {
-        node = begin(options) => node?,
+    let (mut node, client) = tokio::select! {
+        begun = begin(&mut options) => begun?,
         signal = signals.next() => {
-            say(id, format!("received {signal} before it had started; stopping")).await;
-            return Ok(());
+            say(options.id, format!("received {signal} before it had started; stopping")).await;
+            return Ok(Ending::Stopped);
         }
     };
     if let Some(warning) = few_files {
         node.say(&warning);
     }
     let ended = tokio::select! {
-        ended = node.ended() => ended,
+        ended = node.ended() => ended.map(|()| Ending::Stopped),
+        () = join::removal::wait(&options, &client), if options.names.assigned_id => {
+            node.say("is no longer a member; starting over as a new node");
+            join::aside::schedule(&options.data).map(|()| Ending::Removed)
+        }
         signal = signals.next() => {
             node.say(&format!("received {signal}; stopping"));
-            Ok(())
+            Ok(Ending::Stopped)
         }
     };
     tokio::select! {
-        () = node.stop() => {}
-        signal = signals.next() => say(id, format!("received {signal}; exiting at once")).await,
+        () = node.stop() => ended,
+        signal = signals.next() => {
+            say(options.id, format!("received {signal}; exiting at once")).await;
+            ended.map(|_| Ending::Stopped)
+        }
     }
-    ended
 }
 
 /// Starts a node. Reading the log may take long and must not delay signals; it may be interrupted
-/// at any moment.
-async fn begin(mut options: NodeOptions) -> Result<Node, NodeError> {
-    let checked = options.check().map_err(NodeError::Options)?;
+/// at any moment. Also returns a client for the nodes of `--join`.
+async fn begin(options: &mut NodeOptions) -> Result<(Node, Client), NodeError> {
+    check_early(options)?;
     let listener = start::listen(options.listen)?;
+    let mut client = Client::default();
     if !options.join.is_empty() {
-        let client = Client::of_node(options.certificates(&checked)?);
-        options.cluster_info = join::ask(&options, &client).await?;
+        if options.advertise.is_none() {
+            options.advertise = Some(join::address::own_url(options, &listener).await?);
+        }
+        if options.names.assigned_id {
+            join::assign::complete(options, &listener).await?;
+        }
+        let checked = options.check().map_err(NodeError::Options)?;
+        client = Client::of_node(options.certificates(&checked)?);
+        if !options.names.assigned_id {
+            options.cluster_info = join::ask(options, &client).await?;
+        }
     }
+    let options = options.clone();
     let started = spawn_blocking(move || Node::start(options, listener)).await;
-    started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))
+    let node = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
+    Ok((node, client))
+}
+
+/// Finds mistakes in the flags before the node waits for its id or its address.
+fn check_early(options: &NodeOptions) -> Result<(), NodeError> {
+    let mut complete = options.clone();
+    if options.names.assigned_id {
+        complete.id = options.id.max(1);
+    }
+    if !options.join.is_empty() {
+        complete
+            .advertise
+            .get_or_insert(format!("http://{DEFAULT_LISTEN}"));
+    }
+    complete.check().map(drop).map_err(NodeError::Options)
 }
 
 /// Logs a line for a node whose own log is not open.

@@ -4,6 +4,7 @@
 //! describes each in one sentence that names the flag.
 
 mod listen;
+pub mod names;
 pub mod placement;
 mod tls;
 
@@ -56,6 +57,8 @@ pub struct NodeOptions {
     pub autopilot_stable_ms: Option<u64>,
     /// `--autopilot-dead-ms`: for how long a dead voter was silent; `None`: 30,000.
     pub autopilot_dead_ms: Option<u64>,
+    /// Joining by name, and DNS.
+    pub names: names::NameOptions,
     /// Ranges and scaling.
     pub placement: placement::PlacementOptions,
     /// `--allowed-hosts`: further names by which browsers may open this node.
@@ -143,6 +146,7 @@ impl NodeOptions {
             autopilot: None,
             autopilot_stable_ms: None,
             autopilot_dead_ms: None,
+            names: names::NameOptions::default(),
             placement: placement::PlacementOptions::default(),
             allowed_hosts: Vec::new(),
             enable_chaos: false,
@@ -263,7 +267,7 @@ impl NodeOptions {
             wrong.push(why.to_string());
         }
         for text in &self.join {
-            if let Err(why) = PeerUrl::parse(text) {
+            if let Err(why) = crate::client::seeds::check(text) {
                 wrong.push(format!("--join: {why}"));
             }
         }

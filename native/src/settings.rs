@@ -29,6 +29,8 @@ pub struct Settings {
     /// The ranges. Unlike the rest, they decide which entries are applied ([`Settings::admit`]).
     #[serde(skip_serializing_if = "RangeMap::is_unused")]
     pub ranges: RangeMap,
+    /// The last id that was reserved for a node without `--id`.
+    pub last_id: u64,
 }
 
 /// An alarm of the etcd API.

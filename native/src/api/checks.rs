@@ -39,8 +39,8 @@ fn need(path: &str, remote: Option<&Remote>) -> Need {
     match route.split_once('/').unwrap_or((route, "")) {
         // `connection` keeps all but nodes away from `peer`.
         ("tokens" | "openapi.json" | "peer", "") => Need::Anybody,
-        // Nodes find each other by it.
-        ("cluster", "") if remote.is_some_and(|remote| remote.node_routes) => Need::Anybody,
+        // Nodes find each other by it, and new ones get their ids.
+        ("cluster", "" | "ids") if remote.is_some_and(|remote| remote.node_routes) => Need::Anybody,
         ("cluster", "") | ("kv" | "txn" | "watch" | "leases" | "sessions", _) => Need::User,
         _ => Need::Root,
     }

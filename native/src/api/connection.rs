@@ -70,7 +70,7 @@ pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
 fn is_for_nodes<T>(request: &Request<T>) -> bool {
     matches!(
         request.uri().path(),
-        "/v1/forward" | "/v1/peer" | "/v1/propose"
+        "/v1/cluster/ids" | "/v1/forward" | "/v1/peer" | "/v1/propose"
     ) || request.headers().contains_key(HEADER_FORWARDED)
 }
 

@@ -4,6 +4,7 @@
 //! the cluster (`outlook`), unless it is forced. A new node joins as a learner. A repeated request
 //! changes nothing, and gets the same answer as the first.
 
+pub mod ids;
 mod outlook;
 mod own;
 mod words;

@@ -6,6 +6,8 @@ mod previous_run;
 use super::endpoints::{complete, url};
 use super::output::complain;
 use crate::identity::private;
+use crate::node::{Ending, JOINING_FILE, set_aside_if_removed};
+use crate::options::names::NameOptions;
 use crate::options::{DEFAULT_LISTEN, NodeOptions};
 use crate::signals::Signals;
 use crate::tls::TlsOptions;
@@ -14,6 +16,7 @@ use clap::Args;
 use listen::Listen;
 use previous_run::PreviousRun;
 use raftwerk_core::ClusterId;
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use tokio::task::spawn_blocking;
 
@@ -24,7 +27,8 @@ pub struct NodeFlags {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// Id of this node: one of those in --initial-cluster or, to join a cluster, one that was never
-    /// used. Not needed to restart a node: its data directory knows it.
+    /// used. Not needed to restart a node: its data directory knows it. With --join and without --id,
+    /// the cluster assigns one, and a removed node joins anew.
     #[arg(long, value_name = "N")]
     id: Option<u64>,
     /// Data directory of this node, created if missing.
@@ -36,7 +40,7 @@ pub struct NodeFlags {
     #[arg(long, value_name = "ADDR", default_value_t = DEFAULT_LISTEN.into())]
     listen: Listen,
     /// URL at which other nodes reach this one [default: that of --initial-cluster, else that of
-    /// --listen].
+    /// --listen; for 0.0.0.0, the own address that leads to --join].
     #[arg(long, value_name = "URL", value_parser = url)]
     advertise: Option<String>,
     /// Id of the cluster: up to 32 hexadecimal digits, chosen once at random, the same for all
@@ -46,7 +50,8 @@ pub struct NodeFlags {
     /// All first members, such as 1=host:port,2=host:port. Not needed to restart a node.
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = member)]
     initial_cluster: Vec<(u64, String)>,
-    /// Join a running cluster as a learner: URLs of some of its nodes. Needs --advertise.
+    /// Join a running cluster as a learner: URLs of some of its nodes. A name stands for all its
+    /// addresses; srv://DOMAIN or srv://DOMAIN@NAMESERVER for the targets of its SRV records.
     #[arg(
         long,
         value_name = "URLS",
@@ -115,6 +120,9 @@ pub struct NodeFlags {
     /// URLs at which etcd's clients reach this node, for the member list.
     #[arg(long, value_name = "URLS", value_delimiter = ',', value_parser = url)]
     etcd_advertise: Vec<String>,
+    /// Answer DNS at this address, over UDP and TCP, from the keys below /skydns/. It asks for no user.
+    #[arg(long, value_name = "ADDR")]
+    dns: Option<Listen>,
     /// Name of this node in etcd's member list.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
@@ -150,6 +158,32 @@ fn version(text: &str) -> Result<String, &'static str> {
 }
 
 impl NodeFlags {
+    /// Sets the data of a removed node aside, except for the files that these flags name.
+    fn leave_old_data(&self) -> Result<(), String> {
+        let tls = &self.tls;
+        let named = [
+            &self.config,
+            &tls.tls_dir,
+            &tls.tls_cert,
+            &tls.tls_key,
+            &tls.client_ca,
+            &tls.client_crl,
+            &tls.peer_cert,
+            &tls.peer_key,
+            &tls.peer_ca,
+        ];
+        let named: Vec<&PathBuf> = named.into_iter().flatten().collect();
+        if let Some(old) =
+            set_aside_if_removed(&self.data, &named).map_err(|why| why.to_string())?
+        {
+            complain(&format!(
+                "this node was removed, and joins anew; its old data is in {}",
+                old.display()
+            ));
+        }
+        Ok(())
+    }
+
     /// The options of the node, from its flags and from its data directory.
     ///
     /// # Errors
@@ -161,12 +195,33 @@ impl NodeFlags {
             .iter()
             .map(|url| url.resolve("--etcd-listen"));
         let etcd_listen = etcd_listen.collect::<Result<_, _>>()?;
+        let dns = self
+            .dns
+            .as_ref()
+            .map(|dns| dns.resolve("--dns"))
+            .transpose()?;
+        if dns.is_some_and(|dns| dns.tls) {
+            return Err("--dns does not speak TLS: leave out https://".to_string());
+        }
+        let assigned_id = self.id.is_none() && !self.join.is_empty();
+        if assigned_id {
+            self.leave_old_data()?;
+        }
         let previous = PreviousRun::read(&self.data)?;
+        let names = NameOptions {
+            assigned_id,
+            any_cluster: previous.is_none() && self.cluster.is_none(),
+            dns: dns.map(|dns| dns.address),
+            ..NameOptions::default()
+        };
+        let lost_identity =
+            self.data.join("log").exists() && !self.data.join(JOINING_FILE).exists();
         let (id, cluster) = match &previous {
             Some(previous) => (
                 self.id.or(Some(previous.node)),
                 self.cluster.or(Some(previous.cluster)),
             ),
+            None if assigned_id && !lost_identity => (Some(0), self.cluster.or(Some(ClusterId(0)))),
             None => (self.id, self.cluster),
         };
         let again = self.initial_cluster.is_empty() && self.join.is_empty();
@@ -193,6 +248,7 @@ impl NodeFlags {
             listen: listen.address,
             listen_tls: listen.tls,
             tls: self.tls,
+            names,
             placement: self.placement,
             advertise: self.advertise,
             cluster,
@@ -244,7 +300,27 @@ pub async fn run(flags: NodeFlags) -> Result<(), String> {
         }
     };
     let ended = crate::node::run(options, signals).await;
-    ended.map_err(|why| why.to_string())
+    match ended.map_err(|why| why.to_string())? {
+        Ending::Stopped => Ok(()),
+        Ending::Removed => Err(format!(
+            "cannot start over: {}. Start the node again",
+            start_over()
+        )),
+    }
+}
+
+/// Replaces this process by the same command. So no thread of the removed node can write into the
+/// directory of the new one.
+fn start_over() -> std::io::Error {
+    let mut words = std::env::args_os();
+    let name = words.next().unwrap_or_default();
+    // An upgrade may have replaced the file.
+    let program = std::env::current_exe().ok().filter(|path| path.exists());
+    let program = program.unwrap_or_else(|| name.clone().into());
+    std::process::Command::new(program)
+        .arg0(name)
+        .args(words)
+        .exec()
 }
 
 /// Ends this process when its parent is gone, however the parent ended.

@@ -4,8 +4,20 @@
 //! learner; the autopilot or an operator may promote it later. A node that has run before knows all
 //! that from its data directory and does not ask. If it then reaches no other node, `peers::seek`
 //! asks for it.
+//!
+//! A node without `--id` first gets one (`assign`). When it is removed (`removal`), it sets its data
+//! `aside` and begins again.
 
-use crate::client::{Client, Limits};
+pub mod address;
+pub mod aside;
+pub mod assign;
+mod founding;
+mod lobby;
+pub mod record;
+pub mod removal;
+
+use crate::client::Client;
+use crate::client::seeds::{self, Seed};
 use crate::error::NodeError;
 use crate::identity::UsedIds;
 use crate::limits::{JOIN, JOIN_PAUSE};
@@ -13,8 +25,7 @@ use crate::logbook::Logbook;
 use crate::node::say;
 use crate::options::{ClusterInfo, NodeOptions};
 use crate::peers::Peers;
-use crate::peers::seek::status;
-use axum::http::{HeaderMap, Method};
+use axum::http::Method;
 use raftwerk_wire::client::{MemberChange, Problem, Status};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,11 +52,11 @@ pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<Cluste
     loop {
         // All at once: those that start at the same moment do not answer each other yet.
         let mut questions = JoinSet::new();
-        for url in others(options) {
+        let (seeds, mut troubles) = seeds::resolve(&others(options), options.listen_tls).await;
+        for seed in seeds {
             let client = client.clone();
-            questions.spawn(async move { (status(&client, &url).await, url) });
+            questions.spawn(async move { (seed.status(&client).await, seed.to_string()) });
         }
-        let mut troubles = Vec::new();
         while let Some(asked) = questions.join_next().await {
             match asked {
                 Ok((Ok(status), url)) => return cluster_info(options, &url, status).map(Some),
@@ -136,9 +147,21 @@ pub async fn enter(options: NodeOptions, peers: &Peers, log: Logbook) -> Result<
     loop {
         // All at once: a node that hangs delays nothing, and a second request changes nothing.
         let mut questions = JoinSet::new();
-        for url in others(&options) {
+        let (mut seeds, troubles) = seeds::resolve(&others(&options), options.listen_tls).await;
+        seeds.retain(|seed| Some(seed.to_string()) != options.advertise);
+        for why in troubles {
+            if said.insert(why.clone(), String::new()).is_none() {
+                log.line(why);
+            }
+        }
+        for seed in seeds {
             let (client, body) = (client.clone(), body.clone());
-            questions.spawn(async move { (add(&client, &url, options.id, body).await, url) });
+            questions.spawn(async move {
+                (
+                    add(&client, &seed, options.id, body).await,
+                    seed.to_string(),
+                )
+            });
         }
         while let Some(asked) = questions.join_next().await {
             match asked {
@@ -146,10 +169,12 @@ pub async fn enter(options: NodeOptions, peers: &Peers, log: Logbook) -> Result<
                     log.line("is a member of the cluster");
                     return wait_for_leader(&options, peers, &log).await;
                 }
-                Ok((Err(Refusal::Permanent(why)), _)) => {
+                Ok((Err(Refusal::Permanent(why)), _)) if !options.names.assigned_id => {
                     return Err(NodeError::Data(format!("cannot join: {why}")));
                 }
-                Ok((Err(Refusal::Temporary(why)), url)) => {
+                // An assigned id is this node's own. The cluster has yet to learn its new address, or
+                // has removed it, which `removal` finds out.
+                Ok((Err(Refusal::Temporary(why) | Refusal::Permanent(why)), url)) => {
                     let line = format!("asked {url} to add this node: {why}");
                     if said.insert(url, why.clone()) != Some(why) {
                         log.line(line);
@@ -170,12 +195,11 @@ enum Refusal {
     Permanent(String),
 }
 
-async fn add(client: &Client, url: &str, id: u64, body: Vec<u8>) -> Result<(), Refusal> {
-    let members = format!("{url}/v1/cluster/members");
-    let (method, headers) = (Method::POST, HeaderMap::new());
-    let answer = client.request(method, &members, headers, body, Limits::default());
-    let answer = answer.await;
-    let answer = answer.map_err(|error| Refusal::Temporary(error.to_string()))?;
+async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(), Refusal> {
+    let answer = seed
+        .ask(client, Method::POST, "/v1/cluster/members", &body)
+        .await;
+    let answer = answer.map_err(Refusal::Temporary)?;
     if answer.status.is_success() {
         return Ok(());
     }
@@ -185,7 +209,7 @@ async fn add(client: &Client, url: &str, id: u64, body: Vec<u8>) -> Result<(), R
         }
         // Without TLS, a node cannot prove that it is one.
         Ok(problem) if problem.kind == "unauthenticated" => {
-            let status = status(client, url).await.map_err(Refusal::Temporary)?;
+            let status = seed.status(client).await.map_err(Refusal::Temporary)?;
             if status.members.iter().any(|member| member.id == id) {
                 return Ok(());
             }

@@ -73,6 +73,11 @@ impl Node {
         let tls = options.certificates(&checked)?;
         let listeners = listeners::open(&mut options, listener, tls.as_ref())?;
         let listens: Vec<ListenUrl> = options.listen_urls().collect();
+        let dns = options
+            .names
+            .dns
+            .map(crate::dns::Sockets::bind)
+            .transpose()?;
         let disk = Disk::open(&options, &checked)?;
         let drawn = || new_id().map_err(NodeError::Fenced);
         let (boot, seed) = (drawn()?, drawn()?);
@@ -143,13 +148,13 @@ impl Node {
         }
         // Before the loop runs, because what it records in the data directory at once needs the
         // runtime.
-        peers.dial_all(options.join.clone());
+        peers.dial_all(options.seeds());
         let (event_loop, end) = start_loop(parts);
         let (stage, stages) = watch::channel(Stage::default());
         let replicas = tokio::spawn(replicas.run(stages.clone()));
         let shared = common.shared(&peers, leaderships, stages);
         let api = Arc::new(api::Server::new(&options, &checked, shared));
-        let server = tokio::spawn(Arc::clone(&api).serve(listeners, common.log.clone()));
+        let server = tokio::spawn(Arc::clone(&api).serve(listeners, dns, common.log.clone()));
         let log = common.log;
         let inbox = Arc::clone(&common.inbox);
         tokio::spawn(warning::warn(

@@ -42,6 +42,9 @@ impl NodeOptions {
     pub fn own_hosts(&self, checked: &ValidOptions) -> Vec<String> {
         let first = self.initial_cluster.iter().filter(|(id, _)| *id == self.id);
         let urls = first.map(|(_, url)| url).chain(&self.etcd_advertise);
+        // Nodes that are all started alike share the names of `--join`.
+        let shared = self.seeds();
+        let urls = urls.chain(shared.iter().filter(|_| self.names.assigned_id));
         let urls = urls.filter_map(|url| PeerUrl::parse(url).ok());
         let urls = urls.chain(checked.urls.get(&self.id).cloned());
         let hosts = urls.map(|url| url.host().to_string());

@@ -9,15 +9,14 @@
 //! has replaced entries.
 
 use super::Peers;
-use crate::client::{Client, Limits};
+use crate::client::seeds::{self, Seed};
 use crate::peer_url::PeerUrl;
-use axum::http::{HeaderMap, Method};
+use futures_util::future::join_all;
 use raftwerk_wire::client::Status;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 /// Pause before the first round of questions, and between two checks of the connections.
@@ -26,11 +25,8 @@ const SEEK_PAUSE: Duration = Duration::from_millis(250);
 /// Longest pause between two rounds of questions.
 const SEEK_LONGEST: Duration = Duration::from_secs(10);
 
-/// How many nodes are asked in one round.
+/// How many URLs are asked in one round.
 const SEEK_ASKED: usize = 8;
-
-/// Time limit for an answer.
-const QUESTION: Duration = Duration::from_secs(2);
 
 /// Runs until the task is aborted. `join`: nodes that may know more than the peers do.
 pub(super) async fn seek(peers: Arc<Peers>, join: Vec<String>) {
@@ -47,9 +43,9 @@ pub(super) async fn seek(peers: Arc<Peers>, join: Vec<String>) {
             let places = peers.connected().into_iter().chain(join.iter().cloned());
             let places: Vec<String> = places.filter(|url| *url != peers.hello.url).collect();
             let round = places.iter().cycle().skip(asked % places.len().max(1));
-            let round = round.take(places.len().min(SEEK_ASKED)).cloned().collect();
+            let round = round.take(places.len().min(SEEK_ASKED));
             asked += SEEK_ASKED;
-            ask(&peers, &peers.client, round, &lost).await;
+            join_all(round.map(|url| ask(&peers, url, &lost))).await;
             due = Instant::now() + pause;
             pause = (pause * 2).min(SEEK_LONGEST);
         }
@@ -57,41 +53,27 @@ pub(super) async fn seek(peers: Arc<Peers>, join: Vec<String>) {
     }
 }
 
-/// Asks all these nodes at once, and notes the addresses of the lost members.
-async fn ask(peers: &Arc<Peers>, client: &Client, places: Vec<String>, lost: &BTreeSet<u64>) {
-    let mut questions = JoinSet::new();
-    for url in places {
-        let client = client.clone();
-        questions.spawn(async move {
-            let status = status(&client, &url).await;
-            status.map(|status| (url, status))
-        });
-    }
-    while let Some(answer) = questions.join_next().await {
-        if let Ok(Ok((url, status))) = answer {
-            peers.learn_from(&url, status, lost);
+/// Asks all nodes behind a URL at once, and notes the addresses of the lost members.
+async fn ask(peers: &Arc<Peers>, url: &str, lost: &BTreeSet<u64>) {
+    let tls = peers.hello.url.starts_with("https://");
+    let (seeds, _) = seeds::resolve(&[url.to_string()], tls).await;
+    let questions = seeds.iter().map(|seed| async move {
+        if let Ok(status) = seed.status(&peers.client).await {
+            peers.learn_from(&url_of(seed, &status), status, lost);
         }
-    }
+    });
+    join_all(questions).await;
 }
 
-/// The status of a node and its cluster.
-///
-/// # Errors
-/// Why there is no answer that can be used.
-pub async fn status(client: &Client, url: &str) -> Result<Status, String> {
-    let url = format!("{}/v1/cluster", url.trim_end_matches('/'));
-    let (method, headers) = (Method::GET, HeaderMap::new());
-    let limits = Limits {
-        total: QUESTION,
-        ..Limits::default()
-    };
-    let answer = client.request(method, &url, headers, Vec::new(), limits);
-    let answer = answer.await.map_err(|error| error.to_string())?;
-    if !answer.status.is_success() {
-        return Err(format!("it answers {}", answer.status));
+/// The URL at which a node has answered. A name that it does not advertise may lead to other nodes, too.
+fn url_of(seed: &Seed, status: &Status) -> String {
+    let url = seed.url.to_string();
+    let mut members = status.members.iter();
+    if members.any(|member| member.id == status.node && member.url == url) {
+        url
+    } else {
+        seed.direct_url().to_string()
     }
-    serde_json::from_slice(&answer.body)
-        .map_err(|_| "its answer is not that of a Raftwerk node".into())
 }
 
 impl Peers {

@@ -88,7 +88,7 @@ pub fn missing(data: &Path) -> String {
     }
     format!(
         "{} does not hold the data of a node. To restart a node, correct --data. A new node needs \
-         --id, --cluster, and --initial-cluster or --join",
+         --join alone, or --id and --cluster with --initial-cluster or --join",
         place.display()
     )
 }

@@ -1,0 +1,62 @@
+//! Gives `crate::dns` what it needs from a node.
+
+use super::Server;
+use crate::dns::{NodeUrls, Sockets, Source};
+use crate::inbox::answer::{QueryResult, ReadOutcome};
+use crate::inbox::{Query, Request};
+use crate::limits::HEALTH;
+use crate::logbook::Logbook;
+use crate::peer_url::PeerUrl;
+use raftwerk_kv::Store;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+/// Runs as long as the node does.
+pub async fn serve(server: &Arc<Server>, sockets: Option<Sockets>, log: &Logbook) {
+    match sockets {
+        Some(sockets) => sockets.serve(Arc::clone(server), log).await,
+        None => std::future::pending().await,
+    }
+}
+
+impl Source for Server {
+    /// Unlike [`Server::store`], this never waits for a leader.
+    async fn local_store(&self) -> Option<Store> {
+        self.takes_part(false).ok()?;
+        let (reply, answer) = oneshot::channel();
+        self.enqueue(Request::Read {
+            path: None,
+            what: Query::All,
+            reply,
+        })
+        .ok()?;
+        let ReadOutcome::Served(found) = timeout(HEALTH, answer).await.ok()?.ok()? else {
+            return None;
+        };
+        match found.result {
+            QueryResult::All(store) => Some(*store),
+            _ => None,
+        }
+    }
+
+    async fn node_urls(&self) -> Option<Vec<NodeUrls>> {
+        let (members, settings) = (self.status().await.ok()?.members, self.settings());
+        let nodes = members.iter().filter_map(|member| {
+            let (id, peer) = (member.id, PeerUrl::parse(&member.url).ok()?);
+            let listed = settings
+                .members
+                .get(&id)
+                .and_then(|listed| listed.client_urls.first());
+            let client = PeerUrl::parse(listed.unwrap_or(&member.url)).unwrap_or(peer.clone());
+            Some(NodeUrls { id, peer, client })
+        });
+        Some(nodes.collect())
+    }
+
+    async fn seconds_left(&self, lease: i64) -> Option<u64> {
+        self.leader.borrow().leader?;
+        let (_, seconds) = self.lease_time(lease, false).await.ok()?;
+        Some(seconds.unwrap_or(0))
+    }
+}

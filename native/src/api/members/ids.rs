@@ -1,0 +1,46 @@
+//! `POST /v1/cluster/ids`: reserves an id for a node that joins without one.
+//!
+//! The counter is replicated, so no id is given twice. A node that dies before it has stored its id
+//! leaves only a gap: it becomes a member by a second request.
+
+use crate::api::{Answer, Server, json};
+use crate::options::MAX_NODE_ID;
+use crate::problem::Trouble;
+use crate::settings::Settings;
+use axum::extract::State;
+use axum::http::StatusCode;
+use raftwerk_wire::newer::LEVEL;
+use std::sync::Arc;
+
+/// A node below this feature level drops the counter when it writes the settings.
+const COUNTER_LEVEL: u8 = LEVEL;
+
+/// Answers with the id.
+pub async fn reserve(State(server): State<Arc<Server>>) -> Answer {
+    let members = server.status_with_members().await?.members;
+    if let Some(old) = members
+        .iter()
+        .find(|member| (1..COUNTER_LEVEL).contains(&member.level))
+    {
+        let why = format!(
+            "node {} has to be upgraded before the cluster assigns ids",
+            old.id
+        );
+        return Err(Trouble::new(StatusCode::CONFLICT, "not_possible", why));
+    }
+    let next = |settings: &mut Settings| {
+        // People may have chosen ids, too.
+        let mut used = server.peers.used();
+        let known = members
+            .iter()
+            .map(|member| member.id)
+            .chain(server.peers.ids());
+        used.add(known.map(|id| [id, id]).chain([[0, settings.last_id]]));
+        let free = used.0.first().map(|[_, last]| last.saturating_add(1));
+        settings.last_id = free.filter(|id| *id <= MAX_NODE_ID).ok_or_else(|| {
+            Trouble::new(StatusCode::CONFLICT, "not_possible", "all ids were used")
+        })?;
+        Ok::<_, Trouble>(settings.last_id)
+    };
+    Ok(json(StatusCode::OK, &server.change_settings(next).await?))
+}
