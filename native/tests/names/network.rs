@@ -1,0 +1,160 @@
+//! A private network for one test, like that of containers: machine N has the address 10.9.0.N.
+
+use raftwerk_wire::client::Status;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::process::{Child, Command};
+use std::time::{Duration, Instant};
+
+pub const PROGRAM: &str = env!("CARGO_BIN_EXE_raftwerk");
+
+/// Set in the process that runs inside the namespaces.
+const INSIDE: &str = "RAFTWERK_TEST_INSIDE";
+
+/// Only a failing test waits this long.
+const BOUND: Duration = Duration::from_secs(60);
+
+const SETUP: &str = "
+    mount -t tmpfs none /run
+    echo '127.0.0.1 localhost' > hosts
+    echo 'multi on' > host.conf
+    echo 'nameserver 10.9.0.1' > resolv.conf
+    echo 'hosts: files dns' > nsswitch.conf
+    for file in hosts resolv.conf nsswitch.conf; do
+        target=$(readlink -m /etc/$file)
+        case $target in /run/*) install -D /dev/null $target; esac
+        mount --bind $file /etc/$file
+    done
+    ip link set lo up
+    ip link add switch up type bridge
+    ip address add 10.9.0.100/24 dev switch
+    for n in $(seq 8); do
+        ip netns add m$n
+        ip link add port$n up master switch type veth peer name eth0 netns m$n
+        nsenter --net=/run/netns/m$n sh -ec \"
+            ip address add 10.9.0.$n/24 dev eth0; ip link set eth0 up; ip link set lo up\"
+    done";
+
+/// The nodes, by machine.
+#[derive(Default)]
+pub struct Network(BTreeMap<u8, Child>);
+
+impl Network {
+    /// Runs the calling test again in new namespaces and an empty folder, and returns a network only
+    /// there. All its processes end with it.
+    pub fn enter() -> Option<Network> {
+        if std::env::var_os(INSIDE).is_some() {
+            sh(SETUP);
+            return Some(Network::default());
+        }
+        let folder = tempfile::tempdir().unwrap();
+        let output = Command::new("unshare")
+            .args([
+                "--map-root-user",
+                "--net",
+                "--pid",
+                "--mount-proc",
+                "--kill-child",
+            ])
+            .arg(std::env::current_exe().unwrap())
+            .args(["--exact", std::thread::current().name().unwrap()])
+            .envs([(INSIDE, "1"), ("RAFTWERK_ENDPOINT", "10.9.0.1:7878")])
+            .env("RESOLV_HOST_CONF", folder.path().join("host.conf"))
+            .current_dir(&folder)
+            .output()
+            .unwrap();
+        let log = fs::read(folder.path().join("log")).unwrap_or_default();
+        let text = String::from_utf8([log, output.stdout, output.stderr].concat()).unwrap();
+        assert!(
+            output.status.success() && text.contains("1 passed"),
+            "{text}"
+        );
+        None
+    }
+
+    /// From now on, the name `node` stands for these machines.
+    pub fn list(&self, machines: impl IntoIterator<Item = u8>) {
+        let lines = machines.into_iter().map(|n| format!("10.9.0.{n} node\n"));
+        fs::write("hosts", lines.collect::<String>()).unwrap();
+    }
+
+    /// Starts a node with the data directory `dN`.
+    pub fn start(&mut self, machine: u8, data: u8, flags: &str) {
+        let log = File::options().create(true).append(true).open("log");
+        let mut node = Command::new("nsenter");
+        node.arg(format!("--net=/run/netns/m{machine}"))
+            .args([
+                PROGRAM,
+                "node",
+                "--disk-reserve=0",
+                &format!("--data=d{data}"),
+            ])
+            .args(flags.split(' '))
+            .env("RAFTWERK_LISTEN", "0.0.0.0:7878")
+            .stderr(log.unwrap());
+        self.0.insert(machine, node.spawn().unwrap());
+    }
+
+    pub fn kill(&mut self, machine: u8) {
+        let mut node = self.0.remove(&machine).unwrap();
+        node.kill().unwrap();
+        node.wait().unwrap();
+    }
+
+    /// Waits until the running nodes are exactly the members of one cluster, and all are connected.
+    /// Returns their ids by machine.
+    pub fn united(&self) -> BTreeMap<u8, u64> {
+        until("one cluster of all nodes", || {
+            let id = |machine: &u8| {
+                let status = status(*machine)?;
+                let whole = status.members.len() == self.0.len()
+                    && status.members.iter().all(|member| member.connected);
+                (whole && status.leader.is_some() && !status.removed)
+                    .then_some((*machine, status.node))
+            };
+            self.0.keys().map(id).collect()
+        })
+    }
+}
+
+pub fn status(machine: u8) -> Option<Status> {
+    let json = try_sh(&format!(
+        "curl -sf -m 5 --noproxy '*' http://10.9.0.{machine}:7878/v1/cluster"
+    ));
+    serde_json::from_str(&json.ok()?).ok()
+}
+
+/// The output of a script, or why it failed.
+pub fn try_sh(script: &str) -> Result<String, String> {
+    let script = format!("PATH=\"$(dirname \"$0\"):$PATH:/usr/sbin\"; {script}");
+    let output = Command::new("sh")
+        .args(["-ec", &script, PROGRAM])
+        .output()
+        .unwrap();
+    if !output.status.success() {
+        return Err(format!("{script}: {output:?}"));
+    }
+    Ok(String::from_utf8(output.stdout).unwrap().trim().to_string())
+}
+
+pub fn sh(script: &str) -> String {
+    try_sh(script).unwrap()
+}
+
+pub fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
+    let end = Instant::now() + BOUND;
+    loop {
+        if let Some(found) = found() {
+            return found;
+        }
+        assert!(Instant::now() < end, "waited in vain for: {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// Waits until the nodes have logged a text this often.
+pub fn logged(text: &str, times: usize) {
+    until(text, || {
+        (fs::read_to_string("log").ok()?.matches(text).count() >= times).then_some(())
+    });
+}
