@@ -1,0 +1,30 @@
+# A cluster that grows and shrinks; see docs/docker.md.
+#
+#     cargo xtask image
+#     docker compose up --detach --scale node=5
+#     xdg-open http://$(docker compose port node 7878)
+name: raftwerk
+
+services:
+  node:
+    image: raftwerk
+    # It is built here; a registry may have another image of this name.
+    pull_policy: never
+    command:
+      - node
+      - --data=/data
+      - --listen=0.0.0.0:7878
+      - --join=node:7878
+      - --expect=3
+      - --leave
+      - --ranges=amber=a..g,blue=g..n,coral=n..t,dune=t..
+      - --autopilot-stable-ms=2000
+    deploy:
+      replicas: 3
+    restart: unless-stopped
+    # A node that leaves gives its replicas away first.
+    stop_grace_period: 90s
+    # Nodes ask for no password, so only this machine may connect. Docker chooses the ports.
+    ports: ["127.0.0.1::7878"]
+    # One for each container: a volume with a name would be shared.
+    volumes: ["/data"]

@@ -1,0 +1,112 @@
+# Raftwerk on Kubernetes, without TLS and users: every pod that reaches it can change everything.
+# Push the image of `cargo xtask image` to your registry, and name it below.
+#
+#     kubectl apply --filename deploy/
+#     kubectl scale statefulset raftwerk --replicas 5
+#     kubectl port-forward service/raftwerk 7878
+
+# For the nodes, which must find each other before any of them is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftwerk-nodes
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: { app.kubernetes.io/name: raftwerk }
+  ports:
+    - { name: api, port: 7878 }
+---
+# For clients: only nodes that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: raftwerk
+spec:
+  selector: { app.kubernetes.io/name: raftwerk }
+  ports:
+    - { name: api, port: 7878 }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: raftwerk
+spec:
+  # A range has three replicas, however many nodes there are.
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app.kubernetes.io/name: raftwerk }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: raftwerk
+spec:
+  serviceName: raftwerk-nodes
+  replicas: 3
+  # The first pod is not ready until the others run.
+  podManagementPolicy: Parallel
+  # A node that has joined anew should be a voter before an update stops the next one.
+  minReadySeconds: 20
+  selector:
+    matchLabels: { app.kubernetes.io/name: raftwerk }
+  template:
+    metadata:
+      labels: { app.kubernetes.io/name: raftwerk }
+    spec:
+      # A node that leaves gives its replicas away first.
+      terminationGracePeriodSeconds: 90
+      # They would set variables that begin with RAFTWERK_, as those of flags do.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: raftwerk }
+      containers:
+        - name: node
+          image: registry.example/raftwerk:0.1.0
+          args:
+            - node
+            # The volume itself belongs to root, so the node could not close it to other users.
+            - --data=/data/node
+            - --listen=0.0.0.0:7878
+            - --join=raftwerk-nodes:7878
+            - --expect=3
+            - --leave
+          ports:
+            - { name: api, containerPort: 7878 }
+          # Loading a large snapshot may take minutes.
+          startupProbe:
+            httpGet: { path: /healthz, port: api }
+            periodSeconds: 2
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: { path: /healthz, port: api }
+            timeoutSeconds: 8
+          readinessProbe:
+            httpGet: { path: /readyz, port: api }
+            periodSeconds: 5
+            timeoutSeconds: 4
+          resources:
+            requests: { cpu: 100m, memory: 256Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /data }
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 10Gi }
