@@ -150,7 +150,8 @@ impl<'a> Registration<'a> {
             Some(host) => host.clone(),
             None => {
                 let own = seeds::own_address(&seeds::resolve(to.urls(), false).await.0);
-                let why = "found no route to the cluster, and so no own address: check --endpoint, or add --host";
+                let why = "found no route to the cluster, and so no own address: check \
+                           --endpoint, or add --host";
                 own.ok_or_else(|| Failure::new("unreachable", why))?
                     .to_string()
             }

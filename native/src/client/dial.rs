@@ -133,9 +133,11 @@ impl Client {
             }
             rustls::Error::InvalidMessage(_) => "it does not speak TLS".to_string(),
             rustls::Error::AlertReceived(Alert::HandshakeFailure) => {
-                "it refuses the TLS handshake. It may need a client certificate, or have a P-521 key as \
+                "it refuses the TLS handshake. It may need a client \
+                 certificate, or have a P-521 key as \
                  `etcd --auto-tls` makes, which Raftwerk cannot verify: give it a certificate with \
-                 a P-256, P-384, Ed25519 or RSA key".to_string()
+                 a P-256, P-384, Ed25519 or RSA key"
+                    .to_string()
             }
             other => other.to_string(),
         }

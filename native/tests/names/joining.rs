@@ -93,7 +93,8 @@ fn a_removed_node_starts_over() {
     assert_eq!(sh("find d2 -name extra"), "");
 }
 
-const USERS: &str = "raftwerk access add-user root secret --timeout 60; raftwerk access grant root root; raftwerk access enable";
+const USERS: &str = "raftwerk access add-user root secret --timeout 60; raftwerk access \
+                     grant root root; raftwerk access enable";
 
 #[test]
 fn with_tls_and_users_a_node_joins_by_srv_records() {

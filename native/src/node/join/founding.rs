@@ -70,7 +70,8 @@ pub enum Step {
 pub fn step(me: &Newcomer, others: &[Newcomer], silent: &[String]) -> Step {
     let wait = |why: &str| Step::Wait(why.to_string());
     let Some(expect) = me.expect.map(usize::from) else {
-        let why = "found no cluster to join. Only new nodes with --expect and without --cluster found one";
+        let why = "found no cluster to join. Only new nodes with --expect and without \
+                   --cluster found one";
         return Step::Wait([&[why.to_string()], silent].concat().join("; "));
     };
     if let Some(plan) = me.plan.as_ref().filter(|_| me.proposal().is_none()) {
@@ -100,7 +101,8 @@ pub fn step(me: &Newcomer, others: &[Newcomer], silent: &[String]) -> Step {
     }
     if let Some(other) = others.iter().find(|other| other.expect != me.expect) {
         return Step::Wait(format!(
-            "founds no cluster: the node at {} has another --expect, or waits for an existing cluster",
+            "founds no cluster: the node at {} has another --expect, or waits for an \
+             existing cluster",
             other.url
         ));
     }
