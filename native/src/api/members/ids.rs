@@ -9,25 +9,11 @@ use crate::problem::Trouble;
 use crate::settings::Settings;
 use axum::extract::State;
 use axum::http::StatusCode;
-use raftwerk_wire::newer::LEVEL;
 use std::sync::Arc;
-
-/// A node below this feature level drops the counter when it writes the settings.
-const COUNTER_LEVEL: u8 = LEVEL;
 
 /// Answers with the id.
 pub async fn reserve(State(server): State<Arc<Server>>) -> Answer {
     let members = server.status_with_members().await?.members;
-    if let Some(old) = members
-        .iter()
-        .find(|member| (1..COUNTER_LEVEL).contains(&member.level))
-    {
-        let why = format!(
-            "node {} has to be upgraded before the cluster assigns ids",
-            old.id
-        );
-        return Err(Trouble::new(StatusCode::CONFLICT, "not_possible", why));
-    }
     let next = |settings: &mut Settings| {
         // People may have chosen ids, too.
         let mut used = server.peers.used();
