@@ -333,5 +333,8 @@ pub const PEER_BULK_FRAMES: usize = 8;
 /// How often a node reports the ranges that it leads, and looks whether placement has work to do.
 pub const RANGE_REPORTS: Duration = Duration::from_millis(100);
 
-/// A node with `--leave` waits this long for its replicas to move; then it stops as a member.
+/// A node with `--leave` waits this long for one move; then it stops as a member.
 pub const LEAVE: Duration = Duration::from_secs(80);
+
+/// And this long for a leader, or for enough other nodes that answer.
+pub const LEAVE_BLOCKED: Duration = Duration::from_secs(20);

@@ -67,8 +67,15 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
             Ok(Ending::Stopped)
         }
     };
+    let leaves = options.placement.leave && matches!(ended, Ok(Ending::Stopped));
+    let stop = async {
+        if leaves {
+            node.leave().await;
+        }
+        node.stop().await;
+    };
     tokio::select! {
-        () = node.stop() => ended,
+        () = stop => ended,
         signal = signals.next() => {
             say(options.id, format!("received {signal}; exiting at once")).await;
             ended.map(|_| Ending::Stopped)

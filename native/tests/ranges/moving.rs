@@ -39,6 +39,11 @@ async fn three_nodes_grow_to_five_and_shrink_again_without_losing_a_write() {
     for node in [1, 2] {
         fleet.signal(node, Signal::TERM);
     }
+    // They must not give up because another node is away for a moment.
+    fleet.until(3, |view| view.map.label(1).leaving).await;
+    fleet.kill(4);
+    fleet.until(3, |view| !view.health(4).is_alive()).await;
+    fleet.restart(4);
     for node in [1, 2] {
         assert_eq!(fleet.end_of(node).await.0, Some(0));
     }

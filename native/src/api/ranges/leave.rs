@@ -1,19 +1,15 @@
 //! `--leave`: a node that is stopped asks to be emptied and removed, and serves until then.
 
 use crate::api::Server;
-use crate::leadership;
-use crate::limits::{LEAVE, RANGE_REPORTS, REQUEST};
+use crate::limits::{LEAVE, LEAVE_BLOCKED, RANGE_REPORTS};
 use crate::logbook::Logbook;
-use raftwerk_wire::ranges::{REPLICAS, RangesView};
+use raftwerk_wire::ranges::REPLICAS;
 use std::sync::atomic::Ordering::SeqCst;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 impl Server {
     /// Returns when this node has left, or will stop as a member.
     pub async fn leave(&self, log: &Logbook) {
-        if !self.placer.options.leave {
-            return;
-        }
         self.placer.leaving.store(true, SeqCst);
         let removed = async {
             while self.peers.outside().is_none() {
@@ -23,35 +19,39 @@ impl Server {
         tokio::select! {
             biased;
             () = removed => {}
-            why = timeout(LEAVE, self.ask_to_leave(log)) => {
-                let why = why.unwrap_or("its replicas take too long to move");
-                log.line(format!("stops without leaving the cluster: {why}"));
-            }
+            why = self.ask_to_leave(log) => log.line(format!("stops without leaving the cluster: {why}")),
         }
     }
 
-    /// Returns only if the node cannot leave, with the reason.
+    /// Returns only if the node cannot leave, with the reason. It is patient, since whoever stopped it may
+    /// delete its disk next, and that of another node with the same ranges.
     async fn ask_to_leave(&self, log: &Logbook) -> &'static str {
         let floor = self.placer.floor().unwrap_or(REPLICAS);
-        let leave = |view: &RangesView| view.leave(self.id, floor);
+        let (mut generation, mut progress, mut hopeful) = (0, Instant::now(), Instant::now());
         loop {
-            if self
-                .ranges_view()
-                .await
-                .is_ok_and(|view| leave(&view).is_none())
-            {
-                return "too few nodes would stay";
+            if let Ok(view) = self.ranges_view().await {
+                // Above the floor, a node that may not leave still serves until the others have left.
+                if view.nodes.len() <= floor && !view.map.label(self.id).leaving {
+                    return "too few nodes would stay";
+                }
+                if std::mem::replace(&mut generation, view.map.generation) != generation {
+                    progress = Instant::now();
+                }
+                if view.leader.is_some() && view.map.labels.iter().any(|label| label.leaving) {
+                    hopeful = Instant::now();
+                }
+                if !view.map.label(self.id).leaving
+                    && let Ok(Some(_)) =
+                        self.change_map(|view| Ok(view.leave(self.id, floor))).await
+                {
+                    log.line("leaves the cluster as soon as its replicas have moved");
+                }
             }
-            if timeout(REQUEST, leadership::any(&mut self.leader.clone()))
-                .await
-                .is_err()
-            {
-                return "there is no leader";
+            if hopeful.elapsed() > LEAVE_BLOCKED {
+                return "too few of the other nodes answer";
             }
-            if !self.settings().ranges.label(self.id).leaving
-                && let Ok(Some(_)) = self.change_map(|view| Ok(leave(view))).await
-            {
-                log.line("leaves the cluster as soon as its replicas have moved");
+            if progress.elapsed() > LEAVE {
+                return "a replica takes too long to move";
             }
             sleep(RANGE_REPORTS).await;
         }

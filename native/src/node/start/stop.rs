@@ -26,11 +26,13 @@ use tokio::time::{Instant, sleep, timeout};
 const PAUSE: Duration = Duration::from_millis(5);
 
 impl Node {
+    /// `--leave`: returns when this node has left the cluster, or cannot.
+    pub async fn leave(&self) {
+        self.api.leave(&self.log).await;
+    }
+
     /// Stops the node; see the module.
     pub async fn stop(mut self) {
-        if !self.event_loop.is_finished() {
-            self.api.leave(&self.log).await;
-        }
         self.stage.send_replace(Stage::Leaving);
         self.hand_over().await;
         self.stage.send_replace(Stage::Closing);
