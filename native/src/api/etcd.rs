@@ -162,9 +162,7 @@ impl Call {
     async fn range(&self, range: Range, fresh: bool) -> Result<(u64, RangeResult), Status> {
         let store = self.store(fresh).await?;
         self.may_read(&range.keys)?;
-        if let Keys::One(_) = range.keys {
-            self.server.check_claims(|| vec![range.keys.clone()])?;
-        }
+        self.check_range(&range.keys)?;
         let revision = store.revision();
         let count = || {
             let count_only = true;
@@ -193,6 +191,9 @@ impl Call {
         self.server.authorize(&self.caller, |rights| {
             rights.transaction(&transaction, &store)
         })?;
+        for keys in keys_of(&Command::Transaction(transaction.clone())) {
+            self.check_range(&keys)?;
+        }
         Ok(spawn_blocking(move || store.look(transaction)).await??)
     }
 
@@ -203,6 +204,7 @@ impl Call {
         from_now: bool,
     ) -> Result<(u64, Result<Watcher, Compacted>), Status> {
         self.may_read(&watch.keys)?;
+        self.check_range(&watch.keys)?;
         let query = Query::Watch { watch, from_now };
         let found = self
             .patiently(|| self.server.read_here(false, query.clone()))

@@ -47,6 +47,16 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
             .contains("in range low")
     );
 
+    for path in ["/v3/kv/range", "/v3/maintenance/snapshot"] {
+        let all = json!({"key": "AA==", "range_end": "AA=="});
+        assert!(
+            post(path, &[], all)
+                .await
+                .to_string()
+                .contains("in range low")
+        );
+    }
+
     for (path, body) in [
         ("user/add", json!({"name": "root", "password": "r"})),
         ("user/grant", json!({"user": "root", "role": "root"})),

@@ -177,6 +177,7 @@ pub fn snapshot(
     let begun = async move {
         let place = backup::place()?;
         let store = call.store(call.has_leader()).await?;
+        call.check_range(&raftwerk_kv::Keys::all())?;
         let copy = backup::copy(&call.server, store, Arc::default())
             .await?
             .padded();

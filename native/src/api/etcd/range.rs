@@ -37,6 +37,14 @@ impl Call {
         !self.head.range.is_empty() && self.head.range != MAIN
     }
 
+    /// A client that has not chosen a store would take the silence of `main` for the absence of these keys.
+    pub(super) fn check_range(&self, keys: &raftwerk_kv::Keys) -> Result<(), Status> {
+        if self.head.range.is_empty() {
+            self.server.check_claims(|| vec![keys.clone()])?;
+        }
+        Ok(())
+    }
+
     /// Runs an admitted call in its range, on this node or another.
     pub(super) async fn in_range(
         mut self,

@@ -218,7 +218,7 @@ impl Server {
 fn wrong_range(range: &str) -> Trouble {
     let why = format!(
         "these keys are in range {range}, which has its own revisions, sessions and leases. Nothing was \
-         done; name it with --range {range}, or the header Raftwerk-Range"
+         done; name it with --range {range}, the header Raftwerk-Range, or a port of --etcd-range"
     );
     Trouble::new(StatusCode::CONFLICT, "wrong_range", why)
 }
