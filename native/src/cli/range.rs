@@ -117,7 +117,8 @@ fn change(reach: &ClientFlags, change: &RangeChange) -> ExitCode {
     })
 }
 
-async fn look(to: &Endpoints) -> Result<RangesView, Failure> {
+/// The ranges, as a node sees them.
+pub async fn look(to: &Endpoints) -> Result<RangesView, Failure> {
     read(&to.ask(Method::GET, PATH, Bytes::new()).await?.1)
 }
 

@@ -16,6 +16,7 @@ use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_kv::{KeyValue, MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 use raftwerk_wire::transaction::TxnResult;
 use serde_json::json;
 use std::ffi::OsString;
@@ -90,15 +91,13 @@ struct Plan {
 pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Failure> {
     let place = flags.file.display();
     let below: Arc<[u8]> = words::bytes(&flags.below, flags.base64)?.into();
-    let path = format!("/v1/backup?prefix={}", encode(&below));
     // Before the cluster is contacted, so that a damaged file is reported at once.
     let (file, front) = (flags.file.clone(), Arc::clone(&below));
     let checked = spawn_blocking(move || check(&file, &front)).await;
     let refused =
         |why: String| Failure::new("backup", format!("{place}: {why}. Nothing was changed"));
     checked.map_err(stopped)?.map_err(refused)?;
-    let there = to.open(&path).await?;
-    let plan = compare(there, &flags.file, &below).await?;
+    let plan = compare_all(to, &flags.file, &below).await?;
     let (total, named) = (plan.steps.len(), plan.named.join(", "));
     if plan.others > 0 && !flags.overwrite {
         let more = if plan.others > NAMED as u64 {
@@ -167,11 +166,45 @@ fn check(file: &Path, below: &[u8]) -> Result<(), String> {
     Ok(())
 }
 
+/// Compares the file with the cluster; with each of its ranges, if it has to.
+async fn compare_all(to: &Endpoints, file: &Path, below: &Arc<[u8]>) -> Result<Plan, Failure> {
+    let path = format!("/v1/backup?prefix={}", encode(below));
+    match to.open(&path).await {
+        Err(refusal) if refusal.kind == "across_ranges" => {}
+        there => return compare(there?, file, below, |_| true).await,
+    }
+    let (map, mut all) = (super::range::look(to).await?.map, Plan::default());
+    for name in map.owners(&raftwerk_kv::Keys::prefix(below)) {
+        let (map, name, mut to) = (map.clone(), name.to_string(), to.clone());
+        to.credentials.insert(
+            HEADER_RANGE,
+            name.parse().map_err(super::endpoints::not_understood)?,
+        );
+        let owns = move |key: &[u8]| map.range_of(key).map_or(MAIN, |range| &range.name) == name;
+        let mut part = compare(to.open(&path).await?, file, below, owns).await?;
+        for (step, earlier) in part.steps.iter_mut().zip(all.steps) {
+            if *step == Step::Keep {
+                *step = earlier;
+            }
+        }
+        part.others += all.others;
+        part.named = all
+            .named
+            .into_iter()
+            .chain(part.named)
+            .take(NAMED)
+            .collect();
+        all = part;
+    }
+    Ok(all)
+}
+
 /// Compares the file with a backup of the cluster's current keys: both are sorted by key.
 async fn compare(
     mut there: ResponseStream,
     file: &Path,
     below: &Arc<[u8]>,
+    owns: impl Fn(&[u8]) -> bool + Send + 'static,
 ) -> Result<Plan, Failure> {
     let (give, pieces) = mpsc::channel(4);
     let (file, below) = (file.to_path_buf(), Arc::clone(below));
@@ -180,7 +213,7 @@ async fn compare(
             from: pieces,
             piece: Bytes::new(),
         })?;
-        plan(open(&file)?, there, &below)
+        plan(open(&file)?, there, &below, owns)
     });
     let broken = loop {
         let piece = match there.next().await {
@@ -208,6 +241,7 @@ fn plan(
     mut file: Reader<impl Read>,
     mut there: Reader<impl Read>,
     below: &[u8],
+    owns: impl Fn(&[u8]) -> bool,
 ) -> Result<Plan, Bad> {
     let mut plan = Plan {
         head: file.head().clone(),
@@ -224,6 +258,7 @@ fn plan(
         }
         let found = present.as_ref().filter(|found| found.key[..] == key[..]);
         plan.steps.push(match found {
+            _ if !owns(&key) => Step::Keep,
             None => Step::Write(0),
             Some(found) if found.value == item.value => Step::Keep,
             Some(found) => {

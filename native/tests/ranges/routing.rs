@@ -91,6 +91,12 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
         fleet.run(node, &format!("{line} --range low")).unwrap();
     }
     assert_eq!(fleet.run(1, "get b3").unwrap(), "3");
+    // Without the name, each key goes to the range that has it.
+    let restored = fleet
+        .run(node, &format!("restore {}", file.display()))
+        .unwrap();
+    assert!(restored.starts_with("wrote 1 of 8 keys"), "{restored}");
+    assert_eq!(fleet.run(1, "get x").unwrap(), "hidden");
 }
 
 #[tokio::test]
