@@ -234,6 +234,9 @@ pub struct Status {
     /// A warning, in words: other machines can reach it, and it lacks TLS or users.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unguarded: Option<String>,
+    /// The ranges whose leader it has not heard lately.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leaderless_ranges: Vec<String>,
     /// Ids that members ever had, as ranges, each from its first to its last id. A new node gets
     /// another one.
     #[serde(default)]

@@ -106,6 +106,32 @@ impl Server {
         Err(Trouble::new(StatusCode::CONFLICT, "not_possible", why))
     }
 
+    /// The names of the ranges whose leader was not heard lately.
+    pub(super) fn leaderless_ranges(&self) -> Vec<String> {
+        let (settings, reports) = (self.settings(), self.peers.reports());
+        let ranges = settings.ranges.ranges.iter();
+        let silent =
+            ranges.filter(|range| reports.iter().all(|report| report.group != range.group));
+        silent.map(|range| range.name.clone()).collect()
+    }
+
+    /// Whether no leader has waited for a replica of this node, at some time since its start. Until then, a
+    /// rolling restart must not stop the next node.
+    pub(super) fn replicas_have_caught_up(&self) -> bool {
+        let settings = self.settings();
+        let now = self.peers.reports().iter().all(|report| {
+            let own = settings
+                .ranges
+                .group(report.group)
+                .and_then(|range| range.on(self.id));
+            own.is_none_or(|own| !report.behind.contains(&own.id))
+        });
+        self.placer
+            .caught_up
+            .fetch_or(now, std::sync::atomic::Ordering::SeqCst)
+            || now
+    }
+
     /// The gauges about ranges, if there are any.
     pub(super) fn range_metrics(&self) -> String {
         let (settings, id) = (self.settings(), self.id);

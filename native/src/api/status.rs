@@ -22,6 +22,7 @@ pub async fn cluster(State(server): State<Arc<Server>>) -> Answer {
     status.outside = server.peers.outside().map(|why| why.to_string());
     status.disk_full = server.metrics.low.load(Relaxed) != 0;
     status.unguarded = server.unguarded();
+    status.leaderless_ranges = server.leaderless_ranges();
     status.used_ids = server.peers.used().0;
     let levels = status.members.iter().map(|member| member.level);
     let known = levels.filter(|level| *level > 0);
@@ -86,6 +87,9 @@ pub async fn readyz(State(server): State<Arc<Server>>, request: Request<Body>) -
     timeout(READY, read)
         .await
         .map_err(|_| Trouble::later("not_ready", why))??;
+    if !server.replicas_have_caught_up() {
+        return Err(Trouble::later("not_ready", why));
+    }
     Ok(text("ok\n".to_string()))
 }
 

@@ -45,13 +45,28 @@ struct Overview {
 /// without trouble.
 pub async fn status(to: &Endpoints) -> Result<(Output, bool), Failure> {
     let answers = endpoints(to).await?;
+    let lists = answers
+        .values()
+        .flatten()
+        .map(|status| status.leaderless_ranges.clone());
+    let leaderless = lists.min_by_key(Vec::len).unwrap_or_default();
     let overview = Overview::from(to, answers).await;
-    let output = Output {
+    let mut output = Output {
         json: overview.json(),
         plain: overview.words().into_bytes(),
         note: None,
     };
-    Ok((output, overview.is_well()))
+    if !leaderless.is_empty() {
+        output.plain.extend(
+            format!(
+                "These ranges have no leader: {}. See `raftwerk range list`.\n",
+                leaderless.join(", ")
+            )
+            .bytes(),
+        );
+        output.json["leaderless_ranges"] = json!(leaderless);
+    }
+    Ok((output, overview.is_well() && leaderless.is_empty()))
 }
 
 /// `health`: one live endpoint is enough, and each is asked once.

@@ -24,6 +24,8 @@ pub struct Placer {
     pub options: PlacementOptions,
     /// This node is about to leave.
     pub(super) leaving: AtomicBool,
+    /// Its replicas have caught up since its start.
+    pub(super) caught_up: AtomicBool,
     unseen: HealthTracker,
     health: Mutex<BTreeMap<u64, HealthTracker>>,
 }
@@ -34,6 +36,7 @@ impl Placer {
         Placer {
             options: options.placement.clone(),
             leaving: AtomicBool::new(false),
+            caught_up: AtomicBool::new(false),
             unseen: HealthTracker::new(policy.stable_after, policy.dead_after),
             health: Mutex::default(),
         }
