@@ -147,7 +147,10 @@ fn an_authority_may_be_a_url() {
     hpack::encode(&mut block, ":path", &"/long".repeat(99));
     client.output.extend_from_slice(PREFACE);
     client.frame(HEADERS, END_HEADERS, 1, &block);
-    let call = Reader::default().next_call(&mut client.output, &mut SharedStreams::new().lock());
+    let call = Reader::default().next_call(
+        &mut client.output,
+        &mut SharedStreams::new(crate::limits::GRPC_STREAMS).lock(),
+    );
     assert_eq!(call.unwrap().unwrap().1.path, "/long".repeat(99));
 }
 
