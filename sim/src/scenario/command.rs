@@ -3,6 +3,26 @@
 //! Every [`Intervention`] has one text, which reads back as the same intervention. Message numbers
 //! are hard to predict, so an [`Order`] can also select messages by kind and link (`drop Append
 //! 1->2`): those on the way now or, with `always`, all that follow.
+//!
+//! **Commands.** `crash 1`, `restart 1`, `freeze 1`, `thaw 1`, `time-out 1`, `beat 1` (a heartbeat
+//! now), `stall 1` and `resume 1` (its disk), `clock-rate 1 900000` (its clock, in millionths of
+//! the right rate), `clock-ahead 1 250000` (microseconds), `fill-disk 1 500` (bytes left) and
+//! `free-disk 1`, `wipe 1` (its machine comes back as the next newcomer), `rot 1 0` (a record of
+//! its log, so many before the last), `misdirect 1 3` and `lose-write 1` (its next write lands so
+//! far before its place, and one more; or is never done), `rot-vote 1` (term and vote: its machine
+//! comes back as the next newcomer when it starts), `rot-snapshot 1`, `write 1` (its disk completes
+//! the write it is at), `isolate 1`, `reconnect 1`, `cut 1->2`, `restore 1->2`, `clog 1->2` (holds
+//! back all it has) and `unclog 1->2` (lets go of it at once), `partition 1 2 | 3 4 5`, `heal`,
+//! `link 1-2 100000 120000 50000 0` (shortest and longest microseconds on the way, lost and doubled
+//! of a million; `link all` sets every other link, and without numbers all is as at first),
+//! `timeouts 150000 300000 50000` (running nodes restart with these: shortest and longest election
+//! timeout, heartbeat; without numbers as at first), `join 6` (a new node with an empty disk),
+//! `transfer 1 to 2`, `members 1: 1 2 3 learners 4`, `ask 1 at 2: put x=1` (also `if =0`,
+//! `if absent`, `delete x`, `get x stale`, or another way to read). Messages: `drop`, `deliver`,
+//! `double`, `hold`, `release`, each with a number (`#7`) or with kind and link (`Append 1->2`,
+//! `any *->3`); with `next` only the oldest one, with `always` all that come, until
+//! `always nothing`. `refused members 1: 1 2` must be refused. Every intervention of the playground
+//! has a command.
 
 mod op;
 mod show;

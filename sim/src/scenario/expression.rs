@@ -3,6 +3,16 @@
 //! Examples: `S1.role = 'leader' and S2.commit >= 3`, `count(RefusedVote, 2, 'LogBehind') > 0`,
 //! `not C1.waiting or leader = 3`. All values come from the view types that every screen uses
 //! (`wire::view`) and from the trace; nothing is computed that a node did not report.
+//!
+//! **Questions.** `S1.role = 'leader' and not (S2.commit < 3 or C1.waiting)`. Of a node: `role`,
+//! `term`, `vote`, `leader`, `commit`, `applied`, `last`, `last_term`, `first`, `durable`,
+//! `disk_term`, `disk_vote`, `writing`, `up`, `condition`, `yes` (votes), `revision`, `keys`,
+//! `voters`, `learners`, `snapshot`, `fenced`, `entry(3)` (its term), `key(x)`, `peer(2).next`,
+//! `.match`, `.pace`, `.in_flight`, `hears` and `heard` (how many others it can hear, and how many
+//! can hear it). Of a client: `waiting`, `done`, `outcome`, `answer`. `least.commit` and
+//! `most.commit` over the nodes that run; `nodes(S.up and S.last > 3)`: of how many nodes `S` this
+//! is true; `leader`, `committed`, `violation`; `count(Kind, 1, 'text')` of events so far;
+//! `flying('Append 1->2')`. What is not there is `none`.
 
 mod read;
 
