@@ -288,7 +288,7 @@ impl<F: Files, H: Hears> Worker<F, H> {
             staged,
         };
         if last.index.0 <= self.commit.load(SeqCst) {
-            // It is no longer needed, and the core tells the leader so.
+            // It is no longer needed, and the core reports that to the leader.
             return self.hears.answer(from, got(chunk.meta.bytes, true));
         }
         if self.staged.contains(&chunk.meta) {

@@ -201,7 +201,7 @@ impl Fleet {
         serde_json::from_slice(&answer.ok()?.body).ok()
     }
 
-    /// One of the numbers that a node tells; `None`: it does not answer.
+    /// One of the numbers that a node reports; `None`: it does not answer.
     pub async fn metric(&self, id: u64, name: &str) -> Option<u64> {
         let answer = self.send(id, Method::GET, "/metrics", &[], "").await.ok()?;
         let text = String::from_utf8(answer.body.to_vec()).unwrap();

@@ -23,7 +23,7 @@ const NO_LEADER: Refusal = Refusal::NotLeader {
 
 /// How it ends, and how many of the core's answers were left.
 async fn asked(
-    tell: &watch::Sender<Leadership>,
+    news: &watch::Sender<Leadership>,
     says: Vec<Result<ReadOutcome, Trouble>>,
 ) -> (Result<u64, String>, usize) {
     let says = RefCell::new(says.into_iter());
@@ -31,7 +31,7 @@ async fn asked(
         let said = says.borrow_mut().next();
         async { said.expect("asked no more often than it takes") }
     };
-    let ended = again(tell.subscribe(), look).await;
+    let ended = again(news.subscribe(), look).await;
     let ended = ended.map(|found| found.revision);
     (
         ended.map_err(|trouble| trouble.kind().to_string()),
@@ -41,38 +41,38 @@ async fn asked(
 
 #[tokio::test]
 async fn a_read_without_its_answer_is_asked_for_again_without_a_new_leader() {
-    let (tell, _) = watch::channel(Leadership {
+    let (news, _) = watch::channel(Leadership {
         term: 1,
         leader: Some(2),
     });
     let no = |why| Ok(ReadOutcome::Refused(why));
     for why in [Refusal::TimedOut, Refusal::LeaderLost] {
         let says = vec![no(why), no(why), found()];
-        assert_eq!(asked(&tell, says).await, (Ok(7), 0), "{why:?}");
+        assert_eq!(asked(&news, says).await, (Ok(7), 0), "{why:?}");
     }
     let says = vec![no(Refusal::Overloaded), found()];
-    assert_eq!(asked(&tell, says).await, (Err("overloaded".into()), 1));
+    assert_eq!(asked(&news, says).await, (Err("overloaded".into()), 1));
     let says = vec![no(Refusal::TimedOut), no(Refusal::Fenced), found()];
-    assert_eq!(asked(&tell, says).await, (Err("fenced".into()), 1));
+    assert_eq!(asked(&news, says).await, (Err("fenced".into()), 1));
 }
 
 #[tokio::test]
 async fn the_same_leader_may_be_back_and_who_had_none_to_begin_with_waits_less() {
-    let (tell, _) = watch::channel(Leadership {
+    let (news, _) = watch::channel(Leadership {
         term: 1,
         leader: None,
     });
     let no = |why| Ok(ReadOutcome::Refused(why));
     let says = vec![no(NO_LEADER), found()];
-    assert_eq!(asked(&tell, says).await, (Err("no_leader".into()), 1));
+    assert_eq!(asked(&news, says).await, (Err("no_leader".into()), 1));
     let says = vec![no(Refusal::LeaderLost), no(NO_LEADER), found()];
     let back = async {
         tokio::task::yield_now().await;
-        tell.send_replace(Leadership {
+        news.send_replace(Leadership {
             term: 1,
             leader: Some(NodeId(2).0),
         });
     };
-    let (ended, ()) = tokio::join!(asked(&tell, says), back);
+    let (ended, ()) = tokio::join!(asked(&news, says), back);
     assert_eq!(ended, (Ok(7), 0));
 }

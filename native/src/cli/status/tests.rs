@@ -87,8 +87,8 @@ async fn an_upgrade_under_way_is_told() {
         let answers = [("http://h:1".to_string(), Ok(best))].into();
         let overview = Overview::from(&to, answers).await;
         let words = overview.words();
-        let told = words.contains("above feature level 2 is written") && words.ends_with(": 1\n");
-        assert_eq!(told, named, "{words}");
+        let warned = words.contains("above feature level 2 is written") && words.ends_with(": 1\n");
+        assert_eq!(warned, named, "{words}");
     }
 }
 
