@@ -49,10 +49,15 @@ pub fn build(workspace: &Workspace, profile: Profile) -> Result<bool> {
 /// The cargo build of the page.
 pub fn compile(workspace: &Workspace, profile: Profile) -> Command {
     let mut command = workspace.cargo();
-    command.args(["build", "-p", "raftwerk-web", "--target", TARGET]);
+    command.args(["rustc", "-p", "raftwerk-web", "--target", TARGET]);
     // The page opens runs in which a rule is switched off, such as `sabotage` finds.
     command.args(["--features", "sabotage"]);
     command.args(["--profile", profile.name()]);
+    if profile == Profile::Small {
+        // Merged into its only caller, a function gets other offsets in the stack frame, and no longer
+        // resembles its relatives. The program is a little longer without that, but compresses better.
+        command.args(["--", "-Cllvm-args=-inline-max-stacksize=32"]);
+    }
     command
 }
 
