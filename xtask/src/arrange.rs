@@ -14,9 +14,9 @@ use wasmparser::{CodeSectionReader, FunctionSectionReader, Parser, Payload, Type
 /// Functions are compared by their phrases: all runs of this many bytes.
 const PHRASE: usize = 6;
 /// A phrase in more functions than this is nearby in any order.
-const COMMON: usize = 60;
-/// Bytes that count as just before: half of gzip's window, since the next function needs room too.
-const WINDOW: usize = 16_000;
+const COMMON: usize = 150;
+/// Bytes that count as just before: most of gzip's window, since the next function needs room too.
+const WINDOW: usize = 24_000;
 
 /// The same program with its functions in an order that compresses better.
 pub fn arrange(program: &[u8]) -> Result<Vec<u8>> {

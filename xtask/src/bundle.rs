@@ -18,6 +18,7 @@ use wasm_bindgen_cli_support::{Bindgen, Output};
 
 use crate::arrange::arrange;
 use crate::html::{self, Directive, Kind};
+use crate::locals::renumber;
 use crate::shrink;
 
 /// The first part of the file names of the program.
@@ -34,6 +35,8 @@ const BUNDLER: &str = concat!(
     include_str!("arrange.rs"),
     include_str!("bundle.rs"),
     include_str!("html.rs"),
+    include_str!("locals.rs"),
+    include_str!("locals/lifetimes.rs"),
     include_str!("shrink.rs")
 );
 
@@ -112,7 +115,11 @@ fn program_files(program: &[u8], names: bool) -> Result<Files> {
         shorten(&mut output)?
     };
     let wasm = output.wasm_mut().emit_wasm();
-    let wasm = if names { wasm } else { arrange(&wasm)? };
+    let wasm = if names {
+        wasm
+    } else {
+        arrange(&renumber(&wasm)?)?
+    };
     let wasm_name = hashed(&format!("{NAME}_bg"), "wasm", &wasm);
     let js = js.replace(&format!("{NAME}_bg.wasm"), &wasm_name);
     let mut files = Files::new();

@@ -12,6 +12,7 @@ mod figures;
 mod html;
 mod image;
 mod installed;
+mod locals;
 mod package;
 mod page;
 mod play;
