@@ -33,6 +33,7 @@
 //! | `transact`     | comparisons as transactions                                       |
 //! | `picture`      | the view of a world for a screen; `operations`: its clients       |
 //! | `scenario`     | scripts that serve as lessons and golden tests                    |
+//! | `ranges`       | a partitioned store: many worlds on machines that come and go     |
 
 mod cache;
 mod checks;
@@ -50,6 +51,7 @@ mod node;
 mod operations;
 mod picture;
 mod queue;
+pub mod ranges;
 mod recording;
 mod replay;
 mod rng;

@@ -59,6 +59,8 @@ pub enum Purpose {
     Rot = 24,
     /// When links clog, and which.
     Clog = 25,
+    /// What happens between the groups of a partitioned store.
+    Ranges = 26,
     /// The path of a random walk through a scope of the explorer.
     Walk = 40,
     /// What a client watches, where, and when it reads.

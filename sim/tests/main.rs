@@ -8,6 +8,7 @@ mod hosts;
 mod lessons;
 mod lies;
 mod members;
+mod ranges;
 mod seen;
 mod snapshots;
 mod world;

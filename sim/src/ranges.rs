@@ -1,0 +1,201 @@
+//! A partitioned store: machines that come and go, and one [`World`] for each Raft group on them.
+//!
+//! The worlds run in lock step, with all their checks. Between two ticks each machine does what a server
+//! does, by the rules of `raftwerk_wire::ranges` and by what it knows itself: its map may be old, and
+//! reports get lost. A fault of a machine strikes all its replicas at once. Unlike in the server, each
+//! replica has a disk of its own, and a group has at most [`MAX_NODES`](crate::MAX_NODES) ids in its life.
+//!
+//! | file      | content                                                    |
+//! |-----------|------------------------------------------------------------|
+//! | `event`   | what a person can do to the cluster                        |
+//! | `machine` | what one node knows                                        |
+//! | `group`   | one world, whose replicas follow their machines            |
+//! | `catalog` | the state machine of `main`: the maps, and what it refuses |
+//! | `leaders` | what the leaders of `main` and of the ranges do            |
+//! | `writers` | clients, which route by the map of any node                |
+//! | `checks`  | what must hold across groups                               |
+//! | `lessons` | scripts with texts for the page                            |
+
+mod catalog;
+mod checks;
+mod event;
+mod group;
+mod leaders;
+mod lessons;
+mod machine;
+mod writers;
+
+pub use event::Event;
+pub use lessons::{LESSONS, Lesson, Scene};
+
+use crate::{Purpose, Run, Setup, Stream, World};
+use catalog::Catalog;
+use group::Group;
+use leaders::Proposal;
+use machine::Machine;
+use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
+use raftwerk_wire::view::NodeCondition;
+use writers::Writers;
+
+/// Machines exchange reports and act on them this often, microseconds.
+pub const TICK: u64 = 25_000;
+/// The cluster does not shrink below this many nodes.
+pub const FLOOR: usize = 3;
+
+/// Totals of a cluster so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// Writes that were acknowledged.
+    pub written: u64,
+    /// Writes that an old map sent to `main`, which refused them.
+    pub misrouted: u64,
+    /// Moves that began.
+    pub moves: u64,
+    /// Changes of the members of `main` that began.
+    pub scalings: u64,
+}
+
+/// Machines with their groups at one moment.
+pub struct Cluster {
+    /// The model of every group.
+    setup: Setup,
+    zones: u64,
+    now: u64,
+    /// Node 1 first.
+    machines: Vec<Machine>,
+    /// By their numbers: `main` first.
+    groups: Vec<Group>,
+    catalog: Catalog,
+    /// What operators wait for.
+    requests: Vec<RangeChange>,
+    proposal: Option<Proposal>,
+    writers: Writers,
+    luck: Stream,
+    totals: Totals,
+    refusal: Option<String>,
+    violation: Option<String>,
+}
+
+impl Cluster {
+    /// The nodes of a setup, without ranges, spread over so many zones (0: none are named). The setup
+    /// gives network, disks and limits to every group; it must have no faults and no workload of its own.
+    ///
+    /// # Panics
+    /// If the setup is invalid.
+    #[must_use]
+    pub fn new(mut setup: Setup, zones: u64) -> Cluster {
+        setup.clients = leaders::CLIENT;
+        Cluster {
+            zones,
+            now: 0,
+            machines: (1..=setup.nodes).map(Machine::new).collect(),
+            groups: vec![Group::new(&setup, 0, setup.nodes, 0)],
+            catalog: Catalog::new(),
+            requests: Vec::new(),
+            proposal: None,
+            writers: Writers::default(),
+            luck: Stream::new(setup.seed, Purpose::Ranges, 0),
+            totals: Totals::default(),
+            refusal: None,
+            violation: None,
+            setup,
+        }
+    }
+
+    /// Plays one [`TICK`]; nothing after a violation.
+    pub fn tick(&mut self) {
+        if self.violation.is_some() {
+            return;
+        }
+        self.now += TICK;
+        self.groups
+            .iter_mut()
+            .for_each(|group| group.run_until(self.now));
+        self.catalog.follow(&self.groups[0].world);
+        self.learn_maps();
+        self.arrange_replicas();
+        self.exchange_reports();
+        self.lead_main();
+        self.lead_ranges();
+        self.write();
+        self.violation = self.check().err();
+    }
+
+    /// Plays until a condition holds; false if it does not within a simulated minute.
+    pub fn run_until(&mut self, holds: &dyn Fn(&Cluster) -> bool) -> bool {
+        (0..60_000_000 / TICK).any(|_| {
+            self.tick();
+            holds(self)
+        })
+    }
+
+    /// Microseconds since the start.
+    #[must_use]
+    pub fn now(&self) -> u64 {
+        self.now
+    }
+
+    /// The newest committed map.
+    #[must_use]
+    pub fn map(&self) -> &RangeMap {
+        self.catalog.at(u64::MAX)
+    }
+
+    /// The cluster as the last leader of `main` sees it or, while that one is down, another node.
+    #[must_use]
+    pub fn view(&self) -> &RangesView {
+        let leader = self.groups[0].world.newest_leader();
+        let rank = |one: &&Machine| (one.is_up(), Some(one.id) == leader, one.view.map.generation);
+        &self
+            .machines
+            .iter()
+            .max_by_key(rank)
+            .unwrap_or(&self.machines[0])
+            .view
+    }
+
+    /// The nodes that have not left, and whether they run.
+    pub fn nodes(&self) -> impl Iterator<Item = (u64, NodeCondition)> {
+        let here = self.machines.iter().filter(|machine| !machine.is_gone);
+        here.map(|machine| (machine.id, machine.condition))
+    }
+
+    /// The world of a group. Its nodes are the replicas.
+    ///
+    /// # Panics
+    /// If there is no such group.
+    #[must_use]
+    pub fn world(&self, group: u32) -> &World {
+        &self.groups[group as usize].world
+    }
+
+    /// All that has happened to a group, as a run of its own.
+    ///
+    /// # Panics
+    /// If there is no such group.
+    #[must_use]
+    pub fn run_of(&self, group: u32) -> Run {
+        Run::of(self.world(group))
+    }
+
+    /// Totals so far.
+    #[must_use]
+    pub fn totals(&self) -> Totals {
+        self.totals
+    }
+
+    /// Why the leader of `main` has turned down a request since the last call, if it has.
+    pub fn take_refusal(&mut self) -> Option<String> {
+        self.refusal.take()
+    }
+
+    /// The check that failed, with its details.
+    #[must_use]
+    pub fn violation(&self) -> Option<&str> {
+        self.violation.as_deref()
+    }
+
+    fn machine(&self, node: u64) -> &Machine {
+        &self.machines[node as usize - 1]
+    }
+}

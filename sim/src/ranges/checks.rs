@@ -1,0 +1,195 @@
+//! What must hold across groups, beside the checks of each world.
+//!
+//! Always: an acknowledged write is in the group to which the newest map sends its readers, and no voter
+//! is destroyed. At rest: every replica has every acknowledged write, and placement has reached its goals.
+
+use super::group::Stage;
+use super::writers::Receipt;
+use super::{Cluster, FLOOR, Machine};
+use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
+
+impl Cluster {
+    pub(super) fn check(&self) -> Result<(), String> {
+        for group in &self.groups {
+            let number = group.number;
+            if let Some(found) = group.world.violation() {
+                return Err(format!(
+                    "{} in group {number}: {}",
+                    found.check, found.detail
+                ));
+            }
+            let members = group.world.members();
+            for id in members.voters.iter().chain(&members.outgoing) {
+                if group.seats[id.0 as usize - 1].stage == Stage::Destroyed {
+                    return Err(format!("{id} votes in group {number}, but was destroyed"));
+                }
+            }
+        }
+        for Receipt { key, group, .. } in &self.writers.receipts {
+            let owner = self
+                .map()
+                .range_of(key.as_bytes())
+                .map_or(0, |range| range.group);
+            if owner != *group {
+                return Err(format!(
+                    "{key} was written in group {group}, and is hidden by group {owner}"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether every group has a leader, and no leader will change anything unless something happens.
+    #[must_use]
+    pub fn is_at_rest(&self) -> bool {
+        let view = self.view();
+        let is_known = |machine: &Machine| {
+            let health = if machine.is_up() {
+                Health::Steady
+            } else {
+                Health::Dead
+            };
+            view.health(machine.id) == health && !machine.is_stopping
+        };
+        let rests = |range: &KeyRange| {
+            let report = view.report(range.group).filter(|report| report.settled);
+            range.moving == 0 && report.is_some_and(|report| view.next_step(report).is_none())
+        };
+        self.requests.is_empty()
+            && self.proposal.is_none()
+            && view
+                .leader
+                .is_some_and(|leader| self.free_leader(leader).is_some())
+            && view.map.generation == self.map().generation
+            && self.machines.iter().all(is_known)
+            && view.map.ranges.iter().all(rests)
+            && view.decide(Some(FLOOR)).is_none()
+    }
+
+    /// Heals the cluster, lets it come to rest, writes to every range, and checks everything. Placement
+    /// is not judged if it [is out of ids](Cluster::is_out_of_ids).
+    ///
+    /// # Errors
+    /// The violation.
+    pub fn finish(&mut self) -> Result<(), String> {
+        self.heal();
+        self.wait("stopping nodes get no answer", &|it| {
+            it.machines
+                .iter()
+                .all(|one| !one.is_stopping || it.map().label(one.id).leaving)
+        })?;
+        // Those that were not allowed to leave have stopped.
+        self.heal();
+        let is_calm = |it: &Cluster| {
+            it.writers.waiting.iter().all(Option::is_none)
+                && (it.is_at_rest() || it.is_out_of_ids())
+                && it.has_all_writes()
+        };
+        self.wait("a write is lost, or placement does not end", &is_calm)?;
+        for range in self.map().ranges.clone() {
+            let before = self.totals.written;
+            // The links of clients still lose messages.
+            for _ in 0..5 {
+                if self.totals.written == before {
+                    self.begin_write(range.replicas[0].node, format!("{}0", range.from));
+                    self.wait("a write after healing is lost", &is_calm)?;
+                }
+            }
+            if self.totals.written == before {
+                return Err(format!("range {} accepts no write", range.name));
+            }
+        }
+        self.groups
+            .iter_mut()
+            .for_each(|group| group.world.check_everything());
+        self.check()?;
+        if self.is_out_of_ids() {
+            Ok(())
+        } else {
+            self.check_placement()
+        }
+    }
+
+    fn wait(&mut self, otherwise: &str, holds: &dyn Fn(&Cluster) -> bool) -> Result<(), String> {
+        let held = self.run_until(holds);
+        match &self.violation {
+            Some(violation) => Err(violation.clone()),
+            None if held => Ok(()),
+            None => Err(format!("{otherwise}: {:?}", self.view())),
+        }
+    }
+
+    fn has_all_writes(&self) -> bool {
+        self.writers.receipts.iter().all(|receipt| {
+            let world = self.world(receipt.group);
+            let holders = match self.map().group(receipt.group) {
+                Some(range) => range.target(),
+                None => self.nodes().map(|(id, _)| id).collect(),
+            };
+            holders.into_iter().all(|id| {
+                let item = world
+                    .store(id)
+                    .and_then(|store| store.get(receipt.key.as_bytes()));
+                item.is_some_and(|item| item.mod_revision >= receipt.revision)
+            })
+        })
+    }
+
+    fn check_placement(&self) -> Result<(), String> {
+        let (map, nodes) = (self.map(), self.nodes().count());
+        let serving: Vec<u64> = self
+            .nodes()
+            .map(|(id, _)| id)
+            .filter(|id| map.label(*id).serves())
+            .collect();
+        let is_placed = |range: &KeyRange| {
+            let holders = serving
+                .iter()
+                .filter(|node| range.on(**node).is_some())
+                .count();
+            let voters = self.world(range.group).members().voters;
+            holders == REPLICAS.min(serving.len())
+                && range.replicas.len() == holders.max(1)
+                && voters.iter().map(|id| id.0).eq(range.target())
+        };
+        let loads = || serving.iter().map(|node| map.held_by(*node).count());
+        let is_free = self.zones == 0 && map.ranges.iter().all(|range| !range.pinned);
+        let voters = self.world(0).members().voters.len();
+        let wrong = if !map.ranges.iter().all(is_placed) {
+            "a range has the wrong replicas"
+        } else if is_free && loads().max() > loads().min().map(|least| least + 1) {
+            "the replicas are not spread evenly"
+        } else if nodes >= FLOOR && (voters.is_multiple_of(2) || voters + 1 < nodes.min(7)) {
+            "the voters do not follow the nodes"
+        } else if nodes < FLOOR.min(self.setup.nodes as usize) {
+            "too few nodes are left"
+        } else {
+            return Ok(());
+        };
+        Err(format!("{wrong}: {:?}", self.view()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Setup;
+    use crate::ranges::Event;
+
+    fn verdict(spoil: impl Fn(&mut Cluster)) -> String {
+        let mut cluster = Cluster::new(Setup::playground(3, 1), 0);
+        cluster.act(Event::add("r", "a", "b")).unwrap();
+        cluster.finish().unwrap();
+        spoil(&mut cluster);
+        cluster.finish().unwrap_err()
+    }
+
+    #[test]
+    fn a_hidden_write_a_lost_one_and_a_destroyed_voter_are_noticed() {
+        assert!(verdict(|it| it.writers.receipts[0].group = 0).contains("is hidden"));
+        assert!(verdict(|it| it.writers.receipts[0].revision += 1).contains("is lost"));
+        assert!(
+            verdict(|it| it.groups[1].seats[0].stage = Stage::Destroyed).contains("was destroyed")
+        );
+    }
+}

@@ -1,0 +1,157 @@
+//! One Raft group: a world whose nodes are replicas, and share the fate of their machines.
+//!
+//! A replica that its machine has not created yet, or has destroyed, is a node that is down. Everything
+//! is done by interventions, so the journal of the world is an ordinary run.
+
+use super::{Cluster, Machine};
+use crate::{Intervention, Setup, World};
+use raftwerk_wire::ranges::LeaderReport;
+use raftwerk_wire::view::LinkQuality;
+use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
+
+/// How far a machine is with a replica.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    Planned,
+    Created,
+    Destroyed,
+}
+
+/// The place of a replica.
+pub(super) struct Seat {
+    pub node: u64,
+    pub stage: Stage,
+}
+
+pub(super) struct Group {
+    pub number: u32,
+    pub world: World,
+    /// Replica 1 first.
+    pub seats: Vec<Seat>,
+    /// The cluster's time at which that of the world began.
+    born: u64,
+    /// The world's time at the last tick.
+    now: u64,
+    /// The replicas that are cut off in the world; `None`: its links must be set again.
+    cut_off: Option<Vec<u64>>,
+}
+
+impl Group {
+    pub fn new(model: &Setup, number: u32, founders: u64, born: u64) -> Group {
+        let mut setup = model.clone();
+        setup.nodes = founders;
+        setup.seed ^= u64::from(number) << 32;
+        Group {
+            number,
+            world: World::recorded(&setup, false),
+            seats: Vec::new(),
+            born,
+            now: 0,
+            cut_off: Some(Vec::new()),
+        }
+    }
+
+    pub fn run_until(&mut self, time: u64) {
+        self.now = time - self.born;
+        while self.world.next_time().is_some_and(|next| next <= self.now) {
+            self.world.step();
+        }
+    }
+
+    /// False if the world or its core refuses.
+    pub fn act(&mut self, what: &Intervention) -> bool {
+        self.world.act_at(what, self.now).is_ok()
+    }
+
+    /// The report of a replica, if it leads.
+    pub fn report(&self, replica: u64, generation: u64) -> Option<LeaderReport> {
+        LeaderReport::of(
+            self.number,
+            generation,
+            self.world.raft(replica)?,
+            self.world.store(replica)?,
+        )
+    }
+
+    /// [`Intervention::Calm`] would also start the replicas that were destroyed.
+    pub fn end_losses(&mut self) {
+        let quality = Some(LinkQuality {
+            loss_per_million: 0,
+            ..self.world.settings().links
+        });
+        self.act(&Intervention::Link {
+            ends: None,
+            quality,
+        });
+    }
+
+    /// Notes the node of a replica, if it is the next new one.
+    fn seat(&mut self, id: u64, node: u64, stage: Stage) {
+        if id == self.seats.len() as u64 + 1 {
+            self.seats.push(Seat { node, stage });
+            if id > self.world.setup().nodes {
+                self.act(&Intervention::Join(id));
+                self.cut_off.take_if(|replicas| !replicas.is_empty());
+            }
+        }
+    }
+
+    fn follow(&mut self, machines: &[Machine]) {
+        let mut cut_off = Vec::new();
+        for at in 0..self.seats.len() {
+            let (id, seat) = (at as u64 + 1, &mut self.seats[at]);
+            let machine = &machines[seat.node as usize - 1];
+            if let Some(range) = machine.view.map.group(self.number) {
+                if range.has_retired(id) {
+                    seat.stage = Stage::Destroyed;
+                } else if seat.stage == Stage::Planned && range.node_of(id).is_some() {
+                    seat.stage = Stage::Created;
+                }
+            }
+            if machine.is_cut_off {
+                cut_off.push(id);
+            }
+            let wanted = if seat.stage == Stage::Created {
+                machine.condition
+            } else {
+                Crashed
+            };
+            self.act(&match (self.world.nodes[at].condition, wanted) {
+                (Up | Frozen, Crashed) => Intervention::Crash(id),
+                (Up, Frozen) => Intervention::Freeze(id),
+                (Frozen, Up) => Intervention::Thaw(id),
+                (Crashed, Up) => Intervention::Restart(id),
+                _ => continue,
+            });
+        }
+        if self.cut_off.as_ref() != Some(&cut_off) {
+            self.act(&match cut_off[..] {
+                [] => Intervention::Heal,
+                _ => Intervention::Partition(vec![cut_off.clone()]),
+            });
+            self.cut_off = Some(cut_off);
+        }
+    }
+}
+
+impl Cluster {
+    /// Makes every world match the machines and their maps.
+    pub(super) fn arrange_replicas(&mut self) {
+        for machine in &self.machines {
+            self.groups[0].seat(machine.id, machine.id, Stage::Created);
+        }
+        let map = self.catalog.at(u64::MAX);
+        while let Some(new) = map.group(self.groups.len() as u32) {
+            self.groups
+                .push(Group::new(&self.setup, new.group, new.founders, self.now));
+        }
+        for range in &map.ranges {
+            for replica in &range.replicas {
+                self.groups[range.group as usize].seat(replica.id, replica.node, Stage::Planned);
+            }
+        }
+        self.groups
+            .iter_mut()
+            .for_each(|group| group.follow(&self.machines));
+    }
+}

@@ -1,0 +1,255 @@
+//! Clusters with ranges: the mistakes that other partitioned stores have made, and the lessons.
+//! The cost of idle groups is tested with `raftwerk_lab::fleet`.
+
+use raftwerk_sim::ranges::{Cluster, Event, LESSONS};
+use raftwerk_sim::{History, Setup};
+use raftwerk_wire::ranges::RangeChange;
+
+fn act(cluster: &mut Cluster, event: Event) {
+    assert_eq!(cluster.act(event), Ok(()));
+}
+
+#[track_caller]
+fn until(cluster: &mut Cluster, holds: impl Fn(&Cluster) -> bool) {
+    assert!(
+        cluster.run_until(&holds),
+        "{:?} {:?}",
+        cluster.violation(),
+        cluster.view()
+    );
+}
+
+fn ticks(cluster: &mut Cluster, count: u64) {
+    (0..count).for_each(|_| cluster.tick());
+}
+
+/// Five nodes, of which 1 to 3 hold a range whose snapshot takes many chunks. Node 4 does not lead.
+fn loaded() -> Cluster {
+    let with_seed = |seed| {
+        let mut setup = Setup::playground(5, seed);
+        setup.snapshots.chunk_bytes = 16;
+        let mut cluster = Cluster::new(setup, 0);
+        cluster.after_rest(vec![Event::add("r", "a", "g"), Event::Load(1_000_000)]);
+        until(&mut cluster, |it| it.totals().written > 200);
+        cluster.after_rest(vec![Event::Load(0)]);
+        ticks(&mut cluster, 10);
+        cluster
+    };
+    (0..)
+        .map(with_seed)
+        .find(|it| it.view().leader != Some(4))
+        .expect("some seed has another leader")
+}
+
+fn move_to_4() -> Event {
+    Event::Change(RangeChange::Move {
+        name: "r".into(),
+        from: 3,
+        to: 4,
+    })
+}
+
+fn holders(cluster: &Cluster) -> Vec<u64> {
+    cluster.map().ranges[0]
+        .replicas
+        .iter()
+        .map(|replica| replica.node)
+        .collect()
+}
+
+#[test]
+fn a_replica_that_does_not_exist_yet_is_addressed() {
+    let mut cluster = loaded();
+    cluster.after_rest(vec![move_to_4(), Event::Freeze(4)]);
+    until(&mut cluster, |it| {
+        it.world(1)
+            .peer_flights()
+            .iter()
+            .any(|flight| flight.to == 4)
+    });
+    assert!(cluster.world(1).raft(4).is_none());
+    cluster.finish().unwrap();
+    assert_eq!(holders(&cluster), [1, 2, 4]);
+}
+
+/// After a power cut a node has an older map than its replicas were made by. If it dropped them and made
+/// them again, they could vote twice.
+#[test]
+fn vote_and_term_survive_a_power_cut_at_any_moment_of_a_change_of_ranges() {
+    let mut votes = 0;
+    for moment in 0..30 {
+        let mut cluster = loaded();
+        cluster.after_rest(vec![Event::add("s", "g", "m"), move_to_4()]);
+        until(&mut cluster, |it| it.map().ranges.len() == 2);
+        ticks(&mut cluster, moment);
+        let promises = |it: &Cluster| {
+            [1, 2, 3].map(|id| {
+                it.world(2)
+                    .raft(id)
+                    .map(|raft| raft.view().hard_state_on_disk())
+            })
+        };
+        let before = promises(&cluster);
+        (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
+        cluster.heal();
+        cluster.tick();
+        for (before, after) in before.iter().zip(promises(&cluster)) {
+            // Requests for votes that were on their way may have arrived since.
+            let (before, after) = (before.unwrap_or_default(), after.unwrap_or_default());
+            let same_vote = before.vote.is_none() || before.vote == after.vote;
+            assert!(after.term > before.term || (after.term == before.term && same_vote));
+        }
+        let has_voted = before.iter().flatten().any(|state| state.vote.is_some());
+        votes += u64::from(has_voted && cluster.view().map.ranges.len() < 2);
+        cluster.finish().unwrap();
+    }
+    assert!(
+        votes > 0,
+        "no replica had voted in a range that its node forgot"
+    );
+}
+
+#[test]
+fn a_replica_is_destroyed_while_a_snapshot_for_it_arrives() {
+    let mut cluster = loaded();
+    cluster.after_rest(vec![move_to_4()]);
+    until(&mut cluster, |it| !it.world(1).chunks().is_empty());
+    ticks(&mut cluster, 3);
+    // Chunks wait in the frozen node while the move is called off, and arrive when it goes on.
+    act(&mut cluster, Event::Freeze(4));
+    until(&mut cluster, |it| it.map().ranges[0].has_retired(4));
+    assert_eq!(cluster.world(1).store(4).unwrap().keys(), 0);
+    act(&mut cluster, Event::Start(4));
+    cluster.finish().unwrap();
+    assert!(cluster.world(1).raft(4).is_none());
+    assert_eq!(holders(&cluster), [1, 2, 3]);
+}
+
+#[test]
+fn a_request_by_an_old_map_is_refused_by_main_and_reaches_its_range() {
+    let mut cluster = loaded();
+    cluster.after_rest(vec![Event::CutOff(vec![4]), Event::add("s", "g", "m")]);
+    until(&mut cluster, |it| it.map().ranges.len() == 2);
+    let before = cluster.totals().misrouted;
+    act(
+        &mut cluster,
+        Event::Write {
+            node: 4,
+            key: "hat".into(),
+        },
+    );
+    cluster.finish().unwrap();
+    assert_eq!(cluster.totals().misrouted, before + 1);
+    assert!(cluster.world(2).keys(9).contains(&"hat".to_string()));
+}
+
+#[test]
+fn a_write_just_before_a_new_range_is_not_hidden_by_it() {
+    let mut cluster = loaded();
+    let node = cluster.view().leader.unwrap();
+    cluster.after_rest(vec![
+        Event::Write {
+            node,
+            key: "hat".into(),
+        },
+        Event::add("s", "g", "m"),
+    ]);
+    cluster.finish().unwrap();
+    assert!(cluster.take_refusal().unwrap().contains("main has keys"));
+    assert_eq!(cluster.map().ranges.len(), 1);
+}
+
+#[test]
+fn members_change_during_a_move() {
+    for leaver in 1..=5 {
+        let mut cluster = loaded();
+        cluster.after_rest(vec![move_to_4(), Event::Load(200_000)]);
+        until(&mut cluster, |it| {
+            !it.world(1).members().learners.is_empty()
+        });
+        act(&mut cluster, Event::Stop(leaver));
+        act(&mut cluster, Event::Join);
+        until(&mut cluster, |it| {
+            it.totals().scalings > 0 && it.map().ranges[0].moving > 0
+        });
+        cluster.finish().unwrap();
+        assert!(
+            cluster
+                .nodes()
+                .map(|(id, _)| id)
+                .eq((1..=6).filter(|id| *id != leaver))
+        );
+    }
+}
+
+#[test]
+fn a_range_without_its_majority_waits_for_it() {
+    let mut cluster = loaded();
+    cluster.after_rest(vec![Event::Crash(1), Event::Crash(2)]);
+    ticks(&mut cluster, 400);
+    assert_eq!(
+        (holders(&cluster), cluster.nodes().count()),
+        (vec![1, 2, 3], 5)
+    );
+    cluster.finish().unwrap();
+}
+
+#[test]
+fn each_group_replays_as_a_run_of_its_own() {
+    let mut cluster = loaded();
+    cluster.after_rest(vec![move_to_4(), Event::Join, Event::Crash(1)]);
+    cluster.finish().unwrap();
+    for group in [0, 1] {
+        assert_eq!(
+            History::of_run(&cluster.run_of(group)).hash(),
+            cluster.world(group).hash()
+        );
+    }
+}
+
+#[test]
+fn the_lessons_show_what_they_say_at_any_pace_of_reading() {
+    // After each scene: nodes, voters, nodes with replicas, and the most replicas on one.
+    let claims: [&[[usize; 4]]; 2] = [
+        &[
+            [5, 5, 0, 0],
+            [5, 5, 3, 1],
+            [5, 5, 5, 3],
+            [5, 5, 4, 3],
+            [5, 5, 4, 3],
+        ],
+        &[
+            [3, 3, 3, 4],
+            [4, 3, 4, 3],
+            [5, 5, 5, 3],
+            [4, 3, 4, 3],
+            [3, 3, 3, 4],
+            [3, 3, 3, 4],
+        ],
+    ];
+    for (lesson, claims) in LESSONS.iter().zip(claims) {
+        assert_eq!(lesson.scenes.len(), claims.len());
+        for pause in [0, 7, 33, 200] {
+            let mut cluster = (lesson.start)();
+            for (scene, claim) in lesson.scenes.iter().zip(claims) {
+                cluster.after_rest((scene.events)());
+                ticks(&mut cluster, pause);
+                until(&mut cluster, Cluster::is_at_rest);
+                let loads = || {
+                    cluster
+                        .nodes()
+                        .map(|(id, _)| cluster.map().held_by(id).count())
+                };
+                let voters = cluster.world(0).members().voters.len();
+                let used = loads().filter(|load| *load > 0).count();
+                assert_eq!(
+                    [loads().count(), voters, used, loads().max().unwrap()],
+                    *claim,
+                    "{}",
+                    scene.text[0]
+                );
+            }
+            cluster.finish().unwrap();
+        }
+    }
+}
