@@ -6,6 +6,8 @@
 //! | file       | content                                                          |
 //! |------------|------------------------------------------------------------------|
 //! | `storm`    | a random phase, healing, and a service check; its judges         |
+//! | `ranges`   | a storm over a partitioned store                                 |
+//! | `fleet`    | the cost of very many groups                                     |
 //! | `courses`  | other ways to look for violations                                |
 //! | `linear`   | the first judge: linearizability of what clients saw             |
 //! | `refine`   | the second judge: whether Figure 2 of the paper allows a trace   |
@@ -18,7 +20,9 @@
 mod courses;
 pub mod explore;
 pub mod figures;
+pub mod fleet;
 pub mod linear;
+mod ranges;
 pub mod refine;
 #[cfg(feature = "sabotage")]
 pub mod sabotage;
@@ -27,5 +31,6 @@ mod storm;
 mod watches;
 
 pub use courses::{COURSES, Course};
+pub use ranges::range_storm;
 pub use storm::{Effort, Judgement, Report, replay, storm, storm_in, storm_of};
 pub use watches::WatchCounts;

@@ -4,6 +4,7 @@
 mod clocks;
 mod courses;
 mod explore;
+mod fleet;
 mod late_yes;
 mod linear;
 mod refine;

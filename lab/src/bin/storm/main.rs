@@ -8,15 +8,18 @@
 //! first failing one, or each with `--shrink`), prints a command that reproduces the result, and a
 //! link that opens it in the playground. Then it exits with status 1. It does the same if a
 //! linearizability check was cut off, because a run that was not judged has not passed. `--run`
-//! replays a run. With `--json` the last line is one object.
+//! replays a run. With `--json` the last line is one object. One seed in N (`--ranges N`) also plays a
+//! cluster with ranges; such a run is not shrunk.
 
 mod options;
+mod ranges;
 mod smaller;
 mod summary;
 
 use options::{Options, USAGE};
 use raftwerk_lab::{Effort, Report};
 use raftwerk_sim::{Recording, Run};
+use ranges::RangeTotal;
 use std::io::{IsTerminal, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
@@ -134,8 +137,11 @@ fn main() -> ExitCode {
     let seconds = begun.elapsed().as_secs_f64();
     let lines = total.report(&options);
     lines.iter().for_each(|line| println!("{line}"));
+    let ranges = RangeTotal::play(&options);
+    ranges.print();
+    total.failures.extend(ranges.failures);
     println!("{}", total.sum(&options, seconds));
-    ExitCode::from(u8::from(!lines.is_empty()))
+    ExitCode::from(u8::from(!lines.is_empty() || !total.failures.is_empty()))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use raftwerk_sim::{Setup, World};
 
 pub const USAGE: &str = "\
 usage: storm [--seeds N] [--steps N] [--first F] [--seed S] [--refine N] [--order N] [--threads N]
-             [--json] [--shrink | --no-shrink] [--page ADDRESS] [--course NAME]
+             [--json] [--shrink | --no-shrink] [--page ADDRESS] [--course NAME] [--ranges N]
        storm --run RUN
 
   --seeds N    how many seeds to run (default 100)
@@ -14,6 +14,7 @@ usage: storm [--seeds N] [--steps N] [--first F] [--seed S] [--refine N] [--orde
   --seed S     run this one seed only, and judge its trace
   --refine N   judge the trace of one seed in N (default 1; 0: none)
   --order N    search the answers of one seed in N for an order (default 1; 0: none)
+  --ranges N   one seed in N also plays a cluster with ranges (default 20; 0: none)
   --threads N  how many at once (default: one per core)
   --shrink     shrink every failing run, not only the first; --no-shrink: none
   --course C   play this course instead of the storm; lab/SABOTAGE.md lists them
@@ -39,6 +40,7 @@ pub struct Options {
     pub steps: u64,
     pub refine: u64,
     pub order: u64,
+    pub ranges: u64,
     pub threads: u64,
     pub json: bool,
     pub smaller: Smaller,
@@ -61,6 +63,7 @@ impl Options {
             steps: 20_000,
             refine: REFINE,
             order: 1,
+            ranges: 20,
             threads: cores,
             json: false,
             smaller: Smaller::First,
@@ -109,6 +112,7 @@ impl Options {
                     "--steps" => self.steps = number,
                     "--first" => self.first = number,
                     "--threads" => self.threads = number,
+                    "--ranges" => self.ranges = number,
                     "--order" => self.order = number,
                     "--refine" => *refine = Some(number),
                     "--seed" => (self.first, self.seeds, self.refine) = (number, 1, 1),

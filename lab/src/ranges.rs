@@ -1,0 +1,146 @@
+//! A storm over a partitioned store: ranges begin and move, and nodes come, go and fail, under load.
+
+use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_sim::{Purpose, Setup, Stream};
+use raftwerk_wire::ranges::RangeChange;
+use raftwerk_wire::view::NodeCondition;
+
+/// Random events of a storm.
+const EVENTS: u64 = 36;
+/// Each range has the keys that begin with one of these letters.
+const LETTERS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+
+/// Plays a seed, heals the cluster, and returns it.
+///
+/// # Errors
+/// The violation.
+pub fn range_storm(seed: u64) -> Result<Cluster, String> {
+    let mut draw = Stream::new(seed, Purpose::Ranges, 1);
+    let zones = [0, 0, 2, 3][draw.below(4) as usize];
+    let mut cluster = Cluster::new(setup(seed, &mut draw), zones);
+    cluster.after_rest(vec![Event::add("z", "z", ""), Event::Load(500_000)]);
+    // A storm with few kinds of events goes deeper into each.
+    let weights = KINDS.map(|(weight, _)| weight * draw.below(3) as u32);
+    for _ in 0..EVENTS {
+        let longest = [4, 20, 20, 120][draw.below(4) as usize];
+        (0..draw.below(longest)).for_each(|_| cluster.tick());
+        let (_, events) = KINDS[draw.weighted(&weights).unwrap_or(0)];
+        let mut dice = Dice {
+            draw: &mut draw,
+            cluster: &cluster,
+        };
+        for event in dice.repairs().into_iter().chain(events(&mut dice)) {
+            // An event that is not possible now is skipped.
+            let _ = cluster.act(event);
+        }
+    }
+    cluster.finish()?;
+    Ok(cluster)
+}
+
+fn setup(seed: u64, draw: &mut Stream) -> Setup {
+    let mut setup = Setup::playground([1, 3, 3, 4, 5, 5, 7][draw.below(7) as usize], seed);
+    let mut rate = |most| (draw.below(2) * draw.below(most)) as u32;
+    setup.network.loss_per_million = rate(100_000);
+    setup.network.duplicate_per_million = rate(50_000);
+    setup.network.reorder_per_million = rate(20_000);
+    setup.network.reorder_extra = 500_000;
+    setup.network.delay_min = 1_000;
+    setup.disk.keep_per_million = rate(1_000_000);
+    setup.disk.tear_per_million = rate(1_000_000);
+    setup.disk.sync_max = draw.within(2_000, 20_000);
+    // A slow state machine has an old map.
+    setup.host.apply_max = draw.below(2) * 80_000;
+    setup.limits.snapshot_entries = draw.within(5, 60);
+    setup.limits.retained_entries = draw.below(5);
+    setup.snapshots.chunk_bytes = 128 << draw.below(5);
+    setup
+}
+
+type Kind = fn(&mut Dice) -> Vec<Event>;
+
+/// The kinds of events with their weights.
+const KINDS: [(u32, Kind); 10] = [
+    (4, |dice| dice.new_range()),
+    (3, |dice| dice.shift().into_iter().collect()),
+    (1, |dice| {
+        vec![Event::Change(RangeChange::Drain { node: dice.node() })]
+    }),
+    (2, |dice| {
+        vec![Event::Change(RangeChange::Undrain { node: dice.node() })]
+    }),
+    (2, |_| vec![Event::Join]),
+    (2, |dice| vec![Event::Stop(dice.node())]),
+    (4, |dice| vec![Event::Crash(dice.node())]),
+    (3, |dice| vec![Event::Freeze(dice.node())]),
+    (3, |dice| {
+        vec![Event::CutOff(vec![dice.node(), dice.node()])]
+    }),
+    (1, |dice| {
+        dice.cluster
+            .nodes()
+            .flat_map(|(id, _)| [Event::Crash(id), Event::Start(id)])
+            .collect()
+    }),
+];
+
+/// Draws events that fit a cluster.
+struct Dice<'a> {
+    draw: &'a mut Stream,
+    cluster: &'a Cluster,
+}
+
+impl Dice<'_> {
+    fn one_of<'a, T>(&mut self, all: &'a [T]) -> Option<&'a T> {
+        all.get(self.draw.below(all.len().max(1) as u64) as usize)
+    }
+
+    /// Any node; those that take part in a move more often.
+    fn node(&mut self) -> u64 {
+        let moving = self
+            .cluster
+            .map()
+            .ranges
+            .iter()
+            .filter(|range| range.moving > 0);
+        let busy = moving
+            .flat_map(|range| &range.replicas)
+            .map(|replica| replica.node);
+        let nodes: Vec<u64> = self.cluster.nodes().map(|(id, _)| id).chain(busy).collect();
+        self.one_of(&nodes).copied().unwrap_or(1)
+    }
+
+    /// Sometimes a write races with it.
+    fn new_range(&mut self) -> Vec<Event> {
+        let name = LETTERS[self.draw.below(LETTERS.len() as u64) as usize];
+        let mut events = vec![Event::add(name, name, &format!("{name}~"))];
+        if self.draw.below(3) == 0 {
+            events.push(Event::Write {
+                node: self.node(),
+                key: name.into(),
+            });
+        }
+        events
+    }
+
+    fn shift(&mut self) -> Option<Event> {
+        let range = self.one_of(&self.cluster.map().ranges)?;
+        Some(Event::Change(RangeChange::Move {
+            name: range.name.clone(),
+            from: self.one_of(&range.replicas)?.node,
+            to: self.node(),
+        }))
+    }
+
+    /// Ends each fault with a chance of one in three.
+    fn repairs(&mut self) -> Vec<Event> {
+        let down = self
+            .cluster
+            .nodes()
+            .filter(|(_, condition)| *condition != NodeCondition::Up);
+        let all = down
+            .map(|(id, _)| Event::Start(id))
+            .chain([Event::CutOff(Vec::new())]);
+        all.filter(|_| self.draw.below(3) == 0).collect()
+    }
+}
