@@ -165,6 +165,10 @@ pub enum Action {
     Letters(bool),
     /// Open or close the space-time diagram.
     SpaceTime,
+    /// Open or close the screen of ranges.
+    Ranges(bool),
+    /// Put the Raft group of this name on the stage.
+    Group(String),
     /// Draw for a room, or end that.
     Show(Screen),
     /// Take something out of the page.

@@ -11,6 +11,7 @@ pub use selection::is_known;
 
 use crate::action::{Mode, Selection};
 use crate::driver::real_now;
+use crate::ranges::lesson_named;
 use crate::screen::{self, Screen};
 use crate::settings::{MOST_CLIENTS, VOTERS, parse_seed};
 use crate::stage::layout::Layout;
@@ -25,7 +26,7 @@ const FIRST_SEED: u64 = 0x4f2a;
 /// Longest run in an address: every browser keeps it.
 const MOST_LETTERS: usize = 60_000;
 /// The parameters that belong to the state of the page. Those of the run are only read.
-const PARAMETERS: [&str; 10] = [
+const PARAMETERS: [&str; 12] = [
     "mode",
     "time",
     "at",
@@ -36,6 +37,8 @@ const PARAMETERS: [&str; 10] = [
     "lies",
     "autopilot",
     "lesson",
+    "ranges",
+    "group",
 ];
 /// The address changes at most this often (milliseconds): browsers refuse more than 100 changes in
 /// half a minute.
@@ -54,6 +57,10 @@ pub struct Place {
     pub layout: Layout,
     /// What is selected.
     pub selection: Selection,
+    /// The screen of ranges is open, with this lesson unless it is empty. A link does not hold its run.
+    pub ranges: Option<String>,
+    /// The range of a live cluster that is on the stage; `None`: `main`.
+    pub group: Option<String>,
 }
 
 /// How a run begins.
@@ -85,7 +92,9 @@ impl Place {
         // A link to a lesson or a run means the playground, whatever serves the page.
         let plain = recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
         let mode = get("mode").or_else(|| served_mode().filter(|_| plain));
-        let run = match (recorded, get("lesson")) {
+        let mut lesson = get("lesson");
+        let ranges = lesson.take_if(|id| lesson_named(id).is_some());
+        let run = match (recorded, lesson) {
             (Some(Ok(recording)), _) => Start::Recorded(Box::new(recording)),
             (Some(Err(why)), _) => Start::Wrong(why),
             (None, Some(lesson)) => Start::Lesson(lesson),
@@ -95,6 +104,8 @@ impl Place {
         Place {
             mode: if live { Mode::Live } else { Mode::Playground },
             run: (!live).then_some(run),
+            ranges: ranges.or(get("ranges")),
+            group: get("group"),
             time: get("time").and_then(|time| time.parse().ok()),
             layout: Layout::parse(&get("at").unwrap_or_default()),
             selection: selection::read(&get("select").unwrap_or_default()),
@@ -123,6 +134,11 @@ impl Place {
             }
             if let Some(time) = self.time {
                 params.set("time", &time.to_string());
+            }
+            for (name, value) in [("ranges", &self.ranges), ("group", &self.group)] {
+                if let Some(value) = value {
+                    params.set(name, value);
+                }
             }
             if !self.layout.is_ring() {
                 params.set("at", &self.layout.to_text());

@@ -7,12 +7,15 @@ mod keyboard;
 mod panels;
 mod parts;
 mod place;
+mod ranges;
 mod refresh;
 mod rules;
 mod shown;
 mod spacetime;
 mod taken;
 mod wires;
+
+pub use panels::focus;
 
 use crate::action::{Action, Mode, Selection, Theme};
 use crate::address::{self, Place};
@@ -25,6 +28,7 @@ use crate::live::Live;
 use crate::live::bar::Reel;
 use crate::media::{self, Media};
 use crate::minute::{self, Minute};
+use crate::ranges::Sandbox;
 use crate::rules::{News, Search};
 use crate::screen::Screen;
 use crate::stage::layout::Layout;
@@ -188,6 +192,9 @@ pub struct App {
     tab: Tab,
     /// Whether the space-time diagram is open where it has no tab.
     spacetime: bool,
+    /// Whether the screen of ranges is open, and its simulated cluster.
+    ranges: bool,
+    sandbox: Sandbox,
     sheet: u8,
     menu: u32,
     ask: Option<(&'static str, &'static str)>,
@@ -271,6 +278,9 @@ impl Component for App {
     }
 
     fn view(&self, ctx: &Context<Self>) -> Html {
+        if self.ranges {
+            return self.ranges_page(ctx);
+        }
         if self.screen != Screen::Desk {
             return self.shown(ctx);
         }
@@ -359,6 +369,8 @@ impl App {
             dark: false,
             tab: Tab::Node,
             spacetime: false,
+            ranges: false,
+            sandbox: Sandbox::default(),
             sheet: 1,
             menu: 0,
             ask: None,

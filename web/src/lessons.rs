@@ -12,6 +12,7 @@ pub use strip::LessonStrip;
 
 use crate::action::{Action, Course};
 use crate::media::storage;
+use raftwerk_sim::ranges::LESSONS;
 use raftwerk_sim::scenario::{File, Topic};
 use std::sync::Arc;
 use words::{LANGUAGES, Words, words};
@@ -60,21 +61,62 @@ pub fn first() -> String {
     ALL.with(|all| all.first().map_or_else(String::new, |file| file.id.clone()))
 }
 
-/// The lesson after this one.
-pub fn after(id: &str) -> Option<Arc<File>> {
-    let mut files = all().into_iter().skip_while(|file| file.id != id);
-    files.nth(1)
+/// A lesson as the list shows it.
+pub struct Entry {
+    /// Its name.
+    pub id: String,
+    /// Its title in the chosen language.
+    pub title: String,
+    /// `None`: it is played on the screen of ranges.
+    topic: Option<Topic>,
+    minutes: usize,
 }
 
-/// How long a lesson takes, in minutes.
-fn minutes(file: &File) -> usize {
-    let texts = file
-        .words
-        .get("en")
+/// The scenarios, then the lessons about ranges.
+fn entries() -> Vec<Entry> {
+    let (words, mut entries) = (words(), Vec::new());
+    for file in all() {
+        let texts = file
+            .words
+            .get("en")
+            .into_iter()
+            .flat_map(|words| words.values());
+        let stops = file.steps.iter().filter(|step| step.say.is_some()).count();
+        entries.push(Entry {
+            id: file.id.clone(),
+            title: file
+                .text(words.code, "title")
+                .unwrap_or(&file.id)
+                .to_string(),
+            topic: Some(file.topic),
+            minutes: minutes(texts.map(String::as_str), stops),
+        });
+    }
+    for lesson in &LESSONS {
+        entries.push(Entry {
+            id: lesson.id.to_string(),
+            title: words.pick(lesson.title).to_string(),
+            topic: None,
+            minutes: minutes(
+                lesson.scenes.iter().map(|scene| scene.text[0]),
+                lesson.scenes.len(),
+            ),
+        });
+    }
+    entries
+}
+
+/// The lesson after this one.
+pub fn after(id: &str) -> Option<Entry> {
+    entries()
         .into_iter()
-        .flat_map(|words| words.values());
+        .skip_while(|entry| entry.id != id)
+        .nth(1)
+}
+
+/// How long a lesson with these texts takes, in minutes.
+fn minutes<'a>(texts: impl Iterator<Item = &'a str>, stops: usize) -> usize {
     let words: usize = texts.map(|text| text.split_whitespace().count()).sum();
-    let stops = file.steps.iter().filter(|step| step.say.is_some()).count();
     (words * 60 / PACE + stops * BETWEEN).div_ceil(60).max(1)
 }
 
@@ -86,7 +128,7 @@ fn done() -> Vec<String> {
 }
 
 /// Remembers that a lesson was played to its end.
-fn finish(id: &str) {
+pub fn finish(id: &str) {
     let mut ids = done();
     if !ids.iter().any(|done| done == id) {
         ids.push(id.to_string());
@@ -107,13 +149,14 @@ pub struct LessonsProps {
 #[function_component]
 pub fn Lessons(props: &LessonsProps) -> Html {
     let again = use_force_update();
-    let (words, files, done) = (words(), all(), done());
-    let topic = |(topic, name): (&Topic, &&'static str)| {
-        let mine = files.iter().filter(|file| file.topic == *topic);
-        let entries = mine.map(|file| entry(props, words, file, done.contains(&file.id)));
+    let (words, lessons, done) = (words(), entries(), done());
+    let topic = |(topic, name): (Option<Topic>, &'static str)| {
+        let mine = lessons.iter().filter(|lesson| lesson.topic == topic);
+        let entries = mine.map(|lesson| entry(props, words, lesson, done.contains(&lesson.id)));
+        let topic = topic.map(|topic| format!("{topic:?}"));
         html! { <>
-            <h2>{ *name }</h2>
-            <ol class="plain" data-topic={format!("{topic:?}")}>{ for entries }</ol>
+            <h2>{ name }</h2>
+            <ol class="plain" data-topic={topic}>{ for entries }</ol>
         </> }
     };
     let language = |other: &&'static Words| {
@@ -135,21 +178,22 @@ pub fn Lessons(props: &LessonsProps) -> Html {
                 { for LANGUAGES.iter().map(language) }
             </div>
             <p class="soft">{ words.about }</p>
-            { for Topic::ALL.iter().zip(&words.topics).map(topic) }
+            { for Topic::ALL.map(Some).into_iter().zip(words.topics).map(topic) }
+            { topic((None, words.ranges)) }
         </section>
     }
 }
 
-fn entry(props: &LessonsProps, words: &Words, file: &File, done: bool) -> Html {
-    let id = file.id.clone();
+fn entry(props: &LessonsProps, words: &Words, lesson: &Entry, done: bool) -> Html {
+    let id = lesson.id.clone();
     let onclick = props
         .act
         .reform(move |_: MouseEvent| Action::Lesson(Course::Begin(id.clone())));
     html! {
-        <li><button data-lesson={file.id.clone()} data-done={done.to_string()} {onclick}>
-            <span>{ file.text(words.code, "title").unwrap_or(&file.id) }</span>
+        <li><button data-lesson={lesson.id.clone()} data-done={done.to_string()} {onclick}>
+            <span>{ &lesson.title }</span>
             if done { <span role="img" aria-label={words.done}>{ "\u{2713}" }</span> }
-            <span class="soft">{ format!("{} min", minutes(file)) }</span>
+            <span class="soft">{ format!("{} min", lesson.minutes) }</span>
         </button></li>
     }
 }

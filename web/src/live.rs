@@ -56,6 +56,7 @@ const AGE_BEATS: u32 = 8;
 const FIRST_PAUSE: u32 = 500;
 const LONGEST_PAUSE: u32 = 8_000;
 const OTHER_VERSION: &str = "The cluster runs another version. Reload the page.";
+const ONLY_MAIN: &str = "Clients and faults address nodes, not replicas. Choose main in Ranges.";
 /// How long a refusal stays in the top bar (microseconds).
 const REFUSAL_SHOWN: u64 = 6_000_000;
 /// Most faults asked for at once.
@@ -87,6 +88,8 @@ struct Inner {
     fold: RefCell<Fold>,
     /// What is shown is a recording.
     recorded: Option<Recorded>,
+    /// The range that is observed; `None`: `main`.
+    range: Option<String>,
     cursor: Cell<Cursor>,
     book: RefCell<Book>,
     socket: RefCell<Option<Socket>>,
@@ -123,8 +126,18 @@ impl PartialEq for Live {
 impl Live {
     /// Connects to the server of this page; later failures are reported through `notice`.
     #[must_use]
-    pub fn connect_with(on_change: Callback<()>, notice: Callback<String>) -> Live {
-        let inner = Rc::new(Inner::of(Fold::new(page_now()), on_change, notice));
+    pub fn connect_with(
+        range: Option<String>,
+        on_change: Callback<()>,
+        notice: Callback<String>,
+    ) -> Live {
+        let inner = Rc::new(Inner {
+            // Nodes keep no past of ranges.
+            asked: Cell::new(range.is_some()),
+            recalled: Cell::new(range.is_some()),
+            range,
+            ..Inner::of(Fold::new(page_now()), on_change, notice)
+        });
         let (weak, beats) = (Rc::downgrade(&inner), Cell::new(0));
         *inner.beat.borrow_mut() = Some(Interval::new(BEAT, move || {
             let Some(inner) = weak.upgrade() else { return };
@@ -140,6 +153,12 @@ impl Live {
         }));
         open(&inner);
         Live(inner)
+    }
+
+    /// The range that is observed; `None`: `main`.
+    #[must_use]
+    pub fn range(&self) -> Option<String> {
+        self.0.range.clone()
     }
 
     /// The moment shown on the page's clock, microseconds.
@@ -280,7 +299,10 @@ impl Live {
                 recorded.map_or_else(String::new, Recorded::words)
             }
             Some((at, why)) if page_now().saturating_sub(at) < REFUSAL_SHOWN => why,
-            _ if self.0.message.borrow().is_empty() => fold.unguarded.clone(),
+            _ if self.0.message.borrow().is_empty() => match &self.0.range {
+                Some(name) => format!("The replicas of range {name}. Ranges shows their nodes."),
+                None => fold.unguarded.clone(),
+            },
             _ => self.0.message.borrow().clone(),
         };
         LiveStatus {
@@ -299,6 +321,9 @@ impl Live {
     pub fn act(&self, what: &Intervention) -> Result<(), String> {
         if !self.following() {
             return Err(ONLY_NOW.to_string());
+        }
+        if self.0.range.is_some() {
+            return Err(ONLY_MAIN.to_string());
         }
         if let Intervention::Ask { client, node, op } = what {
             return self.ask(*client, *node, op);
@@ -350,6 +375,7 @@ impl Inner {
         Inner {
             fold: RefCell::new(fold),
             recorded: None,
+            range: None,
             cursor: Cell::default(),
             book: RefCell::default(),
             socket: RefCell::default(),
@@ -385,9 +411,11 @@ fn page_now() -> u64 {
 
 fn open(inner: &Rc<Inner>) {
     let weak = Rc::downgrade(inner);
-    let own = inner.own.get();
+    // For a range, another replica may answer this time.
+    let own = inner.own.get().filter(|_| inner.range.is_none());
+    inner.own.set(own);
     let resume = own.and_then(|own| inner.fold.borrow().resume(own));
-    let socket = Socket::open(None, resume, move |report| {
+    let socket = Socket::open(inner.range.as_deref(), None, resume, move |report| {
         if let Some(inner) = weak.upgrade() {
             take(&inner, report);
         }
@@ -420,6 +448,8 @@ fn take(inner: &Rc<Inner>, event: SocketEvent) {
             inner.fold.borrow_mut().lost(page_now());
             *inner.message.borrow_mut() = if inner.ever_open.get() {
                 "Connection lost. Trying again.".to_string()
+            } else if let Some(name) = &inner.range {
+                format!("No replica of range {name} answers. Trying again.")
             } else {
                 "No cluster answers here. Start one with: raftwerk play".to_string()
             };

@@ -34,6 +34,7 @@ mod panel;
 mod panes;
 mod partition;
 mod picture;
+mod ranges;
 mod rules;
 mod screen;
 mod settings;

@@ -59,6 +59,8 @@ pub struct TopBarProps {
     pub settings: bool,
     /// Whether the list of lessons is open.
     pub lessons: bool,
+    /// Whether the screen of ranges is open.
+    pub ranges: bool,
     /// Whether the panel about links and files is open.
     pub sharing: bool,
     /// Opens or closes the settings.
@@ -81,6 +83,10 @@ pub fn TopBar(props: &TopBarProps) -> Html {
     let lessons = props
         .act
         .reform(move |_: MouseEvent| Action::Lesson(Course::List(!listed)));
+    let shown = props.ranges;
+    let ranges = props
+        .act
+        .reform(move |_: MouseEvent| Action::Ranges(!shown));
     let present = props.act.reform(|_: MouseEvent| Action::Show(Screen::Wall));
     let help = props.act.reform(|_: MouseEvent| Action::ShowHelp(true));
     html! {
@@ -104,6 +110,8 @@ pub fn TopBar(props: &TopBarProps) -> Html {
             } else {
                 { live(props) }
             }
+            <button id="ranges-open" class="toggle" aria-pressed={shown.to_string()} onclick={ranges}
+                title="Many Raft groups on nodes that come and go">{ "Ranges" }</button>
             <span class="grow" />
             { leader(&props.view) }
             { checks(props) }

@@ -1,6 +1,7 @@
 //! Carrying out actions, on the playground's history or on the live cluster.
 
-use super::{App, Msg, Room, Tab};
+use super::ranges::connect;
+use super::{App, Room, Tab};
 use crate::action::{ARM_FIRST, Action, Course, Mode, Selection};
 use crate::driver::Driver;
 use crate::files;
@@ -58,6 +59,7 @@ impl App {
                 setup.disk.lies = if on { LIES } else { 0 };
                 self.begin(ctx, setup);
             }
+            Action::Lesson(course) if self.teach_ranges(ctx, &course) => {}
             Action::Lesson(course) => self.teach(ctx, course),
             Action::Rules(request) => self.rule(ctx, request),
             Action::Autopilot(wanted) => {
@@ -82,10 +84,15 @@ impl App {
                 self.jumped();
             }
             Action::SpaceTime => self.toggle_spacetime(),
+            Action::Ranges(open) => self.show_ranges(ctx, open),
+            Action::Group(name) => self.show_group(ctx, name),
             Action::Show(screen) => self.show(ctx, screen),
             Action::Export(what) => self.export(ctx, what),
             Action::ShowHelp(on) => self.help = on,
             Action::ShowPartition(on) => self.partition = on,
+            Action::Escape if self.ranges && !self.lessons && self.toast.is_none() => {
+                self.show_ranges(ctx, false)
+            }
             Action::Escape => self.escape(),
             Action::Share(open) => self.share(open),
             Action::CopyLink => self.copy_link(),
@@ -163,6 +170,7 @@ impl App {
     fn teach(&mut self, ctx: &Context<Self>, course: Course) {
         if matches!(course, Course::Begin(_)) {
             self.leave(ctx);
+            self.ranges = false;
         }
         let outcome = {
             let driver = &mut self.shared.borrow_mut().driver;
@@ -221,6 +229,7 @@ impl App {
         if mode == self.mode || alone && mode == Mode::Live {
             return;
         }
+        self.observe(ctx, None);
         self.mode = mode;
         self.selection = Selection::Nothing;
         self.armed = false;
@@ -233,12 +242,7 @@ impl App {
                     self.parked = shared.live.take().filter(known).or(self.parked.take());
                     None
                 }
-                Mode::Live => Some(self.parked.take().unwrap_or_else(|| {
-                    Live::connect_with(
-                        ctx.link().callback(|()| Msg::LiveNews),
-                        ctx.link().callback(|text| Msg::Act(Action::Toast(text))),
-                    )
-                })),
+                Mode::Live => Some(self.parked.take().unwrap_or_else(|| connect(ctx, None))),
             };
         }
         self.jumped();

@@ -19,6 +19,10 @@ impl App {
             return false;
         }
         let name = page::name(&event.key(), event.shift_key());
+        // The other keys act on the stage, which is hidden.
+        if self.ranges && name != "Escape" {
+            return false;
+        }
         if self.remote(ctx, &name) {
             event.prevent_default();
             return true;
@@ -118,7 +122,7 @@ impl App {
         match driver.lesson() {
             Some(lesson) if !lesson.here => Course::Return,
             Some(lesson) if lesson.standing == Standing::Over => {
-                lessons::after(&lesson.id).map_or(Course::On, |next| Course::Begin(next.id.clone()))
+                lessons::after(&lesson.id).map_or(Course::On, |next| Course::Begin(next.id))
             }
             _ if driver.playing() => Course::Skip,
             _ => Course::On,

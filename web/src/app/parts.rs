@@ -31,7 +31,7 @@ impl App {
             <TopBar view={Picture(self.slow.view.clone())} mode={self.mode} armed={self.armed}
                 live={refresh::live_line(&shared)} {run} {lies} {autopilot} switches={setup.switches} sharing={self.sharing}
                 theme={self.theme} calm={self.calm} on_calm={wires.calm.clone()}
-                settings={self.settings} lessons={self.lessons} letters={self.letters}
+                settings={self.settings} lessons={self.lessons} ranges={self.ranges} letters={self.letters}
                 on_settings={wires.settings.clone()} on_checks={wires.checks.clone()}
                 act={wires.act.clone()} />
         }
@@ -142,7 +142,7 @@ impl App {
         </> }
     }
 
-    fn toast(&self, ctx: &Context<Self>) -> Html {
+    pub(super) fn toast(&self, ctx: &Context<Self>) -> Html {
         let Some(toast) = &self.toast else {
             return html! {};
         };

@@ -9,6 +9,7 @@ use crate::address::{self, Place, Start};
 use crate::files::{Opened, Read};
 use crate::lessons;
 use crate::live::{Arrival, Live};
+use crate::ranges::lesson_named;
 use crate::screen::Screen;
 use crate::share::{self, Share};
 use raftwerk_wire::past::ClusterPast;
@@ -30,6 +31,8 @@ impl App {
             time: shared.live.as_ref().and_then(|live| live.date()),
             layout: (*self.layout).clone(),
             selection: self.selection,
+            ranges: self.ranges.then(|| self.sandbox.lesson().to_string()),
+            group: shared.live.as_ref().and_then(Live::range),
         }
     }
 
@@ -76,6 +79,14 @@ impl App {
             self.shared.borrow_mut().driver.play(plays);
         }
         self.set_mode(ctx, place.mode);
+        self.observe(ctx, place.group);
+        self.ranges = place.ranges.is_some();
+        if let Some(lesson) = place.ranges {
+            self.shared.borrow_mut().driver.play(false);
+            if lesson != self.sandbox.lesson() {
+                self.sandbox.begin(lesson_named(&lesson));
+            }
+        }
         let live = self.shared.borrow().live.clone();
         let arrival = live.zip(place.time).map(|(live, time)| live.go_to(time));
         let missing = match arrival {
@@ -130,6 +141,8 @@ impl App {
                     time: None,
                     layout: Default::default(),
                     selection: Selection::Nothing,
+                    ranges: None,
+                    group: None,
                 };
                 self.go(ctx, place, None);
             }
@@ -139,6 +152,7 @@ impl App {
     /// Shows a recording of a live cluster, also where there is none.
     fn show_recording(&mut self, ctx: &Context<Self>, past: ClusterPast) {
         self.close();
+        self.ranges = false;
         self.set_mode(ctx, Mode::Playground);
         (self.mode, self.selection) = (Mode::Live, Selection::Nothing);
         {

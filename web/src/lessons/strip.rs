@@ -127,10 +127,7 @@ fn other(props: &StripProps, (name, label): &(String, String)) -> Html {
 fn buttons(props: &StripProps, words: &Words) -> Html {
     let lesson = &props.lesson;
     let again = lesson.id.clone();
-    let next = after(&lesson.id).map(|file| {
-        let title = file.text(words.code, "title").unwrap_or(&file.id);
-        (file.id.clone(), (words.next)(title))
-    });
+    let next = || after(&lesson.id).map(|next| (next.id, (words.next)(&next.title)));
     html! { <>
         if !lesson.here {
             <button id="lesson-back" class="primary" onclick={course(props, || Course::Return)}>
@@ -141,7 +138,7 @@ fn buttons(props: &StripProps, words: &Words) -> Html {
         } else if lesson.standing == Standing::Going {
             <button id="lesson-on" class="primary" onclick={course(props, || Course::On)}>
                 { words.on }</button>
-        } else if let Some((id, label)) = next {
+        } else if let Some((id, label)) = next() {
             <button id="lesson-next" class="primary"
                 onclick={course(props, move || Course::Begin(id.clone()))}>{ label }</button>
         }

@@ -33,6 +33,8 @@ pub struct Words {
     pub about: &'static str,
     /// The topics, in order.
     pub topics: [&'static str; 8],
+    /// The last topic: partitioned stores.
+    pub ranges: &'static str,
     /// This lesson was played to its end.
     pub done: &'static str,
     /// The lesson under way.
@@ -73,6 +75,15 @@ pub struct Words {
     pub moment: fn(Moment) -> (String, String),
     /// The controls of time.
     pub time: Time,
+}
+
+impl Words {
+    /// Its text among those of all languages.
+    #[must_use]
+    pub fn pick(&self, texts: [&'static str; LANGUAGES.len()]) -> &'static str {
+        let at = LANGUAGES.iter().position(|words| words.code == self.code);
+        texts[at.unwrap_or(0)]
+    }
 }
 
 /// The words at the controls of time.

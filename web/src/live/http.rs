@@ -15,6 +15,8 @@ pub const LIMIT: u32 = 7_000;
 
 /// Where faults are asked for.
 const CHAOS: &str = "v1/chaos?everywhere=true";
+/// Where the ranges are read and changed.
+pub const RANGES: &str = "v1/ranges";
 
 /// Carries out an operation of a client and says how it ended.
 pub async fn ask(op: &Op, node: u64) -> Outcome {
@@ -107,7 +109,7 @@ async fn transfer(request: &Request, abort: Option<&AbortController>) -> Result<
     }
     if let Some(body) = &request.body {
         let headers = Headers::new()?;
-        let kind = if request.path == CHAOS {
+        let kind = if request.path == CHAOS || request.path == RANGES {
             "application/json"
         } else {
             "application/octet-stream"

@@ -46,7 +46,7 @@ pub fn follow(inner: &Rc<Inner>) {
 fn open(inner: &Rc<Inner>, node: u64, pause: u32) {
     let weak = Rc::downgrade(inner);
     let resume = inner.fold.borrow().resume(node);
-    let socket = Socket::open(Some(node), resume, move |report| {
+    let socket = Socket::open(inner.range.as_deref(), Some(node), resume, move |report| {
         if let Some(inner) = weak.upgrade() {
             take(&inner, node, report);
         }

@@ -1,5 +1,6 @@
 //! The WebSocket to `v1/observe`, relative to the page.
 
+use super::requests::encode;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::Closure;
 use web_sys::{MessageEvent, WebSocket};
@@ -24,19 +25,21 @@ pub struct Socket {
 
 impl Socket {
     /// Opens the stream of the page's own server, or through it that of another node, going on after
-    /// a life and number of that node.
+    /// a life and number of that node. In a range, nodes are its replicas.
     ///
     /// # Errors
     /// When the browser refuses.
     pub fn open(
+        range: Option<&str>,
         node: Option<u64>,
         resume: Option<(u64, u64)>,
         report: impl Fn(SocketEvent) + Clone + 'static,
     ) -> Result<Socket, String> {
         let mut url = address().ok_or("The page has no address to connect to.")?;
+        let range = range.map(|name| format!("range={}", encode(name)));
         let node = node.map(|node| format!("node={node}"));
         let place = resume.map(|(boot, number)| format!("boot={boot}&after={number}"));
-        for (part, text) in node.into_iter().chain(place).enumerate() {
+        for (part, text) in [range, node, place].into_iter().flatten().enumerate() {
             url.push(if part == 0 { '?' } else { '&' });
             url.push_str(&text);
         }

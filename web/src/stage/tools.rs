@@ -1,4 +1,4 @@
-//! Tools at the edge of the stage: dragging nodes, and putting them back on the ring.
+//! Tools at the edge of the stage: dragging nodes, putting them back on the ring, the way to the ranges.
 
 use crate::action::Action;
 use crate::keys::{self, Does};
@@ -20,6 +20,8 @@ const MOVE: &str = "M12 3 15 6.5H13V11H17.5V9L21 12 17.5 15V13H13V17.5H15L12 21 
 const PART: &str = "M4 11H20V13H4ZM7 4a2.5 2.5 0 1 1 0 5 2.5 2.5 0 0 1 0-5ZM17 4a2.5 2.5 0 1 1 0 5 2.5 2.5 0 0 1 \
                     0-5ZM12 15a2.5 2.5 0 1 1 0 5 2.5 2.5 0 0 1 0-5Z";
 const RING: &str = "M12 4.5a7.5 7.5 0 1 0 7.5 7.5H17.3A5.3 5.3 0 1 1 12 6.7V9.5L16.8 5.6 12 1.7Z";
+const ARCS: &str = "M13 3A9 9 0 0 1 20.2 15.6L17 13.8A5.3 5.3 0 0 0 13 6.8ZM19.2 17.4A9 9 0 0 1 4.8 17.4L8 15.5\
+                    A5.3 5.3 0 0 0 16 15.5ZM3.8 15.6A9 9 0 0 1 11 3V6.8A5.3 5.3 0 0 0 7 13.8Z";
 
 /// The tools.
 #[function_component]
@@ -27,6 +29,7 @@ pub fn Tools(props: &ToolsProps) -> Html {
     let on = props.move_tool;
     let toggle = props.act.reform(move |_: MouseEvent| Action::MoveTool(!on));
     let ring = props.act.reform(|_: MouseEvent| Action::Ring);
+    let ranges = props.act.reform(|_: MouseEvent| Action::Ranges(true));
     let part = props
         .act
         .reform(|_: MouseEvent| Action::ShowPartition(true));
@@ -40,6 +43,8 @@ pub fn Tools(props: &ToolsProps) -> Html {
             <button id="part-tool" class="icon" onclick={part}
                 title={keys::tip("Part the network; or draw a line around nodes", Does::Partition)}
                 aria-label="Part the network" aria-keyshortcuts={keys::name(Does::Partition)}>{ picture(PART) }</button>
+            <button id="ranges-tool" class="icon" onclick={ranges} title="Ranges" aria-label="Ranges">
+                { picture(ARCS) }</button>
             if props.moved {
                 <button id="ring" class="icon" onclick={ring} title={keys::tip("Nodes back on the ring", Does::Ring)}
                     aria-label="Nodes back on the ring" aria-keyshortcuts={keys::name(Does::Ring)}>

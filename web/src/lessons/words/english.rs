@@ -21,6 +21,7 @@ pub const WORDS: Words = Words {
         "Changing the members",
         "Snapshots",
     ],
+    ranges: "Many groups",
     done: "done",
     lesson: "Lesson",
     sections: |places| places,

@@ -21,6 +21,7 @@ pub const WORDS: Words = Words {
         "Mitglieder ändern",
         "Snapshots",
     ],
+    ranges: "Viele Gruppen",
     done: "geschafft",
     lesson: "Lektion",
     sections: |places| {
