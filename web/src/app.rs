@@ -387,7 +387,8 @@ impl App {
             toast: None,
             media: Vec::new(),
             keys: None,
-            _clock: Interval::new(address::PAUSE, {
+            // At the pace of the pause itself, a change could wait for two of them.
+            _clock: Interval::new(address::PAUSE / 4, {
                 let link = ctx.link().clone();
                 move || link.send_message(Msg::Follow)
             }),

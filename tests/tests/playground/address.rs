@@ -38,7 +38,10 @@ async fn address(browser: &Browser) -> Result<String> {
     let read = "return location.href";
     let mut before = text(browser, read).await?;
     until("the address rests", async || {
-        tokio::time::sleep(std::time::Duration::from_millis(600)).await;
+        // By the page's own timers, which a busy machine delays together with the address.
+        browser
+            .script("return new Promise(done => setTimeout(done, 600))")
+            .await?;
         let now = text(browser, read).await?;
         let rests = now == before;
         before.clone_from(&now);
