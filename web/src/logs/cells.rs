@@ -187,12 +187,17 @@ pub fn grid(props: &PanelProps, extent: Extent, sight: (f64, f64), ghosts: &[Gho
     }
 }
 
+/// Every fifth index has a label, and the last one if it has room: a cell is three digits wide.
+fn is_labelled(index: u64, last: u64) -> bool {
+    let cells = u64::from(last.max(1).ilog10() / 3 + 1);
+    index.is_multiple_of(5) || (index == last && index % 5 >= cells)
+}
+
 fn ruler(extent: Extent, (from, to): (u64, u64), committed: u64, width: f64) -> Html {
     let line = extent.end(committed);
     // At the right edge the label stands before its line.
     let before = line + extent.unit * COMMITTED > width;
-    let wide = to >= 100;
-    let marks = (from..=to).filter(|index| !wide || index % 5 == 0 || *index == extent.last);
+    let marks = (from..=to).filter(|index| to < 100 || is_labelled(*index, extent.last));
     html! {
         <div class="log-ruler">
             <span class="log-name">
@@ -367,6 +372,12 @@ fn marks(props: &PanelProps, card: &NodeCard, view: &NodeView, extent: Extent) -
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn long_labels_keep_their_distance() {
+        assert!(is_labelled(101, 101) && is_labelled(12_345, 12_346));
+        assert!(!is_labelled(12_346, 12_346) && is_labelled(12_347, 12_347));
+    }
 
     #[test]
     fn only_what_is_in_sight_is_drawn() {
