@@ -486,8 +486,8 @@ fn branch_with_messages() -> (History, Messages) {
     assert!(done && history.branch() == 1);
     play(&mut history, 700);
     let mut messages = Messages::new(&history);
-    for range in [(900, 1_000), (300, 700), (0, u64::MAX)] {
-        while history.read_messages(&mut messages, range, 10) > 0 {}
+    for (from, to) in [(900, 1_000), (300, 700), (0, u64::MAX)] {
+        while history.read_messages(&mut messages, from, to, 10) > 0 {}
     }
     (history, messages)
 }

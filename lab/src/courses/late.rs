@@ -33,16 +33,36 @@ pub(super) fn answer(world: &mut World, _: u64) {
         }
         _ => false,
     };
-    hold(world, (node, leader), is_answer);
+    hold(
+        world,
+        Link {
+            from: node,
+            to: leader,
+        },
+        is_answer,
+    );
     until(world, 500_000, |world| world.committed() > before);
-    hold(world, (node, leader), is_answer);
+    hold(
+        world,
+        Link {
+            from: node,
+            to: leader,
+        },
+        is_answer,
+    );
     act(world, Intervention::Rot { node, before: 0 });
     act(world, Intervention::Crash(node));
     act(world, Intervention::Restart(node));
     // The follower does not get back what it lost.
     act(world, Intervention::StallDisk(node));
     until(world, 1_000_000, |world| knows_of_rot(world, leader, node));
-    release(world, (node, leader));
+    release(
+        world,
+        Link {
+            from: node,
+            to: leader,
+        },
+    );
     play(world, 0);
     // After the late answer, nothing corrects the leader.
     act(
@@ -75,10 +95,23 @@ pub(super) fn word(world: &mut World, _: u64) {
     let to = Some(node);
     act(world, Intervention::Transfer { node: leader, to });
     let is_word = |message: &Message| matches!(message.body, Body::TimeoutNow { .. });
-    hold(world, (leader, node), is_word);
+    hold(
+        world,
+        Link {
+            from: leader,
+            to: node,
+        },
+        is_word,
+    );
     let timing = world.setup().timing;
     play(world, timing.transfer_limit.0 + 4 * timing.heartbeat.0);
-    release(world, (leader, node));
+    release(
+        world,
+        Link {
+            from: leader,
+            to: node,
+        },
+    );
     stays(world, leader, &format!("its word to S{node} came late"));
 }
 
@@ -89,7 +122,10 @@ pub(super) fn hole(world: &mut World, _: u64) {
     };
     put(world, leader, "x");
     let has_entries = |message: &Message| matches!(&message.body, Body::Append { entries, .. } if !entries.is_empty());
-    let link = (leader, node);
+    let link = Link {
+        from: leader,
+        to: node,
+    };
     until(world, 500_000, |world| {
         !between(world, link, has_entries).is_empty()
     });
@@ -118,7 +154,10 @@ pub(super) fn term(world: &mut World, _: u64) {
     let Some((leader, node)) = begun(world) else {
         return;
     };
-    let link = (node, leader);
+    let link = Link {
+        from: node,
+        to: leader,
+    };
     until(world, 500_000, |world| {
         !between(world, link, |_| true).is_empty()
     });
@@ -146,8 +185,15 @@ fn knows_of_rot(world: &World, leader: u64, node: u64) -> bool {
     })
 }
 
+/// One direction between two nodes.
+#[derive(Clone, Copy)]
+struct Link {
+    from: u64,
+    to: u64,
+}
+
 /// Messages on a link that are on their way and not held.
-fn between(world: &World, link: (u64, u64), wanted: impl Fn(&Message) -> bool) -> Vec<u64> {
+fn between(world: &World, link: Link, wanted: impl Fn(&Message) -> bool) -> Vec<u64> {
     let fits = |held: bool, message: &Message| of_link(message, link) && !held && wanted(message);
     let found = world
         .messages()
@@ -155,12 +201,12 @@ fn between(world: &World, link: (u64, u64), wanted: impl Fn(&Message) -> bool) -
     found.map(|(id, ..)| id).collect()
 }
 
-fn of_link(message: &Message, (from, to): (u64, u64)) -> bool {
-    (message.from, message.to) == (NodeId(from), NodeId(to))
+fn of_link(message: &Message, link: Link) -> bool {
+    (message.from, message.to) == (NodeId(link.from), NodeId(link.to))
 }
 
 /// Waits for such messages, and holds them.
-fn hold(world: &mut World, link: (u64, u64), wanted: impl Fn(&Message) -> bool) {
+fn hold(world: &mut World, link: Link, wanted: impl Fn(&Message) -> bool) {
     until(world, 500_000, |world| {
         !between(world, link, &wanted).is_empty()
     });
@@ -170,7 +216,7 @@ fn hold(world: &mut World, link: (u64, u64), wanted: impl Fn(&Message) -> bool) 
 }
 
 /// Lets the messages held on a link arrive at once.
-fn release(world: &mut World, link: (u64, u64)) {
+fn release(world: &mut World, link: Link) {
     let held = world
         .messages()
         .filter(|(_, held, message)| *held && of_link(message, link));
@@ -181,7 +227,7 @@ fn release(world: &mut World, link: (u64, u64)) {
 }
 
 /// Changes the messages on a link.
-fn garble(world: &mut World, link: (u64, u64), change: impl Fn(&mut Message)) {
+fn garble(world: &mut World, link: Link, change: impl Fn(&mut Message)) {
     world.forge(|message| {
         if of_link(message, link) {
             change(message);

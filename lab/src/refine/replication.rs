@@ -90,7 +90,7 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
             mine,
             theirs,
             removed,
-        } => cut(state, id, at, (mine, theirs), removed),
+        } => cut(state, id, at, mine, theirs, removed),
         Kind::Matched { peer, to } => matched(state, id, peer, to),
         Kind::Backtracked { peer, next, .. } | Kind::ChangedPace { peer, next, .. } => {
             next_index(state, id, peer, next)
@@ -197,13 +197,7 @@ fn refused(state: &State, id: NodeId, leader: NodeId, prev: LogId, mine: Option<
 }
 
 /// P figure 2, AppendEntries: an entry that conflicts goes, and all that follow it.
-fn cut(
-    state: &mut State,
-    id: NodeId,
-    at: Index,
-    (mine, theirs): (Term, Term),
-    removed: u64,
-) -> Ruling {
+fn cut(state: &mut State, id: NodeId, at: Index, mine: Term, theirs: Term, removed: u64) -> Ruling {
     let node = state.node(id);
     must(at > node.commit, COMMITTED_STAYS, || {
         format!("{at} is cut, committed up to {}", node.commit)

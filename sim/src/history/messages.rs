@@ -232,7 +232,7 @@ fn is_heard(world: &World, sent: &Sent) -> bool {
 impl History {
     /// Reads the messages of the events after one position and up to another, for at most so many
     /// events. Returns how many it played; none: all is known.
-    pub fn read_messages(&self, known: &mut Messages, (from, to): (u64, u64), most: u64) -> u64 {
+    pub fn read_messages(&self, known: &mut Messages, from: u64, to: u64, most: u64) -> u64 {
         if !known.are_of(self) || known.passages.len() > MOST {
             *known = Messages::new(self);
         }

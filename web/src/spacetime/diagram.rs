@@ -372,10 +372,10 @@ impl Open {
         for part in parts.filter(|part| !part.quiet) {
             let from = history.position_of_time(part.time.0.max(seen.0));
             let to = history.position_of_time(part.time.1.min(seen.1));
-            let range = (from, to.min(from + room));
-            room -= range.1.saturating_sub(from);
+            let to = to.min(from + room);
+            room -= to.saturating_sub(from);
             while real_now() - begun < BUDGET
-                && history.read_messages(&mut film.messages, range, BATCH) > 0
+                && history.read_messages(&mut film.messages, from, to, BATCH) > 0
             {
                 self.stale = true;
             }
