@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn the_harm_is_told_by_checks_that_there_are() {
+    fn the_harm_is_reported_by_checks_that_there_are() {
         for harm in HARM.into_iter().chain(NARROW.map(|(check, _)| check)) {
             assert!(
                 raftwerk_sim::statements().any(|(check, _)| check == harm),
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn one_node_or_all_break_the_rule_they_are_told_to() {
+    fn one_node_or_all_break_the_rule_they_are_given() {
         let plans = plans();
         let plan = plans.iter().find(|plan| plan.name() == "e1-vote").unwrap();
         let breakers = |who| {

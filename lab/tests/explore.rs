@@ -161,7 +161,7 @@ fn some_scopes_are_exhausted() {
 }
 
 #[test]
-fn a_limit_is_kept_and_told() {
+fn a_limit_is_kept_and_reported() {
     let report = search(&named("votes"), 1_000);
     assert!(!report.complete && !report.exhausted());
     assert!((1_000..1_100).contains(&report.states));
@@ -226,7 +226,7 @@ fn reductions_lose_nothing() {
 }
 
 #[test]
-fn a_counterexample_tells_every_step_and_why() {
+fn a_counterexample_reports_every_step_and_why() {
     let scope = broken_scopes().remove(2);
     let message = search(&scope, 100_000)
         .violation
@@ -277,7 +277,7 @@ fn the_last_line_is_one_object() {
 }
 
 #[test]
-fn a_violation_is_told_and_ends_with_status_one() {
+fn a_violation_is_reported_and_ends_with_status_one() {
     let output = binary(&["--broken", "--scope", "votes-twice", "--json"]);
     assert!(output.status.success(), "the broken are to be found out");
     let last = last_line(&output);

@@ -247,7 +247,7 @@ fn every_language_says_the_same() {
 }
 
 #[test]
-fn mistakes_are_told_with_file_step_and_remedy() {
+fn mistakes_are_reported_with_file_step_and_remedy() {
     for (step, expected) in [
         (
             r#"{ "do": ["crsh 1"] }"#,

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_run_is_told() {
+    fn what_is_no_run_is_reported() {
         let word = run(1).to_word();
         for text in ["", "1", "2abc", &word[..word.len() / 2], &word[1..], "{}"] {
             assert!(Run::from_word(text).is_err(), "{text}");

@@ -430,7 +430,7 @@ fn the_timeline_covers_the_run_and_is_bounded() {
 
 /// Each life of a node begins with one event that reports what its disk held.
 #[test]
-fn a_start_is_told_once_per_life() {
+fn a_start_is_reported_once_per_life() {
     let booted = |events: &[raftwerk_wire::view::EventView], node: u64| {
         let is = |event: &&raftwerk_wire::view::EventView| {
             let kind = &event.event.kind;
@@ -452,7 +452,7 @@ fn a_start_is_told_once_per_life() {
 }
 
 #[test]
-fn faults_are_told_up_to_the_place_shown_with_what_they_mean() {
+fn faults_are_reported_up_to_the_place_shown_with_what_they_mean() {
     let mut history = History::new(Setup::playground(3, 1));
     play(&mut history, 50);
     let (from, to) = (1, 2);

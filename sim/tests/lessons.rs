@@ -111,8 +111,8 @@ fn lies(file: &File, lesson: &Lesson, history: &History, seen: &mut Observations
     };
     let said = lesson.said(history).expect("a lesson begins with a text");
     let steps = all_steps(&file.steps);
-    let tells = |step: &&&Step| step.say.as_ref() == Some(&said.key);
-    let step = steps.iter().find(tells).expect("a step says it");
+    let says = |step: &&&Step| step.say.as_ref() == Some(&said.key);
+    let step = steps.iter().find(says).expect("a step says it");
     let holds =
         |claim: &&String| Expression::parse(claim).and_then(|claim| claim.holds(facts)) == Ok(true);
     let wrong = step.expect.iter().filter(|claim| !holds(claim));
@@ -309,9 +309,9 @@ fn another_deed_makes_a_branch_and_the_lesson_waits() {
 #[test]
 fn a_lesson_is_taken_up_where_it_was_left() {
     let again = |lesson: &Lesson, history: &History, id: &str| {
-        let told = lesson.progress(history).unwrap();
+        let progress = lesson.progress(history).unwrap();
         let mut history = History::of(&history.recording());
-        let lesson = Lesson::resume(file(id), &told, &mut history);
+        let lesson = Lesson::resume(file(id), &progress, &mut history);
         (lesson.expect("it tells the same"), history)
     };
     let (mut lesson, mut history) = Lesson::begin(file("figure-8")).unwrap();
@@ -341,6 +341,6 @@ fn a_lesson_is_taken_up_where_it_was_left() {
     }
     assert!(pauses > 5, "{pauses}");
     // A file with another story does not fit.
-    let told = lesson.progress(&history).unwrap();
-    assert!(Lesson::resume(file("cold-start"), &told, &mut history).is_none());
+    let progress = lesson.progress(&history).unwrap();
+    assert!(Lesson::resume(file("cold-start"), &progress, &mut history).is_none());
 }

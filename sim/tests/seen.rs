@@ -159,7 +159,7 @@ fn messages_of_clients_can_be_dropped_hurried_and_doubled() {
 }
 
 #[test]
-fn a_stage_is_told_the_same_as_everybody_only_less() {
+fn a_stage_gets_the_same_as_everybody_only_less() {
     let mut setup = Setup::storm(3);
     setup.clients = 3;
     let mut world = World::new(&setup);

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn tells_why_it_ended() {
+    fn reports_why_it_ended() {
         let folder = tempfile::tempdir().unwrap();
         let mut command = Command::new("sh");
         command.args(["-c", "echo the reason >&2; exit 3"]);

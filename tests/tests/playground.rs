@@ -103,10 +103,10 @@ async fn a_partition_by_keyboard_takes_writes_on_one_side_only_and_heals() -> Re
          .map(li => li.textContent).filter(text => text.includes('put left'))\
          .filter(text => /at S({old}|{friend})\\b/.test(text))"
     );
-    let told = browser.script(&answered_left).await?;
+    let answers = browser.script(&answered_left).await?;
     ensure!(
-        told == serde_json::json!([]),
-        "answered without a majority: {told}"
+        answers == serde_json::json!([]),
+        "answered without a majority: {answers}"
     );
     browser
         .screenshot(&artifact("playground-partition.png"))

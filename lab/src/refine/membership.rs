@@ -63,7 +63,7 @@ pub(super) fn judge(state: &mut State, id: NodeId, kind: &Kind) -> Ruling {
             })
         }
         Kind::TransferStarted { to, .. } => transfer_started(state, id, *to),
-        Kind::SentTimeoutNow { to, last } => told_to_campaign(state, id, *to, *last),
+        Kind::SentTimeoutNow { to, last } => sent_timeout_now(state, id, *to, *last),
         Kind::TransferAborted { .. } => {
             // The node may have lost leadership by now, but the change still belongs to the reign
             // of its term.
@@ -171,7 +171,7 @@ fn transfer_started(state: &mut State, id: NodeId, to: NodeId) -> Ruling {
 }
 
 /// T3.10: the target has everything.
-fn told_to_campaign(state: &mut State, id: NodeId, to: NodeId, last: LogId) -> Ruling {
+fn sent_timeout_now(state: &mut State, id: NodeId, to: NodeId, last: LogId) -> Ruling {
     let node = state.node(id);
     let matched = node.matched.get(&to).copied().unwrap_or(Index(0));
     let all = last == node.last() && matched >= last.index && node.commit >= last.index;

@@ -368,7 +368,7 @@ mod tests {
 
     /// Each cell that can be verified, the named test, and the totals.
     #[test]
-    fn what_is_not_so_is_told() {
+    fn what_is_not_so_is_reported() {
         let found = found();
         let page = write(&found, &lessons());
         let all = |change: &dyn Fn(&mut RuleReport)| {

@@ -3,7 +3,7 @@
 //! reference, and contradictions are verified by the other judges.
 
 use super::judges::{porcupine, porcupine_without, stateright};
-use super::random::{Dice, Shape, Telling, is_by_revision, mutate, play, right};
+use super::random::{Dice, Reporting, Shape, is_by_revision, mutate, play, right};
 use super::reference::{Scope, Stores};
 use raftwerk_lab::linear::{
     Action, Detail, Impossible, Limit, Observation, Operation, Order, Outcome, Response, Verdict,
@@ -200,11 +200,15 @@ fn strip(operation: &mut Operation, detail: Detail) {
 
 #[test]
 fn long_histories_take_few_states() {
-    let tellings = [Telling::Values, Telling::Versions, Telling::Everything];
-    for (seed, telling) in (1..).zip(tellings) {
+    let reportings = [
+        Reporting::Values,
+        Reporting::Versions,
+        Reporting::Everything,
+    ];
+    for (seed, reporting) in (1..).zip(reportings) {
         for (unique, unknown) in [(true, 0), (true, 3), (false, 3)] {
             let shape = Shape {
-                telling,
+                reporting,
                 clients: 8,
                 keys: 1,
                 count: 4_000,

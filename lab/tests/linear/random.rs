@@ -28,7 +28,7 @@ impl Dice {
 
 /// How much information the answers of a history contain.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Telling {
+pub enum Reporting {
     Values,
     Versions,
     Everything,
@@ -45,7 +45,7 @@ struct Plan {
 /// What kind of history.
 #[derive(Clone, Copy)]
 pub struct Shape {
-    pub telling: Telling,
+    pub reporting: Reporting,
     pub clients: u64,
     pub keys: u64,
     pub count: u64,
@@ -58,11 +58,11 @@ pub struct Shape {
 /// A correct history, short enough for judges without a memo.
 pub fn right(dice: &mut Dice) -> Vec<Operation> {
     let shape = Shape {
-        telling: dice.one_of(&[
-            Telling::Values,
-            Telling::Versions,
-            Telling::Everything,
-            Telling::Anything,
+        reporting: dice.one_of(&[
+            Reporting::Values,
+            Reporting::Versions,
+            Reporting::Everything,
+            Reporting::Anything,
         ]),
         clients: 2 + dice.below(3),
         keys: 1 + dice.below(2),
@@ -78,7 +78,7 @@ pub fn play(dice: &mut Dice, shape: Shape) -> Vec<Operation> {
     let mut plans: Vec<Plan> = (1..=shape.count)
         .map(|number| plan(dice, &mut time, shape, number))
         .collect();
-    execute(dice, &mut plans, shape.telling);
+    execute(dice, &mut plans, shape.reporting);
     plans.into_iter().map(|plan| plan.operation).collect()
 }
 
@@ -92,7 +92,7 @@ fn plan(dice: &mut Dice, time: &mut [u64], shape: Shape, number: u64) -> Plan {
         let value = if shape.unique { number } else { dice.below(3) };
         Payload::from(format!("{value}").as_bytes())
     };
-    let revisions = matches!(shape.telling, Telling::Everything | Telling::Anything);
+    let revisions = matches!(shape.reporting, Reporting::Everything | Reporting::Anything);
     let action = match dice.below(10) {
         0..3 => Action::Put(value(dice, number)),
         3..6 => Action::Get,
@@ -136,7 +136,7 @@ fn plan(dice: &mut Dice, time: &mut [u64], shape: Shape, number: u64) -> Plan {
 }
 
 /// Executes everything at its moment, on the real store.
-fn execute(dice: &mut Dice, plans: &mut [Plan], telling: Telling) {
+fn execute(dice: &mut Dice, plans: &mut [Plan], reporting: Reporting) {
     let mut turns: Vec<(u64, u64, usize)> = Vec::new();
     for (at, plan) in plans.iter().enumerate() {
         if let Some(point) = plan.point {
@@ -165,7 +165,7 @@ fn execute(dice: &mut Dice, plans: &mut [Plan], telling: Telling) {
             }
         };
         if let Outcome::Answered { .. } = plan.operation.outcome {
-            let response = tell(dice, action, response, telling);
+            let response = report(dice, action, response, reporting);
             plan.operation.outcome = Outcome::Answered {
                 at: plan.ends,
                 response,
@@ -185,12 +185,17 @@ pub fn is_by_revision(action: &Action) -> bool {
 }
 
 /// Removes the information that the history does not contain.
-fn tell(dice: &mut Dice, action: &Action, mut response: Response, telling: Telling) -> Response {
-    let (version, revision) = match telling {
-        Telling::Values => (false, false),
-        Telling::Versions => (true, false),
-        Telling::Everything => (true, true),
-        Telling::Anything => (dice.percent(50), dice.percent(50)),
+fn report(
+    dice: &mut Dice,
+    action: &Action,
+    mut response: Response,
+    reporting: Reporting,
+) -> Response {
+    let (version, revision) = match reporting {
+        Reporting::Values => (false, false),
+        Reporting::Versions => (true, false),
+        Reporting::Everything => (true, true),
+        Reporting::Anything => (dice.percent(50), dice.percent(50)),
     };
     // What a failed comparison with a revision found is always kept: the checker needs it to judge
     // the answer.
@@ -198,7 +203,7 @@ fn tell(dice: &mut Dice, action: &Action, mut response: Response, telling: Telli
     if !(revision || keep) {
         response.revision = None;
     }
-    if telling == Telling::Anything && dice.percent(30) && *action != Action::Get && !keep {
+    if reporting == Reporting::Anything && dice.percent(30) && *action != Action::Get && !keep {
         response.shown = Observation::Unknown;
     }
     if let Observation::Present(record) = &mut response.shown {
@@ -209,7 +214,7 @@ fn tell(dice: &mut Dice, action: &Action, mut response: Response, telling: Telli
             record.create_revision = None;
             record.mod_revision = None;
         }
-        if telling == Telling::Anything && dice.percent(50) {
+        if reporting == Reporting::Anything && dice.percent(50) {
             record.create_revision = None;
         }
     }

@@ -159,7 +159,7 @@ pub fn in_force(id: LogId, members: Members) -> Kind {
     }
 }
 
-pub fn told_to_campaign(to: u64, last: LogId) -> Kind {
+pub fn sent_timeout_now(to: u64, last: LogId) -> Kind {
     let to = NodeId(to);
     Kind::SentTimeoutNow { to, last }
 }

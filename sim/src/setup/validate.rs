@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_setup_is_told_what_is_wrong() {
+    fn a_bad_setup_reports_what_is_wrong() {
         let mut setup = Setup::playground(5, 1);
         setup.nodes = 10;
         setup.network.delay_min = 30_000;

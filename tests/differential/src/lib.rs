@@ -170,7 +170,7 @@ impl<R: Replica> Cluster<R> {
             Act::Heal => self.cut.clear(),
         }
         self.deliver();
-        self.tell_outdated();
+        self.notify_outdated();
         for _ in 0..BEATS {
             for id in 1..=self.nodes.len() as u64 {
                 self.with(id, R::beat);
@@ -182,7 +182,7 @@ impl<R: Replica> Cluster<R> {
 
     /// Leaders of older terms hear of it before they say anything to others: how much they would
     /// still get rid of is a race.
-    fn tell_outdated(&mut self) {
+    fn notify_outdated(&mut self) {
         for id in 1..=self.nodes.len() as u64 {
             self.with(id, R::beat);
             let terms = self.seen();

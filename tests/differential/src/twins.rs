@@ -114,7 +114,7 @@ fn seen(node: &Value) -> NodeState {
 }
 
 /// What a client has asked, without when.
-fn told(client: &Value) -> Value {
+fn operations_of(client: &Value) -> Value {
     let operations = client["done"].as_array().into_iter().flatten();
     let words = operations.map(|one| {
         let part = |name: &str| one[name].clone();
@@ -129,7 +129,7 @@ fn picture(world: &Value, violation: Option<String>) -> Picture {
     let node = |card: &Value| runs(card).then(|| seen(&card["view"]));
     Picture {
         nodes: list("nodes").iter().map(node).collect(),
-        clients: list("clients").iter().map(told).collect(),
+        clients: list("clients").iter().map(operations_of).collect(),
         violation,
     }
 }
@@ -232,7 +232,7 @@ impl Twins {
                         self.rest();
                     }
                 }
-                self.tell_leaders_of_the_past();
+                self.notify_leaders_of_the_past();
                 self.act(what);
             }
         }
@@ -284,7 +284,7 @@ impl Twins {
     }
 
     /// Whoever leads in a term that is over hears so from a node of the newest one.
-    fn tell_leaders_of_the_past(&mut self) {
+    fn notify_leaders_of_the_past(&mut self) {
         let picture = self.ours.picture();
         let term = |(node, seen): (u64, &Option<NodeState>)| Some((seen.as_ref()?.term, node));
         let Some((newest, from)) = (1..).zip(&picture.nodes).filter_map(term).max() else {

@@ -45,11 +45,11 @@ fn compare(what: &str, size: u64, acts: &[Act], met: &mut Met) {
                 assert_eq!(mine.is_some(), other.is_some());
                 continue;
             };
-            let told = NodeState {
+            let reported = NodeState {
                 commit: other.commit,
                 ..mine.clone()
             };
-            assert_eq!(told, *other, "S{}: {}", node + 1, place());
+            assert_eq!(reported, *other, "S{}: {}", node + 1, place());
             let agree = if mine.leads {
                 mine.commit == other.commit
             } else {

@@ -66,11 +66,11 @@ fn compare(seed: u64, met: &mut Met) {
     assert_eq!(last, Some(ours), "seed {seed}: all know it in the end");
     met.committed += ours;
     met.behind += twins.behind;
-    let told = before
+    let reported = before
         .clients
         .iter()
         .flat_map(|client| client.as_array().cloned());
-    for operation in told.flatten() {
+    for operation in reported.flatten() {
         met.answered += u64::from(operation[1] == "ok");
         met.unknown += u64::from(operation[1] == "unknown");
     }

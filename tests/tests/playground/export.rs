@@ -90,10 +90,10 @@ async fn events_are_saved_for_people_and_for_programs() -> Result<()> {
          return [all.length, all.filter(e => Object.keys(JSON.parse(e.groups.clock)).length > 1).length]",
         json!(log)
     );
-    let (found, told): (usize, usize) = serde_json::from_value(browser.script(&read).await?)?;
+    let (found, caused): (usize, usize) = serde_json::from_value(browser.script(&read).await?)?;
     ensure!(
-        found == data.len() && told > 0,
-        "{found} events, {told} after a message"
+        found == data.len() && caused > 0,
+        "{found} events, {caused} after a message"
     );
     browser.must_be_quiet().await
 }

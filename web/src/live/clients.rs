@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn the_past_is_told_as_it_was() {
+    fn the_past_is_reported_as_it_was() {
         let mut book = Book::default();
         let ticket = book.begin(10, 1, 2, &op()).unwrap();
         book.end(20, 1, ticket, "done".into(), "ok");

@@ -336,7 +336,7 @@ fn what_did_not_come_is_a_gap_and_nobody_knows_what_was_in_it() {
 }
 
 #[test]
-fn a_start_that_is_told_late_stays_where_it_was() {
+fn a_start_that_is_reported_late_stays_where_it_was() {
     // The node started a minute before the page; it reports that when the page connects.
     let (begun, minute) = (1_u64 << 45, 60_000_000);
     let mut fold = Fold::new(begun);

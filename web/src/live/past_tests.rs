@@ -103,7 +103,7 @@ fn ten_minutes_of_a_quiet_node_are_kept_and_no_more() {
 }
 
 #[test]
-fn a_busy_node_is_bounded_in_bytes_and_its_reach_is_told() {
+fn a_busy_node_is_bounded_in_bytes_and_its_reach_is_reported() {
     let mut fold = Fold::default();
     for beat in 0..20 * 600 {
         let now = beat * 50_000;

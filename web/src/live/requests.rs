@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stale_read_tells_its_age_or_that_it_is_not_known() {
+    fn a_stale_read_reports_its_age_or_that_it_is_not_known() {
         let get = |mode| {
             let key = "x".into();
             Op::Get { key, mode }

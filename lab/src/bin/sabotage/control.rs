@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fails_is_told_with_the_line_that_shows_it_again() {
+    fn what_fails_is_reported_with_the_line_that_shows_it_again() {
         let course = |name, setup| Course {
             name,
             about: "For a test.",

@@ -45,7 +45,7 @@ fn linked(line: &str) -> Run {
 }
 
 #[test]
-fn a_violation_and_a_panic_are_told_with_one_line_to_see_them_again() {
+fn a_violation_and_a_panic_are_reported_with_one_line_to_see_them_again() {
     assert_eq!(over(0, 3), Vec::<String>::new());
     let again = format!("  reproduce: {}", smaller::command("--seed"));
     let expected = [
@@ -97,7 +97,7 @@ static LYING: Course = Course {
 };
 
 #[test]
-fn every_failure_that_is_told_has_a_link_and_the_first_is_made_smaller() {
+fn every_failure_that_is_reported_has_a_link_and_the_first_is_made_smaller() {
     let options = Options {
         course: Some(&LYING),
         steps: 6_000,

@@ -7,7 +7,7 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
     tale.broken(
         2,
         1,
-        told_to_campaign(3, at(1, 2)),
+        sent_timeout_now(3, at(1, 2)),
         "a node that is asked to campaign",
     );
     tale.broken(2, 1, handing_over(3), "only a leader changes the members");
@@ -15,7 +15,7 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
     tale.broken(
         1,
         1,
-        told_to_campaign(2, at(1, 2)),
+        sent_timeout_now(2, at(1, 2)),
         "a leader hands over to one voter",
     );
     tale.so(1, 1, handing_over(2));
@@ -25,7 +25,7 @@ pub fn members_and_transfer() -> BTreeSet<&'static str> {
         command(at(1, 3)),
         "a leader that hands over takes no more",
     );
-    tale.so(1, 1, told_to_campaign(2, at(1, 2)));
+    tale.so(1, 1, sent_timeout_now(2, at(1, 2)));
     let mut tale = Tale {
         broken: tale.broken,
         ..Tale::led()

@@ -157,7 +157,7 @@ pub fn silence() -> BTreeSet<&'static str> {
     tale.so(1, 1, matched(2, 2));
     tale.so(1, 1, by_counting(0, 2, &[(1, 2), (2, 2), (3, 0)]));
     tale.so(1, 1, handing_over(2));
-    tale.so(1, 1, told_to_campaign(2, at(1, 2)));
+    tale.so(1, 1, sent_timeout_now(2, at(1, 2)));
     tale.so(2, 2, started_for(ElectionReason::TimeoutNow, at(1, 2)));
     tale.so(2, 2, released(Held::OwnVote));
     tale.so(3, 2, higher(Role::Follower, 2, 1, 2));
