@@ -144,6 +144,8 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
         }
         inspector.open(&at("nodes=3"), "#tab-checks").await?;
         inspector.click_through(theme, &BROKEN_RULE).await?;
+        inspector.open(&at("ranges"), "#decisions").await?;
+        inspector.open(&at("lesson=scaling"), "#lesson").await?;
         let lesson = at("lesson=cold-start");
         inspector.open(&lesson, "#lesson .ask").await?;
     }

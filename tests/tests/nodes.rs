@@ -65,3 +65,37 @@ async fn the_page_of_one_node_shows_and_breaks_all_of_them() -> Result<()> {
     browser.wait_for(&all).await?;
     Ok(())
 }
+
+#[tokio::test]
+async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result<()> {
+    let (_nodes, ports) = cluster()?;
+    let browser = Browser::open(Viewport::DESK).await?;
+    browser
+        .goto(&format!("http://127.0.0.1:{}/", ports[0]))
+        .await?;
+    browser.find("[data-role='leader']").await?;
+    browser.click("#ranges-open").await?;
+    browser.click("#ranges-arm").await?;
+    browser.find("#drain-3").await?;
+    let fill = "const all = document.querySelectorAll('#ranges input'); \
+        ['users', 'u', 'v'].forEach((text, at) => all[at].value = text)";
+    browser.script(fill).await?;
+    browser.click("#range-add").await?;
+    browser
+        .wait_for_text("#decisions", "Range users begins")
+        .await?;
+    browser.find(".tag.leads").await?;
+    browser.screenshot(&artifact("live-ranges.png")).await?;
+    browser.click("[data-range='users']").await?;
+    browser
+        .wait_for_text("#live-notice", "replicas of range users")
+        .await?;
+    browser.wait_for_text("#live-status", "3 of 3").await?;
+    browser.find("[data-role='leader']").await?;
+    browser.click("#ranges-open").await?;
+    browser.click("#ranges-arm").await?;
+    browser.click("#drain-3").await?;
+    browser
+        .wait_for_text("#decisions", "The move of users has ended")
+        .await
+}

@@ -22,6 +22,8 @@ mod lessons;
 mod link;
 #[path = "playground/present.rs"]
 mod present;
+#[path = "playground/ranges.rs"]
+mod ranges;
 #[path = "playground/room.rs"]
 mod room;
 #[path = "playground/rules.rs"]
