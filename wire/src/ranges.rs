@@ -15,6 +15,8 @@ mod placement;
 mod requests;
 mod scaling;
 mod steps;
+#[cfg(test)]
+mod tests;
 
 pub use decision::{Action, Decision};
 pub use health::{Health, HealthTracker};

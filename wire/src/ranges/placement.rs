@@ -139,6 +139,10 @@ impl<'a> Placement<'a> {
             if to.is_none() && waits {
                 return None;
             }
+            // The last replica cannot be dropped, and would keep its node from leaving for ever.
+            let is_stuck = range.replicas.len() == 1 && host.is_some_and(|host| host.label.leaving);
+            let stays = |other: &&Host| is_stuck && other.health.is_alive() && !other.label.leaving;
+            let to = to.or_else(|| self.hosts.iter().find(stays));
             self.shift(range, Some(from), to, &format!("node {from} {why}"))
         })
     }

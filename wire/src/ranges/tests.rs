@@ -1,0 +1,118 @@
+//! The rules alone, with groups that follow the map at once. The simulator plays them with real groups.
+
+use super::*;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use raftwerk_kv::Keys;
+
+fn cluster(nodes: u64) -> RangesView {
+    let mut view = RangesView::default();
+    (0..nodes).for_each(|_| join(&mut view));
+    view
+}
+
+fn join(view: &mut RangesView) {
+    let id = view.nodes.len() as u64 + 1;
+    view.nodes.push(NodeState {
+        id,
+        voter: true,
+        health: Health::Steady,
+    });
+}
+
+fn ask(view: &mut RangesView, change: &RangeChange) {
+    if let Ok(Some(decision)) = view.request(change) {
+        view.map.apply(&decision);
+        assert_eq!(view.request(change), Ok(None), "it may be asked for twice");
+    }
+}
+
+fn add(view: &mut RangesView, from: &str, to: &str) {
+    let name = format!("r{}", view.map.ranges.len());
+    ask(
+        view,
+        &RangeChange::Add {
+            name,
+            from: from.into(),
+            to: to.into(),
+        },
+    );
+}
+
+fn settle(view: &mut RangesView) {
+    for _ in 0..1_000 {
+        let report = |range: &KeyRange| LeaderReport {
+            group: range.group,
+            replica: range.target()[0],
+            generation: view.map.generation,
+            voters: range.target(),
+            settled: true,
+            ..LeaderReport::default()
+        };
+        view.reports = view.map.ranges.iter().map(report).collect();
+        view.reports.sort_by_key(|report| report.group);
+        let Some(decision) = view.place() else { return };
+        view.map.apply(&decision);
+        assert!(
+            view.map
+                .ranges
+                .iter()
+                .filter(|range| range.moving > 0)
+                .count()
+                <= 1
+        );
+    }
+    panic!("the decisions do not end: {:?}", view.map.decisions);
+}
+
+#[test]
+fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
+    let mut view = cluster(2);
+    ask(&mut view, &RangeChange::Drain { node: 1 });
+    add(&mut view, "a", "b");
+    view.map.apply(&view.leave(2, 1).unwrap());
+    settle(&mut view);
+    assert_eq!([1, 2].map(|node| view.map.held_by(node).count()), [1, 0]);
+}
+
+proptest! {
+    #[test]
+    fn placement_ends_with_zones_apart_or_an_even_load(first in 1..5u64, more in 0..5u64, ranges in 1..12, zones in 0..4u64) {
+        let mut view = cluster(first);
+        for number in 0..ranges {
+            add(&mut view, &format!("{number:02}"), &format!("{number:02}~"));
+        }
+        (0..more).for_each(|_| join(&mut view));
+        let nodes = first + more;
+        for node in (1..=nodes).filter(|_| zones > 0) {
+            let zone = (node % zones).to_string();
+            view.map.labels.push(NodeLabel { node, zone, ..NodeLabel::default() });
+        }
+        settle(&mut view);
+        for range in &view.map.ranges {
+            prop_assert_eq!(range.replicas.len(), REPLICAS.min(nodes as usize));
+            let is_used = |zone: &u64| range.replicas.iter().any(|one| one.node % zones == *zone);
+            prop_assert_eq!((0..zones).filter(is_used).count() as u64, zones.min(nodes));
+        }
+        let loads = || (1..=nodes).map(|node| view.map.held_by(node).count());
+        prop_assert!(zones > 1 || loads().max().unwrap() <= loads().min().unwrap() + 1);
+    }
+
+    #[test]
+    fn the_owners_of_an_interval_are_those_of_its_keys(
+        bounds in vec(("[a-f]?", "[a-f]?"), 0..6),
+        from in "[a-c]?",
+        to in "[d-g]",
+    ) {
+        let mut view = cluster(1);
+        bounds.iter().for_each(|(from, to)| add(&mut view, from, to));
+        let keys = ["", DNS_PREFIX, "a", "b", "c", "d", "e", "f"].into_iter();
+        let inside = keys.filter(|key| (&*from..&*to).contains(key));
+        let owner = |key: &str| view.map.range_of(key.as_bytes()).map_or(MAIN, |range| &range.name);
+        let mut owners: Vec<&str> = inside.map(owner).collect();
+        owners.sort_by_key(|name| *name != MAIN);
+        owners.dedup();
+        let keys = Keys::Between(from.as_bytes().into(), to.as_bytes().into());
+        prop_assert_eq!(view.map.owners(&keys), owners);
+    }
+}
