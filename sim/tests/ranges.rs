@@ -2,8 +2,8 @@
 //! The cost of idle groups is tested with `raftwerk_lab::fleet`.
 
 use raftwerk_sim::ranges::{Cluster, Event, LESSONS};
-use raftwerk_sim::{History, Setup};
-use raftwerk_wire::ranges::RangeChange;
+use raftwerk_sim::{History, Intervention, Setup};
+use raftwerk_wire::ranges::{LeaderReport, RangeChange, Step};
 
 fn act(cluster: &mut Cluster, event: Event) {
     assert_eq!(cluster.act(event), Ok(()));
@@ -192,6 +192,38 @@ fn a_range_without_its_majority_waits_for_it() {
         (vec![1, 2, 3], 5)
     );
     cluster.finish().unwrap();
+}
+
+#[test]
+fn a_failed_transfer_is_not_repeated_before_its_target_has_answered() {
+    let cluster = loaded();
+    let (mut world, mut view) = (cluster.world(1).clone(), cluster.view().clone());
+    view.map.ranges[0].preferred = 2;
+    world
+        .act(&Intervention::Transfer {
+            node: 1,
+            to: Some(2),
+        })
+        .unwrap();
+    let request = world
+        .peer_flights()
+        .into_iter()
+        .find(|flight| flight.kind == "TimeoutNow");
+    world.act(&Intervention::Drop(request.unwrap().id)).unwrap();
+    let step = |world: &raftwerk_sim::World| {
+        let raft = world
+            .raft(1)
+            .filter(|raft| raft.view().transfer().is_none())?;
+        view.next_step(&LeaderReport::of(1, 1, raft, world.store(1)?)?)
+    };
+    assert!((0..1_000).any(|_| world.step() && step(&world) == Some(Step::Transfer(2))));
+    world
+        .act(&Intervention::Transfer {
+            node: 1,
+            to: Some(2),
+        })
+        .unwrap();
+    assert!((0..100).any(|_| world.step() && world.newest_leader() == Some(2)));
 }
 
 #[test]

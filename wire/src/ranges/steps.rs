@@ -5,7 +5,7 @@
 //! the result as committed.
 
 use super::{Health, KeyRange, RangesView};
-use raftwerk_core::trace::Role;
+use raftwerk_core::trace::{Pace, Role};
 use raftwerk_core::{Members, NodeId, Raft};
 use raftwerk_kv::Store;
 use serde::{Deserialize, Serialize};
@@ -58,7 +58,11 @@ impl LeaderReport {
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
         let enough = view.commit().0.saturating_sub(SLACK);
         let peers = view.peers().into_iter();
-        let behind = peers.filter(|peer| peer.suspect || peer.matched.0 <= enough);
+        // After a failed transfer the target is probed. Until it answers, it would ignore the next one,
+        // and the range would go from transfer to transfer without accepting a write.
+        let behind = peers.filter(|peer| {
+            peer.suspect || peer.pace != Pace::Replicate || peer.matched.0 <= enough
+        });
         Some(LeaderReport {
             group,
             term: view.term().0,
