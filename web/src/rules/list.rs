@@ -7,7 +7,6 @@ use raftwerk_wire::explain::section;
 use yew::prelude::*;
 
 /// Every rule that can be taken away.
-#[must_use]
 pub fn list(act: &Callback<Action>) -> Html {
     html! {
         <details id="rules">

@@ -61,12 +61,15 @@ impl News {
     }
 }
 
+/// Receives the messages of the worker.
+type Listener = Closure<dyn Fn(MessageEvent)>;
+
 /// A search, until it is dropped.
 pub struct Search {
     rule: usize,
     text: String,
     over: bool,
-    worker: Option<(Worker, Closure<dyn Fn(MessageEvent)>)>,
+    worker: Option<(Worker, Listener)>,
 }
 
 impl Search {
@@ -99,7 +102,6 @@ impl Search {
     }
 
     /// Above the stage: how far it is, and what to do if it found nothing.
-    #[must_use]
     pub fn view(&self, act: &Callback<Action>) -> Html {
         let button = |id: &'static str, label: &'static str, action: Action| {
             let onclick = act.reform(move |_: MouseEvent| action.clone());
@@ -136,7 +138,7 @@ impl Drop for Search {
 }
 
 /// Starts the worker. `None`: the browser refuses.
-fn start(rule: usize, news: Callback<News>) -> Option<(Worker, Closure<dyn Fn(MessageEvent)>)> {
+fn start(rule: usize, news: Callback<News>) -> Option<(Worker, Listener)> {
     let document = web_sys::window()?.document()?;
     let program = document.query_selector("link[rel=modulepreload]").ok()??;
     let program = program.dyn_into::<HtmlLinkElement>().ok()?.href();
