@@ -87,7 +87,8 @@ impl Component for Data {
         let nodes = ctx.props().view.nodes.iter();
         let newest = nodes.filter_map(|card| Some(card.view.as_ref()?.store.revision));
         let known = self.page.as_ref().map_or(0, |page| page.list.revision);
-        if newest.max() > Some(known) && !self.waits && self.timer.is_none() {
+        let is_partitioned = self.page.as_ref().is_some_and(|page| page.is_partitioned);
+        if (is_partitioned || newest.max() > Some(known)) && !self.waits && self.timer.is_none() {
             let pause = (REST * self.took).max(PAUSE);
             self.later(ctx, (self.asked + pause - real_now()).max(0.0) as u32);
         }

@@ -16,6 +16,8 @@ pub struct Page {
     pub items: Vec<Rc<Item>>,
     /// Who answered, and how new that is.
     pub source: String,
+    /// It comes from ranges, whose revisions the nodes on the stage do not report.
+    pub is_partitioned: bool,
 }
 
 /// How a change ended.
@@ -41,6 +43,7 @@ pub async fn list(prefix: &str, cursor: Option<String>, stale: bool) -> Result<P
     Ok(Page {
         items: items.into_iter().map(Rc::new).collect(),
         source: source(&reply, &list, stale),
+        is_partitioned: reply.range.is_some() || !list.revisions.is_empty(),
         list,
     })
 }
@@ -60,6 +63,13 @@ fn request(method: &'static str, path: String, body: Option<String>) -> Request 
 }
 
 fn source(reply: &Reply, list: &ListPage, stale: bool) -> String {
+    if !list.revisions.is_empty() {
+        let parts = list
+            .revisions
+            .iter()
+            .map(|part| format!("{} at revision {}", part.range, part.revision));
+        return format!("From {}.", parts.collect::<Vec<_>>().join(", "));
+    }
     let node = reply.node.as_deref().unwrap_or("?");
     let age = match (&reply.age, stale) {
         (_, false) => String::new(),

@@ -5,6 +5,7 @@ use raftwerk_sim::Op;
 use raftwerk_wire::client::{HEADER_AGE, HEADER_NODE, HEADER_REVISION, ReadMode};
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::past::ClusterPast;
+use raftwerk_wire::ranges::HEADER_RANGE;
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use web_sys::{AbortController, Headers, RequestInit, Response};
@@ -127,6 +128,7 @@ async fn transfer(request: &Request, abort: Option<&AbortController>) -> Result<
         body: String::new(),
         revision: header(HEADER_REVISION),
         node: header(HEADER_NODE),
+        range: header(HEADER_RANGE),
         age: header(HEADER_AGE),
     };
     let body = JsFuture::from(answer.text()?).await?;

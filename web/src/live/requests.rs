@@ -197,6 +197,8 @@ pub struct Reply {
     pub node: Option<String>,
     /// `raftwerk-age-ms`.
     pub age: Option<String>,
+    /// `raftwerk-range`.
+    pub range: Option<String>,
 }
 
 /// How an operation ended: the answer in words, and `ok`, `failed` or `unknown`.
