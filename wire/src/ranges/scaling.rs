@@ -20,11 +20,15 @@ impl RangesView {
 
     fn hand_over(&self) -> Option<Decision> {
         let leader = self.leader.filter(|id| !self.map.label(*id).serves())?;
-        let mut able = self
+        let able = self
             .nodes
             .iter()
             .filter(|node| node.voter && node.health.is_alive());
-        let to = able.find(|node| self.map.label(node.id).serves())?.id;
+        // A leader cannot take its own vote away, so one that leaves even hands over to a drained node.
+        let must_go = self.map.label(leader).leaving;
+        let labels = able.map(|node| self.map.label(node.id));
+        let willing = labels.filter(|label| label.serves() || (must_go && !label.leaving));
+        let to = willing.min_by_key(|label| label.draining)?.node;
         Action::HandOver(to).because(format!(
             "Node {to} takes the lead of main: node {leader} is being emptied."
         ))

@@ -75,6 +75,20 @@ fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
     assert_eq!([1, 2].map(|node| view.map.held_by(node).count()), [1, 0]);
 }
 
+#[test]
+fn only_a_leaving_leader_hands_over_to_a_drained_node() {
+    let mut view = cluster(2);
+    ask(&mut view, &RangeChange::Drain { node: 1 });
+    view.map.apply(&view.leave(2, 1).unwrap());
+    view.leader = Some(2);
+    assert_eq!(view.decide(Some(1)).unwrap().action, Action::HandOver(1));
+    view.leader = Some(1);
+    assert!(matches!(
+        view.decide(Some(1)).unwrap().action,
+        Action::Members(_)
+    ));
+}
+
 proptest! {
     #[test]
     fn placement_ends_with_zones_apart_or_an_even_load(first in 1..5u64, more in 0..5u64, ranges in 1..12, zones in 0..4u64) {
