@@ -56,10 +56,12 @@ impl RangesView {
             Placement::spread_leaders,
         ];
         let is_ready = |range: &&KeyRange| range.moving == 0 && self.report(range.group).is_some();
-        rules.iter().find_map(|rule| {
-            let mut ready = self.map.ranges.iter().filter(is_ready);
-            ready.find_map(|range| rule(&placement, range))
-        })
+        // Ranges take turns, or the clients of the first one would bear every move.
+        let mut ready: Vec<&KeyRange> = self.map.ranges.iter().filter(is_ready).collect();
+        ready.sort_by_key(|range| range.last_replica);
+        rules
+            .iter()
+            .find_map(|rule| ready.iter().find_map(|range| rule(&placement, range)))
     }
 
     /// The range whose move keeps others waiting.

@@ -89,6 +89,17 @@ fn only_a_leaving_leader_hands_over_to_a_drained_node() {
     ));
 }
 
+#[test]
+fn ranges_take_turns_in_moving() {
+    let mut view = cluster(3);
+    for from in ["a", "b", "c", "d"] {
+        add(&mut view, from, &format!("{from}~"));
+    }
+    (0..2).for_each(|_| join(&mut view));
+    settle(&mut view);
+    assert!(view.map.ranges.iter().all(|range| range.last_replica == 4));
+}
+
 proptest! {
     #[test]
     fn placement_ends_with_zones_apart_or_an_even_load(first in 1..5u64, more in 0..5u64, ranges in 1..12, zones in 0..4u64) {
