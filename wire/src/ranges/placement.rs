@@ -3,6 +3,7 @@
 //! | rule           | when                                                   |
 //! |----------------|--------------------------------------------------------|
 //! | follow         | a move is complete, or cannot be completed             |
+//! | trim           | a range has too many replicas                          |
 //! | evacuate       | a replica is on a node that is dead, or being emptied  |
 //! | replenish      | a range has too few replicas                           |
 //! | separate       | two replicas share a zone, and another zone has none   |
@@ -49,6 +50,7 @@ impl RangesView {
             return followed;
         }
         let rules = [
+            Placement::trim,
             Placement::evacuate,
             Placement::replenish,
             Placement::separate,
@@ -121,6 +123,21 @@ impl<'a> Placement<'a> {
         Action::CallOff(range.group).because(format!(
             "The move of {name} is called off: node {dead} is gone."
         ))
+    }
+
+    /// If the way back from a move is called off too, both the old and the new replica stay.
+    fn trim(&self, range: &KeyRange) -> Option<Decision> {
+        if range.replicas.len() <= REPLICAS {
+            return None;
+        }
+        let nodes = range.replicas.iter().map(|replica| replica.node);
+        let worst = nodes.max_by_key(|node| {
+            (
+                self.view.health(*node),
+                !self.view.map.label(*node).serves(),
+            )
+        });
+        self.shift(range, worst, None, &format!("it has more than {REPLICAS}"))
     }
 
     fn evacuate(&self, range: &KeyRange) -> Option<Decision> {
@@ -218,6 +235,7 @@ impl<'a> Placement<'a> {
             _ if !self.view.has_majority(&after) => return None,
             (Some(from), Some(to)) => format!("moves from node {from} to node {to}"),
             (None, Some(to)) => format!("gets a replica on node {to}"),
+            (Some(from), None) if after.len() >= REPLICAS => format!("leaves node {from}"),
             (_, None) => "loses a replica that no other node can take".to_string(),
         };
         let pinned = false;

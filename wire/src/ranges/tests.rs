@@ -100,6 +100,26 @@ fn ranges_take_turns_in_moving() {
     assert!(view.map.ranges.iter().all(|range| range.last_replica == 4));
 }
 
+#[test]
+fn a_move_that_is_called_off_twice_leaves_no_fourth_replica() {
+    let mut view = cluster(4);
+    add(&mut view, "a", "b");
+    let name = "r0".to_string();
+    ask(
+        &mut view,
+        &RangeChange::Move {
+            name,
+            from: 1,
+            to: 4,
+        },
+    );
+    let call_off = Action::CallOff(1).because(String::new()).unwrap();
+    (0..2).for_each(|_| view.map.apply(&call_off));
+    view.nodes[1].health = Health::Silent;
+    settle(&mut view);
+    assert_eq!(view.map.ranges[0].target(), [1, 3, 4]);
+}
+
 proptest! {
     #[test]
     fn placement_ends_with_zones_apart_or_an_even_load(first in 1..5u64, more in 0..5u64, ranges in 1..12, zones in 0..4u64) {
