@@ -60,7 +60,11 @@ impl RangesView {
         let is_ready = |range: &&KeyRange| range.moving == 0 && self.report(range.group).is_some();
         // Ranges take turns, or the clients of the first one would bear every move.
         let mut ready: Vec<&KeyRange> = self.map.ranges.iter().filter(is_ready).collect();
-        ready.sort_by_key(|range| range.last_replica);
+        // Those that would suffer most if the nodes that are being emptied went now come first.
+        ready.sort_by_key(|range| {
+            let going = placement.holders(range).filter(|host| !host.label.serves());
+            (std::cmp::Reverse(going.count()), range.last_replica)
+        });
         rules
             .iter()
             .find_map(|rule| ready.iter().find_map(|range| rule(&placement, range)))
