@@ -43,7 +43,7 @@ pub struct RangeMap {
     pub generation: u64,
     /// In the order of their keys.
     pub ranges: Vec<KeyRange>,
-    /// Nodes that have a zone, or are being emptied.
+    /// Nodes that have a zone or a full disk, or are being emptied.
     pub labels: Vec<NodeLabel>,
     /// The last changes with their reasons, a sentence each. The last one made this generation.
     pub decisions: Vec<String>,
@@ -101,6 +101,8 @@ pub struct NodeLabel {
     pub draining: bool,
     /// It is stopping, and wants to be emptied and removed.
     pub leaving: bool,
+    /// Its disk is full, so it would refuse writes as a leader. It never counts as steady.
+    pub full: bool,
 }
 
 /// A member of `main`.

@@ -129,3 +129,25 @@ async fn a_node_that_has_lost_the_log_of_its_ranges_does_not_start() {
     fleet.restart(1);
     assert_eq!(fleet.run(1, "get w1").unwrap(), "kept");
 }
+
+#[tokio::test]
+async fn replicas_spread_over_zones_but_not_to_a_full_disk() {
+    let mut fleet = started(3, &["--zone=east"]).await;
+    fleet.flags = vec![
+        "--zone=north".into(),
+        format!("--disk-reserve={}", 1_u64 << 60),
+    ];
+    let full = fleet.join(1);
+    let held = fleet
+        .until(1, |view| view.map.label(full).full)
+        .await
+        .map
+        .held_by(full)
+        .count();
+    fleet.flags = vec!["--zone=west".into()];
+    let west = fleet.join(1);
+    let view = fleet
+        .until(1, |view| view.map.held_by(west).count() == 4)
+        .await;
+    assert_eq!(view.map.held_by(full).count(), held);
+}

@@ -112,7 +112,7 @@ impl RangeMap {
             Action::Prefer { group, replica } => self.range_mut(group).preferred = replica,
             Action::Label(ref label) => {
                 self.labels.retain(|old| old.node != label.node);
-                if !label.serves() || !label.zone.is_empty() {
+                if !label.serves() || label.full || !label.zone.is_empty() {
                     self.labels.push(label.clone());
                 }
             }

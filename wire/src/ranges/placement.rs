@@ -257,7 +257,13 @@ impl<'a> Placement<'a> {
         let free = self.hosts.iter().filter(|host| {
             host.health <= worst && host.label.serves() && range.on(host.label.node).is_none()
         });
-        free.min_by_key(|host| (self.neighbours(range, from, host), host.replicas))
+        free.min_by_key(|host| {
+            (
+                host.label.full,
+                self.neighbours(range, from, host),
+                host.replicas,
+            )
+        })
     }
 
     /// The replicas in the zone of a node, without the one on `from`.

@@ -112,6 +112,12 @@ impl RangesView {
             id != report.replica && report.voters.contains(&id) && !report.behind.contains(&id)
         };
         if range.matches(report) {
+            if self.map.label(range.node_of(report.replica)?).full {
+                let mut others = target.into_iter();
+                return others
+                    .find(|id| may_lead(*id) && health(*id) == Health::Steady)
+                    .map(Step::Transfer);
+            }
             let to = range.preferred;
             return (may_lead(to) && health(to) == Health::Steady).then_some(Step::Transfer(to));
         }

@@ -11,7 +11,8 @@ use crate::options::placement::PlacementOptions;
 use crate::options::{NodeOptions, ValidOptions};
 use crate::problem::Trouble;
 use raftwerk_wire::ranges::{
-    Action, HealthTracker, NodeLabel, NodeState, REPLICAS, RangeChange, RangeMap, RangesView, Step,
+    Action, Health, HealthTracker, NodeLabel, NodeState, REPLICAS, RangeChange, RangeMap,
+    RangesView, Step,
 };
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -66,12 +67,17 @@ impl Server {
             health: trackers
                 .entry(member.id)
                 .or_insert(self.placer.unseen)
-                .look(now, member.connected),
+                .look(now, member.connected)
+                .max(if map.label(member.id).full {
+                    Health::Alive
+                } else {
+                    Health::Steady
+                }),
         });
         Ok(RangesView {
+            nodes: nodes.collect(),
             map,
             leader: status.leader,
-            nodes: nodes.collect(),
             reports: self.peers.reports(),
         })
     }
@@ -162,11 +168,17 @@ impl Server {
     }
 
     async fn keep_label(&self) -> Result<(), Trouble> {
+        let mut groups = self
+            .peers
+            .replicas()
+            .map(|own| own.metrics.low.load(SeqCst));
+        let full = self.metrics.low.load(SeqCst) != 0 || groups.any(|low| low != 0);
         let wanted = |map: &RangeMap| {
             let old = map.label(self.id);
             let zone = self.placer.options.zone.clone().unwrap_or_default();
             let new = NodeLabel {
                 zone,
+                full,
                 leaving: old.leaving && self.placer.leaving.load(SeqCst),
                 ..old
             };
@@ -175,8 +187,9 @@ impl Server {
         if wanted(&self.settings().ranges).is_some() {
             let decision = |label: NodeLabel| raftwerk_wire::ranges::Decision {
                 reason: match label.zone.as_str() {
-                    "" => format!("Node {} has started again.", self.id),
-                    zone => format!("Node {} has started in zone {zone}.", self.id),
+                    _ if full => format!("Node {} gets no more load: its disk is full.", self.id),
+                    "" => format!("Node {} takes load again.", self.id),
+                    zone => format!("Node {} takes load in zone {zone}.", self.id),
                 },
                 action: Action::Label(label),
             };
