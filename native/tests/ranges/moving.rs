@@ -133,6 +133,12 @@ async fn a_node_that_has_lost_the_log_of_its_ranges_does_not_start() {
 #[tokio::test]
 async fn replicas_spread_over_zones_but_not_to_a_full_disk() {
     let mut fleet = started(3, &["--zone=east"]).await;
+    assert!(
+        fleet
+            .run(1, "drain 3")
+            .unwrap_err()
+            .contains("add a node first")
+    );
     fleet.flags = vec![
         "--zone=north".into(),
         format!("--disk-reserve={}", 1_u64 << 60),
