@@ -36,7 +36,7 @@ fn encode(incoming: &Incoming) -> Vec<u8> {
         Incoming::Hello(hello) => hello.encode(),
         Incoming::Chunk(chunk) => chunk.encode(),
         Incoming::Got(got) => got.encode(),
-        Incoming::Leaders(reports) => frame::encode_leaders(&reports),
+        Incoming::Leaders(reports) => frame::encode_leaders(reports),
         Incoming::Message(frame) => {
             let (group, serial, boot) = (frame.group, frame.serial, frame.boot);
             frame::encode(group, serial, boot, &frame.message).expect("it was no longer")

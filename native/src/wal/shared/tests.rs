@@ -46,6 +46,23 @@ fn begun(groups: u32) -> (SharedLog, State) {
 
 proptest! {
     #[test]
+    fn a_changed_record_is_refused_or_leaves_no_hole(record in 0..3_usize, at: usize, byte: u8) {
+        let ((mut shared, mut disk), mut model) = (begun(1), Durable::default());
+        for _ in 0..2 {
+            let write = next_write(&model, 2);
+            model.perform(&write);
+            perform(&mut disk, &shared.write(0, &write, None));
+        }
+        let EntryBody::Command(bytes) = &mut disk.entries[record].body else { unreachable!() };
+        let mut changed = bytes.to_vec();
+        changed[at % bytes.len()] = byte;
+        *bytes = changed.into();
+        if let Some(log) = SharedLog::replay(disk, 0).as_ref().and_then(|found| found.get(0)) {
+            prop_assert_eq!(log.state.end().0 - log.state.base.0, log.state.entries.len() as u64);
+        }
+    }
+
+    #[test]
     fn every_group_finds_its_log_after_a_restart(steps in prop::collection::vec((0..3_u32, 0..6_u8), 1..60)) {
         let ((mut shared, mut disk), mut models) = (begun(3), vec![Durable::default(); 3]);
         for (group, kind) in steps {

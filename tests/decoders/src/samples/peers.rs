@@ -136,6 +136,14 @@ pub fn frames() -> Samples {
         ("hello", hello.encode()),
         ("chunk", chunk.encode()),
         ("got", got.encode()),
+        (
+            "leaders",
+            frame::encode_leaders(&[raftwerk_wire::ranges::LeaderReport {
+                group: 2,
+                voters: vec![1, 2, 4],
+                ..Default::default()
+            }]),
+        ),
     ];
     samples.extend(
         messages()
