@@ -26,6 +26,10 @@
 //!
 //! Reads that any node can serve follow another rule: see [`reads`](super::reads).
 
+mod refusal;
+
+pub(super) use refusal::trouble;
+
 use super::ranges::{HEADER_ROUTED, address};
 use super::{ApiCall, Server};
 use crate::client::{ClientError, Limits, Response as Reply};
@@ -36,7 +40,7 @@ use crate::limits::{AGAIN, FORWARD, GRACE, LEADERLESS, LIST_BYTES, REQUEST};
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
-use raftwerk_core::{BadMembers, Payload, Refusal};
+use raftwerk_core::{Payload, Refusal};
 use raftwerk_kv::Answer;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SEQUENCE, HEADER_SESSION, Problem};
 use raftwerk_wire::ranges::HEADER_RANGE;
@@ -548,84 +552,6 @@ pub(super) fn refused<T>(why: Refusal) -> Attempt<T> {
         },
         Refusal::LeaderLost | Refusal::Transferring => Attempt::NotExecuted(trouble(why)),
         _ => Attempt::Answered(Err(trouble(why))),
-    }
-}
-
-/// The API error for a refusal of the core.
-pub(super) fn trouble(why: Refusal) -> Trouble {
-    match why {
-        Refusal::NotLeader { .. } => Trouble::no_leader(),
-        Refusal::Overloaded => Trouble::later(
-            "overloaded",
-            "this node has too many requests waiting. Nothing was done; try again shortly",
-        ),
-        Refusal::TooLarge => {
-            let why = "the command is too large. Nothing was done";
-            Trouble::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", why)
-        }
-        Refusal::Transferring => {
-            let why = "leadership is being transferred. Nothing was done; try again shortly";
-            Trouble::later("transferring", why)
-        }
-        Refusal::LeaderLost => {
-            let why = "the leader changed during the request. Nothing was changed; try again";
-            Trouble::later("leader_lost", why)
-        }
-        Refusal::TimedOut => {
-            let why = "no majority of the voters answered in time. Nothing was changed; try again";
-            Trouble::later("no_majority", why)
-        }
-        Refusal::Fenced => {
-            let why = "this node has stopped because of an error. Nothing was done; ask another \
-                       node";
-            Trouble::later("fenced", why)
-        }
-        Refusal::ChangePending => {
-            let why = "another membership change is in progress. Nothing was changed; try again \
-                       later";
-            Trouble::new(StatusCode::CONFLICT, "change_pending", why)
-        }
-        Refusal::NotVoter => {
-            let why = "that node is not a voter, so it cannot lead. The leader has not changed";
-            Trouble::bad("not_voter", why)
-        }
-        Refusal::NoTarget => {
-            let why = "the leader has not heard from another voter lately, so none can take over. \
-                       The leader has not changed; try again shortly";
-            Trouble::later("no_target", why)
-        }
-        Refusal::Suspect => {
-            let why = "the log of that node is damaged, so it cannot lead until it has recovered. \
-                       The leader has not changed";
-            Trouble::later("suspect", why)
-        }
-        Refusal::NotReady => {
-            let why = "the leader was elected only just now, and cannot change the members yet. \
-                       Nothing was changed; try again shortly";
-            Trouble::later("not_ready", why)
-        }
-        Refusal::BadMembers(why) => Trouble::bad(
-            "bad_members",
-            match why {
-                BadMembers::NoVoters => "there would be no voter left. Nothing was changed",
-                BadMembers::TwoRoles(_) => {
-                    "a node cannot be both a voter and a learner. Nothing was changed"
-                }
-                BadMembers::Joint => {
-                    "only the leader itself can make a joint membership. Nothing was changed"
-                }
-            },
-        ),
-        Refusal::Disabled => Trouble::bad(
-            "not_possible",
-            "lease reads are disabled. Start every node with --lease-reads, or use another mode, \
-             such as read=quorum",
-        ),
-        Refusal::UnknownMember => Trouble::bad(
-            "not_possible",
-            "the node named, or this node itself, is not a member of the cluster. Nothing was \
-             changed",
-        ),
     }
 }
 
