@@ -90,7 +90,7 @@ impl Board<'_> {
                 </svg>
                 <figcaption class="soft">
                     { "All keys, clockwise. A node shows the ranges it holds: thick if it leads, \
-                       dashed while a replica arrives or leaves." }
+                       dashed if it does not vote yet, or is leaving." }
                 </figcaption>
             </figure>
         }
@@ -136,7 +136,17 @@ impl Board<'_> {
     fn holder(&self, node: u64, condition: NodeCondition, arcs: &[Arc]) -> Option<Html> {
         let ((x, y), radius) = (self.place(node)?, self.node_radius());
         let held = |arc: &Arc| {
-            let range = arc.range?;
+            let Some(range) = arc.range else {
+                let member = self.view.nodes.iter().find(|member| member.id == node)?;
+                let role = if self.view.leader == Some(node) {
+                    "leads"
+                } else if member.voter {
+                    ""
+                } else {
+                    "learns"
+                };
+                return Some(arc.path(radius, role));
+            };
             Some(arc.path(radius, self.role(range, range.on(node)?)))
         };
         let is_up = condition != NodeCondition::Crashed && self.view.health(node).is_alive();
