@@ -68,7 +68,7 @@ async fn the_page_of_one_node_shows_and_breaks_all_of_them() -> Result<()> {
 
 #[tokio::test]
 async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result<()> {
-    let (_nodes, ports) = cluster()?;
+    let (mut nodes, ports) = cluster()?;
     let browser = Browser::open(Viewport::DESK).await?;
     browser
         .goto(&format!("http://127.0.0.1:{}/", ports[0]))
@@ -94,6 +94,12 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
     browser.find("[data-role='leader']").await?;
     browser.click("#ranges-open").await?;
     browser.click("#ranges-arm").await?;
+    // One of three is drained only if it does not answer.
+    nodes[2].process().kill()?;
+    browser.wait_for_text("#ranges", "silent").await?;
+    browser
+        .wait_for("return document.querySelectorAll('.holder:not(.down) .arc.leads').length >= 2")
+        .await?;
     browser.click("#drain-3").await?;
     browser
         .wait_for_text("#decisions", "The move of users has ended")

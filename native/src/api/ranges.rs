@@ -25,7 +25,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use raftwerk_wire::client::MemberChange;
-use raftwerk_wire::ranges::{Action, Decision, REPLICAS, RangeChange, RangesView};
+use raftwerk_wire::ranges::{Action, Decision, RangeChange, RangesView};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -50,23 +50,7 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
 
 impl Server {
     async fn change_ranges(&self, change: &RangeChange) -> Result<(), Trouble> {
-        let decide = |view: &RangesView| {
-            if let RangeChange::Drain { node } = *change
-                && view.health(node).is_alive()
-            {
-                let others = view
-                    .nodes
-                    .iter()
-                    .filter(|other| other.id != node && view.map.label(other.id).serves());
-                if others.count() < REPLICAS && view.map.held_by(node).next().is_some() {
-                    return Err(format!(
-                        "ranges would have fewer than {REPLICAS} replicas; add a node first, or stop this one"
-                    ));
-                }
-            }
-            view.request(change)
-        };
-        self.change_map(decide).await.map(drop)
+        self.change_map(|view| view.request(change)).await.map(drop)
     }
 
     /// Makes a decision on the newest map, and enters it there.

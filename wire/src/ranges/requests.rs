@@ -149,9 +149,16 @@ impl RangesView {
         if label.draining == draining {
             return Ok(None);
         }
-        let mut others = self.nodes.iter().filter(|other| other.id != node);
-        if draining && !others.any(|other| self.map.label(other.id).serves()) {
-            return Err("no other node could hold replicas; add one first".to_string());
+        let others = self
+            .nodes
+            .iter()
+            .filter(|other| other.id != node && self.map.label(other.id).serves());
+        // Replicas that work are not given up.
+        let has_replicas = self.health(node).is_alive() && self.map.held_by(node).next().is_some();
+        if draining && others.count() < if has_replicas { REPLICAS } else { 1 } {
+            return Err(
+                "too few other nodes could hold its replicas; add a node first".to_string(),
+            );
         }
         let what = if draining {
             "is emptied"
