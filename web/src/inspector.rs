@@ -68,6 +68,7 @@ fn overview(props: &PanelProps) -> Html {
                 view.commit,
                 view.log.last
             ),
+            (_, Some(_)) if outside.contains(&card.id) => "not a member, off".to_string(),
             (_, Some(condition)) => condition.to_string(),
             (None, None) => "unknown".to_string(),
         };

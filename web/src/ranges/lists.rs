@@ -116,7 +116,15 @@ impl Board<'_> {
             (condition == NodeCondition::Crashed, "down"),
             (health == Some(Health::Silent), "silent"),
             (health == Some(Health::Dead), "counts as dead"),
-            (label.draining, "drained"),
+            (label.full, "disk full"),
+            (
+                label.draining,
+                self.view
+                    .map
+                    .held_by(node)
+                    .next()
+                    .map_or("drained", |_| "draining"),
+            ),
             (label.leaving, "leaving"),
         ] {
             if holds {

@@ -63,7 +63,8 @@ impl Sandbox {
         let cluster = &self.get().cluster;
         let range = cluster.map().named(name);
         let name = range.map_or(MAIN, |_| name);
-        let mut about = format!("A copy of the group {name} with all its past; Ranges leads back.");
+        let mut about =
+            format!("A copy of the group {name} with all its past; the browser's Back returns.");
         for replica in range.map_or(&[][..], |range| &range.replicas) {
             about += &format!(" S{} is on node {}.", replica.id, replica.node);
         }
@@ -91,7 +92,7 @@ impl Play {
         }
         self.cluster
             .take_refusal()
-            .map(|why| format!("Refused: {why}."))
+            .map(|why| format!("Not as asked: {why}."))
     }
 
     /// Carries out an event, or returns why not.
