@@ -43,7 +43,7 @@ const NAME_BYTES: usize = 230;
 #[derive(Debug, Args)]
 pub struct RegisterFlags {
     /// The name of the service. Without a dot, it gets the domain raftwerk.internal.
-    #[arg(value_parser = name)]
+    #[arg(value_parser = service)]
     name: String,
     /// The port of the service, for its SRV record.
     #[arg(long, value_parser = value_parser!(u16).range(1..))]
@@ -83,7 +83,24 @@ fn name(text: &str) -> Result<String, String> {
     ))
 }
 
+fn service(text: &str) -> Result<String, String> {
+    let is = |word: &str, label: &str| label.eq_ignore_ascii_case(word);
+    if is("nodes", text) || text.split('.').any(|label| is("any", label)) {
+        return Err(
+            "nodes names the members, and any matches every label; choose another name".into(),
+        );
+    }
+    name(text)
+}
+
 fn host(text: &str) -> Result<String, String> {
+    // A mistyped address would pass for a name.
+    if text
+        .bytes()
+        .all(|byte| byte.is_ascii_digit() || byte == b'.')
+    {
+        text.parse::<IpAddr>().map_err(|why| why.to_string())?;
+    }
     text.parse::<IpAddr>()
         .map(|ip| ip.to_string())
         .or_else(|_| name(text))
