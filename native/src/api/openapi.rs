@@ -275,7 +275,7 @@ pub async fn get(State(server): State<Arc<Server>>) -> Response<Body> {
 fn document(lease_reads: bool) -> Value {
     let mut document = json!(Types::openapi());
     let types = &mut document["components"]["schemas"];
-    for of_nodes in ["Chaos", "MemberChange", "TransferTo"] {
+    for of_nodes in ["Chaos", "MemberChange", "RangeChange", "TransferTo"] {
         name_nodes(&mut types[of_nodes]);
     }
     for change in types["MemberChange"]["oneOf"]
@@ -286,12 +286,10 @@ fn document(lease_reads: bool) -> Value {
         change["additionalProperties"] = json!(false);
         change["properties"]["force"] = Flag.schema();
     }
-    for change in types["AccessChange"]["oneOf"]
-        .as_array_mut()
-        .into_iter()
-        .flatten()
-    {
-        change["additionalProperties"] = json!(false);
+    for name in ["AccessChange", "RangeChange"] {
+        for change in types[name]["oneOf"].as_array_mut().into_iter().flatten() {
+            change["additionalProperties"] = json!(false);
+        }
     }
     if let Some(modes) = types["ReadMode"]["enum"].as_array_mut() {
         modes.retain(|mode| lease_reads || *mode != "lease");
@@ -354,7 +352,7 @@ fn name_nodes(schema: &mut Value) {
         Value::Object(parts) => {
             for (name, part) in parts {
                 match name.as_str() {
-                    "id" | "by" | "node" | "from" | "to" => {
+                    "id" | "by" | "node" | "from" | "to" if part["type"] != "string" => {
                         part["minimum"] = json!(1);
                         part["maximum"] = json!(MAX_NODE_ID);
                     }

@@ -44,6 +44,11 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
             format!("this is not a change of ranges: {error}. Example: {like}"),
         )
     })?;
+    if let RangeChange::Move { from, .. } = change
+        && !(1..=crate::options::MAX_NODE_ID).contains(&from)
+    {
+        return Err(Trouble::bad("bad_node", "from is not the id of a node"));
+    }
     server.change_ranges(&change).await?;
     list(State(server)).await
 }
