@@ -55,6 +55,9 @@ pub async fn open(main: Arc<Server>, call: ApiCall, keys: Keys, mut names: Vec<S
             .ok_or_else(|| Trouble::bad("bad_parameter", why))
     });
     let (resumed, follows) = (resumed.transpose()?, follows(&query)?);
+    for name in resumed.iter().flat_map(Covered::keys) {
+        main.named(name.as_bytes(), false).await?;
+    }
     match (&resumed, &names[..]) {
         // Every group begins at revision 1; later ones have nothing in common.
         (None, [one, other, ..]) if query.number("from")? > Some(1) => {
@@ -110,12 +113,14 @@ pub async fn open(main: Arc<Server>, call: ApiCall, keys: Keys, mut names: Vec<S
 
 /// Reads an id. A bare number is a revision of `main`.
 fn parse(id: &str) -> Option<Covered> {
-    let pairs = id
-        .split(',')
-        .map(|pair| pair.split_once(':').unwrap_or((MAIN, pair)));
-    pairs
-        .map(|(name, revision)| Some((name.to_string(), revision.parse().ok()?)))
-        .collect()
+    if let Ok(revision) = id.parse() {
+        return Some(Covered::from([(MAIN.to_string(), revision)]));
+    }
+    let pairs = id.split(',').map(|pair| {
+        let (name, revision) = pair.split_once(':')?;
+        Some((name.to_string(), revision.parse().ok()?))
+    });
+    pairs.collect()
 }
 
 impl Merged {
