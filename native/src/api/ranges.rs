@@ -50,6 +50,13 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
         return Err(Trouble::bad("bad_node", "from is not the id of a node"));
     }
     server.change_ranges(&change).await?;
+    // The client may want to write to it next.
+    if let RangeChange::Add { name, .. } = &change
+        && let Some(range) = server.settings().ranges.named(name)
+    {
+        let mut news = server.peers.group(range.group).leader.subscribe();
+        let _ = tokio::time::timeout(REQUEST / 2, crate::leadership::any(&mut news)).await;
+    }
     list(State(server)).await
 }
 

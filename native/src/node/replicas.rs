@@ -25,7 +25,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::task::{JoinHandle, spawn_blocking};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// What the replicas share with `main`.
 pub struct Host {
@@ -164,6 +164,19 @@ impl Replicas {
             let range = range.clone();
             let started = self.blocking(move |host| host.start(&range, disk)).await?;
             self.event_loops.insert(group, started);
+        }
+        // In a new range, the replica that should lead only waits for the others to start.
+        if wanted > last
+            && wanted <= range.founders
+            && wanted == range.preferred
+            && let Some(own) = host.peers.group(group).replica()
+        {
+            tokio::spawn(async move {
+                sleep(RANGE_REPORTS).await;
+                if own.metrics.term.load(Relaxed) == 0 {
+                    own.inbox.urgent(Urgent::TimeOut);
+                }
+            });
         }
         Ok(())
     }
