@@ -17,7 +17,7 @@ services:
       - --join=node:7878
       - --expect=3
       - --leave
-      - --ranges=amber=a..g,blue=g..n,coral=n..t,dune=t..
+      - --ranges=a-f=a..g,g-m=g..n,n-s=n..t,t-z=t..
       - --autopilot-stable-ms=2000
     deploy:
       replicas: 3
