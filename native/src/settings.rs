@@ -1,8 +1,8 @@
 //! What a cluster agrees on beside its keys: users, alarms, the names of its members, and its ranges.
 //!
-//! The store replicates all of it as one piece of JSON that it does not read, so none of these rules
-//! has to be deterministic. A node drops fields that it does not know when it writes the settings:
-//! a new field needs a feature level (`peers::level`).
+//! The store replicates all of it as one piece of JSON that it does not read. Of the rules about it, only
+//! [`Settings::admit`] has to be deterministic. A node drops fields that it does not know when it writes
+//! the settings: a new field needs a feature level (`peers::level`).
 
 use crate::access::Access;
 use raftwerk_kv::{Command, Request, Store, TRANSACTION_VERSION};

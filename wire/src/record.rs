@@ -52,7 +52,7 @@ pub enum Kind {
 pub struct Header {
     /// What the record is.
     pub kind: Kind,
-    /// Raft group; 0 today.
+    /// Always 0: a [`SharedRecord`] names the group of a range.
     pub group: u32,
     /// Length of the body.
     pub length: u32,
