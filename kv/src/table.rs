@@ -6,17 +6,19 @@
 //! first write after it copies one node of each level. Equality compares only the rows: the shape of
 //! the tree depends on the past and must not matter.
 
+mod parts;
+
+pub(crate) use parts::Key;
+
+use parts::{Parts, WIDTH};
 use std::borrow::Borrow;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Most rows in a leaf, and most children of any other node.
-const WIDTH: usize = 32;
-
 /// A row of a table, which knows its own key.
 pub(crate) trait Row: Clone {
-    type Key: Ord + Clone;
+    type Key: Key + Clone;
     fn key(&self) -> &Self::Key;
 }
 
@@ -29,23 +31,40 @@ pub(crate) struct Table<R: Row> {
 /// All leaves have the same depth, and only a table without rows has an empty node.
 #[derive(Clone)]
 enum Node<R: Row> {
-    Leaf(Vec<R>),
-    Inner(Vec<Child<R>>),
+    Leaf(Parts<R>),
+    Inner(Parts<Child<R>>),
 }
 
 #[derive(Clone)]
 struct Child<R: Row> {
-    /// No row below this child has a lower key. It has no meaning for the first child of a node,
-    /// which also takes all lower keys.
+    /// No row below this child has a lower key.
     from: R::Key,
     rows: usize,
     node: Arc<Node<R>>,
 }
 
+impl<R: Row> Row for Child<R> {
+    type Key = R::Key;
+    fn key(&self) -> &R::Key {
+        &self.from
+    }
+}
+
+impl<R: Row> Child<R> {
+    /// For a node that is not empty.
+    fn new(node: Arc<Node<R>>) -> Self {
+        let (from, rows) = match &*node {
+            Node::Leaf(rows) => (rows[0].key().clone(), rows.len()),
+            Node::Inner(children) => (children[0].from.clone(), count(children)),
+        };
+        Self { from, rows, node }
+    }
+}
+
 impl<R: Row> Table<R> {
     pub fn new() -> Self {
         Self {
-            root: Arc::new(Node::Leaf(Vec::new())),
+            root: Arc::new(Node::Leaf(Parts::new(Vec::new()))),
             rows: 0,
         }
     }
@@ -54,17 +73,15 @@ impl<R: Row> Table<R> {
         self.rows
     }
 
-    pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&R>
+    pub fn get<Q: Key + ?Sized>(&self, key: &Q) -> Option<&R>
     where
         R::Key: Borrow<Q>,
     {
         let mut node = &self.root;
         loop {
             match &**node {
-                Node::Leaf(rows) => return rows.get(place(rows, key).ok()?),
-                Node::Inner(children) => {
-                    node = &children[child_of(children, |from| from.borrow() <= key)].node;
-                }
+                Node::Leaf(rows) => return rows.get(rows.place(key).ok()?),
+                Node::Inner(children) => node = &children[child_of(children, key)].node,
             }
         }
     }
@@ -87,7 +104,7 @@ impl<R: Row> Table<R> {
             match &**node {
                 Node::Leaf(rows) => return rank + rows.partition_point(|row| before(row.key())),
                 Node::Inner(children) => {
-                    let at = child_of(children, before);
+                    let at = children[1..].partition_point(|child| before(&child.from));
                     rank += count(&children[..at]);
                     node = &children[at].node;
                 }
@@ -100,12 +117,8 @@ impl<R: Row> Table<R> {
         let (old, upper) = insert(&mut self.root, row);
         self.rows += usize::from(old.is_none());
         if let Some(upper) = upper {
-            let lower = Child {
-                from: upper.from.clone(),
-                rows: self.rows - upper.rows,
-                node: Arc::clone(&self.root),
-            };
-            self.root = Arc::new(Node::Inner(vec![lower, upper]));
+            let lower = Child::new(Arc::clone(&self.root));
+            self.root = Arc::new(Node::Inner(Parts::new(vec![lower, upper])));
         }
         old
     }
@@ -150,11 +163,11 @@ impl<R: Row> Table<R> {
         loop {
             match Arc::make_mut(node) {
                 Node::Leaf(rows) => {
-                    let place = place(rows, key).ok()?;
+                    let place = rows.place(key).ok()?;
                     return rows.get_mut(place);
                 }
                 Node::Inner(children) => {
-                    let at = child_of(children, |from| from <= key);
+                    let at = child_of(children, key);
                     node = &mut children[at].node;
                 }
             }
@@ -248,17 +261,13 @@ impl<R: Row> DoubleEndedIterator for Rows<'_, R> {
 
 impl<R: Row> ExactSizeIterator for Rows<'_, R> {}
 
-/// The place of a key in a leaf, or where it would be inserted.
-fn place<R: Row, Q: Ord + ?Sized>(rows: &[R], key: &Q) -> Result<usize, usize>
+/// The last child that begins at this key or before it, or else the first one.
+fn child_of<R: Row, Q: Key + ?Sized>(children: &Parts<Child<R>>, key: &Q) -> usize
 where
     R::Key: Borrow<Q>,
 {
-    rows.binary_search_by(|row| row.key().borrow().cmp(key))
-}
-
-/// The last child that begins `before`, or the first one.
-fn child_of<R: Row>(children: &[Child<R>], before: impl Fn(&R::Key) -> bool) -> usize {
-    children[1..].partition_point(|child| before(&child.from))
+    let place = children.place(key);
+    place.unwrap_or_else(|next| next.saturating_sub(1))
 }
 
 /// The child that holds the row at this place, which becomes its place below that child.
@@ -279,19 +288,20 @@ fn count<R: Row>(children: &[Child<R>]) -> usize {
 /// part becomes a node of its own, which is returned, too.
 fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R>>) {
     match Arc::make_mut(node) {
-        Node::Leaf(rows) => match place(rows, row.key()) {
+        Node::Leaf(rows) => match rows.place(row.key()) {
             Ok(found) => (Some(std::mem::replace(&mut rows[found], row)), None),
             Err(place) => {
-                let upper = add(rows, place, row).map(|rows| Child {
-                    from: rows[0].key().clone(),
-                    rows: rows.len(),
-                    node: Arc::new(Node::Leaf(rows)),
-                });
-                (None, upper)
+                let upper = rows.add(place, row).map(Node::Leaf);
+                (None, upper.map(|node| Child::new(node.into())))
             }
         },
         Node::Inner(children) => {
-            let at = child_of(children, |from| from <= row.key());
+            let at = child_of(children, row.key());
+            if at == 0 && *row.key() < children[0].from {
+                let mut first = children.remove(0);
+                first.from = row.key().clone();
+                children.insert(0, first);
+            }
             let (old, upper) = insert(&mut children[at].node, row);
             if old.is_some() {
                 return (old, None);
@@ -301,35 +311,10 @@ fn insert<R: Row>(node: &mut Arc<Node<R>>, row: R) -> (Option<R>, Option<Child<R
                 return (None, None);
             };
             children[at].rows -= upper.rows;
-            let upper = add(children, at + 1, upper).map(|children| Child {
-                from: children[0].from.clone(),
-                rows: count(&children),
-                node: Arc::new(Node::Inner(children)),
-            });
-            (None, upper)
+            let upper = children.add(at + 1, upper).map(Node::Inner);
+            (None, upper.map(|node| Child::new(node.into())))
         }
     }
-}
-
-/// Adds a part to a node. If the node is full, its upper part is returned. Parts that arrive in
-/// ascending order fill each node completely.
-fn add<T>(parts: &mut Vec<T>, place: usize, part: T) -> Option<Vec<T>> {
-    if parts.len() < WIDTH {
-        // Doubling would leave a third of a large table empty.
-        if parts.len() == parts.capacity() && place < parts.len() {
-            parts.reserve_exact(4);
-        }
-        parts.insert(place, part);
-        return None;
-    }
-    let middle = if place == WIDTH { WIDTH } else { WIDTH / 2 };
-    let mut upper = parts.split_off(middle);
-    match place.checked_sub(middle) {
-        Some(place) => add(&mut upper, place, part),
-        None => add(parts, place, part),
-    };
-    parts.shrink_to_fit();
-    Some(upper)
 }
 
 /// Removes a row below a node. Small neighbours are joined, so that nodes stay few.
@@ -350,7 +335,7 @@ fn remove<R: Row>(node: &mut Arc<Node<R>>, mut place: usize) -> R {
     }
 }
 
-fn join_with_next<R: Row>(children: &mut Vec<Child<R>>, at: usize) -> bool {
+fn join_with_next<R: Row>(children: &mut Parts<Child<R>>, at: usize) -> bool {
     let Some(next) = children.get(at + 1) else {
         return false;
     };
@@ -364,11 +349,8 @@ fn join_with_next<R: Row>(children: &mut Vec<Child<R>>, at: usize) -> bool {
         Arc::make_mut(&mut here.node),
         Arc::unwrap_or_clone(next.node),
     ) {
-        (Node::Leaf(rows), Node::Leaf(more)) => rows.extend(more),
-        (Node::Inner(nodes), Node::Inner(mut more)) => {
-            more[0].from = next.from;
-            nodes.extend(more);
-        }
+        (Node::Leaf(rows), Node::Leaf(more)) => rows.append(more),
+        (Node::Inner(nodes), Node::Inner(more)) => nodes.append(more),
         _ => panic!("all leaves have the same depth"),
     }
     true
@@ -408,151 +390,4 @@ impl<R: Row + fmt::Debug> fmt::Debug for Table<R> {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use proptest::prelude::*;
-
-    use super::*;
-
-    impl Row for (u16, u16) {
-        type Key = u16;
-        fn key(&self) -> &u16 {
-            &self.0
-        }
-    }
-
-    impl<R: Row> Table<R> {
-        fn check(&self) {
-            assert_eq!(check(&self.root, true).0, self.rows);
-            let keys: Vec<_> = self.iter().map(Row::key).collect();
-            assert!(keys.is_sorted_by(|a, b| a < b));
-            for key in keys {
-                assert!(self.get(key).is_some_and(|row| row.key() == key));
-            }
-        }
-    }
-
-    /// Rows below a node, and its height.
-    fn check<R: Row>(node: &Node<R>, root: bool) -> (usize, usize) {
-        let least = if root { 0 } else { 1 };
-        assert!((least..=WIDTH).contains(&node.width()));
-        match node {
-            Node::Leaf(rows) => (rows.len(), 0),
-            Node::Inner(children) => {
-                let below = |child: &Child<R>| {
-                    let (rows, height) = check(&child.node, false);
-                    assert_eq!(rows, child.rows);
-                    height
-                };
-                let heights: Vec<usize> = children.iter().map(below).collect();
-                assert!(heights.iter().all(|height| *height == heights[0]));
-                (count(children), heights[0] + 1)
-            }
-        }
-    }
-
-    /// A table and an ordered map from the standard library, after the same steps.
-    fn both(steps: &[(bool, u16, u16)]) -> (Table<(u16, u16)>, BTreeMap<u16, u16>) {
-        let (mut table, mut map) = (Table::new(), BTreeMap::new());
-        for &(insert, key, value) in steps {
-            if insert {
-                let old = table.insert((key, value));
-                assert_eq!(old.map(|row| row.1), map.insert(key, value));
-            } else {
-                assert_eq!(table.remove(&key).map(|row| row.1), map.remove(&key));
-            }
-        }
-        table.check();
-        (table, map)
-    }
-
-    /// Enough rows for three levels.
-    fn steps() -> impl Strategy<Value = Vec<(bool, u16, u16)>> {
-        prop::collection::vec((prop::bool::weighted(0.7), 0..2000u16, 0..9u16), 0..3000)
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig::with_cases(64))]
-
-        #[test]
-        fn behaves_like_an_ordered_map(steps in steps(), from in 0..2010u16, many in 0..2010u16) {
-            let (table, map) = both(&steps);
-            prop_assert!(table.iter().copied().eq(map.iter().map(|(k, v)| (*k, *v))));
-            prop_assert!(table.iter().rev().copied().eq(map.iter().rev().map(|(k, v)| (*k, *v))));
-            prop_assert_eq!(table.len(), map.len());
-            prop_assert_eq!(table.get(&from).map(|row| row.1), map.get(&from).copied());
-            prop_assert_eq!(table.first().map(|row| row.0), map.keys().next().copied());
-            prop_assert_eq!(table.last().map(|row| row.0), map.keys().last().copied());
-            let to = from.saturating_add(many);
-            let places = table.rank(|key| *key < from)..table.rank(|key| *key < to);
-            let rows = table.rows(places);
-            prop_assert_eq!(rows.len(), map.range(from..to).count());
-            prop_assert!(rows.map(|row| row.0).eq(map.range(from..to).map(|(k, _)| *k)));
-        }
-
-        #[test]
-        fn both_ends_meet_once(steps in steps(), turns: Vec<bool>) {
-            let (table, map) = both(&steps);
-            let (mut rows, mut keys) = (table.iter(), map.keys());
-            for front in turns.into_iter().cycle().take(map.len() + 2) {
-                let (row, key) = if front {
-                    (rows.next(), keys.next())
-                } else {
-                    (rows.next_back(), keys.next_back())
-                };
-                prop_assert_eq!(row.map(|row| &row.0), key);
-            }
-        }
-
-        #[test]
-        fn equality_does_not_see_the_shape(steps in steps()) {
-            let (table, map) = both(&steps);
-            let mut fresh = Table::new();
-            for (key, value) in &map {
-                fresh.insert((*key, *value));
-            }
-            prop_assert_eq!(&table, &fresh);
-            fresh.insert((5000, 0));
-            prop_assert_ne!(&table, &fresh);
-        }
-
-        #[test]
-        fn a_clone_is_not_touched_by_its_original(steps in steps(), more in steps()) {
-            let (mut table, map) = both(&steps);
-            let kept = table.clone();
-            for (insert, key, value) in more {
-                if insert {
-                    table.insert((key, value + 100));
-                } else {
-                    table.remove(&key);
-                }
-                table.update(&(key ^ 1), |row| row.1 = 200);
-            }
-            table.check();
-            prop_assert!(kept.iter().copied().eq(map.into_iter()));
-        }
-    }
-
-    #[test]
-    fn ascending_rows_fill_nodes_and_removal_leaves_few() {
-        fn leaves<R: Row>(node: &Node<R>) -> usize {
-            match node {
-                Node::Leaf(_) => 1,
-                Node::Inner(children) => children.iter().map(|child| leaves(&child.node)).sum(),
-            }
-        }
-        let mut table = Table::new();
-        for key in 0..3200 {
-            table.insert((key, 0));
-        }
-        assert_eq!(leaves(&table.root), 3200 / WIDTH);
-        for key in (0..3200).filter(|key| key % 32 != 5) {
-            table.remove(&key);
-        }
-        assert_eq!(table.len(), 100);
-        let left = leaves(&table.root);
-        assert!(left <= 2 * 100 / (WIDTH / 2) + 1, "{left}");
-        table.check();
-    }
-}
+mod tests;

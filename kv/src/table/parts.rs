@@ -1,0 +1,160 @@
+//! The rows or children of one node of a table, and the search among them.
+//!
+//! The bytes of each key lie somewhere else in memory, so a binary search would wait for the memory at
+//! every step. The node therefore keeps a *hint* of each key: its first four bytes after those that all
+//! keys of the node share. Hints have the order of their keys, and mostly leave one key to compare.
+
+use super::Row;
+use crate::command::Payload;
+use std::borrow::Borrow;
+use std::ops::{Deref, DerefMut, Range};
+
+/// Most rows in a leaf, and most children of any other node.
+pub(super) const WIDTH: usize = 32;
+
+/// What rows are found by.
+pub(crate) trait Key: Ord {
+    /// Its bytes, if keys of this type have the order of their bytes.
+    fn bytes(&self) -> Option<&[u8]> {
+        None
+    }
+}
+
+impl Key for u64 {}
+impl<A: Ord, B: Ord> Key for (A, B) {}
+
+impl Key for [u8] {
+    fn bytes(&self) -> Option<&[u8]> {
+        Some(self)
+    }
+}
+
+impl Key for Payload {
+    fn bytes(&self) -> Option<&[u8]> {
+        Some(self)
+    }
+}
+
+/// Parts in ascending order of their keys. A part that is changed in place must keep its key.
+#[derive(Clone)]
+pub(super) struct Parts<T> {
+    parts: Vec<T>,
+    /// At least this many bytes at the beginning are the same in all keys.
+    shared: usize,
+    hints: [u32; WIDTH],
+}
+
+impl<T: Row> Parts<T> {
+    pub fn new(parts: Vec<T>) -> Self {
+        let mut new = Self {
+            parts,
+            shared: 0,
+            hints: [0; WIDTH],
+        };
+        new.renew_hints();
+        new
+    }
+
+    /// The place of a key, or where it would be inserted.
+    pub fn place<Q: Key + ?Sized>(&self, key: &Q) -> Result<usize, usize>
+    where
+        T::Key: Borrow<Q>,
+    {
+        let hinted = key.bytes().and_then(|key| self.candidates(key));
+        let Range { start, end } = hinted.unwrap_or(0..self.len());
+        let found = self[start..end].binary_search_by(|part| part.key().borrow().cmp(key));
+        found.map(|at| start + at).map_err(|at| start + at)
+    }
+
+    /// The places that have the hint of this key; `None` if it does not begin like the keys here.
+    fn candidates(&self, key: &[u8]) -> Option<Range<usize>> {
+        let (hints, own) = (&self.hints[..self.len()], hint(key, self.shared));
+        let start = hints.partition_point(|other| *other < own);
+        let equal = hints[start..].iter().take_while(|other| **other == own);
+        let end = start + equal.count();
+        // Any key shows the shared bytes. This one is the most likely to be needed next.
+        let other = self.get(end.saturating_sub(1))?.key().bytes()?;
+        key.starts_with(&other[..self.shared]).then_some(start..end)
+    }
+
+    /// Adds a part. If the node is full, its upper parts are returned. Parts that arrive in ascending
+    /// order fill each node completely.
+    pub fn add(&mut self, place: usize, part: T) -> Option<Self> {
+        if self.len() < WIDTH {
+            self.insert(place, part);
+            return None;
+        }
+        let middle = if place == WIDTH { WIDTH } else { WIDTH / 2 };
+        let mut upper = Self::new(self.parts.split_off(middle));
+        self.renew_hints();
+        match place.checked_sub(middle) {
+            Some(place) => upper.insert(place, part),
+            None => self.insert(place, part),
+        }
+        self.parts.shrink_to_fit();
+        Some(upper)
+    }
+
+    /// Adds a part for which there is room.
+    pub fn insert(&mut self, place: usize, part: T) {
+        let length = self.len();
+        // Doubling would leave a third of a large table empty.
+        if length == self.parts.capacity() && place < length {
+            self.parts.reserve_exact(4);
+        }
+        let key = part.key().bytes();
+        let fitting = key.filter(|key| self.candidates(key).is_some());
+        let own = fitting.map(|key| hint(key, self.shared));
+        self.parts.insert(place, part);
+        let Some(own) = own else {
+            return self.renew_hints();
+        };
+        self.hints.copy_within(place..length, place + 1);
+        self.hints[place] = own;
+    }
+
+    pub fn remove(&mut self, place: usize) -> T {
+        self.hints.copy_within(place + 1.., place);
+        self.parts.remove(place)
+    }
+
+    /// Adds parts with higher keys, for which there is room.
+    pub fn append(&mut self, more: Self) {
+        self.parts.extend(more.parts);
+        self.renew_hints();
+    }
+
+    fn renew_hints(&mut self) {
+        let mut keys = self.parts.iter().map(|part| part.key().bytes());
+        let Some(first) = keys.clone().next().flatten() else {
+            return;
+        };
+        let last = keys.clone().next_back().flatten().unwrap_or(first);
+        self.shared = first.iter().zip(last).take_while(|(a, b)| a == b).count();
+        for own in &mut self.hints {
+            *own = keys
+                .next()
+                .flatten()
+                .map_or(0, |key| hint(key, self.shared));
+        }
+    }
+}
+
+/// The four bytes from `shared` on, with zeros after the end of the key.
+fn hint(key: &[u8], shared: usize) -> u32 {
+    let byte = |at| key.get(shared + at).copied().unwrap_or(0);
+    u32::from_be_bytes([0, 1, 2, 3].map(byte))
+}
+
+impl<T> Deref for Parts<T> {
+    type Target = [T];
+    fn deref(&self) -> &[T] {
+        &self.parts
+    }
+}
+
+impl<T> DerefMut for Parts<T> {
+    fn deref_mut(&mut self) -> &mut [T] {
+        &mut self.parts
+    }
+}

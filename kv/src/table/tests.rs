@@ -1,0 +1,193 @@
+//! The table beside an ordered map of the standard library.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::command::Payload;
+
+impl Key for u16 {}
+
+impl Row for Payload {
+    type Key = Payload;
+    fn key(&self) -> &Payload {
+        self
+    }
+}
+
+impl Row for (u16, u16) {
+    type Key = u16;
+    fn key(&self) -> &u16 {
+        &self.0
+    }
+}
+
+impl<R: Row> Table<R> {
+    fn check(&self) {
+        assert_eq!(check(&self.root, true).0, self.rows);
+        let keys: Vec<_> = self.iter().map(Row::key).collect();
+        assert!(keys.is_sorted_by(|a, b| a < b));
+        for key in keys {
+            assert!(self.get(key).is_some_and(|row| row.key() == key));
+        }
+    }
+}
+
+/// Rows below a node, and its height.
+fn check<R: Row>(node: &Node<R>, root: bool) -> (usize, usize) {
+    let least = if root { 0 } else { 1 };
+    assert!((least..=WIDTH).contains(&node.width()));
+    match node {
+        Node::Leaf(rows) => (rows.len(), 0),
+        Node::Inner(children) => {
+            let below = |child: &Child<R>| {
+                let (rows, height) = check(&child.node, false);
+                assert_eq!(rows, child.rows);
+                assert!(child.from <= Child::new(child.node.clone()).from);
+                height
+            };
+            let heights: Vec<usize> = children.iter().map(below).collect();
+            assert!(heights.iter().all(|height| *height == heights[0]));
+            (count(children), heights[0] + 1)
+        }
+    }
+}
+
+/// A table and an ordered map from the standard library, after the same steps.
+fn both(steps: &[(bool, u16, u16)]) -> (Table<(u16, u16)>, BTreeMap<u16, u16>) {
+    let (mut table, mut map) = (Table::new(), BTreeMap::new());
+    for &(insert, key, value) in steps {
+        if insert {
+            let old = table.insert((key, value));
+            assert_eq!(old.map(|row| row.1), map.insert(key, value));
+        } else {
+            assert_eq!(table.remove(&key).map(|row| row.1), map.remove(&key));
+        }
+    }
+    table.check();
+    (table, map)
+}
+
+/// Enough rows for three levels.
+fn steps() -> impl Strategy<Value = Vec<(bool, u16, u16)>> {
+    prop::collection::vec((prop::bool::weighted(0.7), 0..2000u16, 0..9u16), 0..3000)
+}
+
+/// Keys that begin alike for long, end inside each other, and have zeros where others have ended.
+fn similar_key() -> impl Strategy<Value = Payload> {
+    let piece = prop::sample::select(vec![
+        &b"\0"[..],
+        b"a",
+        b"b",
+        b"\xff",
+        b"/pods/",
+        b"\0\0\0\0",
+    ]);
+    prop::collection::vec(piece, 0..6).prop_map(|pieces| pieces.concat().into())
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn behaves_like_an_ordered_map(steps in steps(), from in 0..2010u16, many in 0..2010u16) {
+        let (table, map) = both(&steps);
+        prop_assert!(table.iter().copied().eq(map.iter().map(|(k, v)| (*k, *v))));
+        prop_assert!(table.iter().rev().copied().eq(map.iter().rev().map(|(k, v)| (*k, *v))));
+        prop_assert_eq!(table.len(), map.len());
+        prop_assert_eq!(table.get(&from).map(|row| row.1), map.get(&from).copied());
+        prop_assert_eq!(table.first().map(|row| row.0), map.keys().next().copied());
+        prop_assert_eq!(table.last().map(|row| row.0), map.keys().last().copied());
+        let to = from.saturating_add(many);
+        let places = table.rank(|key| *key < from)..table.rank(|key| *key < to);
+        let rows = table.rows(places);
+        prop_assert_eq!(rows.len(), map.range(from..to).count());
+        prop_assert!(rows.map(|row| row.0).eq(map.range(from..to).map(|(k, _)| *k)));
+    }
+
+    #[test]
+    fn hints_never_hide_a_key(
+        steps in prop::collection::vec((prop::bool::weighted(0.8), similar_key()), 0..4000),
+    ) {
+        let (mut table, mut set) = (Table::<Payload>::new(), BTreeSet::new());
+        for (insert, key) in steps {
+            prop_assert_eq!(table.get(&key[..]), set.get(&key));
+            if insert {
+                prop_assert_eq!(table.insert(key.clone()), set.replace(key));
+            } else {
+                prop_assert_eq!(table.remove(&key), set.take(&key));
+            }
+        }
+        table.check();
+        prop_assert!(table.iter().eq(&set));
+        for key in &set {
+            prop_assert_eq!(table.get(key), Some(key));
+            table.remove(key);
+        }
+    }
+
+    #[test]
+    fn both_ends_meet_once(steps in steps(), turns: Vec<bool>) {
+        let (table, map) = both(&steps);
+        let (mut rows, mut keys) = (table.iter(), map.keys());
+        for front in turns.into_iter().cycle().take(map.len() + 2) {
+            let (row, key) = if front {
+                (rows.next(), keys.next())
+            } else {
+                (rows.next_back(), keys.next_back())
+            };
+            prop_assert_eq!(row.map(|row| &row.0), key);
+        }
+    }
+
+    #[test]
+    fn equality_does_not_see_the_shape(steps in steps()) {
+        let (table, map) = both(&steps);
+        let mut fresh = Table::new();
+        for (key, value) in &map {
+            fresh.insert((*key, *value));
+        }
+        prop_assert_eq!(&table, &fresh);
+        fresh.insert((5000, 0));
+        prop_assert_ne!(&table, &fresh);
+    }
+
+    #[test]
+    fn a_clone_is_not_touched_by_its_original(steps in steps(), more in steps()) {
+        let (mut table, map) = both(&steps);
+        let kept = table.clone();
+        for (insert, key, value) in more {
+            if insert {
+                table.insert((key, value + 100));
+            } else {
+                table.remove(&key);
+            }
+            table.update(&(key ^ 1), |row| row.1 = 200);
+        }
+        table.check();
+        prop_assert!(kept.iter().copied().eq(map.into_iter()));
+    }
+}
+
+#[test]
+fn ascending_rows_fill_nodes_and_removal_leaves_few() {
+    fn leaves<R: Row>(node: &Node<R>) -> usize {
+        match node {
+            Node::Leaf(_) => 1,
+            Node::Inner(children) => children.iter().map(|child| leaves(&child.node)).sum(),
+        }
+    }
+    let mut table = Table::new();
+    for key in 0..3200 {
+        table.insert((key, 0));
+    }
+    assert_eq!(leaves(&table.root), 3200 / WIDTH);
+    for key in (0..3200).filter(|key| key % 32 != 5) {
+        table.remove(&key);
+    }
+    assert_eq!(table.len(), 100);
+    let left = leaves(&table.root);
+    assert!(left <= 2 * 100 / (WIDTH / 2) + 1, "{left}");
+    table.check();
+}
