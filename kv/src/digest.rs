@@ -38,19 +38,15 @@ impl Digest {
 
 impl Sink for Digest {
     fn raw(&mut self, bytes: &[u8]) {
-        let mut bytes = bytes;
-        while !self.length.is_multiple_of(8) {
-            let Some((first, rest)) = bytes.split_first() else {
-                return;
-            };
-            self.pend(*first);
-            bytes = rest;
-        }
         let (words, remainder) = bytes.as_chunks();
+        let pending_bits = 8 * (self.length % 8);
         for word in words {
-            self.state = mix(self.state, u64::from_le_bytes(*word));
-            self.length = self.length.wrapping_add(8);
+            // Its low end completes the unfinished word, and its high end begins the next one.
+            let both = u128::from(u64::from_le_bytes(*word)) << pending_bits;
+            self.state = mix(self.state, self.pending | both as u64);
+            self.pending = (both >> 64) as u64;
         }
+        self.length = self.length.wrapping_add(8 * words.len() as u64);
         for byte in remainder {
             self.pend(*byte);
         }

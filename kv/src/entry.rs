@@ -82,7 +82,11 @@ impl Request {
     }
 
     fn encode_as(&self, version: u8, detail: Detail) -> Vec<u8> {
-        let mut out = Vec::with_capacity(64);
+        let known = match &self.command {
+            Command::Put { key, value } => key.len() + value.len(),
+            _ => 0,
+        };
+        let mut out = Vec::with_capacity(64 + known);
         out.byte(version);
         out.flag(self.session.is_some());
         if let Some(tag) = self.session {
