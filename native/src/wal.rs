@@ -25,6 +25,7 @@
 //! full.
 
 mod chain;
+mod direct;
 #[cfg(test)]
 pub(crate) mod faulty;
 mod files;
@@ -326,19 +327,20 @@ impl<F: Files> Wal<F> {
     }
 
     fn flush(&mut self) -> Result<(), WalError> {
-        let content = self.buffer.len();
-        let end = self.offset + content as u64;
+        let end = self.offset + self.buffer.len() as u64;
         let written = self.with_reserve(|wal| {
-            wal.buffer.truncate(content);
+            let (growth, mut until) = (wal.sizes.growth, end);
             // Scarce space is not spent on zeros.
-            if end > wal.length && wal.sizes.growth > 0 && !wal.low {
-                let length = end.next_multiple_of(wal.sizes.growth);
-                let zeros = usize::try_from(length - end).expect("growth fits in memory");
-                wal.buffer.resize(content + zeros, 0);
-            }
-            let done = wal.file.write_at(wal.offset, &wal.buffer);
+            let done = if growth == 0 || wal.low {
+                wal.file.write_at(wal.offset, &wal.buffer)
+            } else {
+                if end > wal.length {
+                    until = end.next_multiple_of(growth);
+                }
+                wal.file.write_end(wal.offset, &wal.buffer, until)
+            };
             done.map_err(io_error(format_args!("writing the log file {}", wal.name)))?;
-            Ok(wal.offset + wal.buffer.len() as u64)
+            Ok(until)
         })?;
         self.file.sync().map_err(sync_error(format_args!(
             "syncing the log file {}",

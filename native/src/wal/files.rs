@@ -3,6 +3,7 @@
 //! The log uses only [`Files`], so that tests can run it on a file system that fails, forgets what
 //! was not synced, and tears what was being written.
 
+use super::direct::Direct;
 use rustix::io::Errno;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
@@ -74,6 +75,15 @@ pub trait LogFile: Send + 'static {
     /// See [`Files::names`].
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()>;
 
+    /// Writes at the end of what the file holds: nothing but zeros lies behind `offset`. Adds zeros up
+    /// to `until`, and may add some more.
+    ///
+    /// # Errors
+    /// See [`Files::names`].
+    fn write_end(&mut self, offset: u64, bytes: &[u8], until: u64) -> io::Result<()> {
+        self.write_at(offset, &padded(offset, bytes, until))
+    }
+
     /// Returns when everything written, and the file's length, is on disk.
     ///
     /// # Errors
@@ -91,6 +101,13 @@ pub trait LogFile: Send + 'static {
     /// # Errors
     /// See [`Files::names`].
     fn set_len(&mut self, length: u64) -> io::Result<()>;
+}
+
+/// The bytes for `offset`, with zeros up to `until`.
+pub(super) fn padded(offset: u64, bytes: &[u8], until: u64) -> Vec<u8> {
+    let mut padded = bytes.to_vec();
+    padded.resize(bytes.len().max(until.saturating_sub(offset) as usize), 0);
+    padded
 }
 
 /// Whether the process or the machine has too many open files (`EMFILE`, `ENFILE`). That says
@@ -148,7 +165,7 @@ impl DirFiles {
 }
 
 impl Files for DirFiles {
-    type File = File;
+    type File = DiskFile;
 
     fn names(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
@@ -158,19 +175,12 @@ impl Files for DirFiles {
         Ok(names)
     }
 
-    fn create(&self, name: &str) -> io::Result<File> {
-        OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .open(self.path.join(name))
+    fn create(&self, name: &str) -> io::Result<DiskFile> {
+        DiskFile::open(&self.path.join(name), true)
     }
 
-    fn open(&self, name: &str) -> io::Result<File> {
-        OpenOptions::new()
-            .read(true)
-            .write(true)
-            .open(self.path.join(name))
+    fn open(&self, name: &str) -> io::Result<DiskFile> {
+        DiskFile::open(&self.path.join(name), false)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -191,27 +201,55 @@ impl Files for DirFiles {
     }
 }
 
-impl LogFile for File {
+/// A file of the real file system.
+#[derive(Debug)]
+pub struct DiskFile {
+    file: File,
+    direct: Direct,
+}
+
+impl DiskFile {
+    fn open(path: &Path, is_new: bool) -> io::Result<DiskFile> {
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create_new(is_new);
+        Ok(DiskFile {
+            file: options.open(path)?,
+            direct: Direct::default(),
+        })
+    }
+
+    /// The file, for calls that go through the page cache.
+    fn cached(&mut self) -> io::Result<&File> {
+        self.direct.leave(&self.file)?;
+        Ok(&self.file)
+    }
+}
+
+impl LogFile for DiskFile {
     fn read(&mut self) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        self.read_to_end(&mut bytes)?;
+        self.cached()?.read_to_end(&mut bytes)?;
         Ok(bytes)
     }
 
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.write_all_at(bytes, offset)
+        self.cached()?.write_all_at(bytes, offset)
+    }
+
+    fn write_end(&mut self, offset: u64, bytes: &[u8], until: u64) -> io::Result<()> {
+        self.direct.write(&self.file, offset, bytes, until)
     }
 
     fn sync(&mut self) -> io::Result<()> {
         // `fdatasync` also writes the length, which is needed to read the data back.
-        self.sync_data()
+        self.file.sync_data()
     }
 
     fn length(&self) -> io::Result<u64> {
-        self.metadata().map(|meta| meta.len())
+        self.file.metadata().map(|meta| meta.len())
     }
 
     fn set_len(&mut self, length: u64) -> io::Result<()> {
-        File::set_len(self, length)
+        self.cached()?.set_len(length)
     }
 }
