@@ -19,7 +19,7 @@ use std::io;
 
 /// Bytes that are written and synced at a time. The log on the same disk has to wait for them, so
 /// this must never be a whole snapshot.
-pub const SYNC_BYTES: usize = 4 << 20;
+pub const SYNC_BYTES: usize = 1 << 20;
 
 /// The folder.
 #[derive(Clone, Debug)]
