@@ -12,10 +12,12 @@ use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use std::collections::BTreeMap;
+use std::iter::from_fn;
 use std::pin::pin;
 use std::sync::{Mutex, PoisonError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
 /// The path of the request that opens the connection.
@@ -26,6 +28,8 @@ pub const PROTOCOL: &str = "raftwerk-propose";
 
 /// The feature level from which a leader takes errands.
 pub const LEVEL: u8 = 5;
+
+const ENDED: &str = "the connection has ended";
 
 /// A write, or a question about a lease.
 #[derive(Clone, PartialEq, Message)]
@@ -127,7 +131,7 @@ async fn connection(
         Err(why) => why,
         Ok(socket) => {
             exchange(TokioIo::new(socket), &mut queue).await;
-            "the connection has ended".to_string()
+            ENDED.to_string()
         }
     };
     queue.close();
@@ -140,14 +144,17 @@ async fn exchange(socket: impl AsyncRead + AsyncWrite, queue: &mut mpsc::Receive
     let (reader, mut writer) = tokio::io::split(socket);
     let waiters = Mutex::new(BTreeMap::<u64, Waiter>::new());
     let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
+    let (mut id, mut batch) = (0, Vec::new());
     let send = async {
-        let (mut id, mut batch) = (0, Vec::new());
         // An idle connection ends before a firewall can forget it.
         while timeout(4 * REQUEST, queue.recv_many(&mut batch, ERRAND_BATCH))
             .await
             .ok()?
             > 0
         {
+            // The connections of clients first deliver what has arrived, so that it shares this write.
+            yield_now().await;
+            batch.extend(from_fn(|| queue.try_recv().ok()).take(ERRAND_BATCH - batch.len()));
             let wanted = batch.drain(..).filter(|(_, waiter)| !waiter.is_closed());
             let errands = encode(wanted.map(|(errand, waiter)| {
                 id += 1;
@@ -179,6 +186,9 @@ async fn exchange(socket: impl AsyncRead + AsyncWrite, queue: &mut mpsc::Receive
         biased;
         () = receive => {}
         _ = send => {}
+    }
+    for (_, waiter) in batch {
+        let _ = waiter.send(Err(ClientError::NotSent(ENDED.to_string())));
     }
 }
 
