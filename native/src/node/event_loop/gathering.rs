@@ -1,24 +1,41 @@
-//! Gathers writes while the leader waits for a commit, so that they share the next round (thesis
-//! 10.2.2).
+//! Gathers writes at the leader, so that they share a round (thesis 10.2.2).
 //!
-//! A round costs every node a sync and several messages, however few entries it has, and a write
-//! that arrives during a sync would have to wait for the end of that anyway. A lone write never waits,
-//! and where rounds take long, several are still in flight.
+//! A round costs every node a sync and several messages, however few entries it has. So writes wait
+//!
+//! - while a round is in flight: they would have to wait for the end of its sync anyway. Where rounds
+//!   take long, several are still in flight.
+//! - after a round with several writes, until as many have arrived again. Clients mostly write again as
+//!   soon as they are answered, and would otherwise stay in two groups that just miss each other. If
+//!   they do not come, the next rounds do not wait for them.
+//!
+//! So the only client of a cluster never waits.
 
 use crate::inbox::Request;
 use raftwerk_core::{Span, Time};
 
-/// Longest wait of a write.
-const PATIENCE: Span = Span::millis(1);
+/// Longest wait of a write. If nothing else wakes the loop, its alarm adds up to two milliseconds.
+const PATIENCE: Span = Span::millis(2);
 
 /// This many writes are worth a round of their own.
-const ENOUGH: usize = 64;
+const ENOUGH: usize = 128;
+
+/// The clients of fewer writes than this are not waited for.
+const SEVERAL: usize = 4;
+
+/// Rounds that do not wait for clients, after one has waited in vain.
+const REST: u8 = 3;
 
 /// The writes that wait, and until when.
 #[derive(Default)]
 pub(super) struct Gathering {
     writes: Vec<Request>,
     until: Option<Time>,
+    /// Since when writes are in flight, and how many.
+    in_flight: Option<(Time, usize)>,
+    /// The next round waits for this many writes.
+    expected: usize,
+    /// What is left of [`REST`].
+    rest: u8,
 }
 
 impl Gathering {
@@ -38,8 +55,18 @@ impl Gathering {
                 Request::Write { .. } | Request::Order { .. } => self.writes.push(request),
             }
         }
-        if !busy || has_order || self.writes.len() >= ENOUGH || now >= self.due() {
-            self.until = None;
+        if let Some((began, answered)) = self.in_flight.take_if(|_| !busy) {
+            self.expect(answered, now.since(began), now);
+        }
+        let wanted = if busy { ENOUGH } else { self.expected };
+        if has_order || self.writes.len() >= wanted || now >= self.due() {
+            if self.writes.len() < self.expected {
+                self.rest = REST;
+            }
+            (self.until, self.expected) = (None, 0);
+            if !self.writes.is_empty() {
+                self.in_flight.get_or_insert((now, 0)).1 += self.writes.len();
+            }
             ready.append(&mut self.writes);
         } else if !self.writes.is_empty() {
             self.until.get_or_insert(now + PATIENCE);
@@ -51,16 +78,26 @@ impl Gathering {
     pub fn due(&self) -> Time {
         self.until.unwrap_or(Time::NEVER)
     }
+
+    /// A round has ended. The shorter it was, the less is gained by saving one.
+    fn expect(&mut self, answered: usize, took: Span, now: Time) {
+        if self.rest > 0 {
+            self.rest -= 1;
+        } else if answered >= SEVERAL {
+            self.expected = ENOUGH.min(self.writes.len() + answered);
+            self.until = Some(self.due().min(now + PATIENCE.min(Span(2 * took.0))));
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn writes_wait_only_for_a_round_in_flight_and_not_for_long() {
+    /// Takes new writes, whether a round is in flight, and the time. Returns how many writes pass.
+    fn gathering() -> impl FnMut(usize, bool, u64) -> usize {
         let mut gathering = Gathering::default();
-        let mut pass = |count, busy, micros| {
+        move |count, busy, micros| {
             let write = |_| Request::Write {
                 command: [0].into(),
                 reply: tokio::sync::oneshot::channel().0,
@@ -68,17 +105,48 @@ mod tests {
             gathering
                 .pass((0..count).map(write), busy, Time(micros))
                 .len()
-        };
+        }
+    }
+
+    #[test]
+    fn few_writes_wait_only_for_a_round_in_flight_and_not_for_long() {
+        let mut pass = gathering();
         assert_eq!(pass(1, false, 0), 1);
         assert_eq!([pass(2, true, 0), pass(0, false, 5)], [0, 2]);
         assert_eq!(
             [
                 pass(1, true, 10),
-                pass(1, true, 1_009),
-                pass(0, true, 1_010)
+                pass(1, true, 2_009),
+                pass(0, true, 2_010)
             ],
             [0, 0, 2]
         );
-        assert_eq!(pass(ENOUGH, true, 2_000), ENOUGH);
+        assert_eq!(pass(ENOUGH, true, 3_000), ENOUGH);
+    }
+
+    #[test]
+    fn two_groups_of_clients_that_write_again_become_one() {
+        let mut pass = gathering();
+        assert_eq!([pass(8, false, 0), pass(8, true, 300)], [8, 0]);
+        assert_eq!([pass(0, false, 500), pass(7, false, 800)], [0, 0]);
+        assert_eq!(pass(1, false, 900), 16);
+        assert_eq!([pass(0, false, 1_500), pass(16, false, 1_900)], [0, 16]);
+    }
+
+    #[test]
+    fn clients_that_do_not_come_are_waited_for_briefly_and_seldom() {
+        let mut pass = gathering();
+        assert_eq!([pass(8, false, 0), pass(4, false, 500)], [8, 0]);
+        assert_eq!([pass(0, false, 1_499), pass(0, false, 1_500)], [0, 4]);
+        let next = [2_000, 2_500, 3_000, 3_500].map(|micros| pass(4, false, micros));
+        assert_eq!(next[..3], [4, 4, 4]);
+        assert_eq!(next[3], 0);
+    }
+
+    #[test]
+    fn a_write_that_has_waited_for_a_round_does_not_begin_to_wait_anew() {
+        let mut pass = gathering();
+        assert_eq!([pass(8, false, 0), pass(1, true, 100)], [8, 0]);
+        assert_eq!([pass(0, false, 1_900), pass(0, false, 2_100)], [0, 1]);
     }
 }
