@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
@@ -122,8 +122,9 @@ impl Cluster {
         })
     }
 
-    /// Reads what a page of the first node reads, for as long as the cluster runs.
-    pub fn watch(&self) -> Result<()> {
+    /// Reads what a page of the first node reads, until the result is dropped.
+    pub fn watch(&self) -> Result<Page> {
+        let mut page = Page(Vec::new());
         for node in 1..=3 {
             let mut stream = TcpStream::connect(self.addresses[0])?;
             write!(
@@ -134,9 +135,10 @@ impl Cluster {
             let mut status = [0; 12];
             stream.read_exact(&mut status)?;
             ensure!(status.ends_with(b"101"), "node {node} cannot be watched");
+            page.0.push(stream.try_clone()?);
             std::thread::spawn(move || std::io::copy(&mut stream, &mut std::io::sink()));
         }
-        Ok(())
+        Ok(page)
     }
 
     pub fn kill_leader(&mut self) -> Result<()> {
@@ -157,6 +159,17 @@ impl Drop for Cluster {
             let _ = process.kill().and_then(|()| process.wait());
         }
         let _ = fs::remove_dir_all(&self.folder);
+    }
+}
+
+/// The connections of a page that watches a cluster.
+pub struct Page(Vec<TcpStream>);
+
+impl Drop for Page {
+    fn drop(&mut self) {
+        for stream in &self.0 {
+            let _ = stream.shutdown(Shutdown::Both);
+        }
     }
 }
 

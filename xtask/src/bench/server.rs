@@ -1,6 +1,7 @@
 //! `cargo xtask bench server`: the same loads on etcd and on Raftwerk, in turns.
 //!
-//! `raftwerk bench` drives both. Each turn has a new cluster, and only one cluster runs at a time.
+//! `raftwerk bench` drives both. The speed of a shared machine drifts, so each load runs on one system
+//! right after the other, while that one is idle. Each round has new clusters.
 
 pub mod ranges;
 mod tables;
@@ -19,11 +20,12 @@ use crate::workspace::Workspace;
 use crate::{page, play};
 
 /// Name and flags of each load. The last word of a name is the number of clients.
-const LOADS: [(&str, &str); 11] = [
+const LOADS: [(&str, &str); 12] = [
     ("writes, 256", ""),
     ("writes, 64", ""),
     ("writes, 16", ""),
     ("writes, 1", ""),
+    ("open loop, 64", "--rate 3000"),
     ("reads, 64", "--reads 100"),
     ("empty, 64", "--empty"),
     ("unshared, 64", "--connections 64"),
@@ -32,6 +34,9 @@ const LOADS: [(&str, &str); 11] = [
     ("HTTP writes, 16", "--api http"),
     ("HTTP empty, 64", "--api http --empty"),
 ];
+
+/// Turns of a watched cluster in each round.
+const WATCH_TURNS: usize = 8;
 
 /// What each round has measured, by the names of system and load.
 type Results = BTreeMap<String, Vec<Value>>;
@@ -54,14 +59,12 @@ pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
         folder: workspace.target.join("bench-server"),
         results: Results::new(),
     };
-    let (rounds, keys) = if quick { (1, 100_000) } else { (3, 1_000_000) };
+    let (rounds, keys) = if quick { (2, 100_000) } else { (5, 1_000_000) };
+    let mut systems = [System::Etcd, System::Raftwerk];
     for _ in 0..rounds {
-        bench.turn(System::Etcd)?;
-        bench.turn(System::Raftwerk)?;
-        // The difference is small, so it needs more turns.
-        for watched in [false, true, true, false, false, true] {
-            bench.watch(watched)?;
-        }
+        bench.round(systems)?;
+        bench.watch()?;
+        systems.reverse();
     }
     bench.fill(System::Etcd, keys)?;
     bench.fill(System::Raftwerk, keys)?;
@@ -89,46 +92,52 @@ pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
 }
 
 impl Bench {
-    /// All loads, and then the leader is killed.
-    fn turn(&mut self, system: System) -> Result<()> {
-        let mut cluster = self.start(system)?;
-        // Until its history is full, a store has nothing to compact, and is faster.
-        self.measure(&cluster, "--seconds 3 --clients 256")?;
+    /// Each load on one system and then on the other; at last, their leaders are killed.
+    fn round(&mut self, systems: [System; 2]) -> Result<()> {
+        let mut clusters = Vec::new();
+        for system in systems {
+            clusters.push((system, self.start_warm(system, &format!("{system:?}"))?));
+        }
         for (name, flags) in LOADS {
-            if system == System::Raftwerk || !name.starts_with("HTTP") {
-                let clients = name.rsplit(' ').next().unwrap_or_default();
-                let result = self.measure(
-                    &cluster,
-                    &format!("--seconds 4 --clients {clients} {flags}"),
-                )?;
-                self.note(system, name, result);
+            let clients = name.rsplit(' ').next().unwrap_or_default();
+            let flags = format!("--seconds 3 --clients {clients} {flags}");
+            for (system, cluster) in &clusters {
+                if *system == System::Raftwerk || !name.starts_with("HTTP") {
+                    let result = self.measure(cluster, &flags)?;
+                    self.note(*system, name, result);
+                }
             }
         }
-        // Without a short limit, a write that etcd has passed to its dead leader waits 7 seconds.
-        let driver = self.driver(&cluster, "--seconds 5 --clients 16 --give-up-ms 100");
-        let driving = std::thread::spawn(move || drive(driver));
-        std::thread::sleep(Duration::from_secs(1));
-        cluster.kill_leader()?;
-        self.note(system, "killed", driving.join().expect("no panic")?);
+        for (system, mut cluster) in clusters {
+            // Without a short limit, a write that etcd has passed to its dead leader waits 7 seconds.
+            let driver = self.driver(&cluster, "--seconds 5 --clients 16 --give-up-ms 100");
+            let driving = std::thread::spawn(move || drive(driver));
+            std::thread::sleep(Duration::from_secs(1));
+            cluster.kill_leader()?;
+            self.note(system, "killed", driving.join().expect("no panic")?);
+        }
         Ok(())
     }
 
-    fn watch(&mut self, watched: bool) -> Result<()> {
-        let cluster = self.start(System::Raftwerk)?;
-        if watched {
-            cluster.watch()?;
+    /// The difference is small, so it needs many short turns. A node goes on recording for a while after
+    /// a page has left, so the other turns are those of a second cluster.
+    fn watch(&mut self) -> Result<()> {
+        let start = |name| anyhow::Ok((name, self.start_warm(System::Raftwerk, name)?));
+        let mut clusters = [start("watched")?, start("unwatched")?];
+        for _ in 0..WATCH_TURNS {
+            for (name, cluster) in &clusters {
+                let page = (*name == "watched").then(|| cluster.watch()).transpose()?;
+                let result = self.measure(cluster, "--seconds 1")?;
+                drop(page);
+                self.note(System::Raftwerk, name, result);
+            }
+            clusters.reverse();
         }
-        let result = self.measure(&cluster, "--seconds 4")?;
-        self.note(
-            System::Raftwerk,
-            if watched { "watched" } else { "unwatched" },
-            result,
-        );
         Ok(())
     }
 
     fn fill(&mut self, system: System, keys: u32) -> Result<()> {
-        let cluster = self.start(system)?;
+        let cluster = self.start(system, "filled")?;
         let flags = format!("--clients 256 --keys {keys} --requests {keys} --seconds 3600");
         let mut result = self.measure(&cluster, &flags)?;
         result["resident"] = cluster.memory("VmRSS:")?.into();
@@ -137,8 +146,15 @@ impl Bench {
         Ok(())
     }
 
-    fn start(&self, system: System) -> Result<Cluster> {
-        Cluster::start(system, 3, &self.raftwerk, self.folder.clone())
+    fn start(&self, system: System, name: &str) -> Result<Cluster> {
+        Cluster::start(system, 3, &self.raftwerk, self.folder.join(name))
+    }
+
+    /// Until its history is full, a store has nothing to compact, and is faster.
+    fn start_warm(&self, system: System, name: &str) -> Result<Cluster> {
+        let cluster = self.start(system, name)?;
+        self.measure(&cluster, "--seconds 3 --clients 256")?;
+        Ok(cluster)
     }
 
     fn driver(&self, cluster: &Cluster, flags: &str) -> Command {

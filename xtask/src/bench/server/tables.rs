@@ -1,10 +1,11 @@
 //! The results of the server as Markdown: first beside the goals, then load by load.
 
 use std::fmt::Write;
+use std::iter::zip;
 
 use anyhow::Result;
 
-use super::{LOADS, Results};
+use super::{LOADS, Results, WATCH_TURNS};
 use crate::bench::yes;
 use crate::chart::grouped;
 
@@ -27,10 +28,10 @@ const GOALS: [(&str, &[&str], &str, f64); 10] = [
 ];
 
 pub fn write(results: &Results) -> Result<String> {
-    let ours = |load: &str, field| median(results, &format!("Raftwerk {load}"), field);
+    let ours = |load: &str, field| values(results, &format!("Raftwerk {load}"), field);
     // etcd has no such HTTP API, so its gRPC stands in.
     let etcd = |load: &str, field| {
-        median(
+        values(
             results,
             &format!("Etcd {}", load.trim_start_matches("HTTP ")),
             field,
@@ -39,15 +40,15 @@ pub fn write(results: &Results) -> Result<String> {
     let both = |load, field| {
         format!(
             "{} / {}",
-            rounded(ours(load, field)),
-            rounded(etcd(load, field))
+            rounded(median(ours(load, field))),
+            rounded(median(etcd(load, field)))
         )
     };
     let mut out = "| etcd = 1 | goal | measured | reached |\n|---|---:|---:|---|\n".to_owned();
     for (what, loads, field, goal) in GOALS {
         let ratios = loads
             .iter()
-            .map(|load| ours(load, field) / etcd(load, field));
+            .map(|load| median(ratios(ours(load, field), etcd(load, field))));
         let reached = ratios.clone().all(|ratio| {
             if goal > 1.0 {
                 ratio >= goal
@@ -76,22 +77,43 @@ pub fn write(results: &Results) -> Result<String> {
             fields.map(|field| both(load, field)).join(" | ")
         )?;
     }
+    let (share, error) = watched_share(results);
     write!(
         out,
         "\nMemory of a node with {} keys: {} MiB, without mapped files {}. Gap: {} ms. A watched \
-         cluster does {:.1} % of its writes (goal: 97).",
-        rounded(ours("filled", "answered")),
+         cluster does {share:.1} ± {error:.1} % of its writes (mean and standard error; goal: 97).",
+        rounded(median(ours("filled", "answered"))),
         both("filled", "resident"),
         both("filled", "without_files"),
         both("killed", "longest_gap_ms"),
-        100.0 * ours("watched", "per_second") / ours("unwatched", "per_second"),
     )?;
     Ok(out)
 }
 
-fn median(results: &Results, name: &str, field: &str) -> f64 {
+/// The writes of a watched cluster in percent of those of the other: mean and standard error of the
+/// rounds. The turns of one round have the same leaders, so they are not independent.
+fn watched_share(results: &Results) -> (f64, f64) {
+    let rates = |name| values(results, name, "per_second");
+    let turns = ratios(rates("Raftwerk watched"), rates("Raftwerk unwatched"));
+    let mean = |all: &[f64]| all.iter().sum::<f64>() / all.len() as f64;
+    let rounds = Vec::from_iter(turns.chunks(WATCH_TURNS).map(|turns| 100.0 * mean(turns)));
+    let share = mean(&rounds);
+    let squares = Vec::from_iter(rounds.iter().map(|round| (round - share).powi(2)));
+    (share, (mean(&squares) / (rounds.len() - 1) as f64).sqrt())
+}
+
+fn values(results: &Results, name: &str, field: &str) -> Vec<f64> {
     let rounds = results[name].iter();
-    let mut values: Vec<f64> = rounds.filter_map(|round| round[field].as_f64()).collect();
+    rounds.filter_map(|round| round[field].as_f64()).collect()
+}
+
+fn ratios(ours: Vec<f64>, theirs: Vec<f64>) -> Vec<f64> {
+    zip(ours, theirs)
+        .map(|(ours, theirs)| ours / theirs)
+        .collect()
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]
 }
