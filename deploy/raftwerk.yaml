@@ -43,6 +43,8 @@ metadata:
   name: raftwerk
 spec:
   serviceName: raftwerk-nodes
+  # Every `kubectl apply` scales to this number. When all pods stop at once, any three stay members,
+  # so start as many pods as there were. With one pod, the cluster has no majority.
   replicas: 3
   # The first pod is not ready until the others run.
   podManagementPolicy: Parallel
