@@ -262,12 +262,13 @@ impl Raft {
     // ------------------------------------------------------------- the target
 
     /// Handles a request to campaign now. A late one is recognised by its lane and by where the log
-    /// ends.
+    /// ends. A newer lane is not late: after a transfer was given up, the next request can arrive
+    /// before any append of that lane.
     pub(crate) fn on_timeout_now(&mut self, from: NodeId, last: LogId, lane: Lane) {
         let mine = self.log.last();
         let refusal = if self.leader != Some(from) {
             Some(IgnoreReason::TooLate)
-        } else if lane != self.ack.lane {
+        } else if lane < self.ack.lane {
             Some(IgnoreReason::StaleLane)
         } else if mine != last {
             Some(IgnoreReason::LogDiffers { theirs: last, mine })

@@ -137,6 +137,22 @@ fn e13_a_transfer_is_given_up_after_its_limit() {
     assert_eq!(c.commands(1), ["x"]);
 }
 
+/// The target has not heard of its new lane yet.
+#[test]
+fn t3_10_a_transfer_that_is_repeated_at_once_succeeds() {
+    let mut c = led();
+    transfer(&mut c, 9, Some(3)).expect("taken");
+    c.mail.clear();
+    while c.view(1).transfer().is_some() {
+        c.settle();
+        wait(&mut c, Span::millis(20));
+    }
+    c.mail.clear();
+    transfer(&mut c, 10, Some(3)).expect("taken");
+    c.settle();
+    assert_eq!(c.leaders(), [3]);
+}
+
 /// L7, E13: a TimeoutNow of a transfer that was given up has no effect.
 #[test]
 fn l7_a_late_timeout_now_is_recognised() {

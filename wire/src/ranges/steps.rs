@@ -58,8 +58,8 @@ impl LeaderReport {
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
         let enough = view.commit().0.saturating_sub(SLACK);
         let peers = view.peers().into_iter();
-        // After a failed transfer the target is probed. Until it answers, it would ignore the next one,
-        // and the range would go from transfer to transfer without accepting a write.
+        // After a failed transfer the target is probed. If it stays silent, the range would go from
+        // transfer to transfer without accepting a write.
         let behind = peers.filter(|peer| {
             peer.suspect || peer.pace != Pace::Replicate || peer.matched.0 <= enough
         });
