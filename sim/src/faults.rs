@@ -96,7 +96,7 @@ pub(crate) struct State {
     /// How many disks hang.
     pub stalled: u64,
     /// Running nodes that believe they lead, as bits.
-    pub leads: u16,
+    pub leads: u32,
 }
 
 impl State {

@@ -59,7 +59,7 @@ pub(crate) struct Network {
     pub qualities: Qualities,
     nodes: u64,
     /// For each node the set of nodes that it cannot reach, as bits.
-    cuts: Vec<u16>,
+    cuts: Vec<u32>,
     clogs: Clogs,
     flights: Vec<Option<Flight>>,
     free: Vec<u32>,
@@ -386,7 +386,12 @@ impl Network {
 
     /// Hashes everything that determines the future.
     pub fn hash(&self, to: &mut impl Hasher) {
-        (&self.cuts, &self.clogs).hash(to);
+        // Links hold hashes that were made with 16 bits for each set.
+        for shift in (0..=self.nodes).step_by(16) {
+            let part: Vec<u16> = self.cuts.iter().map(|set| (set >> shift) as u16).collect();
+            part.hash(to);
+        }
+        self.clogs.hash(to);
         // Links hold hashes of runs in which nothing was set.
         if !self.qualities.is_default() {
             self.qualities.hash(to);

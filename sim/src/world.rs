@@ -28,7 +28,7 @@ use crate::network::{ClientRequest, Content, Flight, Network, Place};
 use crate::node::Node;
 use crate::queue::{NEVER, Next, Queue};
 use crate::run::Act;
-use crate::setup::{HostModel, Setup};
+use crate::setup::{HostModel, MAX_NODES, Setup};
 use crate::watch::Onlooker;
 use raftwerk_wire::view::EventView;
 use std::sync::Arc;
@@ -46,6 +46,8 @@ pub struct World {
     /// Events so far, interventions included.
     pub(crate) events: u64,
     pub(crate) nodes: Vec<Node>,
+    /// No node joins beyond this number.
+    pub(crate) most_nodes: u64,
     pub(crate) network: Network,
     /// The setup's model, until [`Intervention::Calm`].
     pub(crate) host: HostModel,
@@ -96,6 +98,7 @@ impl World {
             now: 0,
             events: 0,
             nodes: (1..=nodes).map(|id| Node::new(setup, id)).collect(),
+            most_nodes: MAX_NODES,
             network: Network::new(setup.network, setup.seed, nodes, clients),
             host: setup.host,
             queue: Queue::new(slots),

@@ -6,8 +6,8 @@ use std::fmt;
 /// The voters of a membership. In a joint one both halves must agree (paper 6, thesis 4.3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Halves {
-    voters: u16,
-    outgoing: u16,
+    voters: u32,
+    outgoing: u32,
 }
 
 impl Halves {
@@ -22,21 +22,23 @@ impl Halves {
 
     /// Whether the nodes for which `has` holds are a majority of every half.
     pub fn majority(self, has: impl Fn(NodeId) -> bool) -> bool {
-        let set = (1..16).filter(|node| (self.voters | self.outgoing) & (1 << node) != 0);
-        let set: u16 = set
+        let set = ids(self.voters | self.outgoing)
             .filter(|node| has(NodeId(*node)))
             .fold(0, |bits, node| bits | 1 << node);
-        let more = |half: u16| 2 * (half & set).count_ones() > half.count_ones();
+        let more = |half: u32| 2 * (half & set).count_ones() > half.count_ones();
         more(self.voters) && (self.outgoing == 0 || more(self.outgoing))
     }
+}
+
+fn ids(set: u32) -> impl Iterator<Item = u64> {
+    (1..u64::from(u32::BITS - set.leading_zeros())).filter(move |node| set & (1 << node) != 0)
 }
 
 /// `S1 S2 S3`, or for a joint membership `S1 S2 S3 and S3 S4`.
 impl fmt::Display for Halves {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = |half: u16| {
-            let nodes = (1..16).filter(|node| half & (1 << node) != 0);
-            let names: Vec<String> = nodes.map(|node| format!("S{node}")).collect();
+        let names = |half: u32| {
+            let names: Vec<String> = ids(half).map(|node| format!("S{node}")).collect();
             names.join(" ")
         };
         f.write_str(&names(self.voters))?;

@@ -54,7 +54,7 @@ impl World {
     }
 
     /// The same, as bits.
-    pub(super) fn leads(&self) -> u16 {
+    pub(super) fn leads(&self) -> u32 {
         let leads = self
             .nodes
             .iter()

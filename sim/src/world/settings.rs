@@ -5,7 +5,7 @@
 
 use super::World;
 use crate::node::{Node, Presence};
-use crate::setup::{MAX_NODES, MILLION};
+use crate::setup::MILLION;
 use raftwerk_core::{Span, Timing};
 use raftwerk_wire::view::NodeCondition::Crashed;
 use raftwerk_wire::view::{LinkQuality, RunSettings, Timeouts, ms};
@@ -119,10 +119,10 @@ impl World {
 
     pub(super) fn may_join(&self, node: u64) -> Result<(), String> {
         let next = self.setup.nodes + 1;
-        if next > MAX_NODES {
+        if next > self.most_nodes {
             return Err(format!(
-                "There are {MAX_NODES} nodes, and no more are possible. Make a removed one a member \
-                 again."
+                "There are {} nodes, and no more are possible. Make a removed one a member again.",
+                self.most_nodes
             ));
         }
         if node != next {
