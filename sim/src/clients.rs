@@ -103,6 +103,8 @@ pub(crate) struct Client {
     /// Operations that ended with an answer, and with an unknown outcome.
     pub answered: u64,
     pub unknown: u64,
+    /// The index that the node had applied when it served the last read. Not part of the hash either.
+    pub read_at: u64,
     session: Option<u64>,
     sequence: u64,
     attempt: u64,
@@ -121,6 +123,7 @@ impl Client {
             done: VecDeque::new(),
             answered: 0,
             unknown: 0,
+            read_at: 0,
             session: None,
             sequence: 0,
             attempt: 0,
@@ -288,6 +291,7 @@ impl Client {
                     floor: (!is_stale(&current.op)).then_some(current.floor),
                 });
                 current.node = reply.node;
+                self.read_at = applied;
                 self.work.saw(&current.op, item.as_ref());
                 self.finish(env, Ending::Read { item, age });
                 None

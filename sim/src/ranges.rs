@@ -3,7 +3,7 @@
 //! The worlds run in lock step, with all their checks. Between two ticks each machine does what a server
 //! does, by the rules of `raftwerk_wire::ranges` and by what it knows itself: its map may be old, and
 //! reports get lost. A fault of a machine strikes all its replicas at once. Unlike in the server, each
-//! replica has a disk of its own, and a group has at most [`MAX_NODES`](crate::MAX_NODES) ids in its life.
+//! replica has a disk of its own, and a group has only so many ids in its life ([`Cluster::with_more_ids`]).
 //!
 //! | file      | content                                                    |
 //! |-----------|------------------------------------------------------------|
@@ -27,8 +27,9 @@ mod writers;
 
 pub use event::Event;
 pub use lessons::{LESSONS, Lesson, Scene};
+pub use writers::Receipt;
 
-use crate::{Purpose, Run, Setup, Stream, World};
+use crate::{Intervention, MAX_NODES, Op, Purpose, Run, Setup, Stream, World};
 use catalog::Catalog;
 use group::Group;
 use leaders::Proposal;
@@ -41,6 +42,8 @@ use writers::Writers;
 pub const TICK: u64 = 25_000;
 /// The cluster does not shrink below this many nodes.
 pub const FLOOR: usize = 3;
+/// The cluster uses the first clients of every group: for its writers, and to propose maps.
+pub const OWN_CLIENTS: u64 = writers::WRITERS as u64 + 1;
 
 /// Totals of a cluster so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,6 +63,8 @@ pub struct Cluster {
     /// The model of every group.
     setup: Setup,
     zones: u64,
+    /// How many replicas a range can have in its life.
+    ids: u64,
     now: u64,
     /// Node 1 first.
     machines: Vec<Machine>,
@@ -84,9 +89,10 @@ impl Cluster {
     /// If the setup is invalid.
     #[must_use]
     pub fn new(mut setup: Setup, zones: u64) -> Cluster {
-        setup.clients = leaders::CLIENT;
+        setup.clients = setup.clients.max(OWN_CLIENTS);
         Cluster {
             zones,
+            ids: MAX_NODES,
             now: 0,
             machines: (1..=setup.nodes).map(Machine::new).collect(),
             groups: vec![Group::new(&setup, 0, setup.nodes, 0)],
@@ -100,6 +106,14 @@ impl Cluster {
             violation: None,
             setup,
         }
+    }
+
+    /// Gives each later range all ids that a world's sets of nodes have bits for. The page cannot show
+    /// or replay a group that has used more than [`MAX_NODES`].
+    #[must_use]
+    pub fn with_more_ids(mut self) -> Cluster {
+        self.ids = u64::from(u32::BITS) - 1;
+        self
     }
 
     /// Plays one [`TICK`]; nothing after a violation.
@@ -139,6 +153,29 @@ impl Cluster {
     #[must_use]
     pub fn map(&self) -> &RangeMap {
         self.catalog.at(u64::MAX)
+    }
+
+    /// The map of a node that has applied the log of `main` up to an index.
+    #[must_use]
+    pub fn map_at(&self, index: u64) -> &RangeMap {
+        self.catalog.at(index)
+    }
+
+    /// The cluster as one node sees it.
+    ///
+    /// # Panics
+    /// If there is no such node.
+    #[must_use]
+    pub fn view_of(&self, node: u64) -> &RangesView {
+        &self.machine(node).view
+    }
+
+    /// A client asks a replica; false if it is busy. Callers use those after the [`OWN_CLIENTS`].
+    ///
+    /// # Panics
+    /// If there is no such group.
+    pub fn ask(&mut self, group: u32, client: u64, node: u64, op: Op) -> bool {
+        self.groups[group as usize].act(&Intervention::Ask { client, node, op })
     }
 
     /// The cluster as the last leader of `main` sees it or, while that one is down, another node.

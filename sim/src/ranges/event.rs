@@ -80,7 +80,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends all faults and the load: every node that has not left runs, and no message is lost.
+    /// Ends all faults and the load: every node that has not left runs, and no message is lost or held up.
     pub fn heal(&mut self) {
         for machine in &mut self.machines {
             machine.is_cut_off = false;

@@ -6,7 +6,6 @@
 use super::{Cluster, Machine};
 use crate::{Intervention, Setup, World};
 use raftwerk_wire::ranges::LeaderReport;
-use raftwerk_wire::view::LinkQuality;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
 
 /// How far a machine is with a replica.
@@ -73,16 +72,11 @@ impl Group {
         )
     }
 
-    /// [`Intervention::Calm`] would also start the replicas that were destroyed.
+    /// The one change that the journal lacks: [`Intervention::Calm`] would also start the replicas that
+    /// were destroyed, and [`Intervention::Link`] leaves out the links of clients.
     pub fn end_losses(&mut self) {
-        let quality = Some(LinkQuality {
-            loss_per_million: 0,
-            ..self.world.settings().links
-        });
-        self.act(&Intervention::Link {
-            ends: None,
-            quality,
-        });
+        let model = &mut self.world.network.model;
+        (model.loss_per_million, model.reorder_per_million) = (0, 0);
     }
 
     /// Notes the node of a replica, if it is the next new one.
@@ -142,8 +136,9 @@ impl Cluster {
         }
         let map = self.catalog.at(u64::MAX);
         while let Some(new) = map.group(self.groups.len() as u32) {
-            self.groups
-                .push(Group::new(&self.setup, new.group, new.founders, self.now));
+            let mut group = Group::new(&self.setup, new.group, new.founders, self.now);
+            group.world.most_nodes = self.ids;
+            self.groups.push(group);
         }
         for range in &map.ranges {
             for replica in &range.replicas {

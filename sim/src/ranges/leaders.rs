@@ -1,13 +1,12 @@
 //! What leaders do at each tick: that of `main` changes the map, those of the ranges follow it.
 
-use super::writers::WRITERS;
-use super::{Cluster, FLOOR};
-use crate::{Intervention, MAX_NODES};
+use super::{Cluster, FLOOR, OWN_CLIENTS};
+use crate::Intervention;
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ranges::{Action, Decision, LeaderReport, NodeLabel, Step};
 
 /// The client of `main` that proposes maps.
-pub(super) const CLIENT: u64 = WRITERS as u64 + 1;
+const CLIENT: u64 = OWN_CLIENTS;
 
 /// A decision on its way through the log of `main`.
 pub(super) struct Proposal {
@@ -34,8 +33,8 @@ impl Cluster {
             {
                 let mut map = self.machine(node).view.map.clone();
                 map.apply(&decision);
-                let (client, op) = (CLIENT, self.catalog.propose(map));
-                self.groups[0].act(&Intervention::Ask { client, node, op });
+                let op = self.catalog.propose(map);
+                self.ask(0, CLIENT, node, op);
                 self.proposal = Some(Proposal {
                     node,
                     action: decision.action,
@@ -55,7 +54,7 @@ impl Cluster {
 
     fn lacks_id(&self, decision: &Decision) -> bool {
         matches!(decision.action, Action::Move { group, to: Some(_), .. }
-            if self.world(group).setup().nodes == MAX_NODES)
+            if self.world(group).setup().nodes == self.ids)
     }
 
     /// The report of a node that leads `main` and is not busy with members or a transfer.

@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use super::catalog::MAP_KEY;
-use crate::{Ending, Intervention, Op};
+use crate::{Ending, Op};
 use raftwerk_kv::Answer;
 use raftwerk_wire::ranges::DNS_PREFIX;
 
@@ -10,9 +10,12 @@ use raftwerk_wire::ranges::DNS_PREFIX;
 pub(super) const WRITERS: usize = 3;
 
 /// The newest acknowledged write to a key in a group.
-pub(super) struct Receipt {
+pub struct Receipt {
+    /// The key.
     pub key: String,
+    /// The group.
     pub group: u32,
+    /// The revision of the write in that group.
     pub revision: u64,
 }
 
@@ -26,6 +29,12 @@ pub(super) struct Writers {
 }
 
 impl Cluster {
+    /// The newest acknowledged write to a key.
+    #[must_use]
+    pub fn receipt(&self, key: &str) -> Option<&Receipt> {
+        self.writers.receipts.iter().find(|one| one.key == key)
+    }
+
     /// Takes the answers that have come, and perhaps begins a write.
     pub(super) fn write(&mut self) {
         for at in 0..WRITERS {
@@ -63,7 +72,7 @@ impl Cluster {
             });
         let (client, value) = (at as u64 + 1, (self.now / 1_000).to_string());
         let op = Op::Put { key, value };
-        let asked = self.groups[group as usize].act(&Intervention::Ask { client, node, op });
+        let asked = self.ask(group, client, node, op);
         asked.then(|| self.writers.waiting[at] = Some(group))
     }
 

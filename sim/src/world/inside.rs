@@ -84,6 +84,12 @@ impl World {
         self.client(client)?.done.back()
     }
 
+    /// The index that the node had applied when it served the last read of a client.
+    #[must_use]
+    pub fn read_at(&self, client: u64) -> u64 {
+        self.client(client).map_or(0, |client| client.read_at)
+    }
+
     /// The operation that a client waits for, and when it began.
     #[must_use]
     pub fn open_operation(&self, client: u64) -> Option<(&Op, u64)> {
