@@ -6,7 +6,7 @@
 //! | file       | content                                                          |
 //! |------------|------------------------------------------------------------------|
 //! | `storm`    | a random phase, healing, and a service check; its judges         |
-//! | `ranges`   | a storm over a partitioned store                                 |
+//! | `ranges`   | a storm over a partitioned store, and its readers                |
 //! | `fleet`    | the cost of very many groups                                     |
 //! | `courses`  | other ways to look for violations                                |
 //! | `linear`   | the first judge: linearizability of what clients saw             |
@@ -31,6 +31,6 @@ mod storm;
 mod watches;
 
 pub use courses::{COURSES, Course};
-pub use ranges::range_storm;
+pub use ranges::{Readers, range_storm};
 pub use storm::{Effort, Judgement, Report, replay, storm, storm_in, storm_of};
 pub use watches::WatchCounts;

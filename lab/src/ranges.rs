@@ -1,29 +1,36 @@
 //! A storm over a partitioned store: ranges begin and move, and nodes come, go and fail, under load.
 
+mod readers;
+
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Purpose, Setup, Stream};
+use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::NodeCondition;
+pub use readers::Readers;
 
-/// Random events of a storm.
-const EVENTS: u64 = 36;
+/// Random events of a storm; the seed chooses one of these lengths.
+const EVENTS: [u64; 8] = [12, 24, 36, 36, 36, 36, 48, 96];
 /// Each range has the keys that begin with one of these letters.
 const LETTERS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
-/// Plays a seed, heals the cluster, and returns it.
+/// Plays a seed, heals the cluster, and returns it with its readers.
 ///
 /// # Errors
 /// The violation.
-pub fn range_storm(seed: u64) -> Result<Cluster, String> {
+pub fn range_storm(seed: u64) -> Result<(Cluster, Readers), String> {
     let mut draw = Stream::new(seed, Purpose::Ranges, 1);
     let zones = [0, 0, 2, 3][draw.below(4) as usize];
-    let mut cluster = Cluster::new(setup(seed, &mut draw), zones);
-    cluster.after_rest(vec![Event::add("z", "z", ""), Event::Load(500_000)]);
+    let setup = setup(seed, &mut draw);
+    let modes = &LINEARIZABLE[usize::from(!setup.switches.lease_reads)..];
+    let mut readers = Readers::new(seed, modes);
+    let mut cluster = Cluster::new(setup, zones).with_more_ids();
+    begin(&mut cluster)?;
     // A storm with few kinds of events goes deeper into each.
     let weights = KINDS.map(|(weight, _)| weight * draw.below(3) as u32);
-    for _ in 0..EVENTS {
+    for _ in 0..EVENTS[draw.below(EVENTS.len() as u64) as usize] {
         let longest = [4, 20, 20, 120][draw.below(4) as usize];
-        (0..draw.below(longest)).for_each(|_| cluster.tick());
+        (0..draw.below(longest)).try_for_each(|_| readers.tick(&mut cluster))?;
         let (_, events) = KINDS[draw.weighted(&weights).unwrap_or(0)];
         let mut dice = Dice {
             draw: &mut draw,
@@ -34,12 +41,38 @@ pub fn range_storm(seed: u64) -> Result<Cluster, String> {
             let _ = cluster.act(event);
         }
     }
-    cluster.finish()?;
-    Ok(cluster)
+    readers.finish(&mut cluster)?;
+    Ok((cluster, readers))
+}
+
+/// The first is refused unless leases are switched on.
+static LINEARIZABLE: [ReadMode; 4] = [
+    ReadMode::Lease,
+    ReadMode::Leader,
+    ReadMode::Follower,
+    ReadMode::Quorum,
+];
+
+/// Makes a range, adds a node, and plays until a replica begins to move. So even the shortest storm has
+/// all three, and its first faults strike during a move.
+fn begin(cluster: &mut Cluster) -> Result<(), String> {
+    cluster.after_rest(vec![Event::add("z", "z", ""), Event::Load(500_000)]);
+    cluster.wait("no range is made", &|it| !it.map().ranges.is_empty())?;
+    cluster.act(Event::Join)?;
+    let members = cluster.nodes().count();
+    cluster.wait("no node joins", &|it| it.view().nodes.len() == members)?;
+    // A range that an operator moves is pinned, and then the spread of replicas could not be judged. With
+    // few nodes the drain is refused, but the range lacks a replica.
+    let node = cluster.map().ranges[0].replicas[0].node;
+    cluster.act(Event::Change(RangeChange::Drain { node }))?;
+    cluster.wait("no replica moves", &|it| it.totals().moves > 0)?;
+    Ok(cluster.act(Event::Change(RangeChange::Undrain { node }))?)
 }
 
 fn setup(seed: u64, draw: &mut Stream) -> Setup {
-    let mut setup = Setup::playground([1, 3, 3, 4, 5, 5, 7][draw.below(7) as usize], seed);
+    let mut setup = Setup::playground([1, 2, 3, 3, 4, 4, 5, 6][draw.below(8) as usize], seed);
+    setup.clients = Readers::CLIENTS;
+    setup.switches.lease_reads = draw.below(2) == 0;
     let mut rate = |most| (draw.below(2) * draw.below(most)) as u32;
     setup.network.loss_per_million = rate(100_000);
     setup.network.duplicate_per_million = rate(50_000);

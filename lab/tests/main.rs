@@ -7,6 +7,7 @@ mod explore;
 mod fleet;
 mod late_yes;
 mod linear;
+mod ranges;
 mod refine;
 mod sabotage;
 mod scenarios;

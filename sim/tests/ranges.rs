@@ -1,5 +1,5 @@
 //! Clusters with ranges: the mistakes that other partitioned stores have made, and the lessons.
-//! The cost of idle groups is tested with `raftwerk_lab::fleet`.
+//! Idle groups are in `lab/tests/fleet.rs`, and reads by an old map in `lab/tests/ranges.rs`.
 
 use raftwerk_sim::ranges::{Cluster, Event, LESSONS};
 use raftwerk_sim::{History, Intervention, Setup};
@@ -117,9 +117,17 @@ fn a_replica_is_destroyed_while_a_snapshot_for_it_arrives() {
     ticks(&mut cluster, 3);
     // Chunks wait in the frozen node while the move is called off, and arrive when it goes on.
     act(&mut cluster, Event::Freeze(4));
+    until(&mut cluster, |it| !it.world(1).chunks().is_empty());
     until(&mut cluster, |it| it.map().ranges[0].has_retired(4));
-    assert_eq!(cluster.world(1).store(4).unwrap().keys(), 0);
     act(&mut cluster, Event::Start(4));
+    until(&mut cluster, |it| {
+        let store = it.world(1).store(4);
+        assert!(
+            store.is_none_or(|store| store.keys() == 0),
+            "it has arrived"
+        );
+        store.is_none()
+    });
     cluster.finish().unwrap();
     assert!(cluster.world(1).raft(4).is_none());
     assert_eq!(holders(&cluster), [1, 2, 3]);
@@ -141,6 +149,38 @@ fn a_request_by_an_old_map_is_refused_by_main_and_reaches_its_range() {
     cluster.finish().unwrap();
     assert_eq!(cluster.totals().misrouted, before + 1);
     assert!(cluster.world(2).keys(9).contains(&"hat".to_string()));
+}
+
+#[test]
+fn a_request_by_an_old_map_passes_a_retired_leader_and_reaches_the_new_one() {
+    let mut cluster = Cluster::playground(5, 1);
+    let range = cluster.map().ranges[0].clone();
+    let old = cluster.view().report(1).unwrap().replica;
+    let (name, from) = (range.name.clone(), range.node_of(old).unwrap());
+    cluster.after_rest(vec![
+        Event::CutOff(vec![from]),
+        Event::Change(RangeChange::Move { name, from, to: 4 }),
+        Event::Load(0),
+    ]);
+    until(&mut cluster, |it| it.map().ranges[0].has_retired(old));
+    assert_eq!(cluster.view_of(from).map.ranges[0].replicas[0].id, old);
+    assert!(cluster.world(1).raft(old).is_some());
+    let key = "cat".to_string();
+    act(&mut cluster, Event::Write { node: from, key });
+    until(&mut cluster, |it| it.receipt("cat").is_some());
+    cluster.finish().unwrap();
+}
+
+#[test]
+fn a_range_can_have_more_replicas_in_its_life_than_the_page_shows() {
+    let mut cluster = Cluster::new(Setup::playground(4, 1), 0).with_more_ids();
+    cluster.after_rest(vec![Event::add("r", "a", "g"), Event::Load(200_000)]);
+    for to in (0..28).map(|turn| (turn + 3) % 4 + 1) {
+        let (name, from) = ("r".into(), to % 4 + 1);
+        cluster.after_rest(vec![Event::Change(RangeChange::Move { name, from, to })]);
+    }
+    cluster.finish().unwrap();
+    assert_eq!(cluster.map().ranges[0].target(), [29, 30, 31]);
 }
 
 #[test]

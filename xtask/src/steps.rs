@@ -217,7 +217,7 @@ pub const STEPS: &[Step] = &[
     step(
         "storm",
         When::Full,
-        "3,000 seeds in the simulator",
+        "3,000 seeds in the simulator, each also with ranges",
         |workspace| {
             cargo(
                 workspace,

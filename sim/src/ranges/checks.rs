@@ -66,35 +66,31 @@ impl Cluster {
             && view.decide(Some(FLOOR)).is_none()
     }
 
-    /// Heals the cluster, lets it come to rest, writes to every range, and checks everything. Placement
-    /// is not judged if it [is out of ids](Cluster::is_out_of_ids).
+    /// Heals the cluster, lets it come to rest, writes to every range, and checks everything.
     ///
     /// # Errors
     /// The violation.
     pub fn finish(&mut self) -> Result<(), String> {
         self.heal();
-        self.wait("stopping nodes get no answer", &|it| {
-            it.machines
-                .iter()
-                .all(|one| !one.is_stopping || it.map().label(one.id).leaving)
-        })?;
-        // Those that were not allowed to leave have stopped.
-        self.heal();
+        let unanswered = |it: &Cluster| {
+            let waits = |one: &&Machine| one.is_stopping && !it.map().label(one.id).leaving;
+            it.machines.iter().filter(waits).count()
+        };
+        // A node that may not leave just stops, and the next one may need it for a majority.
+        while let before @ 1.. = unanswered(self) {
+            self.wait("stopping nodes get no answer", &|it| {
+                unanswered(it) < before
+            })?;
+            self.heal();
+        }
         let is_calm = |it: &Cluster| {
-            it.writers.waiting.iter().all(Option::is_none)
-                && (it.is_at_rest() || it.is_out_of_ids())
-                && it.has_all_writes()
+            it.writers.waiting.iter().all(Option::is_none) && it.is_at_rest() && it.has_all_writes()
         };
         self.wait("a write is lost, or placement does not end", &is_calm)?;
         for range in self.map().ranges.clone() {
             let before = self.totals.written;
-            // The links of clients still lose messages.
-            for _ in 0..5 {
-                if self.totals.written == before {
-                    self.begin_write(range.replicas[0].node, format!("{}0", range.from));
-                    self.wait("a write after healing is lost", &is_calm)?;
-                }
-            }
+            self.begin_write(range.replicas[0].node, format!("{}0", range.from));
+            self.wait("a write after healing is lost", &is_calm)?;
             if self.totals.written == before {
                 return Err(format!("range {} accepts no write", range.name));
             }
@@ -103,18 +99,23 @@ impl Cluster {
             .iter_mut()
             .for_each(|group| group.world.check_everything());
         self.check()?;
-        if self.is_out_of_ids() {
-            Ok(())
-        } else {
-            self.check_placement()
-        }
+        self.check_placement()
     }
 
-    fn wait(&mut self, otherwise: &str, holds: &dyn Fn(&Cluster) -> bool) -> Result<(), String> {
+    /// Plays until a condition holds.
+    ///
+    /// # Errors
+    /// The violation, or `otherwise` if the condition does not hold within a simulated minute.
+    pub fn wait(
+        &mut self,
+        otherwise: &str,
+        holds: &dyn Fn(&Cluster) -> bool,
+    ) -> Result<(), String> {
         let held = self.run_until(holds);
         match &self.violation {
             Some(violation) => Err(violation.clone()),
             None if held => Ok(()),
+            None if self.is_out_of_ids() => Err("a range has used all its ids".to_string()),
             None => Err(format!("{otherwise}: {:?}", self.view())),
         }
     }

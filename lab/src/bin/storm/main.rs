@@ -8,8 +8,8 @@
 //! first failing one, or each with `--shrink`), prints a command that reproduces the result, and a
 //! link that opens it in the playground. Then it exits with status 1. It does the same if a
 //! linearizability check was cut off, because a run that was not judged has not passed. `--run`
-//! replays a run. With `--json` the last line is one object. One seed in N (`--ranges N`) also plays a
-//! cluster with ranges; such a run is not shrunk.
+//! replays a run. With `--json` the last line is one object. Every seed also plays a cluster with
+//! ranges (`--ranges N`: only one seed in N); such a run is not shrunk.
 
 mod options;
 mod ranges;
@@ -78,8 +78,24 @@ fn replay_run(text: &str) -> Result<ExitCode, String> {
 }
 
 fn run_all(options: &Options, play: Play<'_>) -> Total {
+    each_seed(
+        options,
+        |seed| run(play, seed, options),
+        |total: &mut Total, seed, result| {
+            total.add(seed, result);
+            total.failures.len()
+        },
+    )
+}
+
+/// Plays all seeds on all threads. `add` takes a result, and returns how many seeds have failed so far.
+fn each_seed<R, T: Default + Send>(
+    options: &Options,
+    play: impl Fn(u64) -> R + Sync,
+    add: impl Fn(&mut T, u64, R) -> usize + Sync,
+) -> T {
     let next = AtomicU64::new(0);
-    let total = Mutex::new(Total::default());
+    let total = Mutex::new(T::default());
     let terminal = std::io::stderr().is_terminal();
     std::thread::scope(|scope| {
         for _ in 0..options.threads.min(options.seeds) {
@@ -90,11 +106,10 @@ fn run_all(options: &Options, play: Play<'_>) -> Total {
                         break;
                     }
                     let seed = options.first.wrapping_add(number);
-                    let result = run(play, seed, options);
+                    let result = play(seed);
                     let mut total = total.lock().unwrap_or_else(|held| held.into_inner());
-                    total.add(seed, result);
+                    let failed = add(&mut total, seed, result);
                     if terminal {
-                        let failed = total.failures.len();
                         eprint!(
                             "\r{} of {} seeds, {failed} failed ",
                             number + 1,

@@ -14,7 +14,7 @@ usage: storm [--seeds N] [--steps N] [--first F] [--seed S] [--refine N] [--orde
   --seed S     run this one seed only, and judge its trace
   --refine N   judge the trace of one seed in N (default 1; 0: none)
   --order N    search the answers of one seed in N for an order (default 1; 0: none)
-  --ranges N   one seed in N also plays a cluster with ranges (default 20; 0: none)
+  --ranges N   one seed in N also plays a cluster with ranges (default 1; 0: none)
   --threads N  how many at once (default: one per core)
   --shrink     shrink every failing run, not only the first; --no-shrink: none
   --course C   play this course instead of the storm; lab/SABOTAGE.md lists them
@@ -63,7 +63,7 @@ impl Options {
             steps: 20_000,
             refine: REFINE,
             order: 1,
-            ranges: 20,
+            ranges: 1,
             threads: cores,
             json: false,
             smaller: Smaller::First,

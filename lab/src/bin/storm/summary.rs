@@ -16,6 +16,17 @@ pub struct Failure {
     pub event: u64,
 }
 
+impl Failure {
+    pub fn without_event(seed: u64, check: &str, detail: String) -> Failure {
+        Failure {
+            seed,
+            check: check.to_string(),
+            detail,
+            event: 0,
+        }
+    }
+}
+
 /// The results of all seeds.
 #[derive(Default)]
 pub struct Total {
@@ -47,12 +58,7 @@ impl Total {
                     event: violation.event,
                 })
             }
-            Err(detail) => Some(Failure {
-                seed,
-                check: PANIC.to_string(),
-                detail,
-                event: 0,
-            }),
+            Err(detail) => Some(Failure::without_event(seed, PANIC, detail)),
         };
         self.failures.extend(failure);
     }

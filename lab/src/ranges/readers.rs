@@ -1,0 +1,211 @@
+//! Clients that read a partitioned store through any node, however old its map is, and their judge.
+//!
+//! Each world checks its own reads, but does not know whether it was the right one to ask. So an answer
+//! must also come from the group that had the key when the read began, and must be no older than any
+//! write or read of that key that had ended by then, in whichever group.
+
+use raftwerk_kv::Keys;
+use raftwerk_sim::ranges::{Cluster, OWN_CLIENTS};
+use raftwerk_sim::{Ending, Op, Purpose, Stream};
+use raftwerk_wire::client::ReadMode;
+use raftwerk_wire::ranges::DNS_PREFIX;
+use raftwerk_wire::view::NodeCondition;
+use std::collections::BTreeMap;
+
+/// Reads at once.
+const READERS: usize = 3;
+
+/// A value of a key: its group, and its revision there.
+type Version = (u32, u64);
+
+/// A read that waits for its answer.
+struct Read {
+    key: String,
+    mode: ReadMode,
+    /// The group that was asked.
+    group: u32,
+    /// The range that had the key at the start.
+    owner: Option<u32>,
+    /// What had been written and what had been read at the start.
+    floors: [Option<Version>; 2],
+}
+
+/// The reading clients of a cluster, whose setup must have [`Readers::CLIENTS`].
+pub struct Readers {
+    /// Reads that were answered.
+    pub answered: u64,
+    /// Reads that an old map sent to `main`, which refused them.
+    pub refused: u64,
+    modes: &'static [ReadMode],
+    draw: Stream,
+    waiting: [Option<Read>; READERS],
+    /// The newest answer for each key.
+    seen: BTreeMap<String, Version>,
+}
+
+impl Readers {
+    /// The clients of every group: those of the cluster, then the readers.
+    pub const CLIENTS: u64 = OWN_CLIENTS + READERS as u64;
+
+    /// Each read takes one of these modes, and is judged as linearizable.
+    #[must_use]
+    pub fn new(seed: u64, modes: &'static [ReadMode]) -> Readers {
+        Readers {
+            answered: 0,
+            refused: 0,
+            modes,
+            draw: Stream::new(seed, Purpose::Ranges, 2),
+            waiting: Default::default(),
+            seen: BTreeMap::new(),
+        }
+    }
+
+    /// Plays one tick of the cluster, and perhaps begins a random read.
+    pub(super) fn tick(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+        self.listen(cluster)?;
+        let up = cluster.nodes().filter(|(_, is)| *is == NodeCondition::Up);
+        let up: Vec<u64> = up.map(|(id, _)| id).collect();
+        if up.is_empty() || self.draw.below(2) == 0 {
+            return Ok(());
+        }
+        let node = up[self.draw.below(up.len() as u64) as usize];
+        // The newest range twice as often: it is the one that old maps lack.
+        let newest = cluster.map().ranges.len() as u64;
+        let group = self.draw.below(newest + 2).min(newest) as u32;
+        let range = cluster.map().group(group);
+        let first = range.map_or(DNS_PREFIX, |range| &range.from);
+        let key = format!("{first}{}", self.draw.below(8));
+        self.begin(cluster, node, key);
+        Ok(())
+    }
+
+    /// Begins a read through a node, unless all readers are busy.
+    pub fn begin(&mut self, cluster: &mut Cluster, node: u64, key: String) {
+        let Some(at) = self.waiting.iter().position(Option::is_none) else {
+            return;
+        };
+        let view = cluster.view_of(node);
+        let (group, replica) = view
+            .map
+            .range_of(key.as_bytes())
+            .map_or((0, node), |range| {
+                let own = range.on(node).map(|replica| replica.id);
+                let leader = view.report(range.group).map(|report| report.replica);
+                (range.group, own.or(leader).unwrap_or(range.replicas[0].id))
+            });
+        let owner = cluster.map().range_of(key.as_bytes());
+        let written = cluster.receipt(&key).map(|it| (it.group, it.revision));
+        let read = Read {
+            mode: self.modes[self.draw.below(self.modes.len() as u64) as usize],
+            group,
+            owner: owner.map(|range| range.group),
+            floors: [written, self.seen.get(&key).copied()],
+            key,
+        };
+        self.send(cluster, at, replica, read);
+    }
+
+    /// Plays until every read has ended.
+    ///
+    /// # Errors
+    /// The violation.
+    pub fn wait(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+        // A client gives up by itself, so this ends.
+        while self.waiting.iter().any(Option::is_some) {
+            self.listen(cluster)?;
+        }
+        Ok(())
+    }
+
+    /// Heals and checks the cluster; then every range must answer a read.
+    ///
+    /// # Errors
+    /// The violation.
+    pub fn finish(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+        cluster.finish()?;
+        self.wait(cluster)?;
+        let nodes: Vec<u64> = cluster.nodes().map(|(id, _)| id).collect();
+        for ranges in cluster.map().ranges.clone().chunks(READERS) {
+            let wanted = self.answered + ranges.len() as u64;
+            for range in ranges {
+                let node = nodes[self.draw.below(nodes.len() as u64) as usize];
+                self.begin(cluster, node, format!("{}0", range.from));
+            }
+            self.wait(cluster)?;
+            if self.answered < wanted {
+                let view = cluster.view();
+                return Err(format!("a read after healing gets no answer: {view:?}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, cluster: &mut Cluster, at: usize, replica: u64, read: Read) {
+        let (key, mode) = (read.key.clone(), read.mode);
+        let asked = cluster.ask(read.group, client(at), replica, Op::Get { key, mode });
+        self.waiting[at] = asked.then_some(read);
+    }
+
+    /// Plays one tick, and judges the answers that have come.
+    fn listen(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+        cluster.tick();
+        if let Some(violation) = cluster.violation() {
+            return Err(violation.to_string());
+        }
+        (0..READERS).try_for_each(|at| self.end(cluster, at))
+    }
+
+    fn end(&mut self, cluster: &mut Cluster, at: usize) -> Result<(), String> {
+        let has_ended = |read: &mut Read| cluster.world(read.group).is_idle(client(at));
+        let Some(read) = self.waiting[at].take_if(has_ended) else {
+            return Ok(());
+        };
+        let world = cluster.world(read.group);
+        let last = world.last_operation(client(at));
+        let Some(Ending::Read { item, .. }) = last.map(|last| &last.ending) else {
+            return Ok(());
+        };
+        // As in the server, `main` checks its map after the read: it is then as new as what was read.
+        if read.group == 0
+            && let map = cluster.map_at(world.read_at(client(at)))
+            && let Some(name) = map.claims(&[Keys::One(read.key.as_bytes().into())])
+            && let Some(range) = map.named(name)
+        {
+            self.refused += 1;
+            let (group, replica) = (range.group, range.replicas[0].id);
+            self.send(cluster, at, replica, Read { group, ..read });
+            return Ok(());
+        }
+        let version = (read.group, item.as_ref().map_or(0, |it| it.mod_revision));
+        read.judge(version)?;
+        self.answered += 1;
+        if item.is_some() {
+            let seen = self.seen.entry(read.key).or_insert(version);
+            *seen = version.max(*seen);
+        }
+        Ok(())
+    }
+}
+
+impl Read {
+    fn judge(&self, (group, revision): Version) -> Result<(), String> {
+        let (key, mode) = (&self.key, self.mode.name());
+        if let Some(owner) = self.owner.filter(|owner| *owner != group) {
+            return Err(format!(
+                "a {mode} read is misrouted: group {group} answers for {key}, which is in group {owner}"
+            ));
+        }
+        let mut floors = self.floors.into_iter().flatten();
+        match floors.find(|floor| floor.0 != group || floor.1 > revision) {
+            Some((other, known)) => Err(format!(
+                "a {mode} read is stale: {key} has revision {revision} of group {group}, but had \
+                 revision {known} of group {other} before"
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
+fn client(reader: usize) -> u64 {
+    OWN_CLIENTS + 1 + reader as u64
+}
