@@ -274,6 +274,10 @@ async fn converse(peers: &Peers, link: &Link, mut socket: Socket) -> End {
 /// Writes one batch to the socket, and one chunk of a snapshot if no more messages wait. If there
 /// is more to send it returns all the same, so that signs of life are read in between.
 async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<(), End> {
+    // A task that is woken runs next, so without this each group would get a write of its own.
+    if link.queue().has_ranges() {
+        tokio::task::yield_now().await;
+    }
     let too_old = duration(peers.timing.election_min);
     let batch: Vec<Outgoing> = link.queue().take(PEER_WRITE_BATCH);
     let more = batch.len() == PEER_WRITE_BATCH;

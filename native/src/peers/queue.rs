@@ -87,6 +87,13 @@ impl Queue {
         taken
     }
 
+    /// Whether a message of a range waits.
+    #[must_use]
+    pub fn has_ranges(&self) -> bool {
+        let mut all = self.others.iter().chain(&self.appends);
+        all.any(|outgoing| outgoing.group != 0)
+    }
+
     /// Takes everything.
     pub fn clear(&mut self) -> Vec<Outgoing> {
         self.leaders = None;
