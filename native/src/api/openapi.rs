@@ -8,8 +8,8 @@ use super::Server;
 use super::users::{AccessChange, AccessList, Login, Token};
 use crate::options::MAX_NODE_ID;
 use Form::{
-    Any, Bytes, Cursor, Events, Flag, Key, Node, Number, OneOf, Positive, Signed, Star, Tag, Text,
-    Type,
+    Any, Bytes, Cursor, EventId, Events, Flag, Key, Name, Node, Number, OneOf, Positive, Signed,
+    Star, Tag, Text, Type,
 };
 use axum::body::Body;
 use axum::extract::State;
@@ -35,7 +35,11 @@ const URL: &str = "^https?://[A-Za-z0-9.-]+:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4
 
 /// OpenAPI 3.1 has no schema for the events of a stream.
 const EVENTS: &str = "The data of an event without a name, and of `progress`, is a WatchUpdate. \
-                      The data of `end` is a Problem";
+                      The data of `end` is a Problem. The id of an event is a revision; in a watch \
+                      over ranges it has one for each, such as main:7,users:3";
+
+/// See [`EVENTS`].
+const EVENT_ID: &str = "^([0-9]+|[a-z0-9-]+:[0-9]+(,[a-z0-9-]+:[0-9]+)*)$";
 
 /// How a node reads from its own store.
 const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
@@ -83,6 +87,10 @@ enum Form {
     Key,
     /// A text of hexadecimal digits.
     Cursor,
+    /// The name of a range.
+    Name,
+    /// A revision, or one for each range.
+    EventId,
     /// A text with one tag in it.
     Tag,
     Star,
@@ -109,6 +117,8 @@ impl Form {
             Text => json!({"type": "string"}),
             Key => json!({"type": "string", "minLength": 1, "maxLength": MAX_KEY_BYTES}),
             Cursor => json!({"type": "string", "pattern": "^([0-9a-f][0-9a-f])*$"}),
+            Name => json!({"type": "string", "pattern": "^[a-z0-9-]+$"}),
+            EventId => json!({"type": "string", "pattern": EVENT_ID}),
             Tag => json!({"type": "string", "pattern": "^\"[0-9]+\"$"}),
             Star => json!({"type": "string", "enum": ["*"]}),
             Number => json!({"type": "integer", "minimum": 0, "maximum": u64::MAX}),
@@ -152,6 +162,12 @@ const REVISION: Parameter = (
     Number,
     "Read the store as it was at this revision; 0: as it is",
 );
+const RANGE: Parameter = (
+    "Raftwerk-Range",
+    "header",
+    Name,
+    "The range that serves this as a whole store; without it, the keys choose the range",
+);
 const FORCE: Parameter = (
     "force",
     "query",
@@ -164,6 +180,10 @@ const EVERYWHERE: Parameter = (
     Flag,
     "Also inject it into other nodes",
 );
+
+/// The paths that begin like this are about one store, and take [`RANGE`].
+#[rustfmt::skip]
+const OF_A_STORE: [&str; 6] = ["/v1/kv", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/sessions"];
 
 /// Parameters of a delete: those of a put, without the lease.
 const DELETE: &[Parameter] = WRITE.split_at(1).1;
@@ -210,7 +230,7 @@ const WATCH: &[Parameter] = &[
     ("key", "query", Key, "The key; either this or prefix is required"),
     ("prefix", "query", Text, "All keys with this prefix"),
     ("from", "query", Number, "The first revision; 0 or none: the next one"),
-    ("Last-Event-ID", "header", Number, "Resume after this revision; it overrides from"),
+    ("Last-Event-ID", "header", EventId, "Resume after the event with this id; it overrides from"),
     ("prev", "query", Flag, "Also send the previous items"),
     ("only", "query", OneOf(&["put", "delete"]), "Only changes of this kind"),
     ("follow", "query", Flag, "If false, the stream ends at the current revision"),
@@ -313,8 +333,10 @@ fn document(lease_reads: bool) -> Value {
 }
 
 fn described(operation: &Operation) -> Value {
-    let (_, _, about, parameters, body, status, answer) = operation;
-    let parameters = parameters.iter().map(|(name, place, form, about)| {
+    let (_, path, about, parameters, body, status, answer) = operation;
+    let of_a_store = OF_A_STORE.iter().any(|start| path.starts_with(start));
+    let parameters = parameters.iter().chain(of_a_store.then_some(&RANGE));
+    let parameters = parameters.map(|(name, place, form, about)| {
         json!({
             "name": name,
             "in": place,
