@@ -4,7 +4,8 @@ use crate::outsider;
 use crate::rig::Fleet;
 use axum::http::Method;
 use serde_json::{Value, json};
-use std::process::Command;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
 
 #[tokio::test]
 async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
@@ -113,6 +114,49 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
 }
 
 #[tokio::test]
+async fn a_new_range_cancels_the_watches_of_its_keys_and_leaves_the_node_healthy() {
+    let fleet = Fleet::start(1, &[]);
+    fleet.leader_of(&[1]).await;
+    // The key is h, which the range takes, or a.
+    let watch = |key: &str| {
+        let request = json!({"create_request": {"key": key}}).to_string();
+        let mut curl = Command::new("curl")
+            .args(["-sN", "--noproxy", "*", "-m", "60", "-d", &request])
+            .arg(fleet.url(1) + "/v3/watch")
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut lines = BufReader::new(curl.stdout.take().unwrap()).lines();
+        assert!(lines.next().unwrap().unwrap().contains("\"created\":true"));
+        (curl, lines)
+    };
+    let watches = [watch("aA=="), watch("YQ==")];
+    fleet.run(1, "range add middle g..k").unwrap();
+    fleet.run(1, "put a v").unwrap();
+    let expected = [["\"canceled\":true", "in range middle"], ["events", "YQ=="]];
+    for ((mut curl, mut lines), parts) in watches.into_iter().zip(expected) {
+        let line = lines.next().unwrap().unwrap();
+        assert!(parts.iter().all(|part| line.contains(part)), "{line}");
+        curl.kill().unwrap();
+        curl.wait().unwrap();
+    }
+    fleet.run(1, "put health good").unwrap();
+    for (line, succeeds) in [("endpoint health", true), ("get health", false)] {
+        let output = run_etcdctl(&fleet.url(1), line);
+        assert_eq!(output.status.success(), succeeds, "{output:?}");
+    }
+}
+
+fn run_etcdctl(endpoint: &str, line: &str) -> std::process::Output {
+    Command::new("etcdctl")
+        .env("NO_PROXY", "*")
+        .args(["--endpoints", endpoint])
+        .args(line.split(' '))
+        .output()
+        .unwrap()
+}
+
+#[tokio::test]
 async fn etcdctl_gets_the_range_of_a_listener_wherever_its_replicas_are() {
     let (mut fleet, view) = Fleet::partitioned().await;
     let (node, spare) = (outsider(&view, "low"), Fleet::down(1, &[]).url(1));
@@ -124,12 +168,7 @@ async fn etcdctl_gets_the_range_of_a_listener_wherever_its_replicas_are() {
     fleet.restart(node);
     fleet.settled(node, 5).await;
     let etcdctl = |line: &str| {
-        let output = Command::new("etcdctl")
-            .env("NO_PROXY", "*")
-            .args(["--endpoints", &spare])
-            .args(line.split(' '))
-            .output()
-            .unwrap();
+        let output = run_etcdctl(&spare, line);
         assert!(output.status.success(), "{line}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
     };

@@ -2,8 +2,10 @@
 
 use super::errors::NO_LEADER;
 use super::{Call, proxy};
+use crate::access::AccessError;
 use crate::grpc::{Messages, Status};
 use bytes::Bytes;
+use raftwerk_kv::Keys;
 use raftwerk_wire::ranges::MAIN;
 
 /// Methods that are about the cluster, not about a store.
@@ -38,11 +40,21 @@ impl Call {
     }
 
     /// A client that has not chosen a store would take the silence of `main` for the absence of these keys.
-    pub(super) fn check_range(&self, keys: &raftwerk_kv::Keys) -> Result<(), Status> {
-        if self.head.range.is_empty() {
-            self.server.check_claims(|| vec![keys.clone()])?;
+    pub(super) fn check_range(&self, keys: &Keys) -> Result<(), Status> {
+        if !self.head.range.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        match self.server.check_claims(|| vec![keys.clone()]) {
+            // The probe counts this one refusal as healthy. An empty answer would hide a real key.
+            Err(_) if self.is_probe(keys) => Err(AccessError::Denied.into()),
+            checked => Ok(checked?),
+        }
+    }
+
+    /// Whether it is the read of `etcdctl endpoint health`.
+    fn is_probe(&self, keys: &Keys) -> bool {
+        self.head.path.ends_with(b"KV/Range")
+            && matches!(keys, Keys::One(key) if **key == *b"health")
     }
 
     /// Runs an admitted call in its range, on this node or another.

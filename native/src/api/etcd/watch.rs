@@ -11,12 +11,15 @@ use super::pb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use super::{Call, requests, responses};
 use crate::grpc::{Code, Status};
 use crate::limits::{ETCD_WATCH_BYTES, ETCD_WATCH_PROGRESS};
+use crate::settings::Settings;
 use crate::watches::Watcher;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
 use raftwerk_kv::{Compacted, Event, Keys, Watch};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 /// The id in a response that is about no watch, or about all.
@@ -44,6 +47,8 @@ struct WatchStream {
     newest: u64,
     progress_rounds: u8,
     timer: Interval,
+    /// A new range may take the keys of a watch, which then gets no event that would wake it.
+    settings: Receiver<Arc<Settings>>,
 }
 
 struct OpenWatch {
@@ -66,6 +71,7 @@ pub fn watch(
     let mut timer = interval_at(Instant::now() + tick, tick);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let watches = Box::new(WatchStream {
+        settings: call.server.peers.settings.changes(),
         call,
         requests,
         watches: BTreeMap::new(),
@@ -99,6 +105,10 @@ impl WatchStream {
                 Some(id) = self.sleeping.next() => {
                     self.watches.entry(id).and_modify(|watch| watch.is_sleeping = false);
                     self.make_due(id);
+                    None
+                }
+                Ok(()) = self.settings.changed() => {
+                    self.wake_taken();
                     None
                 }
                 _ = self.timer.tick() => {
@@ -210,6 +220,14 @@ impl WatchStream {
         }
     }
 
+    /// Wakes the watches that have lost keys to a range, so that they are cancelled.
+    fn wake_taken(&mut self) {
+        let is_taken = |watch: &OpenWatch| self.call.check_range(watch.watcher.keys()).is_err();
+        let taken = self.watches.iter().filter(|(_, watch)| is_taken(watch));
+        let taken: Vec<i64> = taken.map(|(id, _)| *id).collect();
+        taken.into_iter().for_each(|id| self.make_due(id));
+    }
+
     fn tick(&mut self) {
         for (id, watch) in self
             .watches
@@ -256,9 +274,11 @@ impl WatchStream {
             }
         }
         // After the read: the settings are then at least as new as the events.
-        if let Err(error) = self.call.may_read(watch.watcher.keys()) {
+        let keys = watch.watcher.keys();
+        let allowed = self.call.may_read(keys).map_err(Status::from);
+        if let Err(status) = allowed.and_then(|()| self.call.check_range(keys)) {
             self.watches.remove(&id);
-            let ended = self.refusal(&reason(error.into()));
+            let ended = self.refusal(&reason(status));
             return Some(WatchResponse {
                 watch_id: id,
                 created: false,
