@@ -53,23 +53,23 @@ pub trait LogQueue: Send {
 }
 
 /// The log thread. Dropping it lets the thread finish what waits and end.
-pub struct Flusher {
+pub struct Flusher<F: Files> {
     queue: Option<Sender<Job>>,
-    thread: Option<std::thread::JoinHandle<()>>,
+    thread: Option<std::thread::JoinHandle<Option<Wal<F>>>>,
 }
 
-impl Flusher {
+impl<F: Files> Flusher<F> {
     /// Starts the thread. `complete` does whatever else a write needs, before the write is reported
     /// as on disk.
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
-    pub fn start<F: Files>(
+    pub fn start(
         disk: LogDisk<F>,
         metrics: Arc<Metrics>,
         complete: impl FnMut(&Write) -> std::io::Result<()> + Send + 'static,
         report: impl Fn(DiskReport) + Send + 'static,
-    ) -> Flusher {
+    ) -> Flusher<F> {
         let (queue, waiting) = channel::<Job>();
         let worker = Worker {
             disk,
@@ -87,9 +87,20 @@ impl Flusher {
             thread: Some(thread),
         }
     }
+
+    /// Lets the thread finish what waits, and returns the log; `None` if a write has failed.
+    #[must_use]
+    pub fn finish(mut self) -> Option<Wal<F>> {
+        self.join()
+    }
+
+    fn join(&mut self) -> Option<Wal<F>> {
+        self.queue = None;
+        self.thread.take()?.join().ok()?
+    }
 }
 
-impl LogQueue for Flusher {
+impl<F: Files> LogQueue for Flusher<F> {
     fn write(&self, write: Write) {
         if let Some(queue) = &self.queue {
             let _ = queue.send(Job::Write(write));
@@ -103,12 +114,9 @@ impl LogQueue for Flusher {
     }
 }
 
-impl Drop for Flusher {
+impl<F: Files> Drop for Flusher<F> {
     fn drop(&mut self) {
-        self.queue = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
+        self.join();
     }
 }
 
@@ -127,7 +135,7 @@ where
     C: FnMut(&Write) -> std::io::Result<()>,
     R: Fn(DiskReport),
 {
-    fn run(mut self, waiting: &Receiver<Job>) {
+    fn run(mut self, waiting: &Receiver<Job>) -> Option<Wal<F>> {
         self.disk.wal.keep_reserve(self.disk.reserve);
         if self.disk.wal.is_low() {
             (self.report)(DiskReport::Low(true));
@@ -151,7 +159,8 @@ where
             let started = Instant::now();
             if let Err(error) = self.write(&batch) {
                 let why = error.to_string();
-                return (self.report)(DiskReport::Failed { seq, why });
+                (self.report)(DiskReport::Failed { seq, why });
+                return None;
             }
             self.metrics.synced(started.elapsed(), batch.len());
             (self.report)(DiskReport::Synced(seq));
@@ -159,6 +168,7 @@ where
                 (self.report)(DiskReport::Low(true));
             }
         }
+        Some(self.disk.wal)
     }
 
     fn write(&mut self, batch: &[Write]) -> Result<(), WalError> {

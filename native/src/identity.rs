@@ -18,8 +18,10 @@
 //! | `members.json`   | the newest committed members, for when log and snapshot are damaged |
 //! | `joining.json`   | how a node without `--id` got its id (see `node::join`)     |
 //! | `applied`        | the newest entry that was applied (see `applied`)           |
-//! | `log/`           | the log (see `wal`)                                         |
+//! | `log/`           | the log (see `wal`); with ranges only a mark (see `wal::retired`) |
 //! | `snapshots/`     | snapshots (see `snapshots`)                                 |
+//! | `ranges/`        | with ranges: the log of all groups, and the snapshots of the ranges |
+//! | `ranges.json`    | nothing; proves that there was such a log                   |
 //!
 //! `records` keeps these files up to date while the node runs.
 
@@ -48,6 +50,12 @@ pub const FORMAT: u32 = 1;
 
 /// The newest layout that this version can read.
 pub const NEWEST: u32 = LEVEL as u32;
+
+/// The folder with the shared log and the snapshots of ranges.
+pub const RANGES: &str = "ranges";
+
+/// This file proves that there was a shared log.
+pub const RANGES_PROOF: &str = "ranges.json";
 
 /// Nodes that say that this one lost its data.
 const FORGOT: &str = "forgot.json";

@@ -5,12 +5,17 @@
 //! also read a directory that a node is using. It says so then, since files that are just being
 //! written may look incomplete.
 
+mod shared;
+
+pub use shared::{Replica, Shared};
+
 use crate::entries;
 use crate::identity::{Addresses, Identity, check_layout, read_small};
 use crate::peer_url::PeerUrl;
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
+use crate::wal::retired::is_retired;
 use crate::wal::{Files, NOTE, State};
 use raftwerk_core::{ClusterId, EntryBody, Index, Membership, NodeId, SnapshotMeta};
 use raftwerk_wire::explain::suspicion;
@@ -19,6 +24,7 @@ use raftwerk_wire::view::EntryView;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::ops::RangeInclusive;
@@ -37,8 +43,10 @@ pub struct Inspected {
     pub term: u64,
     /// The node that it voted for in this term.
     pub vote: Option<u64>,
-    /// The log.
+    /// The log of `main`.
     pub log: Log,
+    /// The log of all groups, if the node has had a replica of a range.
+    pub shared: Option<Shared>,
     /// Snapshots, the newest first.
     pub snapshots: Vec<Snapshot>,
     /// The newest members on record, and where they were found.
@@ -134,8 +142,17 @@ pub fn inspect(path: &Path, shown: Option<RangeInclusive<u64>>) -> Result<Inspec
     all.in_use = matches!(lock, Lock::Taken);
     all.small(path);
     let noted: Option<Membership> = all.read(path, "members.json");
-    let log = inspect_log(&ReadOnly(path.join("log")));
-    let log = log.map_err(|error| format!("{}: {error}", path.join("log").display()))?;
+    let own = ReadOnly(path.join("log"));
+    let failed = |error: &dyn Display| format!("{}: {error}", own.0.display());
+    let has_moved = is_retired(&own).map_err(|error| failed(&error))?;
+    let log = match all.shared_log(path, has_moved)? {
+        Some(log) => log,
+        None => {
+            let log = inspect_log(&own).map_err(|error| failed(&error))?;
+            all.ending("log", &log.end, false);
+            log
+        }
+    };
     all.log(&log);
     all.owner(path, &log);
     let snapshot = all.snapshots(path, &log)?;
@@ -233,16 +250,16 @@ impl Inspected {
         self.damaged("identity.json", what);
     }
 
-    fn log(&mut self, log: &LogContent) {
-        let state = &log.state;
-        match &log.end {
+    /// Names the damage at the end of the log in a folder.
+    fn ending(&mut self, folder: &str, end: &Ending, is_shared: bool) {
+        match end {
             Ending::Clean => {}
             Ending::Torn {
                 file,
                 offset,
                 bytes,
             } => self.damaged(
-                format!("log/{file}, byte {offset}"),
+                format!("{folder}/{file}, byte {offset}"),
                 format!(
                     "a write was under way when the node ended: {bytes} bytes that were never \
                      acknowledged. The next start cuts them off"
@@ -255,15 +272,21 @@ impl Inspected {
                 why,
                 repairable,
             } => {
-                let then = if *repairable {
+                let then = if is_shared {
+                    "It may have held the vote of any group: the node refuses to start"
+                } else if *repairable {
                     "The next start cuts off this record and all after it, and the node is suspect"
                 } else {
                     "No later record contains the term and vote: the node refuses to start"
                 };
                 let what = format!("record {record} {why}, although it was acknowledged. {then}");
-                self.damaged(format!("log/{file}, byte {offset}"), what);
+                self.damaged(format!("{folder}/{file}, byte {offset}"), what);
             }
         }
+    }
+
+    fn log(&mut self, log: &LogContent) {
+        let state = &log.state;
         if let Some(why) = &log.wrong_note {
             self.damaged(format!("log/{NOTE}"), why.to_string());
         }
@@ -299,13 +322,41 @@ impl Inspected {
         }
         let cluster = log.opening.map(|opening| opening.cluster);
         let cluster = cluster.or_else(|| self.identity.as_ref().and_then(Identity::cluster_id));
-        let folder = ReadOnly(path.join("snapshots"));
-        let folder = Folder::new(folder, cluster.unwrap_or(ClusterId(0)));
-        let mut newest: Option<SnapshotMeta> = None;
-        for (name, last) in folder.candidates(log.state.installed).map_err(failed)? {
+        let cluster = cluster.unwrap_or(ClusterId(0));
+        let (all, newest) = self.verify(path, "snapshots", cluster, &log.state)?;
+        self.snapshots = all;
+        let base = log.state.base;
+        if newest.as_ref().map_or(Index(0), |meta| meta.last.index) < base {
+            let then = if self.shared.as_ref().is_some_and(|shared| shared.holds_main) {
+                "The node refuses to start"
+            } else {
+                "The next start empties it, and the node is suspect; if there is no other voter, \
+                 the node refuses to start"
+            };
+            let what = format!(
+                "it begins after entry {base}, and no snapshot that can be used reaches that far. \
+                 {then}"
+            );
+            self.damaged("log", what);
+        }
+        Ok(newest)
+    }
+
+    /// The usable snapshots in a folder, and the newest of them. The others are damage.
+    fn verify(
+        &mut self,
+        path: &Path,
+        place: &str,
+        cluster: ClusterId,
+        log: &State,
+    ) -> Result<(Vec<Snapshot>, Option<SnapshotMeta>), String> {
+        let failed = |error: io::Error| format!("{}: {error}", path.join(place).display());
+        let folder = Folder::new(ReadOnly(path.join(place)), cluster);
+        let (mut all, mut newest) = (Vec::new(), None::<SnapshotMeta>);
+        for (name, last) in folder.candidates(log.installed).map_err(failed)? {
             match boot::load(&folder, &name, last).map_err(failed)? {
                 Ok((meta, store)) => {
-                    self.snapshots.push(Snapshot {
+                    all.push(Snapshot {
                         name,
                         last: meta.last.index.0,
                         term: meta.last.term.0,
@@ -320,19 +371,10 @@ impl Inspected {
                         newest = Some(meta);
                     }
                 }
-                Err(why) => self.damaged(format!("snapshots/{name}"), why.to_string()),
+                Err(why) => self.damaged(format!("{place}/{name}"), why.to_string()),
             }
         }
-        let base = log.state.base;
-        if newest.as_ref().map_or(Index(0), |meta| meta.last.index) < base {
-            let what = format!(
-                "it begins after entry {base}, and no snapshot that can be used reaches that far. \
-                 The next start empties it, and the node is suspect; if there is no other voter, \
-                 the node refuses to start"
-            );
-            self.damaged("log", what);
-        }
-        Ok(newest)
+        Ok((all, newest))
     }
 }
 

@@ -17,6 +17,7 @@ use crate::identity::{Addresses, DataDir, FORMAT, Identity, new_id};
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
+use crate::wal::retired::is_retired;
 use crate::wal::{DirFiles, Sizes, Wal};
 use raftwerk_core::{
     ClusterId, Entry, EntryBody, HardState, Index, LogId, Members, Membership, NodeId,
@@ -70,7 +71,11 @@ impl Survivor {
         let dir = DataDir::lock(path).map_err(|error| error.to_string())?;
         let identity = dir.identity().map_err(|error| error.to_string())?;
         let identity = identity.ok_or("identity.json is gone")?;
-        let log = inspect_log(&ReadOnly(path.join("log"))).map_err(|error| error.to_string())?;
+        let files = ReadOnly(path.join("log"));
+        if is_retired(&files).map_err(|error| error.to_string())? {
+            return Err(has_ranges(path));
+        }
+        let log = inspect_log(&files).map_err(|error| error.to_string())?;
         let mut lost = lost_by(&log);
         let cluster = identity.cluster_id();
         let cluster = cluster.ok_or("identity.json contains no valid cluster id")?;
@@ -116,11 +121,7 @@ impl Survivor {
             .ranges
             .is_empty()
         {
-            return Err(format!(
-                "{place} belongs to a cluster with ranges, which one node cannot recover. Start the nodes that \
-                 are left, save main and each range with `raftwerk backup --read stale --range NAME`, and \
-                 restore the files to a new cluster"
-            ));
+            return Err(has_ranges(path));
         }
         Ok(Survivor {
             path: path.to_path_buf(),
@@ -193,6 +194,15 @@ impl Survivor {
             )
         })
     }
+}
+
+fn has_ranges(path: &Path) -> String {
+    format!(
+        "{} belongs to a cluster with ranges, which one node cannot recover. Start the nodes that \
+         are left, save main and each range with `raftwerk backup --read stale --range NAME`, and \
+         restore the files to a new cluster",
+        path.display()
+    )
 }
 
 fn unchanged(error: &dyn Display) -> String {

@@ -34,6 +34,7 @@ mod note;
 mod recover;
 mod replay;
 mod reserve;
+pub mod retired;
 mod rot;
 mod scan;
 mod segment;

@@ -91,6 +91,9 @@ pub struct Start {
 /// its records remove no beginning.
 pub const FORMAT: u16 = 2;
 
+/// The format of the file that marks a log as retired. No version reads it as a log.
+pub const RETIRED: u16 = u16::MAX;
+
 /// Body of a `Data` record: replayed in order, field by field.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {

@@ -1,7 +1,7 @@
 //! `inspect`: what a node's data directory holds. It contacts no node, and changes nothing.
 
 use super::output::{Failure, Output};
-use crate::inspect::{self, Inspected, MembersRecord};
+use crate::inspect::{self, Inspected, MembersRecord, Shared};
 use clap::Args;
 use serde_json::json;
 use std::fmt::Write;
@@ -89,6 +89,7 @@ fn words(found: &Inspected) -> String {
             .as_ref()
             .map_or("members unknown".to_string(), members),
     );
+    lines.extend(found.shared.iter().flat_map(shared));
     for (id, url) in &found.addresses {
         lines.push(format!("node {id} is reached at {url}"));
     }
@@ -131,6 +132,24 @@ fn log(found: &Inspected) -> String {
         log.records
     );
     line
+}
+
+fn shared(log: &Shared) -> Vec<String> {
+    let bytes: usize = log.files.iter().map(|(_, bytes)| bytes).sum();
+    let main = if log.holds_main { "with" } else { "without" };
+    let files = log.files.len();
+    let mut lines = vec![format!(
+        "shared log, {main} main: {files} files, {bytes} bytes"
+    )];
+    for one in &log.replicas {
+        let vote = one.vote.map_or("nobody".to_string(), |id| id.to_string());
+        let snapshot = one.snapshots.first().map_or(0, |newest| newest.last);
+        lines.push(format!(
+            "group {}, replica {}: term {}, vote for {vote}, log up to {}, snapshot up to {snapshot}",
+            one.group, one.id, one.term, one.last
+        ));
+    }
+    lines
 }
 
 fn members(record: &MembersRecord) -> String {

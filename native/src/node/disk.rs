@@ -5,9 +5,11 @@
 //! log. Guarantees: the core gets a snapshot and a log that fit each other (trap S4), or an exact
 //! report of what is lost (D3). The node refuses to start if no other node could restore what it
 //! lost. A lost snapshot or a damaged command is found before anything is changed on disk. If the
-//! log itself has rotted, it was cut by then, and copies of the damaged files are kept.
+//! log itself has rotted, it was cut by then, and copies of the damaged files are kept. After `main`
+//! has moved into the shared log (`shared`), nothing is cut: the node refuses to start instead.
 
 mod begin;
+pub mod shared;
 mod words;
 
 pub use words::beyond_help;
@@ -22,16 +24,18 @@ use crate::peer_url::PeerUrl;
 use crate::recover::switch;
 use crate::snapshots::boot::{self, Lookup};
 use crate::snapshots::folder::Folder;
-use crate::wal::{DirFiles, Recovered, Sizes, State, Verdict, Wal, free_reserve};
+use crate::wal::{DirFiles, Recovered, Sizes, State, Verdict, Wal, WalError};
+use crate::wal::{free_reserve, retired};
 use begin::begin;
 use raftwerk_core::{Durable, HardState, Index, LogId, NodeId, SnapshotMeta, Suspicion};
 use raftwerk_kv::Store;
 use raftwerk_wire::frame::{PeerHello, founders_sum};
 use raftwerk_wire::record;
+use shared::{OpenShared, REPLACE};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
-use words::{begins, cut_off, damaged_for_good, describe, lost_for_good};
+use words::{NO_IDENTITY, begins, cut_off, damaged_for_good, describe, lost_for_good};
 
 /// The contents of a data directory.
 pub struct Disk {
@@ -40,7 +44,7 @@ pub struct Disk {
     /// The node and the cluster it belongs to.
     pub identity: Identity,
     /// The log.
-    pub wal: Wal<DirFiles>,
+    pub log: Log,
     /// The snapshots.
     pub folder: Folder<DirFiles>,
     /// What the core starts from.
@@ -68,9 +72,29 @@ pub struct Disk {
     pub condition: String,
 }
 
+/// The log that holds `main`.
+pub enum Log {
+    /// One of its own.
+    Own(Wal<DirFiles>),
+    /// That of all groups.
+    Shared(OpenShared),
+}
+
+impl Log {
+    /// The log, for the repair of this damage.
+    fn for_repair(&mut self, damage: &str) -> Result<&mut Wal<DirFiles>, String> {
+        match self {
+            Log::Own(wal) => Ok(wal),
+            Log::Shared(_) => Err(format!(
+                "{damage}, and a node with ranges cannot repair that. {REPLACE}"
+            )),
+        }
+    }
+}
+
 /// An open log whose snapshot is not loaded yet.
 struct OpenLog {
-    wal: Wal<DirFiles>,
+    log: Log,
     state: State,
     verdict: Verdict,
     folder: Folder<DirFiles>,
@@ -109,7 +133,8 @@ impl OpenLog {
 
     /// The log has rotted and ends before the snapshot does: it restarts after the snapshot.
     fn restart(&mut self, meta: &SnapshotMeta) -> Result<(), String> {
-        let restarted = self.wal.restart(meta.last);
+        let wal = self.log.for_repair("the log ends before its snapshot")?;
+        let restarted = wal.restart(meta.last);
         restarted.map_err(|error| error.to_string())?;
         (self.state.base, self.state.entries) = (meta.last.index, Vec::new());
         Ok(())
@@ -133,7 +158,9 @@ impl OpenLog {
         if others.cannot_restore(&self.state.entries, id.index, snapshot) {
             return Err(damaged_for_good(id));
         }
-        let lost = self.wal.lose_from(id.index, held, self.noted());
+        let (noted, damage) = (self.noted(), format!("entry {id} is damaged"));
+        let wal = self.log.for_repair(&damage)?;
+        let lost = wal.lose_from(id.index, held, noted);
         self.verdict = Verdict::Suspect(lost.map_err(|error| error.to_string())?);
         self.state.lose_from(id.index);
         self.notes.push(cut_off(id));
@@ -150,10 +177,9 @@ impl OpenLog {
 
     /// Only term and vote can be read. The rest counts as lost: the other nodes have it.
     fn lose_all(&mut self) -> Result<(), String> {
-        let lost = self
-            .wal
-            .lose_all(self.noted())
-            .map_err(|error| error.to_string())?;
+        let noted = self.noted();
+        let wal = self.log.for_repair("no snapshot fits the log")?;
+        let lost = wal.lose_all(noted).map_err(|error| error.to_string())?;
         self.verdict = Verdict::Suspect(lost);
         (self.state.base, self.state.entries) = (Index(0), Vec::new());
         Ok(())
@@ -174,12 +200,12 @@ impl Disk {
             dir.check(found, &expected)?;
         }
         let (urls, moved) = urls(&dir, checked)?;
-        let (identity, wal, recovered) = open_log(options, found, expected, &dir)?;
+        let (identity, log, recovered) = open_log(options, found, expected, &dir)?;
         let Recovered { state, verdict } = recovered;
         let folder = dir.snapshots_path();
         let files = DirFiles::new(&folder).map_err(|error| data(&folder, &error))?;
         let mut opened = OpenLog {
-            wal,
+            log,
             state,
             verdict,
             folder: Folder::new(files, options.cluster),
@@ -227,7 +253,7 @@ impl Disk {
             applied,
             dir,
             identity,
-            wal: opened.wal,
+            log: opened.log,
             folder: opened.folder,
             durable,
             store,
@@ -272,26 +298,39 @@ fn data(place: &Path, error: &dyn Display) -> NodeError {
     NodeError::Data(format!("{}: {error}", place.display()))
 }
 
-/// Opens the log, or starts it in a new directory. If the disk is full, the reserve is released
-/// first. Returns the identity of the node, too.
-fn open_log(
+/// Opens a log of this node. If the disk is full, the reserve is released first.
+fn open_wal(
     options: &NodeOptions,
-    found: Option<Identity>,
-    expected: Identity,
-    dir: &DataDir,
-) -> Result<(Identity, Wal<DirFiles>, Recovered), NodeError> {
-    let path = dir.log_path();
-    let files = DirFiles::new(&path).map_err(|error| data(&path, &error))?;
+    files: DirFiles,
+) -> Result<(Wal<DirFiles>, Recovered), WalError> {
     let opening = record::Opening {
         format: record::FORMAT,
         cluster: options.cluster,
         node: NodeId(options.id),
     };
-    let mut opened = Wal::open(files.clone(), opening, Sizes::default());
-    if matches!(&opened, Err(error) if error.is_full()) && free_reserve(&files) {
-        opened = Wal::open(files, opening, Sizes::default());
+    let open = || Wal::open(files.clone(), opening, Sizes::default());
+    match open() {
+        Err(error) if error.is_full() && free_reserve(&files) => open(),
+        opened => opened,
     }
-    let (mut wal, mut recovered) = opened.map_err(|error| data(&path, &error))?;
+}
+
+/// Opens the log of `main`, or starts it in a new directory. Returns the identity of the node, too.
+fn open_log(
+    options: &NodeOptions,
+    found: Option<Identity>,
+    expected: Identity,
+    dir: &DataDir,
+) -> Result<(Identity, Log, Recovered), NodeError> {
+    let path = dir.log_path();
+    let files = DirFiles::new(&path).map_err(|error| data(&path, &error))?;
+    if retired::is_retired(&files).map_err(|error| data(&path, &error))? {
+        let identity = found.ok_or_else(|| data(&path, &NO_IDENTITY))?;
+        let (shared, recovered) = shared::open_main(options)?;
+        retired::clear(&files).map_err(|error| data(&path, &error))?;
+        return Ok((identity, Log::Shared(shared), recovered));
+    }
+    let (mut wal, mut recovered) = open_wal(options, files).map_err(|error| data(&path, &error))?;
     let state = &mut recovered.state;
     let identity = match found {
         Some(_) if *state == State::default() => {
@@ -310,7 +349,7 @@ fn open_log(
             expected
         }
     };
-    Ok((identity, wal, recovered))
+    Ok((identity, Log::Own(wal), recovered))
 }
 
 /// URLs by node id.

@@ -1,24 +1,31 @@
 //! Keeps the replicas of this node as the map wants them, and reports those that lead to all nodes.
 //!
-//! Each replica is an event loop like that of `main` (`boot`). They share one log (`disk`) and the
-//! connections of the node. After a start the map may be older than the log, so the log decides: a replica
-//! is never made twice, and one that the map does not know yet waits.
+//! Each replica is an event loop like that of `main` (`boot`). They share one log (`disk`), which
+//! `main` joins (`main_log`), and the connections of the node. After a start the map may be older than the
+//! log, so the log decides: a replica is never made twice, and one that the map does not know yet waits.
 
 mod boot;
 mod disk;
+mod main_log;
 
 use crate::error::NodeError;
-use crate::flusher::DiskReport;
+use crate::flusher::{DiskReport, LogDisk, LogQueue};
+use crate::identity::{RANGES, RANGES_PROOF};
 use crate::inbox::{Inbox, Urgent};
-use crate::limits::RANGE_REPORTS;
+use crate::limits::{RANGE_REPORTS, RESERVE_BYTES};
 use crate::logbook::Logbook;
 use crate::metrics::Metrics;
+use crate::node::disk::Log;
+use crate::node::disk::shared::{self, OpenShared};
 use crate::options::NodeOptions;
 use crate::peers::Peers;
+use crate::snapshots::folder::Folder;
 use crate::stage::{Stage, Stages, reached};
+use crate::wal::DirFiles;
 use crate::wal::shared::ReplicaLog;
-use disk::RangeDisk;
-use raftwerk_core::{Durable, Members, NodeId};
+use disk::SharedDisk;
+use main_log::MainLog;
+use raftwerk_core::{Durable, Members, NodeId, Write};
 use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -41,50 +48,80 @@ pub struct Host {
 pub struct Replicas {
     host: Arc<Host>,
     /// `None` until this node gets its first replica.
-    disk: Option<Arc<RangeDisk>>,
+    disk: Option<Arc<SharedDisk>>,
+    main_log: Arc<MainLog<DirFiles>>,
     event_loops: BTreeMap<u32, JoinHandle<()>>,
 }
 
 impl Host {
-    fn open_disk(&self) -> Result<Arc<RangeDisk>, String> {
-        RangeDisk::open(
-            &self.options,
-            Arc::clone(&self.metrics),
-            Arc::clone(&self.main),
-        )
-        .map(Arc::new)
+    fn open_disk(&self) -> Result<Arc<SharedDisk>, String> {
+        shared::open(&self.options).map(|(opened, _)| self.start_disk(opened))
+    }
+
+    fn start_disk(&self, opened: OpenShared) -> Arc<SharedDisk> {
+        let (metrics, main) = (Arc::clone(&self.metrics), Arc::clone(&self.main));
+        SharedDisk::start(opened, self.reserve(), metrics, main)
+    }
+
+    fn reserve(&self) -> u64 {
+        self.options.disk_reserve.unwrap_or(RESERVE_BYTES)
     }
 
     fn snapshots(&self, group: u32) -> PathBuf {
         self.options
             .data
-            .join(disk::FOLDER)
+            .join(RANGES)
             .join(format!("snapshots-{group}"))
     }
 
     fn error(&self, why: &str) -> NodeError {
         NodeError::Data(format!(
             "{}: {why}",
-            self.options.data.join(disk::FOLDER).display()
+            self.options.data.join(RANGES).display()
         ))
     }
 }
 
 impl Replicas {
-    /// Reads their log, if there is one.
-    pub fn open(host: Host) -> Result<Replicas, NodeError> {
-        let disk = host
-            .options
-            .data
-            .join(disk::PROOF)
-            .exists()
-            .then(|| host.open_disk());
-        let disk = disk.transpose().map_err(|why| host.error(&why))?;
+    /// Starts the log threads, given the log of `main`, its snapshots, and whether it is suspect.
+    pub fn open(
+        host: Host,
+        log: Log,
+        snapshots: Folder<DirFiles>,
+        suspect: bool,
+    ) -> Result<Replicas, NodeError> {
+        let peers = Arc::clone(&host.peers);
+        let complete = Arc::new(move |write: &Write| {
+            peers.note_entries(&write.append)?;
+            install(&snapshots, write)
+        });
+        let main_log = Arc::new(MainLog::new(Arc::clone(&host.main), complete));
+        let disk = match log {
+            Log::Shared(opened) => {
+                let disk = host.start_disk(opened);
+                main_log.use_shared(&disk, false);
+                Some(disk)
+            }
+            Log::Own(wal) => {
+                let exists = host.options.data.join(RANGES_PROOF).exists();
+                let disk = exists.then(|| host.open_disk()).transpose();
+                let disk = disk.map_err(|why| host.error(&why))?;
+                let reserve = host.reserve();
+                main_log.use_own(LogDisk { wal, reserve }, Arc::clone(&host.metrics), suspect);
+                disk
+            }
+        };
         Ok(Replicas {
             host: Arc::new(host),
             disk,
+            main_log,
             event_loops: BTreeMap::new(),
         })
+    }
+
+    /// Where `main` sends its writes.
+    pub fn main_log(&self) -> Box<dyn LogQueue> {
+        Box::new(Arc::clone(&self.main_log))
     }
 
     /// Runs until the node stops. If a replica cannot go on, neither does the node.
@@ -112,6 +149,7 @@ impl Replicas {
                     self.follow(range).await?;
                 }
             }
+            self.move_main().await?;
             self.report_space();
             tokio::select! {
                 _ = timeout(RANGE_REPORTS, changes.changed()) => {}
@@ -181,6 +219,20 @@ impl Replicas {
         Ok(())
     }
 
+    /// Moves `main` into the shared log, if there is one and `main` is ready.
+    async fn move_main(&self) -> Result<(), String> {
+        let Some(disk) = self.disk.as_ref().filter(|_| self.main_log.may_move()) else {
+            return Ok(());
+        };
+        // The first release would take the retired log for a damaged one.
+        self.blocking(|host| host.peers.note_ranges().map_err(|why| why.to_string()))
+            .await?;
+        let moved = self.main_log.move_to(disk).await;
+        moved.map_err(|why| format!("cannot move the log of main here: {why}"))?;
+        self.host.log.line("main now shares the log of the ranges");
+        Ok(())
+    }
+
     /// Returns when nothing of the replica runs, so that no snapshot can arrive in its folder any more.
     async fn stop(&mut self, group: u32) {
         if let Some(replica) = self.host.peers.group(group).set_replica(None) {
@@ -208,10 +260,21 @@ impl Replicas {
         work: impl FnOnce(&Host) -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
         let host = Arc::clone(&self.host);
-        spawn_blocking(move || work(&host))
-            .await
-            .map_err(|why| why.to_string())?
+        off_thread(move || work(&host)).await
     }
+}
+
+/// Does work that waits for the disk.
+async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
+    spawn_blocking(work).await.map_err(|why| why.to_string())?
+}
+
+/// Puts the snapshot in force that a write installs.
+fn install(snapshots: &Folder<DirFiles>, write: &Write) -> std::io::Result<()> {
+    let installed = write.install.as_ref();
+    installed.map_or(Ok(()), |meta| snapshots.install(meta.last))
 }
 
 /// The first voters all begin with the same entry. A later replica gets its log from a leader.

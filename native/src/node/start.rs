@@ -11,7 +11,7 @@ use crate::api;
 use crate::client::Client;
 use crate::clock;
 use crate::error::NodeError;
-use crate::flusher::{Flusher, LogDisk};
+use crate::flusher::LogQueue;
 use crate::identity::applied::Keeper;
 use crate::identity::{PeerDisks, new_id};
 use crate::inbox::{Inbox, Urgent};
@@ -31,7 +31,7 @@ use crate::peers::{self, Peers};
 use crate::snapshots::{Hears, Report, SnapshotDisk, Snapshots};
 use crate::stage::{Stage, Stages};
 use crate::wal::DirFiles;
-use raftwerk_core::{NodeId, Raft, Write};
+use raftwerk_core::{NodeId, Raft};
 use raftwerk_kv::Store;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::{Got, PeerHello};
@@ -118,22 +118,21 @@ impl Node {
         let me = NodeId(options.id);
         let is_member = membership.is_some_and(|now| now.members.contains(me));
         let joins = !options.join.is_empty() && !removed && !is_member && !raft.view().is_leaving();
-        let replicas = Replicas::open(Host {
+        let host = Host {
             options: options.clone(),
             boot,
             peers: Arc::clone(&peers),
             main: Arc::clone(&common.inbox),
             metrics: Arc::clone(&common.metrics),
             log: common.log.clone(),
-        })?;
+        };
+        let suspect = raft.view().suspect().is_some();
+        let replicas = Replicas::open(host, disk.log, disk.folder.clone(), suspect)?;
         let complete = disk.applied.is_some_and(|applied| raft.recall(applied));
         let reserve = options.disk_reserve.unwrap_or(RESERVE_BYTES);
         let storage = Storage {
             applied: Keeper::start(&applied_path, complete),
-            log: LogDisk {
-                wal: disk.wal,
-                reserve,
-            },
+            log: replicas.main_log(),
             store: disk.store,
             snapshots: SnapshotDisk {
                 folder: disk.folder,
@@ -236,7 +235,7 @@ struct Common {
 /// The data of a node on its disk, for the loop and its threads.
 struct Storage {
     applied: Keeper,
-    log: LogDisk<DirFiles>,
+    log: Box<dyn LogQueue>,
     store: Store,
     snapshots: SnapshotDisk<DirFiles>,
 }
@@ -277,7 +276,7 @@ impl Common {
         }))
     }
 
-    /// The parts that the event loop works with. Starts the log thread and the snapshot thread.
+    /// The parts that the event loop works with. Starts the snapshot thread.
     fn parts(
         &self,
         raft: Raft,
@@ -286,28 +285,18 @@ impl Common {
         leader: watch::Sender<Leadership>,
         status: Status,
     ) -> Parts {
-        let report_to = Arc::clone(&self.inbox);
-        let report = move |report| report_to.urgent(Urgent::Disk(report));
         let hears = SnapshotListener {
             inbox: Arc::clone(&self.inbox),
             peers: Arc::clone(peers),
         };
-        let folder = storage.snapshots.folder.clone();
         let snapshots = Snapshots::start(storage.snapshots, hears);
         peers.take_chunks(snapshots.chunks());
-        let to = Arc::clone(peers);
-        let complete = move |write: &Write| {
-            to.note_entries(&write.append)?;
-            let installed = write.install.as_ref();
-            installed.map_or(Ok(()), |meta| folder.install(meta.last))
-        };
-        let metrics = Arc::clone(&self.metrics);
         Parts {
             raft,
             store: storage.store,
             inbox: Arc::clone(&self.inbox),
             group: 0,
-            flusher: Box::new(Flusher::start(storage.log, metrics, complete, report)),
+            flusher: storage.log,
             snapshots,
             peers: Arc::clone(peers),
             publisher: Publisher::new(Arc::clone(&self.observer)),

@@ -198,6 +198,16 @@ impl Peers {
         Ok(())
     }
 
+    /// Keeps versions without ranges from opening the data directory. Entries have done that already,
+    /// unless the map came in a snapshot.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn note_ranges(&self) -> std::io::Result<()> {
+        const WITH_RANGES: u32 = 5;
+        self.disks.raise_layout(WITH_RANGES).map(drop)
+    }
+
     /// The last known level of each peer.
     fn levels(&self) -> Levels {
         let links = self.all().into_iter();

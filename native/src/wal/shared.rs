@@ -9,6 +9,13 @@ use raftwerk_core::{Entry, EntryBody, Index, LogId, Write, WriteSeq};
 use raftwerk_wire::record::{Change, CopyHead, SharedBody, SharedRecord};
 use std::collections::BTreeMap;
 
+/// No group has this number here. Its empty log tells a new shared log from one that lost files.
+pub const WITNESS: u32 = 0;
+
+/// The number of `main` here. It cannot be the witness: it is copied at each of its trims, so it would
+/// seldom be in the oldest file.
+pub const MAIN: u32 = u32::MAX;
+
 /// The log of the last replica that a group had on this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaLog {
@@ -115,6 +122,12 @@ impl SharedLog {
     #[must_use]
     pub fn get(&self, group: u32) -> Option<&ReplicaLog> {
         self.groups.get(&group).map(|placed| &placed.log)
+    }
+
+    /// The logs of all ranges, by group.
+    pub fn ranges(&self) -> impl Iterator<Item = (u32, &ReplicaLog)> {
+        let ranges = self.groups.range(WITNESS + 1..MAIN);
+        ranges.map(|(group, placed)| (*group, &placed.log))
     }
 
     /// Replaces the log of a group: after a crash there is all of the old one, or all of the new one.

@@ -1,4 +1,4 @@
-//! The content of the log that all replicas of ranges on a node share. Each of these is one entry of an
+//! The content of the log that all groups of a node with ranges share. Each of these is one entry of an
 //! ordinary log, so records, checksums and files are the same.
 
 use super::Change;

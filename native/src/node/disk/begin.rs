@@ -1,5 +1,6 @@
 //! What a new data directory starts with: an identity, and the first write of the log.
 
+use super::words::NO_IDENTITY;
 use crate::error::NodeError;
 use crate::identity::{FORMAT, Identity, new_id};
 use crate::options::NodeOptions;
@@ -79,9 +80,7 @@ pub fn begin(
         begun.map_err(|error| error.to_string())?;
         *state = first;
     } else if *state != first {
-        let why = "there is a log, but identity.json is missing. Restore that file; or remove the \
-                   node from the cluster, and start a new one with an id that was never used";
-        return Err(why.to_string());
+        return Err(NO_IDENTITY.to_string());
     }
     Ok(())
 }

@@ -12,6 +12,11 @@ use std::path::Path;
 const NO_OTHER_VOTER: &str = "The node refuses to start: it knows no other voter that could \
                               restore the data";
 
+/// A refusal to start: nothing says whose log this is.
+pub const NO_IDENTITY: &str = "there is a log, but identity.json is missing. Restore that file; or \
+                               remove the node from the cluster, and start a new one with an id \
+                               that was never used";
+
 /// A verdict for the core, and in words.
 pub fn describe(verdict: &Verdict) -> (Condition, String) {
     match verdict {

@@ -1,13 +1,13 @@
 //! Starts the event loop of one replica from its snapshot and its part of the shared log.
 
-use super::Host;
-use super::disk::{REPLACE, RangeDisk, ReplicaQueue};
+use super::disk::{GroupQueue, SharedDisk};
+use super::{Host, install};
 use crate::clock;
 use crate::identity::applied::Keeper;
 use crate::identity::new_id;
 use crate::inbox::{Inbox, Urgent};
-use crate::limits::RESERVE_BYTES;
 use crate::metrics::Metrics;
+use crate::node::disk::shared::REPLACE;
 use crate::node::event_loop::Parts;
 use crate::node::publisher::Publisher;
 use crate::node::start::{SnapshotListener, bug, start_loop};
@@ -29,7 +29,7 @@ impl Host {
     pub(super) fn start(
         &self,
         range: &KeyRange,
-        disk: Arc<RangeDisk>,
+        disk: Arc<SharedDisk>,
     ) -> Result<JoinHandle<()>, String> {
         let (group, found) = (range.group, disk.read(range.group));
         let (id, path) = (found.replica, self.snapshots(group));
@@ -46,14 +46,15 @@ impl Host {
 
         let (inbox, metrics) = (Arc::new(Inbox::default()), Arc::new(Metrics::default()));
         let observer = Arc::new(Observer::new(id, self.boot, Arc::clone(&metrics)).without_past());
-        let queue = ReplicaQueue {
+        let snapshots = folder.clone();
+        let queue = GroupQueue {
             disk,
             group,
-            snapshots: folder.clone(),
             inbox: Arc::clone(&inbox),
-            applied,
+            complete: Arc::new(move |write| install(&snapshots, write)),
+            applied: Box::new(applied),
         };
-        let reserve = self.options.disk_reserve.unwrap_or(RESERVE_BYTES);
+        let reserve = self.reserve();
         let listener = SnapshotListener {
             inbox: Arc::clone(&inbox),
             peers: Arc::clone(&self.peers),

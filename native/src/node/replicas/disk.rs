@@ -1,107 +1,70 @@
-//! The folder `ranges` of a data directory: one log for all replicas, and the snapshots of each.
-//!
-//! The log of `main` stays apart, so that a cluster keeps its files and its repairs when it gets ranges.
-//! A damaged record of the shared log may have held the vote of any replica, so there is no repair: the
-//! node does not start, and its replicas are made anew elsewhere.
+//! The thread of the shared log: one write and one sync for whatever the groups of a node have queued.
 
 use crate::error::NodeError;
 use crate::flusher::{DiskReport, Flusher, LogDisk, LogQueue};
-use crate::identity;
 use crate::inbox::{Inbox, Urgent};
-use crate::limits::{RESERVE_BYTES, SEGMENT_BYTES};
 use crate::metrics::Metrics;
-use crate::options::NodeOptions;
-use crate::snapshots::folder::Folder;
+use crate::node::disk::shared::OpenShared;
+use crate::wal::Files;
 use crate::wal::shared::{ReplicaLog, SharedLog};
-use crate::wal::{DirFiles, Sizes, Verdict, Wal, free_reserve};
-use raftwerk_core::{LogId, NodeId, Write, WriteSeq};
-use raftwerk_wire::record::{FORMAT, Opening};
+use raftwerk_core::{LogId, Write, WriteSeq};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 
-/// The folder.
-pub const FOLDER: &str = "ranges";
-/// This file beside it proves that there was a log.
-pub const PROOF: &str = "ranges.json";
-/// What to do about data that is lost.
-pub const REPLACE: &str =
-    "Replace this node by a new one with an empty --data: the other replicas have the data";
+/// Does whatever else a write of a group needs, before the write is reported as on disk.
+pub type Complete = Arc<dyn Fn(&Write) -> io::Result<()> + Send + Sync>;
 
 /// A write that is not on disk yet.
 struct Pending {
-    /// The snapshot that it puts in force.
-    install: Option<(Folder<DirFiles>, LogId)>,
+    /// The write as its group made it.
+    of_group: Option<(Complete, Write)>,
     synced: Box<dyn FnOnce() + Send>,
 }
 
 /// What the log thread shares with the event loops.
-#[derive(Default)]
 struct Progress {
     pending: Mutex<BTreeMap<WriteSeq, Pending>>,
-    low: AtomicBool,
+    space: Mutex<Space>,
+    main: Arc<Inbox>,
+}
+
+#[derive(Default)]
+struct Space {
+    low: bool,
+    /// While `main` has its own log, that reports to it.
+    holds_main: bool,
 }
 
 /// The shared log with its thread.
-pub struct RangeDisk {
+pub struct SharedDisk {
     log: Mutex<SharedLog>,
     progress: Arc<Progress>,
-    flusher: Flusher,
+    flusher: Box<dyn LogQueue + Sync>,
 }
 
-impl RangeDisk {
-    /// Opens the log, or begins it. A later failure of the disk is reported to `main`.
-    pub fn open(
-        options: &NodeOptions,
+impl SharedDisk {
+    /// Starts the thread. A failure of the disk is reported to `main`.
+    pub fn start<F: Files>(
+        OpenShared { wal, log }: OpenShared<F>,
+        reserve: u64,
         metrics: Arc<Metrics>,
         main: Arc<Inbox>,
-    ) -> Result<RangeDisk, String> {
-        let text = |error: std::io::Error| error.to_string();
-        let folder = options.data.join(FOLDER);
-        DirFiles::new(&folder).map_err(text)?;
-        let files = DirFiles::new(&folder.join("log")).map_err(text)?;
-        let opening = Opening {
-            format: FORMAT,
-            cluster: options.cluster,
-            node: NodeId(options.id),
-        };
-        let open = || Wal::open(files.clone(), opening, Sizes::default());
-        let opened = match open() {
-            Err(error) if error.is_full() && free_reserve(&files) => open(),
-            opened => opened,
-        };
-        let (mut wal, found) = opened.map_err(|error| error.to_string())?;
-        if matches!(found.verdict, Verdict::Suspect(_)) {
-            return Err(format!(
-                "the log is damaged, and may have lost votes. {REPLACE}"
-            ));
-        }
-        let log = SharedLog::replay(found.state, 4 * SEGMENT_BYTES);
-        let mut log =
-            log.ok_or("the log was written by a newer version of raftwerk: start that one")?;
-        // Group 0 has no log here. An empty one for it tells a new shared log from one that lost files.
-        if !options.data.join(PROOF).exists() {
-            wal.append(&[log.replace(0, ReplicaLog::default())])
-                .map_err(|error| error.to_string())?;
-            identity::replace(&options.data, PROOF, &true).map_err(text)?;
-        } else if log.get(0).is_none() {
-            return Err(format!("files of the log were deleted. {REPLACE}"));
-        }
-        let disk = LogDisk {
-            wal,
-            reserve: options.disk_reserve.unwrap_or(RESERVE_BYTES),
-        };
-        let progress = Arc::new(Progress::default());
+    ) -> Arc<SharedDisk> {
+        let progress = Arc::new(Progress {
+            pending: Mutex::default(),
+            space: Mutex::default(),
+            main,
+        });
         let (completing, reporting) = (Arc::clone(&progress), Arc::clone(&progress));
         let complete = move |write: &Write| completing.complete(write.seq);
-        let flusher = Flusher::start(disk, metrics, complete, move |report| {
-            reporting.report(report, &main)
-        });
-        Ok(RangeDisk {
+        let report = move |report| reporting.report(report);
+        let flusher = Flusher::start(LogDisk { wal, reserve }, metrics, complete, report);
+        Arc::new(SharedDisk {
             log: Mutex::new(log),
             progress,
-            flusher,
+            flusher: Box::new(flusher),
         })
     }
 
@@ -123,7 +86,7 @@ impl RangeDisk {
         let synced = Box::new(|| report.send(()).unwrap_or_default());
         self.queue(
             Pending {
-                install: None,
+                of_group: None,
                 synced,
             },
             |log| log.replace(group, new),
@@ -133,7 +96,17 @@ impl RangeDisk {
 
     /// Whether the disk is full.
     pub fn is_low(&self) -> bool {
-        self.progress.low.load(Relaxed)
+        lock(&self.progress.space).low
+    }
+
+    /// From now on, reports to `main` whether the disk is full. `believed`: what it was last reported.
+    pub fn report_space_to_main(&self, believed: bool) {
+        let mut space = lock(&self.progress.space);
+        space.holds_main = true;
+        if space.low != believed {
+            let report = DiskReport::Low(space.low);
+            self.progress.main.urgent(Urgent::Disk(report));
+        }
     }
 
     fn queue(&self, pending: Pending, change: impl FnOnce(&mut SharedLog) -> Write) {
@@ -146,14 +119,14 @@ impl RangeDisk {
 }
 
 impl Progress {
-    fn complete(&self, seq: WriteSeq) -> std::io::Result<()> {
-        let install = lock(&self.pending)
+    fn complete(&self, seq: WriteSeq) -> io::Result<()> {
+        let of_group = lock(&self.pending)
             .get(&seq)
-            .and_then(|pending| pending.install.clone());
-        install.map_or(Ok(()), |(folder, last)| folder.install(last))
+            .and_then(|pending| pending.of_group.clone());
+        of_group.map_or(Ok(()), |(complete, write)| complete(&write))
     }
 
-    fn report(&self, report: DiskReport, main: &Inbox) {
+    fn report(&self, report: DiskReport) {
         match report {
             DiskReport::Synced(last) => {
                 let done: Vec<_> = lock(&self.pending)
@@ -161,33 +134,36 @@ impl Progress {
                     .collect();
                 done.into_iter().for_each(|(_, pending)| (pending.synced)());
             }
-            DiskReport::Low(low) => self.low.store(low, Relaxed),
+            DiskReport::Low(low) => {
+                let mut space = lock(&self.space);
+                space.low = low;
+                if space.holds_main {
+                    self.main.urgent(Urgent::Disk(report));
+                }
+            }
             DiskReport::Failed { why, .. } => {
-                main.urgent(Urgent::Fail(NodeError::disk(&why)));
+                self.main.urgent(Urgent::Fail(NodeError::disk(&why)));
                 lock(&self.pending).clear();
             }
         }
     }
 }
 
-/// The way of one replica to the shared log.
-pub struct ReplicaQueue<A> {
-    pub disk: Arc<RangeDisk>,
+/// The way of one group to the shared log.
+pub struct GroupQueue {
+    pub disk: Arc<SharedDisk>,
     pub group: u32,
-    pub snapshots: Folder<DirFiles>,
     pub inbox: Arc<Inbox>,
+    pub complete: Complete,
     /// Returns the last entry that it has applied.
-    pub applied: A,
+    pub applied: Box<dyn Fn() -> Option<LogId> + Send>,
 }
 
-impl<A: Fn() -> Option<LogId> + Send> LogQueue for ReplicaQueue<A> {
+impl LogQueue for GroupQueue {
     fn write(&self, write: Write) {
         let (inbox, seq) = (Arc::clone(&self.inbox), write.seq);
         let pending = Pending {
-            install: write
-                .install
-                .as_ref()
-                .map(|meta| (self.snapshots.clone(), meta.last)),
+            of_group: Some((Arc::clone(&self.complete), write.clone())),
             synced: Box::new(move || inbox.urgent(Urgent::Disk(DiskReport::Synced(seq)))),
         };
         self.disk.queue(pending, |log| {
@@ -196,6 +172,6 @@ impl<A: Fn() -> Option<LogId> + Send> LogQueue for ReplicaQueue<A> {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
