@@ -163,23 +163,25 @@ impl Fleet {
         child.wait().unwrap();
     }
 
+    /// The process of a node that runs.
+    pub fn pid(&self, id: u64) -> u32 {
+        self.children[id as usize - 1].as_ref().unwrap().id()
+    }
+
     pub fn signal(&self, id: u64, signal: Signal) {
-        let child = self.children[id as usize - 1].as_ref().unwrap();
-        let pid = Pid::from_raw(i32::try_from(child.id()).unwrap()).unwrap();
+        let pid = Pid::from_raw(i32::try_from(self.pid(id)).unwrap()).unwrap();
         kill_process(pid, signal).unwrap();
     }
 
     /// How many files and sockets a node has open.
     pub fn open_files(&self, id: u64) -> usize {
-        let child = self.children[id as usize - 1].as_ref().unwrap();
-        let files = std::fs::read_dir(format!("/proc/{}/fd", child.id()));
+        let files = std::fs::read_dir(format!("/proc/{}/fd", self.pid(id)));
         files.unwrap().count()
     }
 
     /// Memory that a node uses, in bytes.
     pub fn memory(&self, id: u64) -> usize {
-        let child = self.children[id as usize - 1].as_ref().unwrap();
-        let text = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
+        let text = std::fs::read_to_string(format!("/proc/{}/status", self.pid(id))).unwrap();
         let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         let number = line.unwrap().split_whitespace().next();
         number.unwrap().parse::<usize>().unwrap() << 10

@@ -12,6 +12,7 @@ mod moving;
 #[path = "../processes/rig.rs"]
 mod rig;
 mod routing;
+mod sharing;
 
 use axum::http::Method;
 use raftwerk_wire::ranges::{Health, RangesView};

@@ -1,0 +1,247 @@
+//! All groups of a node share one log, one sync and the writes to each connection.
+
+use crate::load::Writers;
+use crate::rig::{BOUND, Fleet};
+use axum::http::Method;
+use raftwerk_core::rng::Rng;
+use raftwerk_native::inspect::inspect;
+use raftwerk_native::wal::segment_name;
+use raftwerk_wire::ranges::Health;
+use raftwerk_wire::record::HEADER_BYTES;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+fn files(folder: impl AsRef<Path>) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).unwrap();
+    entries.flatten().map(|entry| entry.path()).collect()
+}
+
+/// Changes a byte after the first place in a file that has this text.
+fn damage(file: &Path, text: &str, after: usize) {
+    let mut bytes = std::fs::read(file).unwrap();
+    let mut places = bytes.windows(text.len());
+    let at = places.position(|one| one == text.as_bytes()).unwrap();
+    bytes[at + after] ^= 1;
+    std::fs::write(file, bytes).unwrap();
+}
+
+impl Fleet {
+    /// Waits until `main` has moved into the shared log.
+    async fn moved(&self, node: u64) {
+        let (log, end) = (self.data(node).join("log"), Instant::now() + BOUND);
+        let is_old = |file: &PathBuf| {
+            !file.ends_with(segment_name(u64::MAX)) && !file.to_string_lossy().contains("damaged-")
+        };
+        while files(&log).iter().any(is_old) {
+            assert!(Instant::now() < end, "{:?}", files(&log));
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    fn log_threads(&self, node: u64) -> usize {
+        let threads = files(format!("/proc/{}/task", self.pid(node))).into_iter();
+        let names = threads.flat_map(|thread| std::fs::read_to_string(thread.join("comm")));
+        names.filter(|name| name == "raft log\n").count()
+    }
+
+    /// The appends that all nodes have sent, and the TCP segments with data that they have sent to
+    /// each other. Without Nagle's algorithm, a small write to a socket is one segment.
+    async fn appends_and_segments(&self) -> (u64, u64) {
+        let (mut appends, mut segments) = (0, 0);
+        let sum = |text: &[u8], before: &str| -> u64 {
+            let rests = str::from_utf8(text).unwrap().split(before).skip(1);
+            let numbers = rests.map(|rest| rest.split_whitespace().next().unwrap());
+            numbers.map(|number| number.parse::<u64>().unwrap()).sum()
+        };
+        for node in self.ids() {
+            let metrics = self.send(node, Method::GET, "/metrics", &[], "").await;
+            let name = format!("messages_sent_total{{node=\"{node}\",kind=\"Append\"}}");
+            appends += sum(&metrics.unwrap().body, &name);
+            let to = ["-tinH", "dst", &self.url(node)["http://".len()..]];
+            let sockets = Command::new("ss").args(to).output().unwrap();
+            segments += sum(&sockets.stdout, "data_segs_out:");
+        }
+        (appends, segments)
+    }
+}
+
+/// The first writer and the sessions stay in `main`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn nothing_acknowledged_is_lost_by_kills_while_main_moves_and_after_it() {
+    let flags = [
+        "--expect=3",
+        "--autopilot-stable-ms=500",
+        "--snapshot-entries=40",
+        "--snapshot-keep=2",
+    ];
+    let mut fleet = Fleet::start(3, &flags);
+    fleet.leader_of(&fleet.ids()).await;
+    fleet.run(1, "range add two w2..w3").unwrap();
+    fleet.run(1, "range add three w3..w4").unwrap();
+    let (writers, mut random) = (Writers::start(&fleet), Rng::new(1));
+    writers.go_on(200).await;
+    // These move under the writes, or are killed while they do.
+    let _ = (fleet.join(1), fleet.join(1));
+    fleet
+        .until(1, |view| {
+            view.map.held_by(4).count() + view.map.held_by(5).count() > 0
+        })
+        .await;
+    for round in 0..8 {
+        let mut victims = fleet.ids();
+        victims.retain(|_| round % 4 == 0 || random.below(3) == 0);
+        victims.iter().for_each(|node| fleet.kill(*node));
+        victims.iter().for_each(|node| fleet.restart(*node));
+        writers.go_on(100).await;
+    }
+    let view = fleet.settled(1, 5).await;
+    writers.finish(&fleet).await;
+    for node in fleet.ids() {
+        if view.map.held_by(node).count() > 0 {
+            fleet.moved(node).await;
+        }
+        assert_eq!(fleet.log_threads(node), 1);
+    }
+}
+
+#[tokio::test]
+async fn a_directory_whose_main_has_moved_is_inspected_and_never_started_from_a_part() {
+    let mut fleet = Fleet::start(1, &["--snapshot-entries=5"]);
+    let data = fleet.data(1);
+    fleet.run(1, "put a before").unwrap();
+    assert!(inspect(&data, None).unwrap().shared.is_none() && !data.join("ranges").exists());
+    fleet.run(1, "range add low b..f").unwrap();
+    fleet.moved(1).await;
+    for key in ["b", "x", "y", "z", "x", "y", "z"] {
+        fleet.run(1, &format!("put {key} after")).unwrap();
+    }
+    while fleet.metric(1, "snapshot_index").await == Some(0) {
+        fleet.run(1, "put x after").unwrap();
+    }
+    let last = fleet.status(1).await.unwrap().commit;
+    fleet.kill(1);
+    let found = inspect(&data, None).unwrap();
+    assert!(
+        found.damage.is_empty() && found.log.last >= last,
+        "{found:?}"
+    );
+    assert!(found.identity.unwrap().format > 1, "the release refuses it");
+    let shared = found.shared.unwrap();
+    assert!(shared.holds_main && shared.replicas.len() == 1 && shared.replicas[0].last == 3);
+    let mut recover = Command::new(fleet.program(1));
+    let refusal = recover.args(["recover", "--yes"]).arg(&data).output();
+    assert!(String::from_utf8_lossy(&refusal.unwrap().stderr).contains("with ranges"));
+
+    for (part, refusal) in [
+        ("ranges", "files of the log were deleted"),
+        ("log", "its files were deleted"),
+        ("identity.json", "identity.json is missing"),
+    ] {
+        std::fs::rename(data.join(part), fleet.data(2)).unwrap();
+        assert!(!inspect(&data, None).unwrap().damage.is_empty(), "{part}");
+        fleet.restart(1);
+        let words = fleet.last_words(1).await;
+        assert!(words.contains(refusal), "{words}");
+        let _ = std::fs::remove_dir_all(data.join(part));
+        std::fs::rename(fleet.data(2), data.join(part)).unwrap();
+    }
+    fleet.restart(1);
+    for (key, value) in [("a", "before"), ("b", "after"), ("z", "after")] {
+        assert_eq!(fleet.run(1, &format!("get {key}")).unwrap(), value);
+    }
+    fleet.kill(1);
+    let log = data.join("ranges/log").join(&shared.files[0].0);
+    damage(&log, "RWL1", HEADER_BYTES);
+    let found = inspect(&data, None).unwrap();
+    assert!(
+        found.damage[0].place.starts_with("ranges/log/"),
+        "{found:?}"
+    );
+    fleet.restart(1);
+    assert!(fleet.last_words(1).await.contains("the log is damaged"));
+}
+
+#[tokio::test]
+async fn a_node_whose_main_has_moved_does_not_start_without_its_snapshot() {
+    let flags = [
+        "--ranges=low=b..f",
+        "--snapshot-entries=5",
+        "--snapshot-keep=1",
+    ];
+    let mut fleet = Fleet::start(2, &flags);
+    fleet.leader_of(&fleet.ids()).await;
+    fleet.moved(2).await;
+    while !inspect(&fleet.data(2), None).is_ok_and(|found| found.log.first > 1) {
+        fleet.run(1, "put x y").unwrap();
+    }
+    fleet.kill(2);
+    std::fs::remove_dir_all(fleet.data(2).join("snapshots")).unwrap();
+    fleet.restart(2);
+    assert!(fleet.last_words(2).await.contains("Replace this node"));
+}
+
+/// A node has both logs after a crash during the move, and after a version without the move.
+#[tokio::test]
+async fn a_suspect_main_is_repaired_in_its_own_log_and_moves_then() {
+    let mut fleet = Fleet::start(3, &["--autopilot-stable-ms=500"]);
+    fleet.run(1, "put a early").unwrap();
+    fleet.run(1, "put x later").unwrap();
+    assert_eq!(fleet.run(3, "get x --read follower").unwrap(), "later");
+    fleet.kill(3);
+    let (log, kept) = (fleet.data(3).join("log"), fleet.data(4));
+    assert!(
+        Command::new("cp")
+            .arg("-r")
+            .args([&log, &kept])
+            .status()
+            .unwrap()
+            .success()
+    );
+    fleet.restart(3);
+    fleet
+        .until(1, |view| view.health(3) == Health::Steady)
+        .await;
+    fleet.run(1, "range add low b..f").unwrap();
+    fleet.moved(3).await;
+    fleet.ids().into_iter().for_each(|node| fleet.kill(node));
+    std::fs::remove_dir_all(&log).unwrap();
+    std::fs::rename(kept, &log).unwrap();
+    damage(&log.join(segment_name(1)), "early", 0);
+
+    fleet.restart(3);
+    assert!(fleet.condition_of(3).await.starts_with("suspect"));
+    // Without a leader it stays suspect, however long this takes.
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    assert_eq!(fleet.log_threads(3), 2);
+    fleet.restart(1);
+    fleet.restart(2);
+    fleet.moved(3).await;
+    fleet.kill(3);
+    fleet.restart(3);
+    assert_eq!(fleet.run(3, "get a --read follower").unwrap(), "early");
+    assert_eq!(fleet.log_threads(3), 1);
+}
+
+#[tokio::test]
+async fn the_heartbeats_of_idle_groups_share_the_writes_to_a_socket() {
+    const GROUPS: u64 = 48;
+    let ranges = (10..10 + GROUPS).map(|n| format!("r{n}={n}..{}", n + 1));
+    let ranges = format!("--ranges={}", ranges.collect::<Vec<_>>().join(","));
+    let fleet = Fleet::start(2, &[&ranges, "--autopilot-stable-ms=500"]);
+    fleet
+        .until(1, |view| view.reports.len() as u64 == GROUPS)
+        .await;
+    fleet.settled(1, 2).await;
+    let before = fleet.appends_and_segments().await;
+    let (appends, segments) = loop {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        let now = fleet.appends_and_segments().await;
+        if now.0 - before.0 >= 30 * GROUPS {
+            break (now.0 - before.0, now.1 - before.1);
+        }
+    };
+    println!("{appends} heartbeats and their answers in {segments} writes");
+    // On their own, each heartbeat and each answer would be one.
+    assert!(segments > 0 && segments < appends / 2);
+}
