@@ -2,7 +2,8 @@
 //!
 //! The log of a group is its last whole copy and the changes since. The shared log can be trimmed up to
 //! the oldest such copy. So a group is copied when it trims its own log, which is short then, and when it
-//! keeps the shared log at more than twice the size of its content.
+//! keeps the shared log at more than twice the size of its content. A copy that does not fit on the disk
+//! is put off, since a write that fails would end the node.
 
 use super::{State, needs_record, take_chunk};
 use raftwerk_core::{Entry, EntryBody, Index, LogId, Write, WriteSeq};
@@ -35,7 +36,7 @@ struct Placed {
     /// The end of the shared log before its copy, and the bytes up to there.
     after: Index,
     offset: u64,
-    /// The bytes of its copy and its changes.
+    /// About the bytes that a new copy would have.
     bytes: u64,
 }
 
@@ -47,6 +48,8 @@ pub struct SharedLog {
     bytes: u64,
     /// So many useless bytes are not worth a copy.
     slack: u64,
+    /// Returns the bytes that a copy may have, if there is a limit.
+    room: Option<Box<dyn Fn() -> Option<u64> + Send>>,
     /// The parts of the next write.
     cut_from: Option<Index>,
     append: Vec<Entry>,
@@ -118,6 +121,11 @@ impl SharedLog {
         Some(this)
     }
 
+    /// From now on, asks how many bytes a copy may have.
+    pub fn limit_copies(&mut self, room: impl Fn() -> Option<u64> + Send + 'static) {
+        self.room = Some(Box::new(room));
+    }
+
     /// The log of a group.
     #[must_use]
     pub fn get(&self, group: u32) -> Option<&ReplicaLog> {
@@ -160,12 +168,12 @@ impl SharedLog {
             next = entries.peek().map(|_| Change::default());
         }
         if let Some(covered) = write.trim_to {
-            let mut log = self.take(group);
-            log.state.forget_to(covered);
-            self.copy(group, log);
+            let placed = self.groups.get_mut(&group).expect("it has a log");
+            placed.log.state.forget_to(covered);
+            placed.bytes = placed.log.state.entries.iter().map(Entry::size).sum();
+            self.copy_if_it_fits(group);
         } else if let Some(oldest) = self.in_the_way() {
-            let log = self.take(oldest);
-            self.copy(oldest, log);
+            self.copy_if_it_fits(oldest);
         }
         self.finish()
     }
@@ -177,8 +185,12 @@ impl SharedLog {
         (self.bytes - oldest.offset > 2 * content + self.slack).then_some(*group)
     }
 
-    fn take(&mut self, group: u32) -> ReplicaLog {
-        self.groups.remove(&group).expect("it has a log").log
+    fn copy_if_it_fits(&mut self, group: u32) {
+        let room = self.room.as_ref().and_then(|room| room());
+        if room.is_none_or(|room| self.groups[&group].bytes <= room) {
+            let placed = self.groups.remove(&group).expect("it has a log");
+            self.copy(group, placed.log);
+        }
     }
 
     fn copy(&mut self, group: u32, log: ReplicaLog) {

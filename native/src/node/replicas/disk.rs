@@ -7,9 +7,10 @@ use crate::metrics::Metrics;
 use crate::node::disk::shared::OpenShared;
 use crate::wal::Files;
 use crate::wal::shared::{ReplicaLog, SharedLog};
-use raftwerk_core::{LogId, Write, WriteSeq};
+use raftwerk_core::{Entry, LogId, Write, WriteSeq};
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 
@@ -25,7 +26,9 @@ struct Pending {
 
 /// What the log thread shares with the event loops.
 struct Progress {
-    pending: Mutex<BTreeMap<WriteSeq, Pending>>,
+    pending: Mutex<BTreeMap<WriteSeq, (Pending, u64)>>,
+    /// The bytes of those writes.
+    unwritten: AtomicU64,
     space: Mutex<Space>,
     main: Arc<Inbox>,
 }
@@ -46,16 +49,23 @@ pub struct SharedDisk {
 
 impl SharedDisk {
     /// Starts the thread. A failure of the disk is reported to `main`.
-    pub fn start<F: Files>(
-        OpenShared { wal, log }: OpenShared<F>,
+    pub fn start<F: Files + Clone>(
+        OpenShared { wal, mut log }: OpenShared<F>,
         reserve: u64,
         metrics: Arc<Metrics>,
         main: Arc<Inbox>,
     ) -> Arc<SharedDisk> {
         let progress = Arc::new(Progress {
             pending: Mutex::default(),
+            unwritten: AtomicU64::new(0),
             space: Mutex::default(),
             main,
+        });
+        let (files, queued) = (wal.files().clone(), Arc::clone(&progress));
+        // Half of the space stays for the entries that follow.
+        log.limit_copies(move || {
+            let unwritten = queued.unwritten.load(SeqCst);
+            Some(files.room()?.saturating_sub(unwritten) / 2)
         });
         let (completing, reporting) = (Arc::clone(&progress), Arc::clone(&progress));
         let complete = move |write: &Write| completing.complete(write.seq);
@@ -113,7 +123,9 @@ impl SharedDisk {
         // Locked to the end, so that writes reach the thread in their order.
         let mut log = lock(&self.log);
         let write = change(&mut log);
-        lock(&self.progress.pending).insert(write.seq, pending);
+        let bytes = write.append.iter().map(Entry::size).sum();
+        self.progress.unwritten.fetch_add(bytes, SeqCst);
+        lock(&self.progress.pending).insert(write.seq, (pending, bytes));
         self.flusher.write(write);
     }
 }
@@ -122,7 +134,7 @@ impl Progress {
     fn complete(&self, seq: WriteSeq) -> io::Result<()> {
         let of_group = lock(&self.pending)
             .get(&seq)
-            .and_then(|pending| pending.of_group.clone());
+            .and_then(|(pending, _)| pending.of_group.clone());
         of_group.map_or(Ok(()), |(complete, write)| complete(&write))
     }
 
@@ -132,7 +144,10 @@ impl Progress {
                 let done: Vec<_> = lock(&self.pending)
                     .extract_if(..=last, |_, _| true)
                     .collect();
-                done.into_iter().for_each(|(_, pending)| (pending.synced)());
+                for (_, (pending, bytes)) in done {
+                    self.unwritten.fetch_sub(bytes, SeqCst);
+                    (pending.synced)();
+                }
             }
             DiskReport::Low(low) => {
                 let mut space = lock(&self.space);

@@ -135,3 +135,30 @@ fn a_destroyed_replica_is_remembered_and_does_not_keep_the_log_from_being_trimme
     }
     assert_eq!(SharedLog::replay(disk, 0).unwrap().get(1), Some(&gone));
 }
+
+#[test]
+fn d7_a_copy_waits_until_it_fits_on_the_disk() {
+    let ((mut shared, mut disk), mut model) = (begun(1), Durable::default());
+    let mut write = |shared: &mut SharedLog, trim_to| {
+        let write = Write {
+            trim_to,
+            ..next_write(&model, 1_000)
+        };
+        model.perform(&write);
+        let written = shared.write(0, &write, None);
+        perform(&mut disk, &written);
+        let found = SharedLog::replay(disk.clone(), 0).unwrap();
+        let state = &found.get(0).unwrap().state;
+        assert!(state.entries.ends_with(&model.entries));
+        assert_eq!(state.hard_state, model.hard_state);
+        (written.append.len(), state.base)
+    };
+    shared.limit_copies(|| Some(3_000));
+    for _ in 0..20 {
+        write(&mut shared, None);
+    }
+    assert_eq!(write(&mut shared, Some(Index(16))), (1, Index(0)));
+    assert_eq!(write(&mut shared, None), (1, Index(0)));
+    shared.limit_copies(|| Some(30_000));
+    assert_eq!(write(&mut shared, None), (3, Index(16)));
+}
