@@ -4,10 +4,11 @@
 //! The mark is a log file of a format that no version reads, so [`Wal::open`] of every version refuses
 //! the directory, instead of starting from an outdated term, vote and entries.
 
+use super::files::NO_FILE_PAUSE;
 use super::inspect::{Ending, inspect_log};
 use super::{
     Files, LogFile, NOTE, RESERVE, State, WATERMARK, Wal, WalError, io_error, segment_name,
-    segment_number, sync_dir, sync_error,
+    segment_number, sync_dir, sync_error, with_a_file,
 };
 use raftwerk_wire::record::{self, Kind, Opening};
 use std::io;
@@ -43,7 +44,7 @@ pub fn clear<F: Files>(files: &F) -> Result<(), WalError> {
     // The process may have died after the rename, and before that was on disk.
     sync_dir(files)?;
     let read = io_error("reading the log directory");
-    for name in files.names().map_err(read)? {
+    for name in with_a_file(|| files.names()).map_err(read)? {
         let is_segment = segment_number(&name).is_some_and(|first| first != MARK);
         if is_segment || [WATERMARK, NOTE, RESERVE].contains(&name.as_str()) {
             let what = io_error(format!("removing {name}"));
@@ -64,7 +65,12 @@ impl<F: Files> Wal<F> {
     /// # Errors
     /// The files cannot be read, or are not what was written.
     pub fn read_back(&self) -> Result<State, String> {
-        let found = inspect_log(&self.files).map_err(|error| error.to_string())?;
+        let found = loop {
+            match inspect_log(&self.files) {
+                Err(error) if error.lacks_files() => std::thread::sleep(NO_FILE_PAUSE),
+                found => break found.map_err(|error| error.to_string())?,
+            }
+        };
         let state = found.state;
         let is_whole = (state.hard_state, state.end()) == (self.hard_state, self.end);
         if found.end == Ending::Clean && is_whole {
@@ -88,11 +94,11 @@ impl<F: Files> Wal<F> {
         record::push(&mut bytes, Kind::Open, MARK, 0, &opening);
         let what = || io_error(format!("writing {DRAFT}"));
         let mut draft = self.with_reserve(|Wal { files, .. }| {
-            let names = files.names().map_err(what())?;
+            let names = with_a_file(|| files.names()).map_err(what())?;
             if names.iter().any(|name| name == DRAFT) {
                 files.remove(DRAFT).map_err(what())?;
             }
-            let mut draft = files.create(DRAFT).map_err(what())?;
+            let mut draft = with_a_file(|| files.create(DRAFT)).map_err(what())?;
             draft.write_at(0, &bytes).map_err(what())?;
             Ok(draft)
         })?;
