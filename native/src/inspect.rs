@@ -315,7 +315,7 @@ impl Inspected {
     /// Verifies each snapshot. Returns the newest that a node could start from.
     fn snapshots(&mut self, path: &Path, log: &LogContent) -> Result<Option<SnapshotMeta>, String> {
         let failed = |error: io::Error| format!("{}: {error}", path.join("snapshots").display());
-        for part in ["log", "snapshots"] {
+        for part in ["log", "snapshots", "ranges/log"] {
             let names = ReadOnly(path.join(part)).names().map_err(failed)?;
             let kept = names.iter().filter(|name| name.starts_with("damaged-"));
             self.kept.extend(kept.map(|name| format!("{part}/{name}")));

@@ -6,7 +6,7 @@
 //! report of what is lost (D3). The node refuses to start if no other node could restore what it
 //! lost. A lost snapshot or a damaged command is found before anything is changed on disk. If the
 //! log itself has rotted, it was cut by then, and copies of the damaged files are kept. After `main`
-//! has moved into the shared log (`shared`), nothing is cut: the node refuses to start instead.
+//! has moved into the shared log (`shared`), any such damage keeps the node from starting.
 
 mod begin;
 pub mod shared;

@@ -178,7 +178,7 @@ async fn a_node_whose_main_has_moved_does_not_start_without_its_snapshot() {
     fleet.kill(2);
     std::fs::remove_dir_all(fleet.data(2).join("snapshots")).unwrap();
     fleet.restart(2);
-    assert!(fleet.last_words(2).await.contains("Replace this node"));
+    assert!(fleet.last_words(2).await.contains("replace this node"));
 }
 
 /// A node has both logs after a crash during the move, and after a version without the move.

@@ -12,8 +12,8 @@ use crate::wal::shared::{MAIN, ReplicaLog, SharedLog, WITNESS};
 use crate::wal::{DirFiles, Files, Recovered, Verdict, Wal};
 
 /// What to do about data that is lost.
-pub const REPLACE: &str =
-    "Replace this node by a new one with an empty --data: the other replicas have the data";
+pub const REPLACE: &str = "If other nodes have the data, replace this node by a new one with an empty \
+                           --data. If not, keep this directory, and restore a copy or a backup";
 
 /// The shared log, before it has a thread.
 pub struct OpenShared<F: Files = DirFiles> {

@@ -14,7 +14,8 @@ fn damage_error(entry: LogId) -> String {
     format!(
         "entry {entry} is not what was proposed: it was damaged in the memory of this machine. The \
          node has stopped before applying it. Test the memory, then start the node again: it \
-         replaces the damaged entry with the copy of another node. If all nodes report this entry, \
+         replaces the damaged entry with the copy of another node. A node with ranges may refuse to \
+         start, and has to be replaced then. If all nodes report this entry, \
          all of them received it damaged: restore the cluster from a backup"
     )
 }
