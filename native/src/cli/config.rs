@@ -129,6 +129,8 @@ impl Settings {
     /// `config`: each value with its source.
     pub fn show(&self) -> Output {
         let (mut all, mut lines) = (Map::new(), Vec::new());
+        let lengths = self.0.iter().map(|one| name(&one.flag).len());
+        let width = lengths.max().unwrap_or_default();
         for Setting {
             flag,
             value,
@@ -147,7 +149,7 @@ impl Settings {
             );
             all.insert(name.into(), json!({"value": value, "source": source}));
             lines.push(format!(
-                "{name:21}{source:13}{}",
+                "{name:width$}  {source:13}{}",
                 value.as_deref().unwrap_or("-")
             ));
         }
