@@ -1,7 +1,7 @@
 //! A cluster without a supervisor: the page of any node shows all of them, and breaks them.
 
 use anyhow::{Context, Result};
-use raftwerk_tests::{Browser, Viewport, artifact, cluster};
+use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, cluster, free_port};
 
 /// A link to the playground opens it even on a page that a node serves.
 #[tokio::test]
@@ -16,6 +16,21 @@ async fn a_link_to_the_playground_opens_it_at_a_node() -> Result<()> {
             .await?;
     }
     browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn the_page_of_a_node_that_is_open_to_other_machines_says_so() -> Result<()> {
+    let address = format!("127.0.0.1:{}", free_port()?);
+    let line = format!(
+        "node --id 1 --data {{dir}}/data --cluster beef --listen {address} --initial-cluster \
+         1=http://{address} --etcd-listen 0.0.0.0:0"
+    );
+    let _node = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
+    let browser = Browser::open(Viewport::DESK).await?;
+    browser.goto(&format!("http://{address}/")).await?;
+    browser
+        .wait_for_text("#live-notice", "without TLS and users")
+        .await
 }
 
 #[tokio::test]

@@ -13,6 +13,14 @@ const LOSE_ANSWERS: &str = "const send = fetch; window.answers = 0;
         return response;
     };";
 
+/// With a student's login: reads the question, and then tries what the role must not do.
+const OVERSTEP: &str = "const [id, password] = location.hash.slice(1).split('.');
+    const headers = { Authorization: 'Basic ' + btoa(`poll-${id}:${password}`) };
+    const status = async ([method, path]) => (await fetch('/v1/' + path, { method, headers })).status;
+    const question = `kv/poll/${id}/question`;
+    const tries = [['GET', question], ['PUT', question], ['GET', 'kv/x'], ['PUT', 'kv/x'], ['GET', 'access']];
+    return Promise.all(tries.map(status)).then(all => all.join())";
+
 fn as_root(port: u16, line: &str) -> Result<Value> {
     let line = format!("{line} --endpoint :{port} --user root:pw --timeout 60 --json");
     let output = Command::new(binary()?).args(line.split(' ')).output()?;
@@ -61,6 +69,7 @@ async fn the_poll_outlives_the_leader_that_served_it() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
     let leader = prepare(ports[0])?;
     let (wall, phone) = begin(ports[leader - 1]).await?;
+    ensure!(phone.script(OVERSTEP).await? == "200,403,403,403,403");
     // Another student.
     phone
         .script("localStorage.clear(); location.reload()")
