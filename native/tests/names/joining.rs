@@ -73,6 +73,31 @@ fn new_nodes_wait_for_a_cluster_that_has_no_leader() {
 }
 
 #[test]
+fn a_node_that_held_ranges_starts_over_with_its_old_volume() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    net.list(1..=3);
+    // A new node gets replicas only when it counts as stable.
+    let same = SAME.replace("stable-ms 600000", "stable-ms 500") + " --ranges low=a..m";
+    (1..=3).for_each(|n| net.start(n, n, &same));
+    let old = net.united()[&3];
+    let moved =
+        "timeout 60 sh -c 'until [ -e d3/log/log-ffffffffffffffff.rwl ]; do sleep 0.1; done'";
+    sh(&format!("{moved}; raftwerk put b kept --timeout 60"));
+    net.kill(3);
+    // One of three is drained only after it is known to be silent.
+    let drain = format!("raftwerk drain {old} --timeout 60");
+    until("the drain", || try_sh(&drain).ok());
+    sh(&format!("raftwerk member remove {old} --timeout 60"));
+    net.start(3, 3, &same);
+    assert_eq!(net.united()[&3], 4);
+    assert!(Path::new("d3/before-removal/ranges").exists());
+    sh(moved);
+    assert_eq!(sh("raftwerk get b --timeout 60").trim(), "kept");
+}
+
+#[test]
 fn a_removed_node_starts_over() {
     let Some(mut net) = Network::enter() else {
         return;

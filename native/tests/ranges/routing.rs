@@ -9,6 +9,11 @@ use std::io::{BufRead, BufReader};
 #[tokio::test]
 async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
     let (fleet, view) = Fleet::partitioned().await;
+    let listed = fleet.run(1, "range list").unwrap();
+    assert!(
+        listed.contains("low") && listed.contains("high"),
+        "{listed}"
+    );
     let mut keys = Vec::new();
     for letter in ["a", "b", "g", "m", "z"] {
         for node in fleet.ids() {

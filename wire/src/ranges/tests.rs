@@ -101,6 +101,41 @@ fn ranges_take_turns_in_moving() {
 }
 
 #[test]
+fn leaders_are_spread_over_the_nodes() {
+    let mut view = cluster(3);
+    for from in ["a", "b", "c", "d", "e", "f"] {
+        add(&mut view, from, &format!("{from}~"));
+    }
+    let report = |range: &KeyRange| LeaderReport {
+        group: range.group,
+        replica: range.on(1).unwrap().id,
+        generation: u64::MAX,
+        voters: range.target(),
+        settled: true,
+        ..LeaderReport::default()
+    };
+    view.reports = view.map.ranges.iter().map(report).collect();
+    // As if node 1 had won all elections.
+    for range in &mut view.map.ranges {
+        range.preferred = 0;
+    }
+    let mut leads = [6, 0, 0];
+    for _ in 0..10 {
+        let Some(decision) = view.place() else { break };
+        view.map.apply(&decision);
+        if let Action::Prefer { group, replica } = decision.action {
+            let at = group as usize - 1;
+            let mut replicas = view.map.ranges[at].replicas.iter();
+            let node = replicas.find(|one| one.id == replica).unwrap().node;
+            view.reports[at].replica = replica;
+            leads[0] -= 1;
+            leads[node as usize - 1] += 1;
+        }
+    }
+    assert_eq!((leads, view.place()), ([2, 2, 2], None));
+}
+
+#[test]
 fn a_move_that_is_called_off_twice_leaves_no_fourth_replica() {
     let mut view = cluster(4);
     add(&mut view, "a", "b");
