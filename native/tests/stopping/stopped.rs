@@ -129,6 +129,11 @@ async fn a_node_that_has_not_started_yet_can_be_stopped() {
     let address = fleet.url(joining)["http://".len()..].to_string();
     wait_for("its socket", || TcpStream::connect(&address).is_ok()).await;
     fleet.signal(joining, Signal::TERM);
-    let last = fleet.last_words(joining).await;
-    assert!(last.contains("before it had started"), "{last}");
+    assert_eq!(fleet.end_of(joining).await.0, Some(0));
+    // The line about its attempt to join comes from another thread, and may be the last one.
+    let log = fleet
+        .data(joining)
+        .with_file_name(format!("node-{joining}.log"));
+    let log = std::fs::read_to_string(log).unwrap();
+    assert!(log.contains("before it had started"), "{log}");
 }
