@@ -36,7 +36,7 @@ const LOADS: [(&str, &str); 12] = [
 ];
 
 /// Turns of a watched cluster in each round.
-const WATCH_TURNS: usize = 8;
+const WATCH_TURNS: usize = 6;
 
 /// What each round has measured, by the names of system and load.
 type Results = BTreeMap<String, Vec<Value>>;
@@ -127,6 +127,8 @@ impl Bench {
         for _ in 0..WATCH_TURNS {
             for (name, cluster) in &clusters {
                 let page = (*name == "watched").then(|| cluster.watch()).transpose()?;
+                // A node reports only samples once it has been busy for half a second.
+                drive(self.driver(cluster, "--seconds 1"))?;
                 let result = self.measure(cluster, "--seconds 1")?;
                 drop(page);
                 self.note(System::Raftwerk, name, result);
