@@ -141,7 +141,10 @@ impl Bench {
     fn fill(&mut self, system: System, keys: u32) -> Result<()> {
         let cluster = self.start(system, "filled")?;
         let flags = format!("--clients 256 --keys {keys} --requests {keys} --seconds 3600");
-        let mut result = self.measure(&cluster, &flags)?;
+        // On a slow machine, etcd refuses a few of these writes.
+        let mut result = drive(self.driver(&cluster, &flags))?;
+        let is_full = number(&result["answered"])? >= 0.99 * f64::from(keys);
+        ensure!(is_full, "requests have failed: {result}");
         result["resident"] = cluster.memory("VmRSS:")?.into();
         result["without_files"] = cluster.memory("RssAnon:")?.into();
         self.note(system, "filled", result);
