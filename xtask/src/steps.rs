@@ -333,6 +333,13 @@ fn trunk(workspace: &Workspace) -> Result<Outcome> {
     }
     must(workspace.command("trunk").args(["build", "--offline"]))?;
     let mut tests = workspace.cargo();
-    tests.args(["test", "-p", "raftwerk-tests", "--test", "page"]);
+    tests.args([
+        "test",
+        "-p",
+        "raftwerk-tests",
+        "--test",
+        "browser",
+        "page::",
+    ]);
     passed(must(tests.env("RAFTWERK_DIST", TRUNK_DIST)))
 }

@@ -1,4 +1,5 @@
-//! Nodes as real processes, without a supervisor: killed and frozen by real signals.
+//! The `raftwerk` program as real processes: its commands, and nodes that real signals kill and freeze.
+//! These tests are one program, so that they are linked once and wait side by side.
 //!
 //! Nothing here measures time: waiting is polling with a generous bound, and where a fault and
 //! a request must meet, the meeting is tried again until they did.
@@ -6,16 +7,23 @@
 // A test that cannot go on says so best by a panic at the place.
 #![allow(clippy::unwrap_used)]
 
+mod commands;
 mod contract;
+mod copies;
 mod frozen;
 mod joined;
 mod killed;
 mod load;
+mod names;
+mod page;
 mod places;
+mod play;
+mod ranges;
 mod released;
 mod rig;
 mod slips;
 mod slow;
 mod snapshots;
+mod stopping;
 mod together;
 mod upgrade;

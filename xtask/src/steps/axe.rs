@@ -16,9 +16,10 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         "-p",
         "raftwerk-tests",
         "--test",
-        "axe",
+        "browser",
         "--",
         "--ignored",
+        "axe::",
     ]);
     passed(must(tests.env("RAFTWERK_AXE", place)))
 }

@@ -36,6 +36,6 @@ pub fn server(workspace: &Workspace) -> Result<PathBuf> {
     let mut build = workspace.cargo();
     build.arg("build").args(AS_SHIPPED.split(' '));
     // A test among the targets selects the features of the step `unit`, whose build is then reused.
-    must(build.args(["--bin", "raftwerk", "--test", "commands"]))?;
+    must(build.args(["--bin", "raftwerk", "--test", "processes"]))?;
     Ok(workspace.target.join("debug/raftwerk"))
 }

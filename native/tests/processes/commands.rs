@@ -1,0 +1,315 @@
+//! The command line against real nodes: whom it asks, what it tries again, its exit status.
+
+mod access;
+mod between;
+mod config;
+mod lease;
+mod lock;
+mod manual;
+mod reference;
+mod running;
+mod tls;
+mod txn;
+mod watch;
+
+use crate::rig::{BOUND, Fleet};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rustix::process::Signal;
+use serde_json::Value;
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::os::unix::ffi::OsStrExt;
+use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_raftwerk");
+
+/// A command that knows these nodes, in this order.
+fn command(fleet: &Fleet, nodes: &[u64], words: &[&str]) -> Command {
+    let urls: Vec<String> = nodes.iter().map(|id| fleet.url(*id)).collect();
+    let mut command = Command::new(PROGRAM);
+    command.args(words).env("RAFTWERK_ENDPOINT", urls.join(","));
+    command
+}
+
+fn run(fleet: &Fleet, words: &[&str]) -> Output {
+    command(fleet, &fleet.ids(), words).output().unwrap()
+}
+
+/// What a command that succeeds prints.
+fn said(fleet: &Fleet, words: &[&str]) -> String {
+    let output = run(fleet, words);
+    assert!(output.status.success(), "{words:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn code(output: &Output) -> i32 {
+    output.status.code().unwrap()
+}
+
+/// By it an operator finds the program that a node asks for.
+#[test]
+fn the_version_names_the_feature_level() {
+    let output = Command::new(PROGRAM).arg("--version").output().unwrap();
+    let said = String::from_utf8(output.stdout).unwrap();
+    let version = env!("CARGO_PKG_VERSION");
+    let level = raftwerk_wire::newer::LEVEL;
+    assert_eq!(
+        said,
+        format!("raftwerk {version} (feature level {level})\n")
+    );
+}
+
+/// As when the first commands of the manual are pasted in one go: nobody listens yet.
+#[tokio::test]
+async fn the_first_write_waits_for_the_first_leader() {
+    let fleet = Fleet::start(3, &[]);
+    let wait = ["--timeout", "60"];
+    said(&fleet, &[&["put", "city", "Basel"], &wait[..]].concat());
+    assert_eq!(said(&fleet, &["get", "city"]), "Basel");
+}
+
+#[tokio::test]
+async fn a_node_that_hangs_does_not_hold_up_commands() {
+    let fleet = Fleet::start(3, &[]);
+    let frozen = fleet.leader_of(&fleet.ids()).await;
+    fleet.signal(frozen, Signal::STOP);
+    let others: Vec<u64> = fleet.ids().into_iter().filter(|id| *id != frozen).collect();
+    let end = Instant::now() + BOUND;
+    while fleet.leader_of(&others).await == frozen {
+        assert!(Instant::now() < end, "nobody else leads");
+    }
+    let order = [&[frozen][..], &others].concat();
+    for words in [&["put", "a", "1"][..], &["get", "a"], &["health"]] {
+        let output = command(&fleet, &order, words).output().unwrap();
+        assert_eq!(code(&output), 0, "{words:?}: {output:?}");
+    }
+    let mut status = command(&fleet, &order, &["status", "--check", "--json"]);
+    let output = status.output().unwrap();
+    assert_eq!(code(&output), 1, "a member does not answer");
+    let status: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert!(others.contains(&status["leader"].as_u64().unwrap()));
+    let reachable = |id: u64| status["nodes"][id as usize - 1]["reachable"] == true;
+    assert!(!reachable(frozen), "{status}");
+}
+
+#[tokio::test]
+async fn the_exit_status_says_what_happened() {
+    let fleet = Fleet::start(1, &[]);
+    said(&fleet, &["put", "a", "1"]);
+    assert_eq!(code(&run(&fleet, &["get", "none"])), 1);
+    assert_eq!(code(&run(&fleet, &["get", "a", "--raed", "stale"])), 2);
+    let down = Fleet::down(1, &[]);
+    let nobody = run(&down, &["get", "a", "--timeout", "1"]);
+    assert_eq!(code(&nobody), 2, "{nobody:?}");
+
+    let full = |words: &[&str]| {
+        let full = File::options().write(true).open("/dev/full").unwrap();
+        let mut command = command(&fleet, &[1], words);
+        command
+            .stdout(full)
+            .stderr(Stdio::piped())
+            .output()
+            .unwrap()
+    };
+    let written = full(&["put", "a", "2"]);
+    let words = String::from_utf8_lossy(&written.stderr);
+    assert!(
+        code(&written) == 0 && words.contains("the command succeeded"),
+        "{words}"
+    );
+    assert_eq!(said(&fleet, &["get", "a"]), "2");
+    assert_eq!(code(&full(&["get", "a"])), 2);
+
+    let place = tempfile::tempdir().unwrap();
+    let file = place.path().join("a.backup");
+    let written = full(&["backup", file.to_str().unwrap()]);
+    assert!(code(&written) == 0 && file.exists(), "{written:?}");
+    let mixed = run(&fleet, &["backup", "-", "--json"]);
+    let refused: Value = serde_json::from_slice(&mixed.stdout).unwrap();
+    assert_eq!((code(&mixed), &refused["kind"]), (1, &"usage".into()));
+}
+
+/// There will never be another voter, so nothing is waited for.
+#[tokio::test]
+async fn a_lone_node_does_not_try_to_hand_over() {
+    let fleet = Fleet::start(1, &[]);
+    said(&fleet, &["put", "a", "1", "--timeout", "60"]);
+    let refused = run(&fleet, &["transfer"]);
+    let why = String::from_utf8_lossy(&refused.stderr);
+    assert!(
+        code(&refused) == 1 && why.contains("no other voter") && !why.contains("tried for"),
+        "{why}"
+    );
+}
+
+/// A wrong port or a proxy without a node behind it: whatever it answers says nothing about keys.
+#[test]
+fn a_server_that_is_no_node_is_not_believed() {
+    let changes = [
+        &["put", "a", "1"][..],
+        &["del", "a"],
+        &["member", "promote", "4"],
+        &["transfer"],
+    ];
+    for (answer, change) in [("404 Not Found", 1), ("502 Bad Gateway", 2), ("200 OK", 2)] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let endpoint = listener.local_addr().unwrap().to_string();
+        let server = std::thread::spawn(move || {
+            for _ in 0..6 {
+                let mut stream = listener.accept().unwrap().0;
+                let _ = stream.read(&mut [0; 4096]).unwrap();
+                write!(stream, "HTTP/1.1 {answer}\r\ncontent-length: 2\r\n\r\nhi").unwrap();
+            }
+        });
+        let asks = [(&["get", "a"][..], 2), (&["list"], 1)];
+        let changes = changes.iter().map(|words| (*words, change));
+        for (words, expected) in asks.into_iter().chain(changes) {
+            let mut command = Command::new(PROGRAM);
+            let output = command.args(words).args(["--endpoint", &endpoint]).output();
+            assert_eq!(code(&output.unwrap()), expected, "{words:?} {answer}");
+        }
+        server.join().unwrap();
+    }
+}
+
+/// Usage errors show the endpoint as what it is: optional.
+#[test]
+fn usage_does_not_ask_for_an_endpoint() {
+    let output = run(&Fleet::down(1, &[]), &["member", "add", "--odd"]);
+    let words = String::from_utf8(output.stderr).unwrap();
+    assert!(
+        words.contains("Usage") && !words.contains("--endpoint"),
+        "{words}"
+    );
+}
+
+/// A key may hold anything, also a command for the shell of whoever pastes what `list` says.
+#[tokio::test]
+async fn keys_that_are_not_text_are_written_listed_and_deleted() {
+    let fleet = Fleet::start(1, &[]);
+    let keys: [&[u8]; 6] = [
+        b"$(exit 7)",
+        b"-dash",
+        b"a\nb",
+        b"it's",
+        b"\xfe",
+        b"\xff\x00",
+    ];
+    for key in keys {
+        let word = STANDARD.encode(key);
+        said(&fleet, &["put", &word, &word, "--base64"]);
+    }
+    // As a person does it: paste what follows "more follow:" behind the same command.
+    let (mut found, mut more) = (Vec::new(), String::new());
+    while found.len() < 10 {
+        let line = format!(
+            "{PROGRAM} list --limit 1 --endpoint {} {more}",
+            fleet.url(1)
+        );
+        let output = Command::new("sh").args(["-c", &line]).output().unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+        found.push(String::from_utf8(output.stdout).unwrap());
+        let note = String::from_utf8(output.stderr).unwrap();
+        match note.trim().strip_prefix("more follow: ") {
+            Some(next) => more = next.to_string(),
+            None => break,
+        }
+    }
+    let shown = ["$(exit 7)", "-dash", r"a\nb", "it's", r"\xfe", r"\xff\u{0}"];
+    assert_eq!(found, shown.map(|key| format!("{key}\t{key}\n")));
+
+    let mut raw = command(&fleet, &[1], &["get"]);
+    let raw = raw.arg(OsStr::from_bytes(b"\xfe")).output().unwrap();
+    assert_eq!(raw.stdout, b"\xfe", "{raw:?}");
+    let page: Value = serde_json::from_str(&said(&fleet, &["list", "--json"])).unwrap();
+    assert_eq!(page["items"][5]["key_base64"], STANDARD.encode(keys[5]));
+
+    // A copy of those that begin with 255, behind 254.
+    let place = tempfile::tempdir().unwrap();
+    let file = place.path().join("some").display().to_string();
+    let prefix = ["--base64", "--prefix", &STANDARD.encode(b"\xff")];
+    let made = said(&fleet, &[&["backup", &file], &prefix[..]].concat());
+    assert!(made.contains(" 1 keys"), "{made}");
+    let mut restore = command(&fleet, &[1], &["restore", &file, "--below"]);
+    let restored = restore.arg(OsStr::from_bytes(b"\xfe")).output().unwrap();
+    assert_eq!(code(&restored), 0, "{restored:?}");
+    let copy = STANDARD.encode(b"\xfe\xff\0");
+    let copied = run(&fleet, &["get", &copy, "--base64"]);
+    assert_eq!(copied.stdout, keys[5], "{copied:?}");
+    assert_eq!(
+        code(&run(&fleet, &["del", "", "--prefix"])),
+        1,
+        "--all is missing"
+    );
+    assert_eq!(
+        said(&fleet, &["del", "", "--prefix", "--all"]),
+        "deleted 7 keys\n"
+    );
+    assert_eq!(said(&fleet, &["list"]), "");
+}
+
+#[tokio::test]
+async fn a_lock_is_taken_once() {
+    let fleet = Fleet::start(1, &[]);
+    said(&fleet, &["put", "lock", "me", "--if-absent"]);
+    for condition in [
+        &["--if-absent"][..],
+        &["--if-value", "you"],
+        &["--if-revision", "99"],
+    ] {
+        let words = [&["put", "lock", "you"], condition].concat();
+        assert_eq!(code(&run(&fleet, &words)), 3, "{words:?}");
+    }
+    let before = said(&fleet, &["del", "lock", "--prev"]);
+    assert!(before.contains(": me\n"), "{before}");
+    said(&fleet, &["put", "lock", "you", "--if-absent"]);
+}
+
+/// The data directory knows the rest; and where no node has lived, none is made.
+#[tokio::test]
+async fn a_node_starts_again_with_its_data_and_an_address() {
+    let mut fleet = Fleet::start(1, &[]);
+    said(&fleet, &["put", "a", "1"]);
+    fleet.kill(1);
+    let port = fleet.url(1).replace("http://127.0.0.1", "");
+    let node = |data: &std::path::Path| {
+        let mut node = Command::new(PROGRAM);
+        node.args(["node", "--listen", &port, "--data"]).arg(data);
+        node
+    };
+    let elsewhere = tempfile::tempdir().unwrap();
+    let refused = node(elsewhere.path()).output().unwrap();
+    let why = String::from_utf8(refused.stderr).unwrap();
+    assert!(why.contains("does not hold the data of a node"), "{why}");
+    let mut node = node(&fleet.data(1));
+    let node = node.arg("--exit-with-parent").stdin(Stdio::piped());
+    let mut node = node.stderr(Stdio::null()).spawn().unwrap();
+    let found = run(&fleet, &["get", "a", "--timeout", "60"]);
+    node.kill().unwrap();
+    node.wait().unwrap();
+    assert_eq!(found.stdout, b"1", "{found:?}");
+}
+
+/// The node that was removed comes first, and knows nothing of the cluster of today.
+#[tokio::test]
+async fn status_does_not_believe_a_node_that_is_out() {
+    let fleet = Fleet::start(3, &[]);
+    said(&fleet, &["put", "a", "1", "--timeout", "60"]);
+    said(&fleet, &["member", "remove", "3", "--timeout", "60"]);
+    let end = Instant::now() + BOUND;
+    while !fleet.status(3).await.is_some_and(|said| said.removed) {
+        assert!(Instant::now() < end, "node 3 does not know that it is out");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    let leader = fleet.leader_of(&[1, 2]).await;
+    let output = command(&fleet, &[3, 1, 2], &["status"]).output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(text.contains(&format!("node {leader} leads")), "{text}");
+    assert!(text.contains("node 3 was removed"), "{text}");
+    let out = command(&fleet, &[3, 1, 2], &["get", "a"]).output().unwrap();
+    assert_eq!(out.stdout, b"1", "{out:?}");
+}

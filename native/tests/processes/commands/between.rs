@@ -1,0 +1,107 @@
+//! Something stands between a command and its node, and does what it likes with some requests.
+//!
+//! What may have been done is never reported as failed.
+
+use crate::commands::{code, said};
+use crate::rig::Fleet;
+use axum::Router;
+use axum::body::{Bytes, to_bytes};
+use axum::extract::Request;
+use axum::http::{HeaderMap, StatusCode};
+use raftwerk_native::client::{Limits, request};
+use serde_json::Value;
+use std::process::{Command, Output};
+
+/// A proxy of a node. It asks `instead` first, with method and path: a status is the whole answer.
+async fn proxy(
+    node: String,
+    instead: impl Fn(&str) -> Option<u16> + Clone + Send + Sync + 'static,
+) -> String {
+    let pass = async move |asked: Request| {
+        let (head, body) = asked.into_parts();
+        if let Some(status) = instead(&format!("{} {}", head.method, head.uri.path())) {
+            return (StatusCode::from_u16(status).unwrap(), Bytes::new());
+        }
+        let body = to_bytes(body, 1 << 20).await.unwrap();
+        let url = format!("{node}{}", head.uri);
+        let answer = request(head.method, &url, HeaderMap::new(), body, Limits::default()).await;
+        let answer = answer.unwrap();
+        (answer.status, answer.body)
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async { axum::serve(listener, Router::new().fallback(pass)).await });
+    url
+}
+
+/// Runs a command through the proxy.
+fn run(proxy: &str, words: &[&str]) -> Output {
+    let mut command = Command::new(crate::commands::PROGRAM);
+    let command = command.args(words).args(["--endpoint", proxy]);
+    command.output().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sweep_that_ends_early_fails_only_if_nothing_was_deleted() {
+    let fleet = Fleet::start(1, &[]);
+    let sweep = ["del", "p/", "--prefix", "--json"];
+    for (first, second, status, outcome) in [
+        (Some(403), Some(403), 1, "failed"),
+        (Some(403), Some(502), 2, "unknown"),
+        (Some(502), Some(403), 2, "unknown"),
+        (None, Some(403), 2, "unknown"),
+    ] {
+        said(&fleet, &["put", "p/1", "1", "--timeout", "60"]);
+        said(&fleet, &["put", "p/2", "1"]);
+        let proxy = proxy(fleet.url(1), move |asked| match asked {
+            "DELETE /v1/kv/p%2F1" => first,
+            "DELETE /v1/kv/p%2F2" => second,
+            _ => None,
+        });
+        let ended = run(&proxy.await, &sweep);
+        let printed: Value = serde_json::from_slice(&ended.stdout).unwrap();
+        assert_eq!(
+            (code(&ended), &printed["outcome"]),
+            (status, &outcome.into()),
+            "{printed}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_leaves_what_others_delete_and_never_says_that_nothing_was_done() {
+    let fleet = Fleet::start(1, &[]);
+    let place = tempfile::tempdir().unwrap();
+    let file = place.path().join("all").display().to_string();
+    let both = |value: &str| {
+        for key in ["a", "b"] {
+            said(&fleet, &["put", key, value, "--timeout", "60"]);
+        }
+    };
+    both("old");
+    said(&fleet, &["backup", &file]);
+    both("new");
+
+    // Somebody deletes `a` just before it is written.
+    let node = fleet.url(1);
+    let meanwhile = proxy(fleet.url(1), move |asked| {
+        if asked == "PUT /v1/kv/a" {
+            assert_eq!(code(&run(&node, &["del", "a"])), 0);
+        }
+        None
+    });
+    let restore = ["restore", &file, "--overwrite"];
+    let ended = run(&meanwhile.await, &restore);
+    let why = String::from_utf8_lossy(&ended.stderr);
+    assert!(
+        code(&ended) == 2 && why.contains("stay as they are: a"),
+        "{why}"
+    );
+    assert_eq!(said(&fleet, &["list"]), "b\told\n");
+
+    both("new");
+    let strict = proxy(fleet.url(1), |asked| {
+        (asked == "PUT /v1/kv/a").then_some(403)
+    });
+    assert_eq!(code(&run(&strict.await, &restore)), 2, "b may be written");
+}

@@ -1,0 +1,120 @@
+//! `lock` and `elect`.
+
+use crate::commands::running::Running;
+use crate::commands::{code, command, run, said};
+use crate::rig::Fleet;
+use rustix::process::Signal;
+
+fn started(nodes: usize) -> Fleet {
+    let fleet = Fleet::start(nodes, &[]);
+    said(&fleet, &["list", "--timeout", "60"]);
+    fleet
+}
+
+fn start(fleet: &Fleet, words: &str, script: &str) -> Running {
+    let mut command = command(fleet, &fleet.ids(), &words.split(' ').collect::<Vec<_>>());
+    if !script.is_empty() {
+        command.args(["--", "sh", "-c", script]);
+    }
+    Running::start(command)
+}
+
+#[tokio::test]
+async fn contenders_take_turns_in_order_although_the_leader_is_killed() {
+    let mut fleet = started(3);
+    let lock = "lock job --ttl 60 --timeout 60";
+    let owner = start(&fleet, lock, "");
+    owner.line();
+    let folder = tempfile::tempdir().unwrap();
+    let turns = folder.path().join("turns");
+    let arrivals = start(&fleet, "watch job/ --prefix --from 3", "");
+    let contenders = [1, 2, 3].map(|n| {
+        let script = format!("(echo {n}; sleep 0.1; echo {n}) >> '{}'", turns.display());
+        let contender = start(&fleet, lock, &script);
+        arrivals.line();
+        contender
+    });
+    let leader = fleet.leader_of(&fleet.ids()).await;
+    fleet.kill(leader);
+    assert_eq!(
+        start(&fleet, &format!("{lock} --wait 0"), "echo ran").end(),
+        Some(3)
+    );
+    assert!(!turns.exists());
+    owner.signal(Signal::TERM);
+    assert_eq!(owner.end(), Some(0));
+    assert_eq!(contenders.map(Running::end), [Some(0); 3]);
+    assert_eq!(
+        std::fs::read_to_string(turns).unwrap(),
+        "1\n1\n2\n2\n3\n3\n"
+    );
+    assert_eq!(said(&fleet, &["list"]), "");
+}
+
+#[test]
+fn a_command_gets_the_key_and_the_signals_and_decides_the_status() {
+    let fleet = started(1);
+    assert_eq!(start(&fleet, "lock job --wait 0", "exit 7").end(), Some(7));
+    assert_eq!(
+        code(&run(&fleet, &["lock", "job", "--", "/no/such/program"])),
+        1
+    );
+    assert_eq!(code(&run(&fleet, &["lock", "", "--", "true"])), 1);
+    // The next lease gets an id above 9, which shows the base of the digits.
+    said(&fleet, &["put", "other", ""]);
+    let job = start(
+        &fleet,
+        "lock job",
+        "echo $RAFTWERK_LOCK_KEY $RAFTWERK_LOCK_REVISION; read end",
+    );
+    let (line, leases) = (job.line(), said(&fleet, &["lease", "list"]));
+    let lease: i64 = leases.split('\t').next().unwrap().parse().unwrap();
+    assert_eq!(line, format!("job/{lease:x} 7"));
+    job.signal(Signal::TERM);
+    assert_eq!(job.end(), Some(128 + 15));
+    assert_eq!(said(&fleet, &["lease", "list"]), "");
+}
+
+#[test]
+fn a_command_and_its_children_are_stopped_when_the_lock_is_lost() {
+    let mut fleet = started(1);
+    let job = start(
+        &fleet,
+        "lock job",
+        "echo $RAFTWERK_LOCK_KEY; cat; echo late",
+    );
+    said(&fleet, &["del", &job.line()]);
+    assert_eq!(job.end(), Some(2));
+    let job = start(
+        &fleet,
+        "lock job --ttl 3 --timeout 3",
+        "trap '' TERM; echo runs; cat; echo late",
+    );
+    job.line();
+    fleet.kill(1);
+    assert_eq!(job.end(), Some(2));
+}
+
+#[test]
+fn the_next_candidate_leads_when_the_leader_dies() {
+    let fleet = started(1);
+    assert_eq!(code(&run(&fleet, &["elect", "web"])), 1);
+    let listener = start(&fleet, "elect web --listen", "");
+    assert_eq!(listener.line(), "");
+    let ada = start(&fleet, "elect web ada --ttl 3", "");
+    assert_eq!(listener.line(), "ada");
+    let arrivals = start(&fleet, "watch web/ --prefix --from 3", "");
+    let [bob, eve] = ["bob", "eve"].map(|name| {
+        let candidate = start(&fleet, &format!("elect web {name}"), "");
+        arrivals.line();
+        candidate
+    });
+    // The candidate before eve leaves, which does not make eve the leader.
+    bob.signal(Signal::TERM);
+    assert_eq!(bob.end(), Some(1));
+    assert_eq!(said(&fleet, &["elect", "web"]), "ada\n");
+    assert_eq!(start(&fleet, "elect web", "echo no value").end(), Some(1));
+    drop(ada);
+    assert_eq!(eve.line(), said(&fleet, &["list", "--keys"]).trim());
+    assert_eq!(listener.line(), "eve");
+}

@@ -1,0 +1,140 @@
+//! The commands of the manual do what it says, as they stand there.
+
+use crate::commands::PROGRAM;
+use crate::rig::{BOUND, Fleet};
+use std::net::TcpListener;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+use std::time::Instant;
+
+const SERVER: &str = include_str!("../../../../docs/server.md");
+const HTTP: &str = include_str!("../../../../docs/http-api.md");
+
+/// What stands in the blocks for a shell.
+fn blocks(page: &str) -> impl Iterator<Item = &str> {
+    let rest = page.split("```sh\n").skip(1);
+    rest.filter_map(|rest| rest.split("```").next())
+}
+
+fn shell(folder: &Path, script: &str) -> Output {
+    let path = std::env::var("PATH").unwrap();
+    let mut bash = Command::new("bash");
+    bash.current_dir(folder).stdin(Stdio::null());
+    bash.env("PATH", format!("{}:{path}", folder.display()));
+    bash.args(["-c", script]).output().expect("bash is there")
+}
+
+/// Nobody waits for anything: the first three blocks are pasted in one go.
+#[test]
+fn the_first_commands_work_when_they_are_pasted() {
+    let folder = tempfile::tempdir().unwrap();
+    symlink(PROGRAM, folder.path().join("raftwerk")).unwrap();
+    std::fs::write(folder.path().join("key.der"), b"\xff\0").unwrap();
+    // Ports that differ in the last digit, and that no other test takes.
+    let free = |start: &u32| {
+        let ports = (1..=3).map(|last| u16::try_from(start * 10 + last).unwrap());
+        ports
+            .into_iter()
+            .all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok())
+    };
+    let start = std::process::id() % 200;
+    let ports = (3010 + start..3270).find(free).expect("free ports");
+    let pasted: Vec<&str> = blocks(SERVER).take(3).collect();
+    let pasted = pasted.concat().replace("700", &ports.to_string());
+    let script = format!("set -e; trap 'kill $(jobs -p); wait' EXIT\n{pasted}");
+    let output = shell(folder.path(), &script);
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{output:?}");
+    for line in ["Basel", "node 2 leads", "deleted 0 keys"] {
+        assert!(said.contains(line), "no {line:?} in {said}");
+    }
+}
+
+/// From top to bottom. What stands behind a `#` as JSON or as one word is the answer.
+#[tokio::test]
+async fn every_curl_of_the_http_page_works() {
+    let mut fleet = Fleet::down(4, &["--enable-chaos"]);
+    fleet.first = 3;
+    fleet.through = fleet.url(1);
+    for id in 1..=3 {
+        fleet.restart(id);
+    }
+    let leader = fleet.leader_of(&[1, 2, 3]).await;
+    if leader != 1 {
+        crate::commands::said(&fleet, &["transfer", "1"]);
+    }
+    fleet.restart(4);
+    let end = Instant::now() + BOUND;
+    while fleet
+        .status(4)
+        .await
+        .is_none_or(|said| said.leader != Some(1))
+    {
+        assert!(Instant::now() < end, "node 4 does not join");
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let mut page = blocks(HTTP).collect::<String>();
+    for id in [1, 4] {
+        page = page.replace(&format!("http://127.0.0.1:700{id}"), &fleet.url(id));
+    }
+    assert!(
+        !page.contains(":700"),
+        "an address that this test does not know"
+    );
+    let (mut setting, mut count, mut session) = (String::new(), 0, String::new());
+    for line in page.lines().filter(|line| !line.is_empty()) {
+        if !line.starts_with("curl ") {
+            setting.push_str(line);
+            continue;
+        }
+        // Which number a session gets depends on what was before.
+        let line = line.replace("Session: 9", &format!("Session: {session}"));
+        let line = line.replace("sessions/9", &format!("sessions/{session}"));
+        // A stream does not end: after a second curl gives up, with a status of its own.
+        let (most, ended) = if line.contains("/v1/observe") {
+            (1, 28)
+        } else {
+            (30, 0)
+        };
+        let curl =
+            format!(r#"curl() {{ command curl -sS -m {most} -w '\n%{{http_code}}' "$@"; }}"#);
+        let output = shell(folder.path(), &format!("{setting}\n{curl}\n{line}"));
+        let text = String::from_utf8_lossy(&output.stdout).to_string();
+        let (answer, status) = text.rsplit_once('\n').unwrap_or_default();
+        let expected = line.rsplit_once(" # ").map_or("", |(_, comment)| comment);
+        let fails = expected.starts_with("{\"status\":4");
+        assert!(
+            output.status.code() == Some(ended)
+                && status.starts_with('4') == fails
+                && !status.starts_with('5'),
+            "{line}\n{output:?}"
+        );
+        if let Some(id) = answer.strip_prefix("{\"session\":") {
+            session = id.trim_end_matches('}').to_string();
+        } else if expected.starts_with('{') || (!expected.is_empty() && !expected.contains(' ')) {
+            assert!(is_like(answer, expected), "{line}\n{answer}");
+        }
+        count += 1;
+    }
+    assert!(count > 25, "only {count} found");
+}
+
+/// Three dots stand for anything.
+fn is_like(answer: &str, expected: &str) -> bool {
+    let Some((first, others)) = expected.split_once("...") else {
+        return answer == expected;
+    };
+    let (middle, last) = others.rsplit_once("...").unwrap_or(("", others));
+    let Some(mut rest) = answer.strip_prefix(first) else {
+        return false;
+    };
+    for part in middle.split("...") {
+        match rest.find(part) {
+            Some(at) => rest = &rest[at + part.len()..],
+            None => return false,
+        }
+    }
+    rest.ends_with(last)
+}

@@ -1,0 +1,29 @@
+//! `txn`, and reads of the past.
+
+use crate::commands::{code, run, said};
+use crate::rig::Fleet;
+
+#[tokio::test]
+async fn a_transaction_prints_what_it_did() {
+    let fleet = Fleet::start(1, &[]);
+    let take = |who: &str| {
+        format!(
+            r#"{{"if":[{{"key":"lock","version":0}}],
+                "then":[{{"do":"put","key":"lock","value":"{who}"}},{{"do":"delete","key":"none"}}],
+                "else":[{{"do":"get","key":"lock"}}]}}"#
+        )
+    };
+    let wait = ["--timeout", "60"];
+    let first = said(&fleet, &[&["txn", &take("me")], &wait[..]].concat());
+    assert_eq!(first, "then, revision 2\ndeleted 0 keys\n");
+    let second = said(&fleet, &["txn", &take("you")]);
+    assert_eq!(second, "else, revision 2\nlock\tme\n");
+    said(&fleet, &["put", "lock", "you"]);
+    assert_eq!(said(&fleet, &["get", "lock", "--revision", "2"]), "me");
+    assert_eq!(said(&fleet, &["list", "--revision", "2"]), "lock\tme\n");
+    for wrong in ["", r#"{"if":[{"key":"lock"}]}"#] {
+        let output = run(&fleet, &["txn", wrong]);
+        assert_eq!(code(&output), 1, "{output:?}");
+    }
+    assert_eq!(code(&run(&fleet, &["get", "lock", "--revision", "9"])), 2);
+}

@@ -1,0 +1,74 @@
+//! Copies of the data that outlive a cluster: backups, and a new cluster from the last directory.
+
+mod backup;
+mod recover;
+
+use crate::rig::{BOUND, Fleet};
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+use std::time::Instant;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_raftwerk");
+
+/// Runs `raftwerk` to its end, with nobody at its standard input.
+fn raftwerk(args: &[&str]) -> Output {
+    let mut command = Command::new(PROGRAM);
+    command.args(args).stdin(Stdio::null()).output().unwrap()
+}
+
+/// Runs it and gives its exit status with all that it said.
+fn said(args: &[&str]) -> (i32, String) {
+    let done = raftwerk(args);
+    let text = [done.stdout, done.stderr].concat();
+    let text = String::from_utf8_lossy(&text).into_owned();
+    (done.status.code().unwrap(), text)
+}
+
+/// Runs it and expects success.
+fn done(args: &[&str]) -> String {
+    let (status, text) = said(args);
+    assert_eq!(status, 0, "{args:?}: {text}");
+    text
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().unwrap()
+}
+
+/// All keys and values at a node, in order.
+fn content(url: &str, place: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let file = place.join("content");
+    done(&["backup", text(&file), "--force", "--endpoint", url]);
+    records(&file)
+}
+
+/// What a backup holds.
+fn records(file: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let file = std::fs::File::open(file).unwrap();
+    let mut backup = raftwerk_native::backup::Reader::open(file).unwrap();
+    let mut found = Vec::new();
+    while let Some(item) = backup.next_key().unwrap() {
+        found.push((item.key.to_vec(), item.value.to_vec()));
+    }
+    found
+}
+
+/// Waits until a node takes writes.
+fn ready(url: &str) {
+    let end = Instant::now() + BOUND;
+    while said(&["put", "ready", "yes", "--endpoint", url]).0 != 0 {
+        assert!(Instant::now() < end, "{url} takes no writes");
+    }
+}
+
+/// Writes under keys and values that no text can hold.
+async fn fill(fleet: &Fleet, count: u8) {
+    for byte in 0..count {
+        let path = format!("/v1/kv/%FF%{byte:02X}");
+        let body = format!("value {byte}");
+        let put = fleet
+            .send(1, hyper::http::Method::PUT, &path, &[], &body)
+            .await;
+        assert_eq!(put.unwrap().status, 200);
+    }
+}

@@ -1,0 +1,173 @@
+//! `--dns` and `register`.
+
+use crate::names::joining::SAME;
+use crate::names::network::{Network, sh, status, try_sh, until};
+use std::net::UdpSocket;
+use std::time::Duration;
+
+fn one_node() -> Option<Network> {
+    let mut net = Network::enter()?;
+    net.start(1, 1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:53");
+    net.united();
+    Some(net)
+}
+
+fn put(key: &str, value: &str) {
+    sh(&format!("raftwerk put /skydns/test/shop/{key} '{value}'"));
+}
+
+/// The sorted answers.
+fn dig(question: &str) -> String {
+    sh(&format!("dig +short {question} | LC_ALL=C sort")).replace('\n', ", ")
+}
+
+#[test]
+fn keys_are_read_as_coredns_reads_them() {
+    let Some(_net) = one_node() else { return };
+    put("web/a", r#"{"host":"192.0.2.1","port":80,"weight":30}"#);
+    put("web/b", r#"{"Host":"2001:db8::1","Port":81,"weight":10}"#);
+    put("web/broken", "no JSON");
+    put("webmail", r#"{"host":"192.0.2.9","text":"hi","ttl":7}"#);
+    put("www", r#"{"host":"web.shop.test"}"#);
+    put("far", r#"{"host":"elsewhere.test"}"#);
+    put("loop", r#"{"host":"loop.shop.test"}"#);
+    put(
+        "db/x",
+        r#"{"host":"192.0.2.3","targetstrip":1,"group":"g"}"#,
+    );
+    put("db/y/z", r#"{"host":"192.0.2.4","group":"h"}"#);
+    put("long", &format!(r#"{{"text":"{}yz"}}"#, "x".repeat(254)));
+    for (question, answer) in [
+        ("WEB.shop.test", "192.0.2.1"),
+        ("web.shop.test AAAA +tcp", "2001:db8::1"),
+        (
+            "web.shop.test SRV",
+            "10 25 81 b.web.shop.test., 10 75 80 a.web.shop.test.",
+        ),
+        ("a.any.shop.test", "192.0.2.1"),
+        ("webmail.shop.test TXT", "\"hi\""),
+        ("www.shop.test", "192.0.2.1, web.shop.test."),
+        ("www.shop.test CNAME", "web.shop.test."),
+        ("far.shop.test", "elsewhere.test."),
+        ("db.shop.test SRV", "10 100 0 db.shop.test."),
+        ("nodes.raftwerk.internal", "10.9.0.1"),
+        (
+            "_etcd-client._tcp.raftwerk.internal SRV",
+            "10 100 7878 1.nodes.raftwerk.internal.",
+        ),
+    ] {
+        assert_eq!(dig(question), answer, "{question}");
+    }
+    for (question, part) in [
+        ("webmail.shop.test", "\t7\tIN"),
+        ("web.shop.test SRV", "\t300\tIN\tA\t192.0.2.1"),
+        ("long.shop.test TXT", "xy\" \"z\""),
+        ("webmail.shop.test AAAA", "NOERROR"),
+        ("none.shop.test", "NXDOMAIN"),
+        ("elsewhere.test", "REFUSED"),
+        ("loop.shop.test", "SERVFAIL"),
+        ("shop.test +opcode=status", "NOTIMP"),
+        ("shop.test +edns=1 +noednsneg", "BADVERS"),
+    ] {
+        let reply = sh(&format!("dig {question}"));
+        assert!(reply.contains(part), "{reply}");
+    }
+    assert!(sh("getent ahostsv4 www.shop.test").starts_with("192.0.2.1"));
+    assert!(try_sh("getent hosts none.shop.test").is_err());
+}
+
+#[test]
+fn a_long_answer_is_cut_and_a_broken_question_is_refused() {
+    let Some(_net) = one_node() else { return };
+    let socket = UdpSocket::bind("10.9.0.100:0").unwrap();
+    socket
+        .set_read_timeout(Some(Duration::from_secs(60)))
+        .unwrap();
+    // Too short, a reply, and a header whose question is missing: only the last is answered.
+    for bytes in [&[1][..], &[0xff; 12], &[0, 7, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0]] {
+        socket.send_to(bytes, "10.9.0.1:53").unwrap();
+    }
+    let mut reply = [0; 4];
+    socket.recv(&mut reply).unwrap();
+    assert_eq!(reply, [0, 7, 0x80, 1]);
+    for n in 0..50 {
+        put(
+            &format!("many/{n}"),
+            &format!(r#"{{"host":"192.0.2.{n}"}}"#),
+        );
+    }
+    for (how, limit) in [
+        ("+noedns", 512),
+        ("+bufsize=700", 700),
+        ("SRV +bufsize=4096", 1_232),
+    ] {
+        let cut = sh(&format!("dig many.shop.test +ignore {how}"));
+        assert!(
+            cut.contains(" tc ") && cut.contains("ANSWER SECTION"),
+            "{cut}"
+        );
+        assert!(
+            !cut.contains("malformed") && !cut.contains("extra byte"),
+            "{cut}"
+        );
+        let size: usize = cut.rsplit(' ').next().unwrap().parse().unwrap();
+        assert!(size <= limit, "{cut}");
+    }
+    assert_eq!(dig("many.shop.test SRV").split(", ").count(), 50);
+    assert_eq!(sh("getent ahostsv4 many.shop.test | grep -c STREAM"), "50");
+}
+
+#[test]
+fn a_lease_bounds_the_ttl_at_every_node_and_no_leader_is_needed() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    net.list(1..=3);
+    (1..=3).for_each(|n| net.start(n, n, &format!("{SAME} --dns 0.0.0.0:53")));
+    net.united();
+    put(
+        "web --lease $(raftwerk lease grant 200)",
+        r#"{"host":"192.0.2.1"}"#,
+    );
+    put(
+        "db --lease $(raftwerk lease grant 200)",
+        r#"{"host":"192.0.2.2"}"#,
+    );
+    sh("raftwerk get /skydns/test/shop/db --read follower");
+    let ttl = |n: u8, name: &str| {
+        let line = sh(&format!("dig @10.9.0.{n} +noall +answer {name}.shop.test"));
+        line.split_whitespace().nth(1)?.parse::<u32>().ok()
+    };
+    for n in 1..=3 {
+        assert!(until("a time to live", || ttl(n, "web").filter(|ttl| *ttl > 0)) < 200);
+    }
+    (2..=3).for_each(|n| net.kill(n));
+    until("no leader", || {
+        status(1).filter(|status| status.leader.is_none())
+    });
+    assert_eq!(dig("web.shop.test"), "192.0.2.1");
+    assert_eq!(ttl(1, "db"), Some(0), "no leader has reported its time");
+}
+
+#[test]
+fn a_record_lives_as_long_as_its_program() {
+    let Some(_net) = one_node() else { return };
+    let name = "web.raftwerk.internal";
+    let register = "raftwerk register web --port 8080";
+    let seen = sh(&format!("{register} -- dig +short {name} A {name} SRV"));
+    assert!(seen.starts_with("10.9.0.100\n10 100 8080 "), "{seen}");
+    assert_eq!(sh(&format!("{register} -- sh -c 'exit 7' || echo $?")), "7");
+    assert_eq!(sh(&format!("{register} -- ./missing || echo $?")), "1");
+    assert_eq!(dig(name), "");
+
+    let pid = sh(&format!(
+        "{register} --ttl 4 --text hi >key 2>>log & echo $!"
+    ));
+    until("its key", || try_sh("test -s key").ok());
+    sh("raftwerk lease revoke $(raftwerk lease list | cut -f1)");
+    until("the record again", || {
+        (dig(&format!("{name} TXT")) == "\"hi\"").then_some(())
+    });
+    sh(&format!("kill {pid}"));
+    until("no record", || dig(name).is_empty().then_some(()));
+}

@@ -1,0 +1,169 @@
+//! The same command on every node.
+
+use crate::names::network::{Network, logged, sh, status, try_sh, until};
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// Learners stay learners for as long as a test runs.
+pub const SAME: &str =
+    "--join node:7878 --expect 3 --autopilot-stable-ms 600000 --autopilot-dead-ms 600000";
+
+#[test]
+fn seven_nodes_found_one_cluster_and_restart_at_each_others_addresses() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    net.list(1..=7);
+    (1..=7).for_each(|n| net.start(n, n, SAME));
+    let ids = net.united();
+    assert_eq!(
+        BTreeSet::from_iter(ids.values().copied()),
+        (1..=7).collect()
+    );
+    assert_eq!(status(1).unwrap().founders, [1, 2, 3]);
+    sh("raftwerk put city Basel");
+    (1..=7).for_each(|n| net.kill(n));
+    net.list(2..=8);
+    (1..=7).for_each(|n| net.start(n + 1, n, SAME));
+    assert!(net.united().values().eq(ids.values()));
+    assert_eq!(sh("raftwerk get city --endpoint node:7878"), "Basel");
+}
+
+#[test]
+fn nodes_may_die_and_move_at_every_stage_of_founding() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    net.list(1..=5);
+    (1..=4).for_each(|n| net.start(n, n, SAME));
+    logged("answer: http://10.9.0.5:7878", 4);
+    sh("raftwerk health");
+    assert!(status(1).is_none());
+    net.start(5, 5, SAME);
+    for (stage, times, shift) in [
+        ("has proposed", 1, 1),
+        ("got its id", 1, 2),
+        ("got its id", 4, 3),
+    ] {
+        logged(stage, times);
+        (1..=5).for_each(|n| net.kill(n + shift - 1));
+        net.list(1 + shift..=5 + shift);
+        (1..=5).for_each(|n| net.start(n + shift, n, SAME));
+    }
+    net.united();
+}
+
+#[test]
+fn new_nodes_wait_for_a_cluster_that_has_no_leader() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    net.list(1..=3);
+    (1..=3).for_each(|n| net.start(n, n, SAME));
+    net.united();
+    (2..=3).for_each(|n| net.kill(n));
+    until("no leader", || {
+        status(1).filter(|status| status.leader.is_none())
+    });
+    net.list([1, 4, 5, 6]);
+    (4..=6).for_each(|n| net.start(n, n, SAME));
+    logged("waits for an id", 3);
+    (2..=3).for_each(|n| net.start(n, n, SAME));
+    net.united();
+}
+
+#[test]
+fn a_node_that_held_ranges_starts_over_with_its_old_volume() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    net.list(1..=3);
+    // A new node gets replicas only when it counts as stable.
+    let same = SAME.replace("stable-ms 600000", "stable-ms 500") + " --ranges low=a..m";
+    (1..=3).for_each(|n| net.start(n, n, &same));
+    let old = net.united()[&3];
+    let moved =
+        "timeout 60 sh -c 'until [ -e d3/log/log-ffffffffffffffff.rwl ]; do sleep 0.1; done'";
+    sh(&format!("{moved}; raftwerk put b kept --timeout 60"));
+    net.kill(3);
+    // One of three is drained only after it is known to be silent.
+    let drain = format!("raftwerk drain {old} --timeout 60");
+    until("the drain", || try_sh(&drain).ok());
+    sh(&format!("raftwerk member remove {old} --timeout 60"));
+    net.start(3, 3, &same);
+    assert_eq!(net.united()[&3], 4);
+    assert!(Path::new("d3/before-removal/ranges").exists());
+    sh(moved);
+    assert_eq!(sh("raftwerk get b --timeout 60").trim(), "kept");
+}
+
+#[test]
+fn a_removed_node_starts_over() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    net.list([1]);
+    let same = SAME.replace("--expect 3", "--expect 1");
+    net.start(1, 1, &same);
+    net.united();
+    net.start(2, 2, &same);
+    assert_eq!(net.united()[&2], 2);
+    net.kill(2);
+    sh("raftwerk member remove 2; touch d2/extra");
+    net.start(2, 2, &same);
+    assert_eq!(net.united()[&2], 3, "it was removed while it was away");
+    assert!(Path::new("d2/before-removal/extra").exists());
+    sh("raftwerk member remove 3");
+    assert_eq!(net.united()[&2], 4, "it was removed while it ran");
+    assert_eq!(sh("find d2 -name extra"), "");
+}
+
+const USERS: &str = "raftwerk access add-user root secret --timeout 60; raftwerk access \
+                     grant root root; raftwerk access enable";
+
+#[test]
+fn with_tls_and_users_a_node_joins_by_srv_records() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    net.list(1..=3);
+    let tls = "--listen https://0.0.0.0:7878 --tls-dir tls --dns 0.0.0.0:53";
+    (1..=3).for_each(|n| net.start(n, n, &format!("{SAME} {tls}")));
+    logged("follows node", 2);
+    let reach = "export RAFTWERK_CACERT=tls/ca.pem RAFTWERK_ENDPOINT=https://node:7878";
+    sh(&format!("{reach}; {USERS}"));
+    net.start(
+        4,
+        4,
+        &format!("--join srv://raftwerk.internal --expect 3 {tls}"),
+    );
+    logged("node 4: follows node", 1);
+}
+
+#[test]
+fn with_users_and_without_tls_root_adds_the_node() {
+    let Some(mut net) = Network::enter() else {
+        return;
+    };
+    net.start(1, 1, "--join 10.9.0.1:7878 --expect 1 --dns 0.0.0.0:8600");
+    sh(USERS);
+    net.start(2, 2, "--join srv://raftwerk.internal@10.9.0.1:8600");
+    logged("root has to run", 1);
+    sh("raftwerk member add 2 http://10.9.0.2:7878 --user root:secret");
+    net.united();
+}
+
+#[test]
+fn mistakes_are_named_before_anything_is_written() {
+    let Some(_net) = Network::enter() else { return };
+    for (words, part) in [
+        ("node --data d --join srv://a:1", "srv://example.com"),
+        ("node --data d --join node", "has no port"),
+        ("node --data d --join :1 --dns https://:53", "not speak TLS"),
+        ("register a/b --port 1", "web.example.com"),
+        ("register a --port 1 --timeout 1 -- mkdir d", "10.9.0.1"),
+    ] {
+        let why = try_sh(&format!("raftwerk {words}")).unwrap_err();
+        assert!(why.contains(part) && !Path::new("d").exists(), "{why}");
+    }
+}

@@ -1,0 +1,10 @@
+//! `raftwerk play` as a person starts it: real processes, real signals, real disk.
+//!
+//! Nothing here measures time: waiting is polling with a generous bound.
+
+mod faults;
+mod http;
+mod refused;
+mod rig;
+mod waits;
+mod watch;

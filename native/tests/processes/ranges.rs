@@ -1,0 +1,83 @@
+//! Real processes whose keys are partitioned into ranges.
+
+mod etcd;
+mod moving;
+mod routing;
+mod sharing;
+
+use crate::rig::{BOUND, Fleet};
+use axum::http::Method;
+use raftwerk_wire::ranges::{Health, RangesView};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+impl Fleet {
+    /// A command of `raftwerk` for a node.
+    fn command(&self, node: u64, line: &str) -> Command {
+        let mut command = Command::new(self.program(node));
+        command
+            .args(line.split(' '))
+            .args(["--timeout", "30", "--endpoint", &self.url(node)]);
+        command.stdin(Stdio::null()).stdout(Stdio::piped());
+        command
+    }
+
+    /// Its output, or its error.
+    fn run(&self, node: u64, line: &str) -> Result<String, String> {
+        let output = self.command(node, line).output().unwrap();
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        if output.status.success() {
+            Ok(text(output.stdout))
+        } else {
+            Err(text(output.stderr))
+        }
+    }
+
+    /// Waits until a node sees this.
+    async fn until(&self, node: u64, holds: impl Fn(&RangesView) -> bool) -> RangesView {
+        let end = Instant::now() + BOUND;
+        loop {
+            let answer = self.send(node, Method::GET, "/v1/ranges", &[], "").await;
+            let view = answer
+                .ok()
+                .and_then(|answer| serde_json::from_slice(&answer.body).ok());
+            match view {
+                Some(view) if holds(&view) => return view,
+                view => assert!(Instant::now() < end, "{view:#?}"),
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
+    /// Waits until so many nodes are steady, every range has its leader, and nothing is left to decide.
+    async fn settled(&self, node: u64, nodes: usize) -> RangesView {
+        self.until(node, |view| {
+            view.nodes.len() == nodes
+                && view.nodes.iter().all(|node| node.health == Health::Steady)
+                && view.reports.len() == view.map.ranges.len().max(1)
+                && view
+                    .reports
+                    .iter()
+                    .all(|report| view.next_step(report).is_none())
+                && view.move_in_progress().is_none()
+                && view.decide(Some(3)).is_none()
+        })
+        .await
+    }
+
+    /// Five nodes with the ranges `low` and `high`, and `main` before, between and after them.
+    async fn partitioned() -> (Fleet, RangesView) {
+        let fleet = Fleet::start(5, &["--autopilot-stable-ms=500"]);
+        fleet.leader_of(&fleet.ids()).await;
+        fleet.run(1, "range add low b..f").unwrap();
+        fleet.run(1, "range add high m..t").unwrap();
+        let view = fleet.settled(1, 5).await;
+        (fleet, view)
+    }
+}
+
+/// A node without a replica of a range.
+fn outsider(view: &RangesView, range: &str) -> u64 {
+    let range = view.map.named(range).unwrap();
+    (1..).find(|node| range.on(*node).is_none()).unwrap()
+}

@@ -1,0 +1,184 @@
+//! The etcd API serves a range as a whole store, with the rights of its users, at any node.
+
+use crate::ranges::outsider;
+use crate::rig::Fleet;
+use axum::http::Method;
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+
+#[tokio::test]
+async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
+    let (fleet, view) = Fleet::partitioned().await;
+    let node = outsider(&view, "low");
+    let post = async |path: &str, headers: &[(&'static str, String)], body: Value| -> Value {
+        let answer = fleet
+            .send(node, Method::POST, path, headers, &body.to_string())
+            .await;
+        serde_json::from_slice(&answer.unwrap().body).unwrap()
+    };
+    // The keys are b and c, and the value is v.
+    let (b, c) = (
+        json!({"key": "Yg==", "value": "dg=="}),
+        json!({"key": "Yw==", "value": "dg=="}),
+    );
+    let low = ("raftwerk-range", "low".to_string());
+    assert_eq!(
+        post("/ranges/low/v3/kv/put", &[], b.clone()).await["header"]["revision"],
+        "2"
+    );
+    assert_eq!(
+        post("/v3/kv/put", std::slice::from_ref(&low), c.clone()).await["header"]["revision"],
+        "3"
+    );
+    assert_eq!(fleet.run(1, "get b").unwrap(), "v");
+    let future = post(
+        "/ranges/low/v3/kv/range",
+        &[],
+        json!({"key": "Yg==", "revision": 9}),
+    )
+    .await;
+    assert_eq!(
+        future["message"],
+        "etcdserver: mvcc: required revision is a future revision"
+    );
+    assert!(
+        post("/v3/kv/put", &[], b.clone()).await["message"]
+            .to_string()
+            .contains("in range low")
+    );
+
+    for path in ["/v3/kv/range", "/v3/maintenance/snapshot"] {
+        let all = json!({"key": "AA==", "range_end": "AA=="});
+        assert!(
+            post(path, &[], all)
+                .await
+                .to_string()
+                .contains("in range low")
+        );
+    }
+
+    for (path, body) in [
+        ("user/add", json!({"name": "root", "password": "r"})),
+        ("user/grant", json!({"user": "root", "role": "root"})),
+        ("user/add", json!({"name": "app", "password": "a"})),
+        ("role/add", json!({"name": "app"})),
+        (
+            "role/grant",
+            json!({"name": "app", "perm": {"permType": "READWRITE", "key": "Yg=="}}),
+        ),
+        ("user/grant", json!({"user": "app", "role": "app"})),
+        ("enable", json!({})),
+    ] {
+        assert_eq!(
+            post(&format!("/v3/auth/{path}"), &[], body).await["code"],
+            Value::Null
+        );
+    }
+    let login = post(
+        "/v3/auth/authenticate",
+        &[],
+        json!({"name": "app", "password": "a"}),
+    )
+    .await;
+    let headers = [
+        low,
+        (
+            "authorization",
+            login["token"].as_str().unwrap().to_string(),
+        ),
+    ];
+    assert_eq!(
+        post("/v3/kv/put", &headers, b.clone()).await["header"]["revision"],
+        "4"
+    );
+    assert_eq!(
+        post("/v3/kv/put", &headers, c).await["message"],
+        "etcdserver: permission denied"
+    );
+    assert_eq!(
+        post("/v3/kv/put", &headers[..1], b).await["message"],
+        "etcdserver: user name is empty"
+    );
+    fleet.run(node, "put b w --user app:a").unwrap();
+    fleet.run(node, "put c w --user app:a").unwrap_err();
+    fleet
+        .run(node, "watch c --from 1 --no-follow --user app:a")
+        .unwrap_err();
+    assert_eq!(
+        fleet
+            .run(node, "watch b --from 5 --no-follow --user app:a")
+            .unwrap(),
+        "low:5\tput\tb\tw\n"
+    );
+}
+
+#[tokio::test]
+async fn a_new_range_cancels_the_watches_of_its_keys_and_leaves_the_node_healthy() {
+    let fleet = Fleet::start(1, &[]);
+    fleet.leader_of(&[1]).await;
+    // The key is h, which the range takes, or a.
+    let watch = |key: &str| {
+        let request = json!({"create_request": {"key": key}}).to_string();
+        let mut curl = Command::new("curl")
+            .args(["-sN", "--noproxy", "*", "-m", "60", "-d", &request])
+            .arg(fleet.url(1) + "/v3/watch")
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut lines = BufReader::new(curl.stdout.take().unwrap()).lines();
+        assert!(lines.next().unwrap().unwrap().contains("\"created\":true"));
+        (curl, lines)
+    };
+    let watches = [watch("aA=="), watch("YQ==")];
+    fleet.run(1, "range add middle g..k").unwrap();
+    fleet.run(1, "put a v").unwrap();
+    let expected = [["\"canceled\":true", "in range middle"], ["events", "YQ=="]];
+    for ((mut curl, mut lines), parts) in watches.into_iter().zip(expected) {
+        let line = lines.next().unwrap().unwrap();
+        assert!(parts.iter().all(|part| line.contains(part)), "{line}");
+        curl.kill().unwrap();
+        curl.wait().unwrap();
+    }
+    fleet.run(1, "put health good").unwrap();
+    for (line, succeeds) in [("endpoint health", true), ("get health", false)] {
+        let output = run_etcdctl(&fleet.url(1), line);
+        assert_eq!(output.status.success(), succeeds, "{output:?}");
+    }
+}
+
+fn run_etcdctl(endpoint: &str, line: &str) -> std::process::Output {
+    Command::new("etcdctl")
+        .env("NO_PROXY", "*")
+        .args(["--endpoints", endpoint])
+        .args(line.split(' '))
+        .output()
+        .unwrap()
+}
+
+#[tokio::test]
+async fn etcdctl_gets_the_range_of_a_listener_wherever_its_replicas_are() {
+    let (mut fleet, view) = Fleet::partitioned().await;
+    let (node, spare) = (outsider(&view, "low"), Fleet::down(1, &[]).url(1));
+    fleet.kill(node);
+    let range = format!("--etcd-range={}=low", spare.rsplit(':').next().unwrap());
+    fleet
+        .flags
+        .extend([format!("--etcd-listen={spare}"), range]);
+    fleet.restart(node);
+    fleet.settled(node, 5).await;
+    let etcdctl = |line: &str| {
+        let output = run_etcdctl(&spare, line);
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    etcdctl("put b v");
+    assert_eq!(fleet.run(1, "get b").unwrap(), "v");
+    // The second lock needs a lease that is kept alive and a watch, both of them streams.
+    std::thread::scope(|threads| {
+        threads.spawn(|| etcdctl("lock zoo sleep 1"));
+        etcdctl("lock zoo sleep 1");
+    });
+    assert_eq!(etcdctl("get --prefix "), "b\nv\n");
+    assert_eq!(etcdctl("member list").matches(&spare).count(), 5);
+}

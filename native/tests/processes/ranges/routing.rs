@@ -1,0 +1,169 @@
+//! Any node serves any key.
+
+use crate::ranges::outsider;
+use crate::rig::{Fleet, problem};
+use axum::http::Method;
+use raftwerk_wire::client::{ListPage, ReadMode};
+use std::io::{BufRead, BufReader};
+
+#[tokio::test]
+async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
+    let (fleet, view) = Fleet::partitioned().await;
+    let listed = fleet.run(1, "range list").unwrap();
+    assert!(
+        listed.contains("low") && listed.contains("high"),
+        "{listed}"
+    );
+    let mut keys = Vec::new();
+    for letter in ["a", "b", "g", "m", "z"] {
+        for node in fleet.ids() {
+            keys.push(format!("{letter}{node}"));
+            fleet
+                .run(node, &format!("put {letter}{node} {node}"))
+                .unwrap();
+        }
+    }
+    // Only a client that names the range sees what lies outside its bounds.
+    fleet.run(1, "put x hidden --range low").unwrap();
+    for node in fleet.ids() {
+        for mode in ReadMode::ALL
+            .into_iter()
+            .filter(|mode| *mode != ReadMode::Lease)
+        {
+            assert_eq!(
+                fleet
+                    .run(node, &format!("get b2 --read {}", mode.name()))
+                    .unwrap(),
+                "2"
+            );
+        }
+        assert_eq!(fleet.run(node, "get x --range low").unwrap(), "hidden");
+        for limit in [1, 4, 5, 100] {
+            let (mut next, mut listed) = (Some(String::new()), Vec::new());
+            while let Some(cursor) = next {
+                let path = format!("/v1/kv?limit={limit}&next={cursor}");
+                let answer = fleet.send(node, Method::GET, &path, &[], "").await.unwrap();
+                let page: ListPage = serde_json::from_slice(&answer.body).unwrap();
+                assert!(page.items.len() <= limit);
+                let covered = page
+                    .revisions
+                    .iter()
+                    .map(|part| (&part.range[..], part.revision));
+                assert!(limit < 100 || covered.eq([("main", 16), ("low", 7), ("high", 6)]));
+                listed.extend(page.items.into_iter().map(|item| item.key));
+                next = page.next;
+            }
+            assert_eq!(listed, keys, "node {node}, limit {limit}");
+        }
+    }
+
+    let (node, file) = (outsider(&view, "low"), fleet.data(9));
+    let txn = r#"{"if":[{"key":"b1","value":"1"}],"then":[{"do":"put","key":"m1","value":"2"}]}"#;
+    let refused = problem(
+        &fleet
+            .send(node, Method::POST, "/v1/txn", &[], txn)
+            .await
+            .unwrap(),
+    );
+    assert!(refused.kind == "across_ranges" && refused.detail.contains("low and high"));
+    let inside = fleet
+        .send(node, Method::POST, "/v1/txn", &[], &txn.replace("m1", "c1"))
+        .await
+        .unwrap();
+    assert_eq!(inside.headers["raftwerk-range"], "low");
+    assert_eq!(fleet.run(1, "get c1").unwrap(), "2");
+    let lease = fleet.run(node, "lease grant 60 --range low").unwrap();
+    let leased = format!("put d 1 --lease {}", lease.trim());
+    let backup = format!("backup {}", file.display());
+    for (line, why) in [
+        (&leased[..], "are in range low"),
+        (&backup, "spans the ranges"),
+        ("put b1 1 --range main", "are in range low"),
+        ("get b1 --range none", "no range"),
+        ("range add early a..b", "keys exist"),
+        ("range add wide c..g", "overlaps range low"),
+        ("range add low u..v", "is taken"),
+    ] {
+        let error = fleet.run(node, line).unwrap_err();
+        assert!(error.contains(why), "{line}: {error}");
+    }
+    for line in [
+        &leased,
+        &backup,
+        "del b3",
+        &format!("restore {}", file.display()),
+    ] {
+        fleet.run(node, &format!("{line} --range low")).unwrap();
+    }
+    assert_eq!(fleet.run(1, "get b3").unwrap(), "3");
+    // Without the name, each key goes to the range that has it.
+    let restored = fleet
+        .run(node, &format!("restore {}", file.display()))
+        .unwrap();
+    assert!(restored.starts_with("wrote 1 of 8 keys"), "{restored}");
+    assert_eq!(fleet.run(1, "get x").unwrap(), "hidden");
+}
+
+#[tokio::test]
+async fn a_watch_over_ranges_outlives_a_move_and_takes_in_a_new_range() {
+    let (fleet, view) = Fleet::partitioned().await;
+    let node = view.map.named("low").unwrap().replicas[0].node;
+    let mut watch = fleet
+        .command(node, "watch --prefix  --from 1 --count 6")
+        .spawn()
+        .unwrap();
+    let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
+    let mut all = Vec::new();
+    let mut put = |key: &str, revision: &str| {
+        fleet.run(2, &format!("put {key} v")).unwrap();
+        all.push(lines.next().unwrap().unwrap());
+        assert_eq!(all[all.len() - 1], format!("{revision}\tput\t{key}\tv"));
+    };
+    put("a", "main:2");
+    put("b", "low:2");
+    put("m", "high:2");
+    fleet
+        .run(
+            1,
+            &format!("range move low {node} {}", outsider(&view, "low")),
+        )
+        .unwrap();
+    put("c", "low:3");
+    fleet.run(1, "range add last x..").unwrap();
+    put("y", "last:2");
+    put("g", "main:3");
+    assert!(watch.wait().unwrap().success());
+    let past = fleet
+        .run(3, "watch --prefix  --from 1 --no-follow")
+        .unwrap();
+    let mut past: Vec<&str> = past.lines().collect();
+    past.sort_unstable();
+    all.sort();
+    assert_eq!(past, all);
+}
+
+#[tokio::test]
+async fn a_new_range_hides_no_write_that_races_with_it() {
+    let fleet = Fleet::start(3, &[]);
+    fleet.leader_of(&fleet.ids()).await;
+    let mut acknowledged = 0;
+    for round in 10..22 {
+        let (path, add) = (
+            format!("/v1/kv/k{round}a"),
+            format!(r#"{{"do":"add","name":"r{round}","from":"k{round}","to":"k{round}z"}}"#),
+        );
+        let put = async {
+            tokio::time::sleep(std::time::Duration::from_millis(round - 10)).await;
+            fleet
+                .send(round % 3 + 1, Method::PUT, &path, &[], "v")
+                .await
+                .unwrap()
+        };
+        let (_, put) = tokio::join!(fleet.send(1, Method::POST, "/v1/ranges", &[], &add), put);
+        if put.status.is_success() {
+            acknowledged += 1;
+            assert_eq!(fleet.run(2, &format!("get k{round}a")).unwrap(), "v");
+        }
+    }
+    assert!(acknowledged > 0);
+}

@@ -1,0 +1,4 @@
+//! Orderly ends of real processes, and snapshots that do not disturb clients.
+
+mod apart;
+mod stopped;

@@ -1,0 +1,13 @@
+//! The page in a real browser, and whole clusters as their users meet them. These tests are one
+//! program, so that they are linked once and wait side by side.
+
+mod axe;
+mod history;
+mod late;
+mod live;
+mod nodes;
+mod page;
+mod playground;
+mod poll;
+mod rig;
+mod site;
