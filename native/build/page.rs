@@ -21,7 +21,7 @@ const SOURCES: [&str; 10] = [
     "static",
     "web",
     "wire/src",
-    "xtask/src",
+    "xtask",
 ];
 
 /// The variable that leaves the page out.

@@ -9,29 +9,24 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
-use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
-use brotli::enc::BrotliEncoderParams;
 use wasm_bindgen_cli_support::{Bindgen, Output};
 
 use crate::arrange::arrange;
 use crate::html::{self, Directive, Kind};
 use crate::locals::renumber;
+use crate::pack::Packer;
 use crate::shrink;
+use crate::workspace::Workspace;
 
 /// The first part of the file names of the program.
 const NAME: &str = "raftwerk";
 
-/// Compression iterations; more gain nothing.
-const EFFORT: NonZeroU64 = NonZeroU64::new(5).expect("above zero");
-
-/// Most blocks with separate statistics into which a file may be split.
-const SPLITS: u16 = 60;
-
 /// The sources of the bundler: a page built by a different bundler is out of date.
 const BUNDLER: &str = concat!(
+    include_str!("../pack/src/main.rs"),
     include_str!("arrange.rs"),
     include_str!("bundle.rs"),
     include_str!("html.rs"),
@@ -59,7 +54,7 @@ type Files = BTreeMap<String, Vec<u8>>;
 
 impl Bundle<'_> {
     /// Builds the page unless it is up to date; returns whether it was built.
-    pub fn run(&self) -> Result<bool> {
+    pub fn run(&self, workspace: &Workspace) -> Result<bool> {
         let page = read_text(self.index)?;
         let directives = html::directives(&page)?;
         let mut sources = self.sources(&directives)?;
@@ -74,8 +69,10 @@ impl Bundle<'_> {
         let mut files = program_files(&program, self.names)?;
         let page = finish(&page, &directives, &sources, &mut files)?;
         files.insert("index.html".to_owned(), page.into_bytes());
-        // Compression takes seconds, so development builds skip it.
-        write_all(self.dist, files, !self.names)?;
+        if !self.names {
+            pack(&Packer::build(workspace)?, &mut files)?;
+        }
+        write_all(self.dist, &files)?;
         write_changed(self.stamp, stamp_of(&key, self.dist).as_bytes())?;
         Ok(true)
     }
@@ -250,19 +247,22 @@ pub fn is_packed(name: &str) -> bool {
     name.ends_with(".gz") || name.ends_with(".br")
 }
 
-/// Writes the files, with their packed forms if requested, and the page last; removes all other files.
-fn write_all(dist: &Path, files: Files, pack: bool) -> Result<()> {
-    let mut wanted = Files::new();
-    for (name, content) in files {
-        if pack && is_compressible(&name) {
-            for (end, small) in [(".gz", gzip(&content)?), (".br", brotli(&content)?)] {
-                if small.len() < content.len() {
-                    wanted.insert(format!("{name}{end}"), small);
-                }
+/// Adds the packed forms of the files, where they are smaller.
+fn pack(packer: &Packer, files: &mut Files) -> Result<()> {
+    let mut packed = Files::new();
+    for (name, content) in files.iter().filter(|(name, _)| is_compressible(name)) {
+        for (ending, small) in packer.pack(content)? {
+            if small.len() < content.len() {
+                packed.insert(format!("{name}.{ending}"), small);
             }
         }
-        wanted.insert(name, content);
     }
+    files.append(&mut packed);
+    Ok(())
+}
+
+/// Writes the files, the page last; removes all other files.
+fn write_all(dist: &Path, wanted: &Files) -> Result<()> {
     let (page, rest): (Vec<_>, Vec<_>) = wanted
         .iter()
         .partition(|(name, _)| name.starts_with("index.html"));
@@ -291,29 +291,6 @@ fn is_compressible(name: &str) -> bool {
     ];
     name.rsplit_once('.')
         .is_some_and(|(_, extension)| KINDS.contains(&extension))
-}
-
-fn gzip(content: &[u8]) -> Result<Vec<u8>> {
-    let effort = zopfli::Options {
-        iteration_count: EFFORT,
-        maximum_block_splits: SPLITS,
-        ..zopfli::Options::default()
-    };
-    let mut small = Vec::new();
-    zopfli::compress(effort, zopfli::Format::Gzip, content, &mut small)?;
-    Ok(small)
-}
-
-fn brotli(mut content: &[u8]) -> Result<Vec<u8>> {
-    let effort = BrotliEncoderParams {
-        quality: 11,
-        // The largest window that browsers take.
-        lgwin: 24,
-        ..BrotliEncoderParams::default()
-    };
-    let mut small = Vec::new();
-    brotli::BrotliCompress(&mut content, &mut small, &effort)?;
-    Ok(small)
 }
 
 /// All files below a folder by name, with `/` between the parts; empty if there is no folder.

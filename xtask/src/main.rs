@@ -13,6 +13,7 @@ mod html;
 mod image;
 mod installed;
 mod locals;
+mod pack;
 mod package;
 mod page;
 mod play;

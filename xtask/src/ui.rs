@@ -73,7 +73,7 @@ pub fn bundle(workspace: &Workspace, profile: Profile) -> Result<bool> {
         stamp: &stamp(workspace),
         names: profile == Profile::Dev,
     }
-    .run()
+    .run(workspace)
 }
 
 /// The file that records which page is in `dist/`.

@@ -1,0 +1,52 @@
+//! `raftwerk-pack gz|br`: compresses standard input to standard output, as well as it can.
+//!
+//! The bundler runs it for the small page. It is a program of its own so that `cargo xtask play`
+//! does not wait until the two compressors are compiled.
+
+use std::io::{self, Read, Write};
+use std::num::NonZeroU64;
+
+use brotli::enc::BrotliEncoderParams;
+
+/// Compression iterations; more gain nothing.
+const EFFORT: NonZeroU64 = NonZeroU64::new(5).expect("above zero");
+
+/// Most blocks with separate statistics into which a file may be split.
+const SPLITS: u16 = 60;
+
+fn main() -> io::Result<()> {
+    let compress = match std::env::args().nth(1).as_deref() {
+        Some("gz") => gzip,
+        Some("br") => brotli,
+        _ => return Err(io::Error::other("the argument must be `gz` or `br`")),
+    };
+    // All is read before anything is written, so the caller can do the same.
+    let mut content = Vec::new();
+    io::stdin().read_to_end(&mut content)?;
+    let mut output = io::stdout();
+    output.write_all(&compress(&content)?)?;
+    output.flush()
+}
+
+fn gzip(content: &[u8]) -> io::Result<Vec<u8>> {
+    let effort = zopfli::Options {
+        iteration_count: EFFORT,
+        maximum_block_splits: SPLITS,
+        ..zopfli::Options::default()
+    };
+    let mut small = Vec::new();
+    zopfli::compress(effort, zopfli::Format::Gzip, content, &mut small)?;
+    Ok(small)
+}
+
+fn brotli(mut content: &[u8]) -> io::Result<Vec<u8>> {
+    let effort = BrotliEncoderParams {
+        quality: 11,
+        // The largest window that browsers take.
+        lgwin: 24,
+        ..BrotliEncoderParams::default()
+    };
+    let mut small = Vec::new();
+    brotli::BrotliCompress(&mut content, &mut small, &effort)?;
+    Ok(small)
+}
