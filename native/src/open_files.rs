@@ -1,8 +1,8 @@
 //! How many files and sockets this process may open, and how they are divided.
 //!
-//! Systems often start a program with a soft limit of 1,024 and a much higher hard limit; a program
-//! may raise the first up to the second. What the shares below leave over is for the log, snapshots
-//! and the connections to the other nodes.
+//! Systems often start a program with a soft limit of 1,024 (macOS: 256) and a much higher hard limit;
+//! a program may raise the first up to the second. What the shares below leave over is for the log,
+//! snapshots and the connections to the other nodes.
 
 use crate::limits::{
     CONNECTIONS, CONNECTIONS_RESERVED, FORWARD_CONNECTIONS, OBSERVE_RELAYS, WATCHES,
@@ -14,6 +14,11 @@ const FEW: usize = 128;
 
 /// With fewer a node cannot work: log, snapshots and connections to the other nodes take about 30.
 const LEAST: usize = 64;
+
+/// What is asked for if there is no hard limit, as on macOS. That system has another limit
+/// (`kern.maxfilesperproc`), by default at least this one. Its older versions refuse a soft limit
+/// beyond it; the newer ones accept it, but open no more files.
+const WITHOUT_HARD_LIMIT: u64 = 10_240;
 
 /// Sockets for each purpose, at most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,15 +64,15 @@ impl Shares {
     }
 }
 
-/// Raises the soft limit of open files to the hard one. Returns a warning if few remain.
+/// Raises the soft limit of open files as far as the system allows. Returns a warning if few remain.
 pub fn raise() -> Option<String> {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: limit.maximum,
-        ..limit
-    };
-    // If this is refused, the shares are based on the lower limit.
-    let _ = setrlimit(Resource::Nofile, raised);
+    for files in higher_limits(limit) {
+        let current = Some(files);
+        if setrlimit(Resource::Nofile, Rlimit { current, ..limit }).is_ok() {
+            break;
+        }
+    }
     let files = allowed();
     (files < FEW).then(|| {
         format!(
@@ -76,6 +81,13 @@ pub fn raise() -> Option<String> {
             Shares::of(files).clients
         )
     })
+}
+
+/// The soft limits to try, the highest first: a system may refuse one that is below the hard limit.
+fn higher_limits(limit: Rlimit) -> impl Iterator<Item = u64> {
+    let highest = limit.maximum.unwrap_or(WITHOUT_HARD_LIMIT);
+    std::iter::successors(Some(highest), |files| Some(files / 2))
+        .take_while(move |files| limit.current.is_some_and(|current| *files > current))
 }
 
 /// Whether this process may open enough files for a node.
@@ -105,6 +117,17 @@ fn allowed() -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_limit_is_raised_to_a_number_and_never_lowered() {
+        let tried =
+            |current, maximum| higher_limits(Rlimit { current, maximum }).collect::<Vec<_>>();
+        let on_a_mac = tried(Some(256), None);
+        assert_eq!(on_a_mac, [10_240, 5_120, 2_560, 1_280, 640, 320]);
+        assert_eq!(tried(Some(1_024), Some(4_096)), [4_096, 2_048]);
+        assert!(tried(Some(65_536), None).is_empty());
+        assert!(tried(None, None).is_empty());
+    }
 
     #[test]
     fn a_quarter_of_all_files_is_left_for_the_node_itself() {

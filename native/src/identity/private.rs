@@ -4,11 +4,11 @@
 //! other users only if that can harm no one: it belongs to this user and contains nothing but the
 //! data. Otherwise it stays as it is, and the node warns.
 
-use rustix::fs::{Mode, stat};
+use rustix::fs::Mode;
 use rustix::process::{geteuid, umask};
 use std::fs::{DirBuilder, File, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::Path;
 
 /// Group and others.
@@ -22,7 +22,7 @@ const OURS: [&str; 4] = ["log", "snapshots", "tls", "lost+found"];
 
 /// From now on, only the user of this process can read the files that it creates.
 pub fn files() {
-    umask(Mode::from_raw_mode(OTHERS));
+    umask(Mode::RWXG | Mode::RWXO);
 }
 
 /// Makes the directory if it is missing, and closes it to other users. Returns a message if there
@@ -41,12 +41,12 @@ pub fn directory(path: &Path) -> io::Result<Option<String>> {
         }
         return Ok(None);
     }
-    let found = stat(path)?;
-    if found.st_mode & OTHERS == 0 {
+    let found = path.metadata()?;
+    if found.mode() & OTHERS == 0 {
         return Ok(None);
     }
     let place = path.display();
-    let (mode, own) = (found.st_mode & 0o7777, found.st_uid == geteuid().as_raw());
+    let (mode, own) = (found.mode() & 0o7777, found.uid() == geteuid().as_raw());
     if own && mode & SHARED == 0 && holds_only_data(path)? {
         std::fs::set_permissions(path, Permissions::from_mode(0o700))?;
         return Ok(Some(format!(

@@ -16,7 +16,7 @@ const TRIED: u16 = 200;
 /// The system assigns no port.
 pub fn choose(count: u64, last: &[u16], base: u16) -> Result<Vec<u16>, String> {
     let mut held: Vec<TcpListener> = Vec::new();
-    let mut candidates = (base..).take(usize::from(TRIED));
+    let mut candidates = (base..=u16::MAX).take(usize::from(TRIED));
     let mut chosen = Vec::new();
     for place in 0..usize::try_from(count).unwrap_or(0) {
         let remembered = last.get(place).copied().and_then(hold);
@@ -62,6 +62,12 @@ mod tests {
         assert_eq!(sorted.len(), 5);
         let reversed: Vec<u16> = first.iter().rev().copied().collect();
         assert_eq!(choose(5, &reversed, base).unwrap(), reversed);
+    }
+
+    /// On macOS, `--port 0` can give a port that is this high.
+    #[test]
+    fn the_search_ends_at_the_highest_port() {
+        assert_eq!(choose(3, &[], u16::MAX).unwrap().len(), 3);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::*;
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::TcpListener;
 
 const PATIENCE: Patience = Patience {
     name: Duration::from_secs(60),
@@ -64,11 +64,12 @@ async fn addresses_that_worked_are_used_while_no_name_server_answers() {
 }
 
 /// The first address takes no connection, and does not refuse one either.
+#[cfg(target_os = "linux")] // Elsewhere, loopback has only one address.
 #[tokio::test]
 async fn an_address_that_swallows_packets_does_not_hold_up_the_next() {
     let names = names(|_| Ok(vec![loopback(2), loopback(3), loopback(1)]));
     let (_listener, port) = server().await;
-    let hole = TcpSocket::new_v4().unwrap();
+    let hole = tokio::net::TcpSocket::new_v4().unwrap();
     hole.bind(SocketAddr::new(loopback(2), port)).unwrap();
     let _hole = hole.listen(1).unwrap();
     let mut full = Vec::new();
