@@ -95,8 +95,10 @@ pub fn run(core: &Path, out: &Path) -> Result<(), String> {
     )
 }
 
+/// The text of a file, with the same line ends whichever an editor on Windows has saved.
 fn text(path: &Path) -> Result<String, String> {
-    fs::read_to_string(path).map_err(|why| format!("cannot read {}: {why}", path.display()))
+    let text = fs::read_to_string(path).map(|text| text.replace("\r\n", "\n"));
+    text.map_err(|why| format!("cannot read {}: {why}", path.display()))
 }
 
 fn write(path: &Path, text: &str) -> Result<(), String> {
