@@ -1,11 +1,13 @@
 //! Makes the types of the etcd API, and the page.
 
 mod page;
+mod system;
 
 use std::path::Path;
 use std::{env, fs};
 
 fn main() {
+    system::main();
     etcd_messages(env::var_os("OUT_DIR").expect("cargo sets it").as_ref());
     page::main();
 }

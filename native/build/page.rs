@@ -5,6 +5,7 @@
 //! its own for WebAssembly, so another cargo builds it, with the toolchain of `rust-toolchain.toml`.
 //!
 //! `RAFTWERK_NO_PAGE=1` gives a release build without a page, for those who only work on the server.
+//! `RAFTWERK_PAGE` names another folder than `dist/`; `cargo xtask play` gives that of the quick page.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, exit};
@@ -27,16 +28,27 @@ const SOURCES: [&str; 10] = [
 /// The variable that leaves the page out.
 const NO_PAGE: &str = "RAFTWERK_NO_PAGE";
 
+/// The variable that names the folder of another page.
+const PAGE: &str = "RAFTWERK_PAGE";
+
 /// A test runs this file as a program of its own.
 pub fn main() {
     println!("cargo::rerun-if-env-changed={NO_PAGE}");
+    println!("cargo::rerun-if-env-changed={PAGE}");
     let root = PathBuf::from(variable("CARGO_MANIFEST_DIR")).join("..");
+    // If the folder comes only after the build, rust-embed finds no file below a path with `..` in it.
+    let root = root.canonicalize().expect("the repository is there");
     let (dist, out) = (root.join("dist"), PathBuf::from(variable("OUT_DIR")));
+    let given = |name| env::var_os(name).filter(|value| !value.is_empty());
+    let other = given(PAGE).map(|folder| root.join(folder));
     let page = if variable("PROFILE") != "release" {
         // It is read when the program runs.
-        dist
-    } else if env::var_os(NO_PAGE).is_some_and(|value| !value.is_empty()) {
+        other.unwrap_or(dist)
+    } else if given(NO_PAGE).is_some() {
         out.join("no-page")
+    } else if let Some(other) = other {
+        println!("cargo::rerun-if-changed={}", other.display());
+        other
     } else if dist.join("index.html").is_file() {
         println!("cargo::rerun-if-changed=../dist");
         dist
