@@ -41,7 +41,8 @@ use fleet::{Fleet, FleetError, Launch};
 use folder::Folder;
 use std::fmt::Write as _;
 use std::io::Write as _;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, TcpStream};
+use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -60,11 +61,11 @@ const NODE_PORTS: u16 = 23;
 pub async fn run(flags: PlayFlags) -> Result<(), String> {
     let mut signals = Signals::catch()?.catch_hangup()?;
     let few_files = open_files::raise();
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, flags.port)).await;
-    let listener = listener.map_err(|why| taken(flags.port, &why))?;
+    let listener = inherited(flags.port).map_or_else(|| flags.listen(), Ok)?;
+    let listener = adopt(listener)?;
     let port = listener.local_addr().map_err(|why| why.to_string())?.port();
-    let shared = match flags.share {
-        Some(address) => Some(share(address).await?),
+    let shared = match flags.listen_shared()? {
+        Some((listener, address)) => Some((adopt(listener)?, address)),
         None => None,
     };
     let folder = Folder::open(&flags.data)?;
@@ -125,12 +126,20 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     failed.map_or(Ok(()), Err)
 }
 
-/// Listens at the address of `--share`, whose port may be 0.
-async fn share(address: SocketAddr) -> Result<(TcpListener, SocketAddr), String> {
-    let failed = |why| format!("cannot listen on {address}: {why}. Choose another --share");
-    let listener = TcpListener::bind(address).await.map_err(failed)?;
-    let bound = listener.local_addr().map_err(failed)?;
-    Ok((listener, bound))
+/// The listener for this port, if standard input is one. `cargo xtask play` hands over its own in this
+/// way, so that the port is never closed while a page is open.
+fn inherited(port: u16) -> Option<std::net::TcpListener> {
+    let socket = TcpStream::from(std::io::stdin().as_fd().try_clone_to_owned().ok()?);
+    let address = socket.local_addr().ok()?;
+    let fits = address.ip() == Ipv4Addr::LOCALHOST && [0, address.port()].contains(&port);
+    (fits && socket.peer_addr().is_err()).then(|| OwnedFd::from(socket).into())
+}
+
+fn adopt(listener: std::net::TcpListener) -> Result<TcpListener, String> {
+    listener
+        .set_nonblocking(true)
+        .and_then(|()| TcpListener::from_std(listener))
+        .map_err(|why| format!("cannot listen: {why}"))
 }
 
 fn launch(folder: &Folder, cluster: &Cluster) -> Result<Launch, String> {
@@ -194,13 +203,6 @@ async fn wait_for_all(fleet: &Arc<Fleet>) -> Vec<u64> {
         waiting.spawn(async move { (!fleet.answers(node, START).await).then_some(node) });
     }
     waiting.join_all().await.into_iter().flatten().collect()
-}
-
-fn taken(port: u16, why: &std::io::Error) -> String {
-    format!(
-        "cannot listen on port {port}: {why}. If another `raftwerk play` is running there, stop \
-         it, or choose another port with --port"
-    )
 }
 
 fn describe(fleet: &Fleet, folder: &Folder, port: u16, new: bool) -> String {

@@ -11,6 +11,7 @@ pub use selection::is_known;
 
 use crate::action::{Mode, Selection};
 use crate::driver::real_now;
+use crate::host::Host;
 use crate::ranges::lesson_named;
 use crate::screen::{self, Screen};
 use crate::settings::{MOST_CLIENTS, VOTERS, parse_seed};
@@ -91,7 +92,7 @@ impl Place {
         let recorded = hash.strip_prefix(IN_ADDRESS).map(Recording::from_word);
         // A link to a lesson or a run means the playground, whatever serves the page.
         let plain = recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
-        let mode = get("mode").or_else(|| served_mode().filter(|_| plain));
+        let hosted = plain && Host::now() == Host::Cluster;
         let mut lesson = get("lesson");
         let ranges = lesson.take_if(|id| lesson_named(id).is_some());
         let run = match (recorded, lesson) {
@@ -100,7 +101,7 @@ impl Place {
             (None, Some(lesson)) => Start::Lesson(lesson),
             (None, None) => Start::New(Box::new(setup(get))),
         };
-        let live = mode.as_deref() == Some("live");
+        let live = get("mode").map_or(hosted, |mode| mode == "live");
         Place {
             mode: if live { Mode::Live } else { Mode::Playground },
             run: (!live).then_some(run),
@@ -177,15 +178,6 @@ fn setup(get: impl Fn(&str) -> Option<String>) -> Setup {
 #[must_use]
 pub fn first_run() -> Setup {
     setup(|_| None)
-}
-
-/// A server that hosts a cluster says so in the page: `<meta name="raftwerk-mode">`.
-fn served_mode() -> Option<String> {
-    let document = web_sys::window()?.document()?;
-    let meta = document
-        .query_selector("meta[name=\"raftwerk-mode\"]")
-        .ok()??;
-    meta.get_attribute("content")
 }
 
 /// The address as it was last written.

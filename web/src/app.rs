@@ -24,6 +24,7 @@ use crate::driver::{Driver, Undo};
 use crate::files::{self, Read};
 use crate::frame::{self, Shared};
 use crate::hooks;
+use crate::host::{self, Host};
 use crate::live::Live;
 use crate::live::bar::Reel;
 use crate::media::{self, Media};
@@ -139,6 +140,10 @@ pub enum Msg {
     File(Read),
     /// The search for what a missing rule does has news.
     Heard(News),
+    /// The real nodes run now, or will not.
+    Host(Host),
+    /// The line that says so is closed.
+    NewsRead,
 }
 
 /// A message, shown for a while or until it is closed.
@@ -154,6 +159,9 @@ pub struct App {
     /// The live cluster while the playground is shown: what it kept is still there afterwards.
     parked: Option<Live>,
     wires: Wires,
+    /// What stands behind the page, and whether a line says how far the real nodes are.
+    host: Host,
+    news: bool,
     /// The address, whether something has happened since it was written, and whether the run fits.
     bar: address::Bar,
     moved: bool,
@@ -272,6 +280,8 @@ impl Component for App {
             Msg::Arrived => self.go(ctx, Place::read(), address::was_playing()),
             Msg::File(read) => self.open(ctx, read),
             Msg::Heard(news) => self.hear(ctx, news),
+            Msg::Host(host) => (self.host, self.news) = (host, true),
+            Msg::NewsRead => self.news = false,
         }
         self.follow(ctx);
         true
@@ -336,7 +346,10 @@ impl App {
         frame::start(shared.clone(), ctx.link().callback(|()| Msg::Moved));
         let theme = media::stored_theme();
         media::set_theme(theme);
+        let host = Host::now();
         App {
+            host,
+            news: !host.has_live(),
             wires: Wires::new(ctx, &shared),
             shared,
             parked: None,
@@ -399,7 +412,7 @@ impl App {
         self.view.nodes.iter().map(|card| card.id).collect()
     }
 
-    /// Listens to keys, media queries, other addresses and files.
+    /// Listens to keys, media queries, other addresses, the server and files.
     fn watch(&mut self, ctx: &Context<Self>) {
         let link = ctx.link().clone();
         let keys = Closure::<dyn FnMut(KeyboardEvent)>::new(move |event: KeyboardEvent| {
@@ -411,6 +424,7 @@ impl App {
         }
         self.keys = Some(keys);
         address::watch(ctx.link().callback(|()| Msg::Arrived));
+        host::watch(ctx.link().callback(Msg::Host));
         files::accept(&self.wires.file);
         let room = ctx.link().callback(|_: bool| Msg::Room);
         let queries = [

@@ -15,6 +15,7 @@ mod files;
 mod frame;
 mod help;
 mod hooks;
+mod host;
 mod inspector;
 mod keys;
 mod knobs;

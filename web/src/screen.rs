@@ -51,28 +51,6 @@ impl Screen {
     }
 }
 
-/// What stands behind the page, as it says itself in `<meta name="raftwerk-mode">`.
-fn host() -> Option<String> {
-    let document = web_sys::window()?.document()?;
-    let selector = "meta[name=\"raftwerk-mode\"]";
-    document
-        .query_selector(selector)
-        .ok()??
-        .get_attribute("content")
-}
-
-/// Whether a server of a cluster sent it. Such a server lets no other page show it.
-#[must_use]
-pub fn is_hosted() -> bool {
-    host().as_deref() == Some("live")
-}
-
-/// Whether it comes from a plain web server, so that there is no cluster to ask.
-#[must_use]
-pub fn is_alone() -> bool {
-    host().as_deref() == Some("playground")
-}
-
 fn location() -> Option<Location> {
     Some(web_sys::window()?.location())
 }

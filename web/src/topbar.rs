@@ -2,11 +2,12 @@
 
 use crate::action::{Action, Course, Mode, Theme};
 use crate::export::ExportMenu;
+use crate::host::Host;
 use crate::keys::{self, Does};
 use crate::lessons::Lessons;
 use crate::order::in_order;
 use crate::picture::Picture;
-use crate::screen::{self, Screen};
+use crate::screen::Screen;
 use crate::settings::Settings;
 use raftwerk_core::Switches;
 use raftwerk_core::trace::Role;
@@ -35,6 +36,8 @@ pub struct TopBarProps {
     pub view: Picture,
     /// Where the view comes from.
     pub mode: Mode,
+    /// What stands behind the page.
+    pub host: Host,
     /// Whether faults on the live cluster are unlocked.
     pub armed: bool,
     /// State of the live source.
@@ -92,7 +95,7 @@ pub fn TopBar(props: &TopBarProps) -> Html {
     html! {
         <header class="topbar">
             <h1>{ logo() }<span>{ "Raftwerk" }</span></h1>
-            if !screen::is_alone() { { modes(props) } }
+            if props.host != Host::Site { { modes(props) } }
             if props.mode == Mode::Playground {
                 <button id="settings-open" class="setup" aria-expanded={open.to_string()}
                     title="Nodes, seed, rules, looks" onclick={toggle}>
@@ -154,8 +157,11 @@ fn logo() -> Html {
 fn modes(props: &TopBarProps) -> Html {
     let button = |id: &'static str, name: &'static str, mode: Mode| {
         let onclick = props.act.reform(move |_: MouseEvent| Action::Mode(mode));
+        let disabled = mode == Mode::Live && !props.host.has_live();
+        let title = props.host.news().filter(|_| disabled);
         html! {
-            <button {id} aria-pressed={(props.mode == mode).to_string()} {onclick}>{ name }</button>
+            <button {id} aria-pressed={(props.mode == mode).to_string()} {disabled} {title}
+                {onclick}>{ name }</button>
         }
     };
     html! {

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 /// What a directive asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +34,13 @@ pub struct Directive {
     pub href: String,
     /// The media type of an icon, if given.
     pub media_type: Option<String>,
+}
+
+/// The page with the tag that tells it what serves it; `web/src/host.rs` lists the modes.
+pub fn with_mode(page: &str, mode: &str) -> Result<String> {
+    ensure!(page.contains("<head>"), "index.html has no head");
+    let head = format!("<head><meta name=\"raftwerk-mode\" content=\"{mode}\" />");
+    Ok(page.replacen("<head>", &head, 1))
 }
 
 /// All directives of a page in order.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::play;
+use crate::server;
 use crate::steps::Outcome;
 use crate::tools;
 use crate::ui::{self, Profile};
@@ -46,7 +46,7 @@ pub fn program(workspace: &Workspace) -> Result<PathBuf> {
     // Has no effect if the target is already installed.
     must(workspace.command("rustup").args(["target", "add", &target]))?;
     ui::run(workspace, Profile::Small)?;
-    play::embed(workspace, Some(&target))
+    server::embed(workspace, Profile::Small, Some(&target))
 }
 
 /// The user that the image runs as: the `USER` of the Dockerfile.

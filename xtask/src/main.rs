@@ -9,6 +9,7 @@ mod bundle;
 mod chart;
 mod deb;
 mod figures;
+mod files;
 mod html;
 mod image;
 mod installed;
@@ -18,6 +19,7 @@ mod package;
 mod page;
 mod play;
 mod sabotage;
+mod server;
 mod shrink;
 mod site;
 mod size;
@@ -37,7 +39,7 @@ use workspace::Workspace;
 const HELP: &str = "\
 Build and test commands of Raftwerk
 
-  cargo xtask play [flags]     build the page and the server, start a cluster on this machine;
+  cargo xtask play [flags]     open the playground, then build and start a cluster on this machine;
                                `cargo xtask play --help` lists the flags
   cargo xtask test [--fast | --soak] [step...]
                                run every check, or the named ones; --fast skips the browser, the
@@ -47,8 +49,9 @@ Build and test commands of Raftwerk
   cargo xtask judges [judge...] [--only raftwerk|etcd] [--cases PATTERN] [--program FILE]
                                run other people's suites and programs on Raftwerk and on etcd:
                                e2e, etcd-client, etcd3gw, patroni, juicefs, traefik
-  cargo xtask ui [--dev]       build the page into dist/; --dev builds faster, but a bigger page;
-                               --into DIR builds it elsewhere
+  cargo xtask ui [--dev | --into DIR]
+                               build the small page into dist/, or into DIR; --dev builds the quick
+                               page, which is bigger, into target/quick-page
   cargo xtask site             build target/site, the page for any web server, without a cluster
   cargo xtask size [--json] [--check]
                                print the size of the page; --check fails above the budget
@@ -128,22 +131,15 @@ fn run(args: &[String]) -> Result<()> {
             println!("{}", deb::run(&workspace, &program)?.display());
             Ok(())
         }
-        "ui" => {
-            let rest = match rest {
-                [flag, dist] if flag == "--into" => {
-                    workspace.dist = dist.into();
-                    &[]
-                }
-                rest => rest,
-            };
-            only(rest, &["--dev"])?;
-            let profile = if has(rest, "--dev") {
-                ui::Profile::Dev
-            } else {
-                ui::Profile::Small
-            };
-            ui::run(&workspace, profile)
-        }
+        "ui" => match rest {
+            [] => ui::run(&workspace, ui::Profile::Small),
+            [flag] if flag == "--dev" => ui::run(&workspace, ui::Profile::Quick),
+            [flag, dist] if flag == "--into" => {
+                workspace.dist = dist.into();
+                ui::run(&workspace, ui::Profile::Small)
+            }
+            _ => bail!("`cargo xtask ui` takes --dev or --into DIR"),
+        },
         "site" => {
             only(rest, &[])?;
             println!("{}", site::run(&workspace)?.display());

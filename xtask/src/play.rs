@@ -1,28 +1,42 @@
-//! `cargo xtask play`: builds the page and the server, and starts a cluster.
+//! `cargo xtask play`: shows the playground as soon as it can, then starts a cluster on the same port.
 //!
-//! The server embeds the page, so it can only be finished after the page. All its dependencies are
-//! compiled at the same time as the page, which keeps the first start short.
+//! The quick page is built first, with all processors. This program serves it while the server is
+//! compiled, and then becomes `raftwerk play`. That server carries the same page, so an open tab still
+//! finds its files.
 
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+mod playground;
 
-use anyhow::{Context, Result, bail};
-use clap::{CommandFactory, Parser};
-
-use crate::ui::{self, Profile};
-use crate::workspace::{Workspace, command_line, must};
-
-// Only the server reads their values.
+#[path = "../../native/src/play/browser.rs"]
+mod browser;
+// Only the server reads most of their values.
 #[allow(dead_code)]
 #[path = "../../native/src/play/flags.rs"]
 mod flags;
+
+use std::net::TcpListener;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::mpsc::channel;
+use std::time::Duration;
+
+use anyhow::{Error, Result, anyhow};
+use clap::{CommandFactory, Parser};
+
+use crate::server;
+use crate::ui::{self, Profile};
+use crate::workspace::Workspace;
+use flags::PlayFlags;
+use playground::{Playground, Progress};
+
+/// Cargo finds within this time that the server is up to date. Then the browser opens with the cluster.
+const UP_TO_DATE: Duration = Duration::from_secs(2);
 
 /// Build the page and the server, and start a cluster of real processes on this machine.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask play", no_binary_name = true)]
 struct Play {
     #[command(flatten)]
-    flags: flags::PlayFlags,
+    flags: PlayFlags,
 }
 
 /// What `--help` prints.
@@ -32,103 +46,99 @@ pub fn help() -> String {
 
 /// Builds everything, then replaces itself by `raftwerk play` with the given arguments.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
-    check(args)?;
-    let binary = build(workspace)?;
-    let mut command = workspace.command(&binary);
-    command.arg("play").args(args);
-    become_command(command)
-}
+    let flags = parse(args)?;
+    let listener = flags.listen().map_err(Error::msg)?;
+    flags.listen_shared().map_err(Error::msg)?;
+    let playground = Playground::start(listener.try_clone()?, Profile::Quick.folder(workspace))?;
+    say(Progress::NoPage.why());
+    let changed = ui::build(workspace, Profile::Quick)?;
 
-/// Rejects invalid arguments of `raftwerk play` before a build of several minutes.
-fn check(args: &[String]) -> Result<()> {
-    let Err(refused) = Play::try_parse_from(args) else {
-        return Ok(());
+    let mut shown = false;
+    let mut show = |progress: Progress| {
+        let url = playground.url();
+        playground.report(progress);
+        say(&format!(
+            "\nThe playground is at {url}\n{}\n",
+            progress.why()
+        ));
+        if !std::mem::replace(&mut shown, true) && !flags.no_open {
+            browser::open(&url);
+        }
     };
-    let why = refused.to_string();
-    bail!("{}", why.trim_start_matches("error: ").trim())
-}
-
-/// Builds the page and the server that embeds it; returns the path of the server.
-pub fn build(workspace: &Workspace) -> Result<PathBuf> {
-    let ahead = HeadStart::start(workspace)?;
-    ui::run(workspace, Profile::Small)?;
-    ahead.wait()?;
-    embed(workspace, None)
-}
-
-/// Builds the server with the page in `dist/`, for this machine or a given target; returns its
-/// path.
-pub fn embed(workspace: &Workspace, target: Option<&str>) -> Result<PathBuf> {
-    let mut build = workspace.cargo();
-    build.arg("build").args(SERVER);
-    let mut folder = workspace.target.clone();
-    if let Some(target) = target {
-        build.args(["--target", target]);
-        folder.push(target);
+    if !cfg!(unix) {
+        show(Progress::Unsupported);
+        serve_until_ended();
     }
-    must(&mut build)?;
-    let name = format!("raftwerk{}", std::env::consts::EXE_SUFFIX);
-    Ok(folder.join("release").join(name))
-}
-
-/// The cargo arguments that select the server.
-const SERVER: [&str; 3] = ["--release", "-p", "raftwerk-native"];
-
-/// Compiles the dependencies of the server while the page is being built.
-///
-/// The server's own crate is compiled without the page. This is only a head start: it prints
-/// nothing, and the build that follows repeats and reports whatever failed.
-struct HeadStart(Child);
-
-impl HeadStart {
-    fn start(workspace: &Workspace) -> Result<Self> {
-        let mut command = workspace.cargo();
-        command
-            .arg("rustc")
-            .args(SERVER)
-            .args(["--lib", "--", "--print=crate-name"]);
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-        if !workspace.dist.join("index.html").exists() {
-            // Otherwise this build would build a page itself.
-            command.env("RAFTWERK_NO_PAGE", "1");
+    playground.report(Progress::Building);
+    let patience = if changed { Duration::ZERO } else { UP_TO_DATE };
+    let program = match build_server(workspace, patience, || show(Progress::Building)) {
+        Ok(program) => program,
+        Err(error) => {
+            say(&format!("xtask: {error:#}"));
+            show(Progress::Failed);
+            serve_until_ended();
         }
-        let child = command
-            .spawn()
-            .with_context(|| format!("cannot start `{}`", command_line(&command)));
-        Ok(Self(child?))
+    };
+    let mut command = workspace.command(program);
+    command.arg("play").args(args);
+    if shown && !flags.no_open {
+        command.arg("--no-open");
     }
+    // From here on, connections wait until the server accepts them.
+    drop(playground);
+    Err(become_server(command, listener))
+}
 
-    fn wait(mut self) -> Result<()> {
-        self.0.wait()?;
-        Ok(())
+/// Reads the arguments as `raftwerk play` will, so that a mistake costs no build of several minutes.
+fn parse(args: &[String]) -> Result<PlayFlags> {
+    let play = Play::try_parse_from(args).map_err(|refused| {
+        let why = refused.to_string();
+        anyhow!("{}", why.trim_start_matches("error: ").trim())
+    })?;
+    Ok(play.flags)
+}
+
+/// Builds the server, and calls `meanwhile` if that takes longer than `patience`.
+fn build_server(
+    workspace: &Workspace,
+    patience: Duration,
+    meanwhile: impl FnOnce(),
+) -> Result<PathBuf> {
+    let (done, built) = channel();
+    std::thread::scope(|scope| {
+        scope.spawn(move || done.send(server::embed(workspace, Profile::Quick, None)));
+        built.recv_timeout(patience).or_else(|_| {
+            meanwhile();
+            built.recv()
+        })?
+    })
+}
+
+/// No real nodes will come, but the playground and the lessons are still of use.
+fn serve_until_ended() -> ! {
+    say("The playground and the lessons work without them. Ctrl-C stops serving them.");
+    loop {
+        std::thread::park();
     }
 }
 
-impl Drop for HeadStart {
-    fn drop(&mut self) {
-        if matches!(self.0.try_wait(), Ok(None)) {
-            // It may exit by itself in between; either way it has ended.
-            let _ = self.0.kill();
-            let _ = self.0.wait();
-        }
-    }
-}
-
-/// Replaces this process, so that Ctrl-C and other signals reach the server itself.
+/// Replaces this process, so that Ctrl-C and other signals reach the server itself. The server takes the
+/// listener from its standard input. Returns only if that fails.
 #[cfg(unix)]
-fn become_command(mut command: Command) -> Result<()> {
+fn become_server(mut command: Command, listener: TcpListener) -> Error {
     use std::os::unix::process::CommandExt;
-    let error = command.exec();
-    Err(error).with_context(|| format!("cannot start `{}`", command_line(&command)))
+    let why = command.stdin(std::os::fd::OwnedFd::from(listener)).exec();
+    anyhow!("cannot start {}: {why}", command.get_program().display())
 }
 
-/// Runs the server until it exits; Ctrl-C reaches it because it shares the console.
 #[cfg(not(unix))]
-fn become_command(mut command: Command) -> Result<()> {
-    must(&mut command)
+fn become_server(_: Command, _: TcpListener) -> Error {
+    anyhow!(Progress::Unsupported.why())
+}
+
+/// Prints a line among those of cargo. Standard output is left to the server.
+fn say(text: &str) {
+    eprintln!("{text}");
 }
 
 #[cfg(test)]
@@ -139,7 +149,7 @@ mod tests {
     fn wrong_flags_are_refused_before_the_build() {
         let check = |line: &str| {
             let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            check(&words).map_err(|why| why.to_string())
+            parse(&words).map_err(|why| why.to_string())
         };
         check("--nodes 3 --port=0 --data x --no-open").unwrap();
         for line in ["--no-opne", "--port x", "--port", "--nodes 10", "5"] {

@@ -3,14 +3,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
 use crate::bundle;
+use crate::html;
 use crate::ui::{self, Profile};
 use crate::workspace::Workspace;
-
-/// Tells the page that no cluster serves it, so that it asks no server for one.
-const ALONE: &str = "<meta name=\"raftwerk-mode\" content=\"playground\" />";
 
 /// Builds the page and makes the folder anew; returns its path.
 pub fn run(workspace: &Workspace) -> Result<PathBuf> {
@@ -33,8 +31,8 @@ fn make(dist: &Path, site: &Path) -> Result<()> {
         fs::create_dir_all(to.parent().context("a file without a folder")?)?;
         if name == "index.html" {
             let page = fs::read_to_string(&path)?;
-            ensure!(page.contains("<head>"), "index.html has no head");
-            fs::write(&to, page.replacen("<head>", &format!("<head>{ALONE}"), 1))?;
+            // No cluster serves it, so it must not ask for one.
+            fs::write(&to, html::with_mode(&page, "playground")?)?;
         } else {
             fs::copy(&path, &to)?;
         }
@@ -59,7 +57,8 @@ mod tests {
         let names: Vec<String> = bundle::list(&site).unwrap().into_keys().collect();
         assert_eq!(names, ["a-1.wasm", "index.html", "snippets/b.js"]);
         let page = fs::read_to_string(site.join("index.html")).unwrap();
-        assert_eq!(page, format!("<html><head>{ALONE}<title>"));
+        let alone = "<meta name=\"raftwerk-mode\" content=\"playground\" />";
+        assert_eq!(page, format!("<html><head>{alone}<title>"));
         fs::remove_dir_all(folder).unwrap();
     }
 }

@@ -15,8 +15,8 @@ use anyhow::{Result, ensure};
 
 use crate::image;
 use crate::installed;
-use crate::play;
 use crate::sabotage;
+use crate::server;
 use crate::size;
 use crate::tidy;
 use crate::tools;
@@ -264,7 +264,7 @@ pub const STEPS: &[Step] = &[
         },
     ),
     step("ui", When::Full, "the page and the server", |workspace| {
-        passed(play::build(workspace).map(drop))
+        passed(server::build(workspace).map(drop))
     }),
     step("size", When::Full, "the size of the page", |workspace| {
         passed(size::run(workspace, false, true))

@@ -1,4 +1,6 @@
-//! `cargo xtask ui`: compiles the page and bundles it into `dist/`.
+//! `cargo xtask ui`: compiles the page and bundles it.
+//!
+//! `dist/` is for the small page only, because every release build of the server takes what lies there.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -15,7 +17,7 @@ pub enum Profile {
     /// As small as possible: the published page.
     Small,
     /// Compiles quickly, but is bigger and slower.
-    Dev,
+    Quick,
 }
 
 impl Profile {
@@ -23,19 +25,30 @@ impl Profile {
     fn name(self) -> &'static str {
         match self {
             Profile::Small => "wasm",
-            Profile::Dev => "wasm-dev",
+            Profile::Quick => "wasm-dev",
+        }
+    }
+
+    /// The folder of the bundled page.
+    pub fn folder(self, workspace: &Workspace) -> PathBuf {
+        match self {
+            Profile::Small => workspace.dist.clone(),
+            Profile::Quick => workspace.target.join("quick-page"),
         }
     }
 }
 
 const TARGET: &str = "wasm32-unknown-unknown";
 
-/// Compiles and bundles the page unless it is up to date, and prints its size.
+/// Compiles and bundles the page unless it is up to date, and prints what it made.
 pub fn run(workspace: &Workspace, profile: Profile) -> Result<()> {
-    if build(workspace, profile)? {
-        eprint!("{}", size::measure(&workspace.dist)?);
+    let folder = profile.folder(workspace);
+    if !build(workspace, profile)? {
+        eprintln!("{} is up to date", folder.display());
+    } else if profile == Profile::Small {
+        eprint!("{}", size::measure(&folder)?);
     } else {
-        eprintln!("dist/ is up to date");
+        eprintln!("the quick page is in {}", folder.display());
     }
     Ok(())
 }
@@ -47,7 +60,7 @@ pub fn build(workspace: &Workspace, profile: Profile) -> Result<bool> {
 }
 
 /// The cargo build of the page.
-pub fn compile(workspace: &Workspace, profile: Profile) -> Command {
+fn compile(workspace: &Workspace, profile: Profile) -> Command {
     let mut command = workspace.cargo();
     command.args(["rustc", "-p", "raftwerk-web", "--target", TARGET]);
     // The page opens runs in which a rule is switched off, such as `sabotage` finds.
@@ -62,21 +75,18 @@ pub fn compile(workspace: &Workspace, profile: Profile) -> Command {
 }
 
 /// Bundles the compiled program; returns whether the page changed.
-pub fn bundle(workspace: &Workspace, profile: Profile) -> Result<bool> {
+fn bundle(workspace: &Workspace, profile: Profile) -> Result<bool> {
     let wasm: PathBuf = [TARGET, profile.name(), "raftwerk-web.wasm"]
         .iter()
         .collect();
     Bundle {
         wasm: &workspace.target.join(wasm),
         index: &workspace.root.join("web/index.html"),
-        dist: &workspace.dist,
-        stamp: &stamp(workspace),
-        names: profile == Profile::Dev,
+        dist: &profile.folder(workspace),
+        stamp: &workspace
+            .target
+            .join(format!("xtask/{}.stamp", profile.name())),
+        names: profile == Profile::Quick,
     }
     .run(workspace)
-}
-
-/// The file that records which page is in `dist/`.
-pub fn stamp(workspace: &Workspace) -> PathBuf {
-    workspace.target.join("xtask/ui.stamp")
 }

@@ -1,19 +1,21 @@
 //! Opens the page in the browser of the person at this machine, if there is one.
+//!
+//! `cargo xtask play` compiles this file too, also on Windows. So it may use only the standard library.
 
 use super::say;
 use std::process::{Command, Stdio};
 
 /// Opens a URL. If that fails, it prints the URL.
 pub fn open(url: &str) {
-    let program = if cfg!(target_os = "macos") {
-        "open"
-    } else {
-        "xdg-open"
+    let (program, first): (_, &[&str]) = match std::env::consts::OS {
+        "macos" => ("open", &[]),
+        "windows" => ("rundll32", &["url.dll,FileProtocolHandler"]),
+        _ => ("xdg-open", &[]),
     };
     let screen = ["DISPLAY", "WAYLAND_DISPLAY"]
         .iter()
         .any(|name| std::env::var_os(name).is_some());
-    if !cfg!(target_os = "macos") && !screen {
+    if program == "xdg-open" && !screen {
         say(&format!(
             "There is no screen to open a browser on; open {url} yourself."
         ));
@@ -21,6 +23,7 @@ pub fn open(url: &str) {
     }
     let mut command = Command::new(program);
     command
+        .args(first)
         .arg(url)
         .stdin(Stdio::null())
         .stdout(Stdio::null())

@@ -1,9 +1,10 @@
 //! The flags of `raftwerk play`.
 //!
-//! `cargo xtask play` compiles this file too, so that it can refuse a wrong flag before it builds
-//! anything. So it may use only clap and the standard library.
+//! `cargo xtask play` compiles this file too, so that it can refuse a wrong flag or a taken port
+//! before it builds anything. So it may use only clap and the standard library.
 
 use clap::Args;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 
 /// Where the supervisor listens unless told otherwise.
@@ -21,11 +22,41 @@ pub struct PlayFlags {
     /// Also serve /poll and the API that it needs at this address of your network, such as
     /// 192.168.1.5:7879. Enable users first (`raftwerk help access`).
     #[arg(long, value_name = "ADDRESS")]
-    pub share: Option<std::net::SocketAddr>,
+    pub share: Option<SocketAddr>,
     /// Directory of the data; the next start there continues with it.
     #[arg(long, value_name = "DIR", default_value = "./data/play")]
     pub data: PathBuf,
     /// Do not open the page in the browser.
     #[arg(long)]
     pub no_open: bool,
+}
+
+impl PlayFlags {
+    /// Listens at `--port`.
+    ///
+    /// # Errors
+    /// The port is taken or not allowed, and what to do.
+    pub fn listen(&self) -> Result<TcpListener, String> {
+        let port = self.port;
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|why| {
+            format!(
+                "cannot listen on port {port}: {why}. If another `raftwerk play` is running there, \
+                 stop it, or choose another port with --port"
+            )
+        })
+    }
+
+    /// Listens at the address of `--share`, if there is one; its port may be 0.
+    ///
+    /// # Errors
+    /// The address is taken or not one of this machine, and what to do.
+    pub fn listen_shared(&self) -> Result<Option<(TcpListener, SocketAddr)>, String> {
+        let Some(address) = self.share else {
+            return Ok(None);
+        };
+        let failed = |why| format!("cannot listen on {address}: {why}. Choose another --share");
+        let listener = TcpListener::bind(address).map_err(failed)?;
+        let bound = listener.local_addr().map_err(failed)?;
+        Ok(Some((listener, bound)))
+    }
 }

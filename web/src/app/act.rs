@@ -11,7 +11,7 @@ use crate::lessons;
 use crate::live::{Arrival, Live};
 use crate::media;
 use crate::minute::Minute;
-use crate::screen::{self, Screen};
+use crate::screen::Screen;
 use raftwerk_sim::{Intervention, Setup};
 use std::rc::Rc;
 use yew::prelude::*;
@@ -225,12 +225,13 @@ impl App {
 
     pub(super) fn set_mode(&mut self, ctx: &Context<Self>, mode: Mode) {
         // An article, or a page that no cluster serves, has no server to ask.
-        let alone = self.screen == Screen::Article || screen::is_alone();
+        let alone = self.screen == Screen::Article || !self.host.has_live();
         if mode == self.mode || alone && mode == Mode::Live {
             return;
         }
         self.observe(ctx, None);
         self.mode = mode;
+        self.news &= mode != Mode::Live;
         self.selection = Selection::Nothing;
         self.armed = false;
         {

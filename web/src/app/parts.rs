@@ -4,6 +4,7 @@ use super::{App, Msg, TOAST, Toast, refresh};
 use crate::action::{Action, Mode};
 use crate::driver::Undo;
 use crate::help::Help;
+use crate::host;
 use crate::lessons::LessonStrip;
 use crate::lessons::words::words;
 use crate::live::bar::LiveBar;
@@ -27,14 +28,16 @@ impl App {
         let run = (setup.nodes, setup.seed, setup.clients);
         let lies = setup.disk.lies > 0;
         let autopilot = setup.autopilot.map(|policy| policy.target);
-        html! {
+        html! { <>
             <TopBar view={Picture(self.slow.view.clone())} mode={self.mode} armed={self.armed}
+                host={self.host}
                 live={refresh::live_line(&shared)} {run} {lies} {autopilot} switches={setup.switches} sharing={self.sharing}
                 theme={self.theme} calm={self.calm} on_calm={wires.calm.clone()}
                 settings={self.settings} lessons={self.lessons} ranges={self.ranges} letters={self.letters}
                 on_settings={wires.settings.clone()} on_checks={wires.checks.clone()}
                 act={wires.act.clone()} />
-        }
+            if self.news { { host::line(self.host, &wires.act, &wires.news_read) } }
+        </> }
     }
 
     /// What there is to say: a remark about this moment of a run; or about the live source, instead of

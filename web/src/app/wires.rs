@@ -19,6 +19,8 @@ pub struct Wires {
     pub settings: Callback<bool>,
     /// Opens the list of checks.
     pub checks: Callback<()>,
+    /// Closes the line about the real nodes.
+    pub news_read: Callback<()>,
     /// A file was read.
     pub file: Callback<Read>,
     /// An event by its number.
@@ -34,6 +36,7 @@ impl Wires {
             calm: link.callback(Msg::Calm),
             settings: link.callback(Msg::Settings),
             checks: link.callback(|()| Msg::Tab(super::Tab::Checks)),
+            news_read: link.callback(|()| Msg::NewsRead),
             file: link.callback(Msg::File),
             lookup: Callback::from(move |id| {
                 let shared = shared.borrow();

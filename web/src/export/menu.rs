@@ -2,7 +2,7 @@
 
 use super::Export;
 use crate::action::Action;
-use crate::screen;
+use crate::host::Host;
 use web_sys::{Element, HtmlElement};
 use yew::prelude::*;
 
@@ -75,7 +75,7 @@ pub fn ExportMenu(props: &ExportProps) -> Html {
                     { one("ShiViz", "For ShiViz, which draws space-time diagrams", Export::ShiViz) }
                 </div>
                 <h2>{ "Article" }</h2>
-                if screen::is_hosted() {
+                if Host::now() == Host::Cluster {
                     <p class="soft">{ "A cluster serves this page, and no other page may show it. \
                         `cargo xtask site` makes one that may be shown." }</p>
                 } else {

@@ -14,6 +14,9 @@ use web_sys::{AbortController, Headers, RequestInit, Response};
 /// to say that it took too long.
 pub const LIMIT: u32 = 7_000;
 
+/// Why there is no answer if the connection was refused or cut.
+pub const BROKE: &str = "the connection broke";
+
 /// Where faults are asked for.
 const CHAOS: &str = "v1/chaos?everywhere=true";
 /// Where the ranges are read and changed.
@@ -95,7 +98,7 @@ pub async fn send(request: &Request) -> Result<Reply, String> {
         if abort.is_some_and(|abort| abort.signal().aborted()) {
             format!("no answer in {} s", LIMIT / 1_000)
         } else if error.is_instance_of::<js_sys::TypeError>() {
-            "the connection broke".to_string()
+            BROKE.to_string()
         } else {
             "the request failed".to_string()
         }

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::cluster::{Cluster, System, children_cpu};
 use super::{describe, machine, number, said_by};
 use crate::workspace::Workspace;
-use crate::{page, play};
+use crate::{page, server};
 
 /// Name and flags of each load. The last word of a name is the number of clients.
 const LOADS: [(&str, &str); 12] = [
@@ -55,7 +55,7 @@ pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
         "there is no etcd on the PATH; on Debian: apt-get install etcd-server"
     );
     let mut bench = Bench {
-        raftwerk: play::build(workspace)?,
+        raftwerk: server::build(workspace)?,
         folder: workspace.target.join("bench-server"),
         results: Results::new(),
     };

@@ -6,7 +6,7 @@ use super::{Bench, Results};
 use crate::bench::cluster::{Cluster, System, request};
 use crate::bench::{describe, machine, number};
 use crate::workspace::Workspace;
-use crate::{page, play};
+use crate::{page, server};
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use std::path::Path;
@@ -26,7 +26,7 @@ const COLUMNS: [&str; 7] = [
 pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
     let machine = machine();
     let bench = Bench {
-        raftwerk: play::build(workspace)?,
+        raftwerk: server::build(workspace)?,
         folder: workspace.target.join("bench-server"),
         results: Results::new(),
     };
