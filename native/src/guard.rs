@@ -113,7 +113,8 @@ fn is_address(host: &str) -> bool {
 
 /// Whether a browser sent this. Under a foreign name, the only mark of a browser's plain read is
 /// its language, which no script can remove.
-fn from_browser(headers: &HeaderMap) -> bool {
+#[must_use]
+pub fn from_browser(headers: &HeaderMap) -> bool {
     let has = |name: HeaderName| headers.contains_key(name);
     let site = has(HeaderName::from_static("sec-fetch-site"));
     // Node.js sends a language and this mode, but no site. Scripts in browsers can set neither.

@@ -7,7 +7,7 @@
 //! except for the poll (`--share`).
 //!
 //! Reading order: this file (start and end), `folder` and `ports` (what is kept), `process` and
-//! `fleet` (the processes), `server` (routes), `forward`, `board`, `relay`, `pages`, `chaos`,
+//! `fleet` (the processes), `server` (routes), `proxy`, `forward`, `board`, `relay`, `pages`, `chaos`,
 //! `cuts`, `watch`.
 
 mod board;
@@ -21,6 +21,7 @@ mod forward;
 mod pages;
 mod ports;
 mod process;
+mod proxy;
 mod relay;
 mod server;
 mod watch;

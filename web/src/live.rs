@@ -428,16 +428,17 @@ fn open(inner: &Rc<Inner>) {
 
 fn take(inner: &Rc<Inner>, event: SocketEvent) {
     match event {
-        SocketEvent::Open => {
-            inner.open.set(true);
-            inner.ever_open.set(true);
-            inner.pause.set(FIRST_PAUSE);
-            inner.message.borrow_mut().clear();
-            if !inner.asked.replace(true) {
-                ask_past(inner);
-            }
-        }
+        // The proxy of `trunk serve` opens the socket even if no cluster is behind it.
+        SocketEvent::Open => {}
         SocketEvent::Text(text) => {
+            if !inner.open.replace(true) {
+                inner.ever_open.set(true);
+                inner.pause.set(FIRST_PAUSE);
+                inner.message.borrow_mut().clear();
+                if !inner.asked.replace(true) {
+                    ask_past(inner);
+                }
+            }
             if let Err(why) = fold(inner, &text) {
                 *inner.message.borrow_mut() = why;
             }

@@ -6,6 +6,7 @@ use super::board::{Board, past};
 use super::chaos::{FaultHandler, chaos};
 use super::forward::{Forwarder, forward, forward_long};
 use super::pages::{Pages, observe};
+use super::proxy::restore_host;
 use super::watch::watch;
 use crate::api::wrong_method;
 use crate::client::Client;
@@ -105,7 +106,12 @@ struct Entrance {
     places: Semaphore,
 }
 
-async fn enter(State(entrance): State<Arc<Entrance>>, request: Request, next: Next) -> Response {
+async fn enter(
+    State(entrance): State<Arc<Entrance>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    restore_host(request.headers_mut());
     if let Err(trouble) = entrance.guard.check(request.method(), request.headers()) {
         // Programs written for the supervisor know one kind for both reasons.
         return trouble.of_kind("forbidden").into_response();
