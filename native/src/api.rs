@@ -381,7 +381,7 @@ impl ApiCall {
     }
 
     fn is_idempotent(&self) -> bool {
-        forward::is_idempotent(&self.method, &self.headers)
+        forward::is_idempotent(&self.method, self.path(), &self.headers)
     }
 }
 

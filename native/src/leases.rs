@@ -38,6 +38,12 @@ impl Deadlines {
         }
     }
 
+    /// Whether it counts for this term. If not, a missing deadline says nothing about a lease.
+    #[must_use]
+    pub fn counts_for(&self, term: u64) -> bool {
+        self.term > 0 && self.term == term
+    }
+
     /// Counts from the beginning.
     pub fn start(&mut self, lease: Lease, now: Time) {
         if self.term > 0 {

@@ -2,7 +2,7 @@
 //!
 //! **The rule.** A request is tried at the leader that this node knows: at its own core, or by
 //! forwarding it. What follows depends on how the attempt ended, and on whether the request may be
-//! executed twice. Reads may, and so may writes with session and sequence:
+//! executed twice. Reads may, and so may renewals of leases, and writes with session and sequence:
 //!
 //! | the request                    | may be executed twice | any other write               |
 //! |--------------------------------|-----------------------|-------------------------------|
@@ -371,9 +371,14 @@ impl Server {
     }
 
     pub(super) fn enqueue(&self, request: Request) -> Result<(), Trouble> {
-        self.inbox
-            .request(request)
-            .map_err(|_| trouble(Refusal::Overloaded))
+        self.inbox.request(request).map_err(|_| {
+            // etcd's clients try another node after the first, but give up after the second.
+            if self.inbox.is_closed() {
+                Trouble::stopping()
+            } else {
+                trouble(Refusal::Overloaded)
+            }
+        })
     }
 
     /// The headers with which a request goes to another node.
@@ -520,9 +525,12 @@ fn silent(call: &ApiCall, why: &str) -> Trouble {
 }
 
 /// Whether executing a request twice has the same effect as once.
-pub(crate) fn is_idempotent(method: &Method, headers: &HeaderMap) -> bool {
+pub(crate) fn is_idempotent(method: &Method, path: &str, headers: &HeaderMap) -> bool {
     let has = |name| headers.contains_key(name);
-    matches!(*method, Method::GET | Method::HEAD) || (has(HEADER_SESSION) && has(HEADER_SEQUENCE))
+    let renews = method == Method::POST && path.starts_with("/v1/leases/");
+    matches!(*method, Method::GET | Method::HEAD)
+        || renews
+        || (has(HEADER_SESSION) && has(HEADER_SEQUENCE))
 }
 
 /// The error if a request for this path may or may not have been executed.

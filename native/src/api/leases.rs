@@ -1,7 +1,7 @@
 //! `/v1/leases`: grant, show, keep alive and end leases. A key that is put under a lease is removed
 //! with it.
 
-use super::forward::ServedBy;
+use super::forward::{ServedBy, trouble};
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::txn::refused;
 use super::{Answer, ApiCall, Server, json, json_in, query, room, stamped};
@@ -12,7 +12,7 @@ use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
-use raftwerk_core::ReadPath;
+use raftwerk_core::{ReadPath, Refusal};
 use raftwerk_kv::{Answer as Stored, Command, Lease};
 use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
 use std::sync::Arc;
@@ -48,7 +48,16 @@ pub async fn grant(State(server): State<Arc<Server>>, request: Request<Body>) ->
 pub async fn keep(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let server = server.route(&call, Vec::new).await?;
-    ask_leader(&server, &call, Query::KeepAlive(id(&call)?)).await
+    let id = id(&call)?;
+    let response = ask_leader(&server, &call, Query::KeepAlive(id)).await?;
+    // A leader of an earlier version also answers 404 when it has just stepped down.
+    if response.status() == StatusCode::NOT_FOUND
+        && server.has_store()
+        && server.store(true).await?.lease(id).is_some()
+    {
+        return Err(trouble(Refusal::LeaderLost));
+    }
+    Ok(response)
 }
 
 /// `GET /v1/leases/{id}`.

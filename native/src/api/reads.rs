@@ -58,6 +58,10 @@ impl Server {
             Ok(Ok(ReadOutcome::Served(found))) => Attempt::Answered(Ok(found)),
             Ok(Ok(ReadOutcome::Refused(why))) => refused(why),
             Ok(Ok(ReadOutcome::Starting)) => Attempt::Answered(Err(Trouble::starting())),
+            // The replica has left this node, and another one leads its range.
+            Ok(Err(trouble)) if self.range.is_some() && self.inbox.is_closed() => {
+                Attempt::NotExecuted(trouble)
+            }
             Ok(Err(trouble)) => Attempt::Answered(Err(trouble)),
             Err(_) => Attempt::Unknown(Trouble::read_timeout()),
         }

@@ -118,6 +118,8 @@ pub struct EventLoop {
     broken: Vec<NodeId>,
     /// When leases end, if this node leads.
     deadlines: Deadlines,
+    /// Renewals of leases whose end is in the log, and not committed yet.
+    late_renewals: Vec<(Query, ReadReply)>,
     watches: Watches,
     /// Why the disk failed, for the error at the end.
     disk_error: Option<String>,
@@ -149,6 +151,7 @@ impl EventLoop {
             leave_at: None,
             broken: Vec::new(),
             deadlines: Deadlines::default(),
+            late_renewals: Vec::new(),
             watches: Watches::new(Shares::now().watches()),
             disk_error: None,
             ended: None,
@@ -218,6 +221,7 @@ impl EventLoop {
         self.drain(now);
         // When a node ends at an entry, its store may be ahead of what the core counts as applied.
         if self.ended.is_none() {
+            self.serve_late_renewals();
             self.watches.publish(&self.store);
             self.begin_snapshot(now);
         }
@@ -371,7 +375,9 @@ impl EventLoop {
         let view = self.parts.raft.view();
         let term = (view.role() == Role::Leader).then_some(view.term().0);
         self.deadlines.lead(term, &self.store, now);
-        let leases = self.deadlines.over(now);
+        let mut leases = self.deadlines.over(now);
+        // The id of a revoked lease may be on its way to being granted again.
+        leases.retain(|lease| self.store.lease(*lease).is_some());
         if leases.is_empty() {
             return;
         }

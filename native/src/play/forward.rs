@@ -106,7 +106,7 @@ impl Forwarder {
         request: &ForwardedRequest,
     ) -> Result<Response, Trouble> {
         let reads = matches!(request.method, Method::GET | Method::HEAD);
-        let twice = is_idempotent(&request.method, &request.headers);
+        let twice = is_idempotent(&request.method, &request.path, &request.headers);
         let (mut asked, mut lost) = (Vec::new(), None);
         while asked.len() < TRIES && Instant::now() < request.until {
             let node = match pinned {

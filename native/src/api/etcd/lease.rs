@@ -72,7 +72,8 @@ async fn renew(
         .await?;
     loop {
         let (revision, seconds) = seconds(&call, id, true).await?;
-        // A client that learns of the end of its lease must not find its keys afterwards.
+        // A client that learns of the end of its lease must not find its keys afterwards. And a
+        // leader of an earlier version also reports the end when it has just stepped down.
         if seconds.is_some() || call.store(true).await?.lease(id).is_none() {
             let (header, ttl) = (call.header(revision), seconds.unwrap_or(0).cast_signed());
             return Ok(pb::LeaseKeepAliveResponse { header, id, ttl });

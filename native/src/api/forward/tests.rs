@@ -97,6 +97,17 @@ fn what_is_unknown_is_named() {
 }
 
 #[test]
+fn a_renewal_does_no_harm_twice_unlike_a_grant_or_a_revocation() {
+    for (method, path, harmless) in [
+        (Method::POST, "/v1/leases/7", true),
+        (Method::POST, "/v1/leases", false),
+        (Method::DELETE, "/v1/leases/7", false),
+    ] {
+        assert_eq!(is_idempotent(&method, path, &HeaderMap::new()), harmless);
+    }
+}
+
+#[test]
 fn only_reads_and_whole_sessions_do_no_harm_twice() {
     for (method, marks, harmless) in [
         (Method::GET, [].as_slice(), true),

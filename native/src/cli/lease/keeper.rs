@@ -34,11 +34,23 @@ pub struct Keeper<'a> {
 impl<'a> Keeper<'a> {
     /// Renews a lease once.
     pub async fn start(to: &'a Endpoints, id: i64) -> Result<Keeper<'a>, Failure> {
-        let renewed = Cell::new(clock::now());
-        let repeating = to.repeating();
-        let (_, answer) = repeating.ask(Method::POST, &path(id), Bytes::new()).await?;
-        let lease = read(&answer)?;
-        Ok(Keeper { to, lease, renewed })
+        let (repeating, path) = (to.repeating(), path(id));
+        let ask = |method| repeating.ask(method, &path, Bytes::new());
+        loop {
+            let renewed = Cell::new(clock::now());
+            match ask(Method::POST).await {
+                Ok((_, answer)) => {
+                    let lease = read(&answer)?;
+                    return Ok(Keeper { to, lease, renewed });
+                }
+                // A leader of an earlier version also reports the end when it has just stepped
+                // down. It does show the lease then.
+                Err(failure) if failure.kind == ENDED && ask(Method::GET).await.is_ok() => {
+                    sleep(PAUSE).await;
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
     }
 
     /// Renews the lease until it has ended. Other errors are no reason to stop: a new leader gives

@@ -5,7 +5,7 @@ use crate::clock;
 use crate::inbox::Query;
 use crate::inbox::answer::{LeaseState, QueryResult, ReadOutcome, ReadReply, ReadResult};
 use crate::limits::LIST_MAX;
-use raftwerk_core::{ReadPath, Ticket, Time};
+use raftwerk_core::{ReadPath, Refusal, Ticket, Time};
 use raftwerk_wire::lease::{LeaseList, LeaseTime};
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -42,6 +42,18 @@ impl EventLoop {
         age_ms: Option<u64>,
         lease: Option<Time>,
     ) {
+        let term = self.parts.raft.view().term().0;
+        // The core serves a confirmed read even after this node has stepped down. The store is
+        // good for that, but the times of leases are gone.
+        let needs_times = matches!(
+            what,
+            Query::KeepAlive(_) | Query::Lease(_) | Query::LeasesAfter(_)
+        );
+        if needs_times && !self.deadlines.counts_for(term) {
+            self.parts.metrics.refused.fetch_add(1, Relaxed);
+            let _ = reply.send(ReadOutcome::Refused(Refusal::LeaderLost));
+            return;
+        }
         let result = match &what {
             Query::Get(key) => QueryResult::Item(self.store.get(key).cloned()),
             Query::List {
@@ -50,10 +62,12 @@ impl EventLoop {
                 limit,
             } => QueryResult::Page(self.store.range(prefix, after.as_deref(), *limit)),
             Query::Range(range) => QueryResult::Range(self.store.read(range)),
-            Query::KeepAlive(lease) => {
-                let lease = self.store.lease(*lease);
-                QueryResult::Kept(lease.filter(|one| self.deadlines.keep(*one, clock::now())))
-            }
+            Query::KeepAlive(id) => match self.store.lease(*id) {
+                Some(one) if !self.deadlines.keep(one, clock::now()) => {
+                    return self.late_renewals.push((what, reply));
+                }
+                kept => QueryResult::Kept(kept),
+            },
             Query::Lease(id) => QueryResult::Lease(self.lease(*id)),
             Query::LeasesAfter(after) => QueryResult::Leases(self.leases(*after)),
             Query::Watch { watch, from_now } => {
@@ -71,13 +85,22 @@ impl EventLoop {
             return;
         }
         self.parts.metrics.reads.fetch_add(1, Relaxed);
-        let (revision, term) = (self.store.revision(), self.parts.raft.view().term().0);
         let _ = reply.send(ReadOutcome::Served(ReadResult {
             result,
-            revision,
+            revision: self.store.revision(),
             term,
             age_ms,
         }));
+    }
+
+    /// A lease has ended only when its end is committed: if this node loses the lead first, the
+    /// next leader may give the lease its whole time again. Renewals wait for one or the other.
+    pub(super) fn serve_late_renewals(&mut self) {
+        for (what, reply) in std::mem::take(&mut self.late_renewals) {
+            if !reply.is_closed() {
+                self.serve(what, reply, None, None);
+            }
+        }
     }
 
     fn lease(&self, id: i64) -> Option<LeaseState> {

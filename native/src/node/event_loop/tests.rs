@@ -2,6 +2,7 @@
 
 mod damage;
 mod disk;
+mod leases;
 mod newer;
 mod rig;
 
