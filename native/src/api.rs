@@ -37,6 +37,7 @@ mod errands;
 pub(crate) mod etcd;
 pub(crate) mod forward;
 mod forwarded;
+mod hangup;
 mod kv;
 mod layer;
 mod leases;

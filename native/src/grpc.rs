@@ -9,19 +9,22 @@
 
 mod call;
 mod counts;
+pub mod deadline;
 mod frames;
 mod hpack;
+mod not_grpc;
 mod status;
 mod streams;
 
 pub use counts::CallCounts;
+pub use not_grpc::serve_without_calls;
 pub use status::{Code, Status};
 
 use crate::limits::{GRPC_BUFFER_BYTES, GRPC_PING};
 use bytes::{Buf, Bytes, BytesMut};
 use frames::Reader;
 use futures_util::StreamExt;
-use futures_util::future::Abortable;
+use futures_util::future::{Abortable, Either};
 use futures_util::stream::{BoxStream, FuturesUnordered};
 use std::future::poll_fn;
 use std::io;
@@ -37,6 +40,12 @@ pub type Messages = BoxStream<'static, Result<Bytes, Status>>;
 /// The headers of a call that matter here.
 #[derive(Clone, Debug, Default)]
 pub struct Head {
+    /// The HTTP method.
+    pub method: Bytes,
+    /// The content type is that of gRPC.
+    pub is_grpc: bool,
+    /// When the client stops waiting, by `grpc-timeout`.
+    pub deadline: Option<Instant>,
     /// `/package.Service/Method`.
     pub path: Bytes,
     /// `token` or `authorization`; empty if there is none.
@@ -49,10 +58,17 @@ pub struct Head {
     pub forwarded: bool,
 }
 
+impl Head {
+    /// Whether this request is a gRPC call.
+    fn is_call(&self) -> bool {
+        self.is_grpc && self.method == "POST"
+    }
+}
+
 /// What answers the calls of a connection.
 pub trait Service {
     /// The responses to these requests. Only the returned stream may read the requests: another task
-    /// would not wake the connection.
+    /// would not wake the connection. It has to end at the deadline of the call.
     fn call(&self, head: Head, requests: Messages) -> Messages;
 
     /// The most calls in progress.
@@ -93,8 +109,13 @@ pub async fn serve(
             let opened = reader.next_call(&mut input, &mut streams.lock());
             match opened {
                 Ok(Some((id, head, cancel))) => {
-                    let responses = service.call(head, call::requests(streams.clone(), id));
-                    let call = call::respond(streams.clone(), id, responses);
+                    let (streams, deadline) = (streams.clone(), head.deadline);
+                    let call = if head.is_call() {
+                        let responses = service.call(head, call::requests(streams.clone(), id));
+                        Either::Left(call::respond(streams, id, responses, deadline))
+                    } else {
+                        Either::Right(Box::pin(not_grpc::refuse(streams, id, head)))
+                    };
                     calls.push(Abortable::new(call, cancel));
                     continue;
                 }

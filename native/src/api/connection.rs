@@ -4,6 +4,7 @@
 //! [`places`]: super::places
 
 use super::door::Door;
+use super::hangup::Hangup;
 use super::places::{Place, Places, Seat};
 use super::unread::{ExplainErrors, Phase};
 use super::{Server, etcd, forwarded};
@@ -31,6 +32,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
+use tokio_util::either::Either;
 
 /// A connection that has to close does so within this time, unless a request is in progress.
 const LEAVE: Duration = Duration::from_millis(100);
@@ -79,6 +81,7 @@ struct Context {
     places: Arc<Places>,
     seat: Arc<Seat>,
     remote: Arc<Remote>,
+    hangup: Hangup,
     /// All places of clients were taken when it was opened.
     crowded: bool,
     routes: Router,
@@ -104,6 +107,10 @@ pub async fn connection(
     let context = Context {
         places,
         remote,
+        hangup: match &stream {
+            Either::Left(socket) => socket.hangup(),
+            Either::Right(tls) => tls.get_ref().0.hangup(),
+        },
         crowded: seat.is_reserved(),
         seat: Arc::clone(&seat),
         routes,
@@ -119,7 +126,8 @@ pub async fn connection(
             REQUEST_HEAD
         })
         .max_buf_size(REQUEST_HEAD_BYTES)
-        // A client that has finished sending may still wait for its answer.
+        // A client that has finished sending may still wait for its answer. Requests that may
+        // wait for ever watch for that themselves (`hangup`).
         .half_close(true)
         .serve_connection(
             TokioIo::new(ExplainErrors::new(stream, phase.clone())),
@@ -150,15 +158,10 @@ pub async fn connection(
             forwarded::serve(upgrade, context.routes.clone(), &context.remote, stages).await;
         }
         (Some((_, upgrade)), Some(server), _) => drop(server.serve_errands(upgrade).await),
-        (None, Some(server), Some(parts)) if is_grpc => {
+        (None, node, Some(parts)) if is_grpc => {
             if context.crowded && !context.places.make_room(&seat).await {
                 return;
             }
-            let service = etcd::Connection {
-                remote: Arc::clone(&context.remote),
-                server,
-                seat: Arc::clone(&seat),
-            };
             let closing = async {
                 tokio::select! {
                     () = reached(stages, Stage::Closing) => {}
@@ -166,7 +169,16 @@ pub async fn connection(
                 }
             };
             let socket = parts.io.into_inner().into_inner();
-            let _ = grpc::serve(socket, parts.read_buf.into(), service, closing).await;
+            let input = parts.read_buf.into();
+            let Some(server) = node else {
+                return Box::pin(grpc::serve_without_calls(socket, input, closing)).await;
+            };
+            let service = etcd::Connection {
+                remote: Arc::clone(&context.remote),
+                server,
+                seat: Arc::clone(&seat),
+            };
+            let _ = grpc::serve(socket, input, service, closing).await;
         }
         _ => {}
     }
@@ -180,6 +192,10 @@ impl Context {
     async fn answer(&self, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
         self.seat.set_busy(true);
         request.extensions_mut().insert(Arc::clone(&self.remote));
+        // Only etcd's gateway needs it, and it would cost every other request an allocation.
+        if !request.uri().path().starts_with("/v1/") {
+            request.extensions_mut().insert(self.hangup.clone());
+        }
         let welcome =
             !self.crowded || is_reserved_for(&request) || self.places.make_room(&self.seat).await;
         let mut response = if !welcome {
@@ -201,7 +217,11 @@ impl Context {
         // A WebSocket keeps its place and is never idle.
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
             let form = response.headers().get(header::CONTENT_TYPE);
-            let watch = form.is_some_and(|form| form == EVENT_STREAM)
+            let has_events = form.is_some_and(|form| form == EVENT_STREAM);
+            if has_events {
+                response = response.map(|events| self.hangup.clone().probe(events));
+            }
+            let watch = has_events
                 || response
                     .extensions()
                     .get::<etcd::gateway::Endless>()

@@ -1,6 +1,7 @@
 //! The socket of one connection. It owns the connection's place, and closes the connection of a
 //! client that does not read its answer.
 
+use super::hangup::{Hangup, Input};
 use super::places::{Place, Seat};
 use crate::budget::ANSWERS;
 use crate::limits::{SLOW_BYTES, SLOW_TIME, SLOW_TIME_SHORT};
@@ -11,6 +12,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::net::tcp::OwnedWriteHalf;
 use tokio::time::{Instant, sleep};
 
 /// Pause before the next check whether memory is short.
@@ -18,7 +20,8 @@ const LOOK: Duration = Duration::from_millis(100);
 
 /// See the module. A connection that becomes a WebSocket keeps its socket, and with it its place.
 pub struct Socket {
-    stream: TcpStream,
+    input: Input,
+    output: OwnedWriteHalf,
     place: Place,
     /// Runs while the other side has something to read.
     slow: Option<Slow>,
@@ -43,11 +46,18 @@ async fn patience() {
 impl Socket {
     /// An accepted connection in its place.
     pub fn new(stream: TcpStream, place: Place) -> Socket {
+        let (input, output) = stream.into_split();
         Socket {
-            stream,
+            input: Input::new(input),
+            output,
             place,
             slow: None,
         }
+    }
+
+    /// The end of what the other side sends.
+    pub fn hangup(&self) -> Hangup {
+        self.input.hangup()
     }
 
     fn seat(&self) -> &Arc<Seat> {
@@ -86,11 +96,11 @@ impl Socket {
 
 impl AsyncRead for Socket {
     fn poll_read(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
+        let read = self.input.poll_read(cx, buffer);
         if read.is_ready() {
             self.seat().touch();
         }
@@ -104,7 +114,7 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let wrote = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        let wrote = Pin::new(&mut self.output).poll_write(cx, bytes);
         self.wrote(cx, wrote)
     }
 
@@ -113,22 +123,22 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let wrote = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        let wrote = Pin::new(&mut self.output).poll_write_vectored(cx, slices);
         self.wrote(cx, wrote)
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
+        self.output.is_write_vectored()
     }
 
     /// Called when nothing is left to write.
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.slow = None;
         self.seat().set_writing(false);
-        Pin::new(&mut self.stream).poll_flush(cx)
+        Pin::new(&mut self.output).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+        Pin::new(&mut self.output).poll_shutdown(cx)
     }
 }

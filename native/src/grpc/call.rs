@@ -1,14 +1,14 @@
 //! One call on its stream: each message follows a flag and its length, and trailers carry the status.
 
-use super::frames::{END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
+use super::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
 use super::streams::SharedStreams;
-use super::{Code, Messages, Status, hpack};
+use super::{Code, Messages, Status, deadline, hpack};
 use crate::budget::{ANSWERS, BODIES};
 use crate::limits::{BUDGET_SMALL, GRPC_MESSAGE_BYTES, REQUEST, SLOW_TIME_SHORT};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
 use std::future::poll_fn;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// No dynamic table, `:status: 200`, and the content type.
 const RESPONSE: &[u8] = b"\x20\x88\x0f\x10\x10application/grpc";
@@ -69,12 +69,17 @@ async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Resul
     Ok(part.hold(message))
 }
 
-async fn take(streams: &SharedStreams, id: u32, least: usize, most: usize) -> BytesMut {
+pub async fn take(streams: &SharedStreams, id: u32, least: usize, most: usize) -> BytesMut {
     poll_fn(|context| streams.lock().take(id, least, most, context.waker())).await
 }
 
 /// Sends the responses, and how they ended.
-pub async fn respond(streams: SharedStreams, id: u32, mut responses: Messages) {
+pub async fn respond(
+    streams: SharedStreams,
+    id: u32,
+    mut responses: Messages,
+    deadline: Option<Instant>,
+) {
     let mut headers = Some(RESPONSE);
     let error = loop {
         let message = match responses.next().await {
@@ -84,8 +89,11 @@ pub async fn respond(streams: SharedStreams, id: u32, mut responses: Messages) {
         if let Some(headers) = headers.take() {
             streams.lock().frame(HEADERS, END_HEADERS, id, headers);
         }
-        if !send(&streams, id, &message).await {
-            return streams.lock().reset(id, INTERNAL_ERROR);
+        // No status can follow a part of a message.
+        match deadline::before(deadline, send(&streams, id, &message)).await {
+            Some(true) => {}
+            Some(false) => return streams.lock().reset(id, INTERNAL_ERROR),
+            None => return streams.lock().reset(id, CANCEL),
         }
     };
     let mut trailers = headers.unwrap_or_default().to_vec();
@@ -96,11 +104,9 @@ pub async fn respond(streams: SharedStreams, id: u32, mut responses: Messages) {
             hpack::encode(&mut trailers, "grpc-message", &escaped(&message));
         }
     }
-    let mut streams = streams.lock();
-    streams.frame(HEADERS, END_HEADERS | END_STREAM, id, &trailers);
-    if streams.close(id).is_some_and(|stream| !stream.ended) {
-        streams.reset(id, 0);
-    }
+    streams
+        .lock()
+        .finish(HEADERS, END_HEADERS | END_STREAM, id, &trailers);
 }
 
 /// Sends a message. False: the client does not read it, and others wait for its memory.

@@ -37,6 +37,7 @@ pub const INTERNAL_ERROR: u32 = 2;
 const FLOW_CONTROL_ERROR: u32 = 3;
 const FRAME_SIZE_ERROR: u32 = 6;
 const REFUSED_STREAM: u32 = 7;
+pub const CANCEL: u32 = 8;
 const COMPRESSION_ERROR: u32 = 9;
 
 /// The setting for the window of new streams.

@@ -1,6 +1,6 @@
 //! Compressed headers (RFC 7541). Only the few that matter are kept; ours are sent uncompressed.
 
-use super::Head;
+use super::{Head, deadline};
 use bytes::{Buf, Bytes};
 use httlib_huffman::DecoderSpeed;
 use std::collections::VecDeque;
@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 /// Size of the dynamic table: the default of HTTP/2.
 const TABLE_BYTES: usize = 4_096;
 
-/// The names of the static table, from index 1. None of its values matters to gRPC.
+/// The names of the static table, from index 1. Of its values, only the method POST matters here.
 #[rustfmt::skip]
 const NAMES: [&str; 61] = [
     ":authority", ":method", ":method", ":path", ":path", ":scheme", ":scheme", ":status", ":status",
@@ -21,6 +21,9 @@ const NAMES: [&str; 61] = [
     "proxy-authorization", "range", "referer", "refresh", "retry-after", "server", "set-cookie",
     "strict-transport-security", "transfer-encoding", "user-agent", "vary", "via", "www-authenticate",
 ];
+
+/// The place of `:method: POST` in [`NAMES`].
+const POST: usize = 2;
 
 /// The headers that a client may refer to, newest first.
 pub struct Decoder {
@@ -50,6 +53,8 @@ impl Decoder {
                     if let Some(index) = index.checked_sub(NAMES.len()) {
                         let (name, value) = self.table.get(index)?;
                         head.note(name, value);
+                    } else if index == POST {
+                        head.method = Bytes::from_static(b"POST");
                     }
                 }
                 0x40.. => {
@@ -85,6 +90,12 @@ impl Decoder {
 impl Head {
     fn note(&mut self, name: &[u8], value: &Bytes) {
         match name {
+            b":method" => self.method = value.clone(),
+            b"content-type" => {
+                let rest = value.strip_prefix(b"application/grpc");
+                self.is_grpc = matches!(rest, Some([] | [b'+' | b';', ..]));
+            }
+            b"grpc-timeout" => self.deadline = deadline::parse(value),
             b":path" => self.path = value.clone(),
             b"token" | b"authorization" => self.token = value.clone(),
             b"raftwerk-range" => self.range = value.clone(),

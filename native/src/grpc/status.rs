@@ -9,6 +9,7 @@ pub enum Code {
     Canceled = 1,
     Unknown = 2,
     InvalidArgument = 3,
+    DeadlineExceeded = 4,
     NotFound = 5,
     PermissionDenied = 7,
     ResourceExhausted = 8,
@@ -38,6 +39,7 @@ impl Code {
         let all = [
             Canceled,
             InvalidArgument,
+            DeadlineExceeded,
             NotFound,
             PermissionDenied,
             ResourceExhausted,

@@ -152,6 +152,14 @@ impl Streams {
         Some(stream)
     }
 
+    /// Queues the last frame of a stream, and stops a client that is still sending.
+    pub fn finish(&mut self, kind: u8, flags: u8, id: u32, content: &[u8]) {
+        self.frame(kind, flags, id, content);
+        if self.close(id).is_some_and(|stream| !stream.ended) {
+            self.reset(id, 0);
+        }
+    }
+
     /// Ends a stream for the client as well.
     pub fn reset(&mut self, id: u32, code: u32) {
         self.close(id);

@@ -55,6 +55,7 @@ impl Client {
 
 fn request(token: &str) -> Request<()> {
     let request = Request::post("http://node/echo").header("token", token);
+    let request = request.header("content-type", "application/grpc");
     request.body(()).unwrap()
 }
 
@@ -138,6 +139,45 @@ async fn a_cancelled_call_ends_and_an_open_one_outlasts_the_closing() {
     stream.send_data(framed(b"last").into(), true).unwrap();
     assert!(whole(body).await.0.ends_with(b"last"));
     while client.busy.recv().await.is_some() {}
+}
+
+#[tokio::test]
+async fn what_is_not_a_call_gets_an_http_error() {
+    let client = Client::new().await;
+    for (method, form, status) in [
+        ("PUT", "text/plain", 415),
+        ("GET", "", 415),
+        ("HEAD", "", 415),
+        ("POST", "application/json", 415),
+        ("POST", "application/grpc-web", 415),
+        ("PUT", "application/grpc", 405),
+        ("GET", "application/grpc", 405),
+        ("POST", "application/grpc+proto", 200),
+    ] {
+        let request = Request::builder().method(method).uri("http://node/v1/kv/a");
+        let request = request.header("content-type", form).body(()).unwrap();
+        let mut sender = client.sender.clone().ready().await.unwrap();
+        let (response, mut stream) = sender.send_request(request, false).unwrap();
+        stream.send_data(vec![0; 100_000].into(), true).unwrap();
+        let response = response.await.unwrap();
+        assert_eq!(response.status(), status, "{method} {form}");
+        let text = response.into_body().data().await.transpose().unwrap();
+        let explains = String::from_utf8_lossy(&text.unwrap_or_default()).contains("use HTTP/1.1");
+        assert_eq!(explains, status != 200 && method != "HEAD");
+    }
+}
+
+#[tokio::test]
+async fn a_call_whose_client_does_not_read_ends_at_its_deadline() {
+    let mut client = Client::new().await;
+    let mut request = request("");
+    let timeout = "50m".parse().unwrap();
+    request.headers_mut().insert(deadline::HEADER, timeout);
+    let (_response, mut stream) = client.sender.send_request(request, false).unwrap();
+    let beyond_window = framed(&[0; 10_000]).repeat(10);
+    stream.send_data(beyond_window.into(), false).unwrap();
+    let reset = poll_fn(|context| stream.poll_reset(context)).await;
+    assert_eq!(reset.unwrap(), h2::Reason::CANCEL);
 }
 
 #[test]

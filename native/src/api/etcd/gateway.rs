@@ -5,16 +5,17 @@ use super::Call;
 use super::errors::TIMED_OUT;
 use super::methods::{self, METHODS};
 use crate::api::Server;
+use crate::api::hangup::Hangup;
 use crate::api::websocket::{Upgrade, hang_up};
 use crate::budget::ANSWERS;
-use crate::grpc::{Code, Head, Messages, Status};
+use crate::grpc::{Code, Head, Messages, Status, deadline};
 use crate::limits::{BUDGET_SMALL, GATEWAY_BODY_BYTES};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::extract::ws::{Message, WebSocket};
 use axum::http::{HeaderMap, Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
-use futures_util::{SinkExt, Stream, StreamExt, stream};
+use futures_util::{FutureExt, SinkExt, Stream, StreamExt, stream};
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage};
 use prost_reflect::{MessageDescriptor, MethodDescriptor, SerializeOptions};
@@ -33,6 +34,12 @@ const FORM: [(&str, &str); 2] = [
     ("content-type", "application/json"),
     ("grpc-metadata-content-type", "application/grpc"),
 ];
+
+/// Services whose calls end when the client hangs up: they may wait for ever, or act on a lock that
+/// the client no longer expects them to. All others answer a client that has only finished sending.
+const ENDED_BY_HANGUP: [&str; 3] = [".Lock/", ".Election/", ".Watch/"];
+
+const CANCELED: Status = Code::Canceled.says("context canceled");
 
 /// Marks a response that may go on for ever.
 #[derive(Clone, Copy)]
@@ -74,6 +81,8 @@ pub async fn serve(
                 .into_response();
         }
     }
+    let hangup = request.extensions().get::<Hangup>().cloned();
+    let hangup = hangup.filter(|_| ENDED_BY_HANGUP.iter().any(|part| path.contains(part)));
     let body = crate::intake::whole(request.into_body(), GATEWAY_BODY_BYTES).await;
     let requests = match body {
         Ok(body) => requests(&method, body),
@@ -86,7 +95,7 @@ pub async fn serve(
         return (status, FORM, body).into_response();
     }
     let streams = method.is_server_streaming();
-    let mut lines = responses(call, method, requests).boxed();
+    let mut lines = responses(call, method, requests, hangup).boxed();
     let (status, first) = lines.next().await.unwrap_or_default();
     if !streams || !status.is_success() {
         // Its end counts the call.
@@ -97,7 +106,7 @@ pub async fn serve(
     let mut response = (FORM, Body::from_stream(lines.map(Ok::<_, Infallible>))).into_response();
     // The mark brings `Connection: close`. Patroni renews its lease again on the same connection,
     // and it cannot interrupt a watch that has this header. Without the mark a quiet watch counts
-    // as idle, so a crowded node also gets rid of those whose clients have gone.
+    // as idle, so a crowded node also gets rid of those whose clients vanished without hanging up.
     if !path.ends_with("KeepAlive") && !path.ends_with("Watch") {
         response.extensions_mut().insert(Endless);
     }
@@ -128,9 +137,10 @@ fn head(path: &'static str, headers: &HeaderMap) -> Head {
     Head {
         path: path.into(),
         range: Bytes::copy_from_slice(get(raftwerk_wire::ranges::HEADER_RANGE).unwrap_or_default()),
-        forwarded: false,
+        deadline: get(deadline::HEADER).and_then(deadline::parse),
         token: Bytes::copy_from_slice(token.trim_ascii()),
         needs_leader: get("grpc-metadata-hasleader") == Some(b"true"),
+        ..Head::default()
     }
 }
 
@@ -139,10 +149,13 @@ async fn converse(call: Call, method: MethodDescriptor, mut socket: WebSocket) {
     let (mut sink, mut source) = (&mut socket).split();
     let (give, mut given) = tokio::sync::mpsc::channel(1);
     let texts = stream::poll_fn(move |context| given.poll_recv(context));
-    let mut lines = responses(call, method.clone(), texts.flatten().boxed()).boxed();
+    let mut lines = responses(call, method.clone(), texts.flatten().boxed(), None).boxed();
     let read = async {
+        // Messages that the call never takes must not keep this from seeing the end of the socket.
+        let mut is_wanted = true;
         while let Some(Ok(message)) = source.next().await {
-            if let Message::Text(_) | Message::Binary(_) = message {
+            if is_wanted && let Message::Text(_) | Message::Binary(_) = message {
+                is_wanted = method.is_client_streaming();
                 let _ = give.send(requests(&method, message.into_data())).await;
             }
         }
@@ -154,10 +167,11 @@ async fn converse(call: Call, method: MethodDescriptor, mut socket: WebSocket) {
         {}
     };
     tokio::select! {
+        biased;
         () = read => {}
         () = write => {}
     }
-    drop((sink, source));
+    drop((lines, sink, source));
     hang_up(&mut socket, Some((1_000, ""))).await;
 }
 
@@ -203,17 +217,22 @@ fn responses(
     call: Call,
     method: MethodDescriptor,
     requests: Messages,
+    hangup: Option<Hangup>,
 ) -> impl Stream<Item = (StatusCode, Bytes)> {
     let details = has_details(&call);
     let messages = stream::once(async move {
-        let permit = Arc::clone(&call.server.gateway_streams)
-            .acquire_owned()
-            .await;
+        // After the deadline, the call only reports that.
+        let permit = Arc::clone(&call.server.gateway_streams).acquire_owned();
+        let permit = deadline::before(call.head.deadline, permit).await;
         methods::run(call, requests).inspect(move |_| {
             let _held = &permit;
         })
     });
-    let start = Some((messages.flatten().boxed(), method));
+    let mut messages = messages.flatten().boxed();
+    if let Some(hangup) = hangup {
+        messages = methods::until(hangup.wait().map(|()| CANCELED), messages);
+    }
+    let start = Some((messages, method));
     let lines = stream::unfold(start, move |state| async move {
         let (mut messages, method) = state?;
         let streams = method.is_server_streaming();
@@ -269,6 +288,7 @@ fn error(status: &Status, streams: bool, details: bool) -> (StatusCode, Bytes) {
             StatusCode::BAD_REQUEST
         }
         Code::Canceled => StatusCode::REQUEST_TIMEOUT,
+        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
         Code::Unauthenticated => StatusCode::UNAUTHORIZED,
         Code::PermissionDenied => StatusCode::FORBIDDEN,
         Code::NotFound => StatusCode::NOT_FOUND,

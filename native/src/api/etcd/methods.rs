@@ -6,7 +6,7 @@ use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
 use super::{Call, auth, cluster, kv, lease, lock, maintenance, watch};
 use crate::api::closed;
 use crate::budget::ANSWERS;
-use crate::grpc::{Code, Messages, Status};
+use crate::grpc::{Code, Messages, Status, deadline};
 use crate::limits::{BUDGET_SMALL, ETCD_CALLS, ETCD_LEADERLESS, ETCD_REQUEST_BYTES};
 use crate::metrics::Metrics;
 use bytes::Bytes;
@@ -121,7 +121,8 @@ pub fn run(call: Call, requests: Messages) -> Messages {
         return refuse(Code::Unimplemented.because(format!("unknown method {path}")));
     };
     let (metrics, permit) = (Arc::clone(&call.server.metrics), CALLS.try_acquire());
-    let mut responses = if permit.is_err() {
+    let deadline = call.head.deadline;
+    let responses = if permit.is_err() {
         refuse(BUSY)
     } else if call.at_learner() && !AT_LEARNERS.iter().any(|name| method.path.ends_with(name)) {
         refuse(LEARNER)
@@ -141,6 +142,7 @@ pub fn run(call: Call, requests: Messages) -> Messages {
     } else {
         (method.run)(call, requests)
     };
+    let mut responses = deadline::limit(deadline, responses);
     let mut running = Some(RunningCall {
         metrics,
         path: method.path,
@@ -219,13 +221,22 @@ where
 }
 
 /// Ends a long call when its client should go to another node.
-pub fn interruptible(call: Call, mut responses: Messages) -> Messages {
-    let mut end = Box::pin(async move {
+pub fn interruptible(call: Call, responses: Messages) -> Messages {
+    let end = async move {
         tokio::select! {
             () = closed(&call.server) => STOPPED,
             () = leaderless(&call), if call.head.needs_leader => NO_LEADER,
         }
-    });
+    };
+    until(end, responses)
+}
+
+/// The responses until `end` returns an error, which has precedence.
+pub fn until(
+    end: impl Future<Output = Status> + Send + 'static,
+    mut responses: Messages,
+) -> Messages {
+    let mut end = Box::pin(end);
     let responses = stream::poll_fn(move |context| match end.as_mut().poll(context) {
         Poll::Ready(status) => Poll::Ready(Some(Err(status))),
         Poll::Pending => responses.poll_next_unpin(context),

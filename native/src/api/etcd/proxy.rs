@@ -7,7 +7,7 @@ use crate::access::Logins;
 use crate::api::forward::CONNECT;
 use crate::api::{Server, query};
 use crate::client::connect::Patience;
-use crate::grpc::{Code, Messages, Status};
+use crate::grpc::{Code, Messages, Status, deadline};
 use crate::limits::{FORWARD_LIVE, FORWARD_SILENCE};
 use crate::problem::Trouble;
 use axum::body::Body;
@@ -46,7 +46,12 @@ pub(super) async fn forward(
     let mut sender = connected.await?;
     let (give, mut given) = mpsc::channel::<Result<Bytes, Infallible>>(1);
     let token = Logins::proxy_token(&server.settings().access, &call.caller);
-    let request = Request::post(format!("http://node{path}"))
+    let mut request = Request::post(format!("http://node{path}"));
+    // The other node has to end the call even if this one hangs.
+    if let Some(end) = call.head.deadline {
+        request = request.header(deadline::HEADER, deadline::header(end));
+    }
+    let request = request
         .header(header::CONTENT_TYPE, "application/grpc")
         .header(HEADER_RANGE, &call.head.range[..])
         .header(HEADER_FORWARDED, server.id)

@@ -48,6 +48,19 @@ fn nodes_trust_each_other_once_they_have_the_same_folder() {
 }
 
 #[test]
+fn a_write_over_http2_is_refused_with_and_without_tls() {
+    let site = Site::new();
+    let _node = site.node(1, &format!("{ALONE} --etcd-listen http://@2"));
+    let put = "--cacert n1/tls/ca.pem --http2-prior-knowledge -X PUT -d Basel";
+    site.answers(&format!("{put} http://@2/v1/kv/city"), "HTTP/2 415");
+    // curl also offers HTTP/1.1 in its handshake, which the node would choose.
+    site.answers(
+        &format!("{put} --no-alpn https://@1/v1/kv/city"),
+        "HTTP/2 415",
+    );
+}
+
+#[test]
 fn a_cluster_gets_tls_by_a_restart_and_keeps_its_data() {
     let site = Site::new();
     let plain =

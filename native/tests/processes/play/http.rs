@@ -89,3 +89,15 @@ async fn heads_have_a_length_refusals_say_what_would_do_and_a_close_is_answered(
     };
     assert!(timeout(Duration::from_secs(10), answer).await.unwrap());
 }
+
+#[tokio::test]
+async fn a_write_over_http2_is_refused() {
+    let place = tempfile::tempdir().unwrap();
+    let play = Play::start(place.path(), 1);
+    let socket = tokio::net::TcpStream::connect(play.url.replace("http://", "")).await;
+    let (mut sender, driver) = h2::client::handshake(socket.unwrap()).await.unwrap();
+    let put = hyper::Request::put(format!("{}/v1/kv/city", play.url));
+    let (response, _) = sender.send_request(put.body(()).unwrap(), true).unwrap();
+    tokio::spawn(driver);
+    assert_eq!(response.await.unwrap().status(), 415);
+}

@@ -1,0 +1,100 @@
+//! The header `grpc-timeout`. A client that is frozen or cut off cannot cancel its call, so the
+//! server ends the call when the client has stopped waiting for it.
+
+use super::{Code, Messages, Status};
+use futures_util::{StreamExt, stream};
+use std::task::Poll;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+/// The name of the header.
+pub const HEADER: &str = "grpc-timeout";
+
+const EXCEEDED: Status = Code::DeadlineExceeded.says("context deadline exceeded");
+
+/// The letters of the units, with their nanoseconds.
+const UNITS: [(u8, u64); 6] = [
+    (b'n', 1),
+    (b'u', 1_000),
+    (b'm', 1_000_000),
+    (b'S', 1_000_000_000),
+    (b'M', 60_000_000_000),
+    (b'H', 3_600_000_000_000),
+];
+
+/// The number in the header has at most eight digits.
+const LARGEST: u128 = 99_999_999;
+
+/// The deadline of a header that has just arrived; `None`: it is malformed, or centuries away.
+#[must_use]
+pub fn parse(value: &[u8]) -> Option<Instant> {
+    let (letter, digits) = value.split_last()?;
+    let (_, unit) = UNITS.iter().find(|(known, _)| known == letter)?;
+    let count: u64 = str::from_utf8(digits).ok()?.parse().ok()?;
+    Instant::now().checked_add(Duration::from_nanos(count.checked_mul(*unit)?))
+}
+
+/// The header for the time that is left, rounded up.
+#[must_use]
+pub fn header(deadline: Instant) -> String {
+    let left = (deadline - Instant::now()).as_nanos();
+    let counts = UNITS.map(|(letter, unit)| (left.div_ceil(unit.into()), char::from(letter)));
+    let fitting = counts.into_iter().find(|(count, _)| *count <= LARGEST);
+    let (count, letter) = fitting.unwrap_or((LARGEST, 'H'));
+    format!("{count}{letter}")
+}
+
+/// Waits for some work; `None`: the deadline came first.
+pub async fn before<T>(deadline: Option<Instant>, work: impl Future<Output = T>) -> Option<T> {
+    match deadline {
+        Some(deadline) => timeout_at(deadline, work).await.ok(),
+        None => Some(work.await),
+    }
+}
+
+/// The responses until the deadline, and then an error.
+pub fn limit(deadline: Option<Instant>, mut responses: Messages) -> Messages {
+    let Some(deadline) = deadline else {
+        return responses;
+    };
+    let mut timer = Box::pin(sleep_until(deadline));
+    let limited = stream::poll_fn(move |context| {
+        // After this process was paused, the timer may fire later than what the call waits for.
+        if Instant::now() < deadline {
+            let response = responses.poll_next_unpin(context);
+            if response.is_ready() || timer.as_mut().poll(context).is_pending() {
+                return response;
+            }
+        }
+        Poll::Ready(Some(Err(EXCEEDED)))
+    });
+    limited.boxed()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_unit_is_read_and_survives_being_passed_on() {
+        let minutes = |deadline: Instant| (deadline - Instant::now()).as_secs().div_ceil(60);
+        for (text, expected) in [
+            ("0n", 0),
+            ("60000000u", 1),
+            ("120000m", 2),
+            ("180S", 3),
+            ("4M", 4),
+            ("5000H", 300_000),
+        ] {
+            let deadline = parse(text.as_bytes()).expect(text);
+            assert_eq!(minutes(deadline), expected, "{text}");
+            let passed_on = header(deadline);
+            assert!(passed_on.len() <= 9, "{passed_on}");
+            let again = parse(passed_on.as_bytes()).expect(text);
+            assert!(again >= deadline && again - deadline < Duration::from_secs(30));
+        }
+        for text in ["", "S", "5", "5s", "-5S", "99999999H"] {
+            assert_eq!(parse(text.as_bytes()), None, "{text}");
+        }
+    }
+}
