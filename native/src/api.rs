@@ -134,6 +134,8 @@ pub struct Server {
     /// Calls in progress on a gRPC connection. As in etcd, the gateway counts as one connection.
     most_streams: usize,
     gateway_streams: Arc<Semaphore>,
+    /// Has a receiver for each key of a lock that a call may still have to remove.
+    lock_cleanups: tokio::sync::watch::Sender<()>,
     chaos: bool,
     lease_reads: bool,
     page: Option<PageFn>,
@@ -239,6 +241,7 @@ impl Server {
             quota_bytes: options.quota_bytes,
             most_streams,
             gateway_streams: Arc::new(Semaphore::new(most_streams)),
+            lock_cleanups: tokio::sync::watch::Sender::default(),
             own_url,
             chaos: options.enable_chaos,
             lease_reads: options.lease_reads,
@@ -276,6 +279,7 @@ impl Server {
             () = server.keep_placement(&log) => {}
             () = dns::serve(&server, dns, &log) => {}
         }
+        server.finish_lock_cleanups().await;
     }
 
     fn routes(server: Arc<Server>) -> Router {

@@ -14,6 +14,7 @@ mod frozen;
 mod joined;
 mod killed;
 mod load;
+mod locks;
 mod names;
 mod page;
 mod places;

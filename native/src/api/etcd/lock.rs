@@ -1,22 +1,23 @@
 //! The services `Lock` and `Election`, by the recipe that the clients of etcd also follow themselves:
 //! each client puts the key `name/lease`, and the oldest key under `name/` holds the lock, or leads.
+//!
+//! A write may reach the log long after its client has given up and asked another node. So every
+//! write here has the condition that the key is as the call has just read it, and a late one misses.
 
-use super::errors::WRONG_ANSWER;
-use super::pb::{self, response_op::Response};
+mod cleanup;
+mod queue;
+
 use super::proto::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
     ProclaimResponse, ResignRequest, ResignResponse,
 };
 use super::proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
-use super::{Call, kv, lease, responses};
+use super::{Call, kv, pb, responses};
 use crate::grpc::{Code, Status};
 use bytes::Bytes;
 use futures_util::{Stream, stream};
-use raftwerk_kv::{Change, Compare, KeyValue, Keys, Operation, Order, Put, Range};
+use raftwerk_kv::{Change, Command, Compare, KeyValue, Keys, Operation, Order, Put, Range};
 use raftwerk_kv::{Relation, Target, Transaction, Watch};
-
-/// The lease of a client that names none, in seconds.
-const DEFAULT_TTL: i64 = 60;
 
 const NO_KEY: Status = Code::Unknown.says("\"leader\" field must be provided");
 
@@ -31,96 +32,24 @@ pub async fn unlock(
     call: Call,
     UnlockRequest { key }: UnlockRequest,
 ) -> Result<UnlockResponse, Status> {
-    let request = pb::DeleteRangeRequest {
-        key,
-        ..Default::default()
+    let header = if call.may_read(&one(&key)).is_ok() {
+        change(&call, &key, None, delete(&key)).await?.header
+    } else {
+        // A condition needs the right to read.
+        transact(&call, Vec::new(), delete(&key)).await?.header
     };
-    let header = kv::delete(call, request).await.map_err(unknown)?.header;
     Ok(UnlockResponse { header })
 }
 
 pub async fn campaign(call: Call, request: CampaignRequest) -> Result<CampaignResponse, Status> {
-    // On a task of its own, so that a key that is put after the client has left is removed, too.
-    let mut waiter = tokio::spawn(enter(call.clone(), request)).await??;
-    let own = waiter.key.clone();
-    let mine_and_next = Range {
-        created: 0..=own.rev.cast_unsigned(),
-        descending: true,
-        limit: 2,
-        ..oldest(&own.name)
-    };
-    loop {
-        let (revision, found) = call.range(mine_and_next.clone(), true).await?;
-        match &found.items[..] {
-            [mine] if *mine.key == own.key => {
-                waiter.leaves = false;
-                let (header, leader) = (call.header(revision), Some(own));
-                return Ok(CampaignResponse { header, leader });
-            }
-            [mine, ahead] if *mine.key == own.key => {
-                next_change(&call, Keys::One(ahead.key.clone()), revision).await?;
-            }
-            _ => return Err(Code::Unknown.says("mutex: session is expired")),
-        }
-    }
-}
-
-/// A client in the queue. If its call is cancelled, its key must not block the others.
-struct Waiter {
-    call: Call,
-    key: LeaderKey,
-    leaves: bool,
-}
-
-impl Drop for Waiter {
-    fn drop(&mut self) {
-        if self.leaves {
-            let leader = Some(self.key.clone());
-            tokio::spawn(resign(self.call.clone(), ResignRequest { leader }));
-        }
-    }
-}
-
-/// Puts the key of a client, which keeps its place if it has one.
-async fn enter(call: Call, request: CampaignRequest) -> Result<Waiter, Status> {
-    let CampaignRequest {
-        name,
-        mut lease,
-        value,
-    } = request;
-    if lease == 0 {
-        let (ttl, id) = (DEFAULT_TTL, 0);
-        lease = lease::grant(call.clone(), pb::LeaseGrantRequest { ttl, id })
-            .await?
-            .id;
-    }
-    let sign = if lease < 0 { "-" } else { "" };
-    let suffix = format!("/{sign}{:x}", lease.unsigned_abs());
-    let key = [&name, suffix.as_bytes()].concat().into();
-    let mut key = LeaderKey {
-        name,
-        key,
-        rev: 0,
-        lease,
-    };
-    let mut response = if_unchanged(&call, &key, put(&key, &value)).await?;
-    match response.responses.pop().and_then(|only| only.response) {
-        Some(Response::ResponseRange(mut found)) => {
-            let present = found.kvs.pop().ok_or(WRONG_ANSWER)?;
-            key.rev = present.create_revision;
-            if present.value != value {
-                if_unchanged(&call, &key, put(&key, &value)).await?;
-            }
-        }
-        _ => key.rev = response.header.unwrap_or_default().revision,
-    }
-    let leaves = response.succeeded;
-    Ok(Waiter { call, key, leaves })
+    let (revision, leader) = queue::wait_for_turn(&call, request).await?;
+    let (header, leader) = (call.header(revision), Some(leader));
+    Ok(CampaignResponse { header, leader })
 }
 
 pub async fn proclaim(call: Call, request: ProclaimRequest) -> Result<ProclaimResponse, Status> {
-    let key = request.leader.ok_or(NO_KEY)?;
-    let response = if_unchanged(&call, &key, put(&key, &request.value)).await?;
+    let own = request.leader.ok_or(NO_KEY)?;
+    let response = change(&call, &own.key, Some(own.rev), put(&own, &request.value)).await?;
     if !response.succeeded {
         return Err(Code::Unknown.says("election: not leader"));
     }
@@ -129,11 +58,9 @@ pub async fn proclaim(call: Call, request: ProclaimRequest) -> Result<ProclaimRe
 }
 
 pub async fn resign(call: Call, request: ResignRequest) -> Result<ResignResponse, Status> {
-    let key = request.leader.ok_or(NO_KEY)?;
-    let (keys, previous) = (Keys::One(key.key[..].into()), false);
-    let header = if_unchanged(&call, &key, Operation::Delete { keys, previous })
-        .await?
-        .header;
+    let own = request.leader.ok_or(NO_KEY)?;
+    let response = change(&call, &own.key, Some(own.rev), delete(&own.key)).await?;
+    let header = response.header;
     Ok(ResignResponse { header })
 }
 
@@ -195,24 +122,74 @@ fn put(key: &LeaderKey, value: &[u8]) -> Operation {
     })
 }
 
-/// Executes an operation if the key was created at its `rev`, and reads the key otherwise.
-async fn if_unchanged(
+fn delete(key: &[u8]) -> Operation {
+    let (keys, previous) = (one(key), false);
+    Operation::Delete { keys, previous }
+}
+
+fn one(key: &[u8]) -> Keys {
+    Keys::One(key.into())
+}
+
+/// The condition that a key has this target.
+fn has(key: &[u8], target: Target) -> Compare {
+    Compare {
+        keys: one(key),
+        relation: Relation::Equal,
+        target,
+    }
+}
+
+/// The condition that the last write of a key has this revision; 0: that it does not exist.
+fn written_at(key: &[u8], revision: u64) -> Compare {
+    has(key, Target::ModRevision(revision.cast_signed()))
+}
+
+/// The revisions at which a key was created and last written; both are 0 if it does not exist.
+async fn revisions(call: &Call, key: &[u8]) -> Result<(u64, u64), Status> {
+    let read = call.range(Range::of(one(key)), true).await;
+    let item = read.map_err(unknown)?.1.items.pop();
+    Ok(item.map_or((0, 0), |item| (item.create_revision, item.mod_revision)))
+}
+
+/// Executes an operation if the key was created at this revision; `None`: if it is still the key
+/// that is found first.
+async fn change(
     call: &Call,
-    key: &LeaderKey,
+    key: &[u8],
+    mut created: Option<i64>,
     operation: Operation,
 ) -> Result<pb::TxnResponse, Status> {
-    let keys = Keys::One(key.key[..].into());
-    let transaction = Transaction {
-        failure: vec![Operation::Range(Range::of(keys.clone()))],
-        success: vec![operation],
-        compares: vec![Compare {
-            keys,
-            relation: Relation::Equal,
-            target: Target::CreateRevision(key.rev),
-        }],
-    };
-    let answer = call.transact(transaction, true).await;
+    loop {
+        let (found, written) = revisions(call, key).await?;
+        let wanted = *created.get_or_insert(found.cast_signed());
+        let compares = vec![
+            has(key, Target::CreateRevision(wanted)),
+            written_at(key, written),
+        ];
+        let response = transact(call, compares, operation.clone()).await?;
+        if response.succeeded || found.cast_signed() != wanted {
+            return Ok(response);
+        }
+    }
+}
+
+/// Executes an operation if all conditions hold.
+async fn transact(
+    call: &Call,
+    compares: Vec<Compare>,
+    operation: Operation,
+) -> Result<pb::TxnResponse, Status> {
+    let answer = call.write(only_if(compares, operation)).await;
     kv::txn_response(call, answer.map_err(unknown)?)
+}
+
+fn only_if(compares: Vec<Compare>, operation: Operation) -> Command {
+    Command::Transaction(Transaction {
+        compares,
+        success: vec![operation],
+        failure: Vec::new(),
+    })
 }
 
 /// Waits for the first change after a revision. `None`: it is compacted.

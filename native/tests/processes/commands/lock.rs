@@ -52,6 +52,29 @@ async fn contenders_take_turns_in_order_although_the_leader_is_killed() {
 }
 
 #[test]
+fn a_contender_that_gives_up_leaves_neither_its_key_nor_its_lease() {
+    let fleet = started(1);
+    let owner = start(&fleet, "lock job --ttl 600", "");
+    let key = owner.line();
+    let changes = start(&fleet, "watch job/ --prefix --from 3", "");
+    for (words, signal, status) in [
+        ("lock job --ttl 600", Some(Signal::INT), 1),
+        ("elect job me --ttl 600", Some(Signal::HUP), 1),
+        ("lock job --ttl 600 --wait 1", None, 3),
+    ] {
+        let contender = start(&fleet, words, "echo ran");
+        assert!(changes.line().contains("put"));
+        if let Some(signal) = signal {
+            contender.signal(signal);
+        }
+        assert_eq!(contender.end(), Some(status));
+        assert_eq!(said(&fleet, &["list", "--keys"]).trim(), key);
+        assert_eq!(said(&fleet, &["lease", "list"]).lines().count(), 1);
+        assert!(changes.line().contains("delete"));
+    }
+}
+
+#[test]
 fn a_command_gets_the_key_and_the_signals_and_decides_the_status() {
     let fleet = started(1);
     assert_eq!(start(&fleet, "lock job --wait 0", "exit 7").end(), Some(7));

@@ -1,8 +1,9 @@
 //! A watch through the supervisor.
 
 use super::rig::{BOUND, Play};
+use crate::locks::client::until;
 use hyper::http::{HeaderMap, Method};
-use raftwerk_native::client::{Limits, stream::begin};
+use raftwerk_native::client::{Limits, request, stream::begin};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_ends_when_its_node_is_frozen_and_can_be_resumed() {
@@ -36,4 +37,31 @@ async fn a_watch_ends_when_its_node_is_frozen_and_can_be_resumed() {
         .await;
     let rest = String::from_utf8_lossy(&rest.body);
     assert!(rest.contains("Biel") && !rest.contains("Bern"), "{rest}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watch_ends_at_its_node_when_its_client_has_gone() {
+    let place = tempfile::tempdir().unwrap();
+    let play = Play::start(place.path(), 1);
+    play.said(&["put", "city", "Basel"]);
+    let metrics = format!("{}/metrics", play.observe(1).await.0[0].url);
+    let has_watches = async |count: u8| {
+        let line = format!("raftwerk_watches{{node=\"1\"}} {count}\n");
+        let look = async || {
+            let answer = request(
+                Method::GET,
+                &metrics,
+                HeaderMap::new(),
+                "",
+                Limits::default(),
+            );
+            answer.await.unwrap().body
+        };
+        until(look, |text| String::from_utf8_lossy(text).contains(&line)).await;
+    };
+    let (client, url) = (Default::default(), format!("{}/v1/watch?key=a", play.url));
+    let stream = begin(&client, &url, HeaderMap::new(), Limits::default()).await;
+    has_watches(1).await;
+    drop(stream);
+    has_watches(0).await;
 }

@@ -1,5 +1,6 @@
 //! The etcd API serves a range as a whole store, with the rights of its users, at any node.
 
+use crate::locks::client::Client;
 use crate::ranges::outsider;
 use crate::rig::Fleet;
 use axum::http::Method;
@@ -145,6 +146,14 @@ async fn a_new_range_cancels_the_watches_of_its_keys_and_leaves_the_node_healthy
         let output = run_etcdctl(&fleet.url(1), line);
         assert_eq!(output.status.success(), succeeds, "{output:?}");
     }
+}
+
+#[tokio::test]
+async fn a_waiter_at_a_node_without_a_replica_leaves_the_queue_when_it_gives_up() {
+    let (fleet, view) = Fleet::partitioned().await;
+    let outside = Client::new(&fleet, outsider(&view, "low")).sending("raftwerk-range", "low");
+    outside.hold().await;
+    crate::locks::waiters_give_up(&outside).await;
 }
 
 fn run_etcdctl(endpoint: &str, line: &str) -> std::process::Output {

@@ -1,0 +1,90 @@
+//! Removes the key of a call that has ended without its turn, since it would block all others for as
+//! long as its client renews the lease.
+
+use super::{delete, only_if, written_at};
+use crate::api::Server;
+use crate::limits::{AGAIN, LEADERLESS};
+use crate::stage::{Stage, reached};
+use raftwerk_kv::{Answer, Command, Request};
+use std::sync::Arc;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+/// Does its work when it is dropped.
+pub struct Cleanup(Option<Removal>);
+
+struct Removal {
+    server: Arc<Server>,
+    command: Command,
+    /// A lease that was granted only for this call.
+    lease: Option<i64>,
+    /// A node that stops waits for these.
+    _pending: watch::Receiver<()>,
+}
+
+impl Cleanup {
+    /// For a key whose last write still has this revision by then.
+    pub fn new(server: &Arc<Server>, key: &[u8], written: u64, lease: Option<i64>) -> Cleanup {
+        Cleanup(Some(Removal {
+            server: Arc::clone(server),
+            command: only_if(vec![written_at(key, written)], delete(key)),
+            lease,
+            _pending: server.lock_cleanups.subscribe(),
+        }))
+    }
+
+    /// The call has got its turn.
+    pub fn cancel(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for Cleanup {
+    fn drop(&mut self) {
+        if let (Some(removal), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
+            runtime.spawn(async move {
+                tokio::select! {
+                    _ = removal.run() => {}
+                    () = reached(removal.server.stages.clone(), Stage::Over) => {}
+                }
+            });
+        }
+    }
+}
+
+impl Removal {
+    async fn run(&self) -> Option<Answer> {
+        let answer = self.execute(self.command.clone()).await?;
+        let is_removed = matches!(answer, Answer::Transaction { succeeded, .. } if succeeded);
+        let leases = vec![self.lease.filter(|_| is_removed)?];
+        self.execute(Command::RevokeLeases { leases }).await
+    }
+
+    /// Repeats a command until it has an answer: calls often end just because there is no leader.
+    /// It checks no rights, which the user may have lost. `None`: the key is gone anyway.
+    async fn execute(&self, command: Command) -> Option<Answer> {
+        let request: raftwerk_core::Payload = Request::from(command).encode().into();
+        loop {
+            // The replica that served the call may have left this node.
+            let (main, group) = (self.server.main(), self.server.group());
+            let server = match group {
+                0 => Arc::clone(&self.server),
+                _ => main.server_of(main.settings().ranges.group(group)?, false),
+            };
+            match server.submit(request.clone(), false).await {
+                Ok(applied) => return Some(applied.answer),
+                // A range has taken the key, which it does only after the key is gone.
+                Err(trouble) if trouble.kind() == "old_map" => return None,
+                Err(_) => sleep(AGAIN).await,
+            }
+        }
+    }
+}
+
+impl Server {
+    /// Gives the calls that a stopping node has ended a moment to remove their keys.
+    pub(in crate::api) async fn finish_lock_cleanups(&self) {
+        let _ = timeout(LEADERLESS, self.lock_cleanups.closed()).await;
+    }
+}

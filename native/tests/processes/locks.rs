@@ -1,0 +1,241 @@
+//! Locks and elections of etcd's API when clients hang up, run out of time, or ask again.
+
+pub mod client;
+
+use crate::rig::{BOUND, Fleet};
+use client::{CAMPAIGN, Call, Client, Face, LOCK, OBSERVE, request, until};
+use rustix::process::Signal;
+use serde_json::json;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::time::timeout;
+
+const FACES: [Face; 3] = [Face::Grpc, Face::Gateway, Face::WebSocket];
+
+// Codes of gRPC.
+const OK: u64 = 0;
+const CANCELED: u64 = 1;
+const UNKNOWN: u64 = 2;
+const DEADLINE_EXCEEDED: u64 = 4;
+const UNAVAILABLE: u64 = 14;
+
+/// The holder, whose key was written once.
+const HOLDER: (i64, u64) = (1, 1);
+
+/// A cluster in which lease 1 holds the lock, and its nodes with the leader first.
+async fn held(count: usize) -> (Fleet, Vec<u64>) {
+    let fleet = Fleet::start(count, &[]);
+    let mut nodes = fleet.ids();
+    let leader = fleet.leader_of(&nodes).await;
+    nodes.sort_by_key(|node| *node != leader);
+    Client::new(&fleet, leader).hold().await;
+    (fleet, nodes)
+}
+
+async fn has_watches(fleet: &Fleet, count: u64) {
+    until(
+        async || fleet.metric(1, "watches").await,
+        |now| *now == Some(count),
+    )
+    .await;
+}
+
+/// While lease 1 holds the lock, waiters on every face hang up or reach their deadline.
+pub async fn waiters_give_up(client: &Client<'_>) {
+    for paths in [LOCK, CAMPAIGN] {
+        for face in FACES {
+            let call = client.begin(face, paths, 2, "").await;
+            client.sees(&[HOLDER, (2, 1)]).await;
+            drop(call);
+            client.sees(&[HOLDER]).await;
+        }
+        for face in [Face::Grpc, Face::Gateway] {
+            let hurried = client.sending("grpc-timeout", "200m");
+            let call = hurried.begin(face, paths, 2, "").await;
+            assert_eq!(call.code().await, DEADLINE_EXCEEDED, "{face:?}");
+            client.sees(&[HOLDER]).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_waiter_that_gives_up_leaves_the_queue_and_its_own_lease() {
+    let (fleet, _) = held(1).await;
+    let client = Client::new(&fleet, 1);
+    waiters_give_up(&client).await;
+    let leases = async || client.post("lease/leases", json!({})).await["leases"].clone();
+    let call = client.begin(Face::Gateway, LOCK, 0, "").await;
+    until(
+        async || client.queue().await.unwrap().len(),
+        |keys| *keys == 2,
+    )
+    .await;
+    drop(call);
+    until(leases, |all| all.as_array().unwrap().len() == 3).await;
+}
+
+#[tokio::test]
+async fn observers_and_watches_end_with_their_clients() {
+    let (fleet, _) = held(1).await;
+    let client = Client::new(&fleet, 1);
+    for face in FACES {
+        let call = client.begin(face, OBSERVE, 0, "").await;
+        has_watches(&fleet, 1).await;
+        drop(call);
+        has_watches(&fleet, 0).await;
+    }
+    let hurried = client.sending("grpc-timeout", "200m");
+    let call = hurried.begin(Face::Grpc, OBSERVE, 0, "").await;
+    assert_eq!(call.code().await, DEADLINE_EXCEEDED);
+    for (start, body) in [
+        ("POST /v3/watch", r#"{"create_request":{"key":"YQ=="}}"#),
+        ("GET /v1/watch?key=a", ""),
+    ] {
+        let mut socket = BufReader::new(client.http(start, body).await);
+        has_watches(&fleet, 1).await;
+        // With unread bytes, closing would reset the connection, which is easier to notice.
+        read_until(&mut socket, "}").await;
+        drop(socket);
+        has_watches(&fleet, 0).await;
+    }
+}
+
+async fn read_until(socket: &mut BufReader<tokio::net::TcpStream>, part: &str) {
+    let mut text = String::new();
+    while !text.contains(part) {
+        let read = timeout(BOUND, socket.read_line(&mut text)).await;
+        assert_ne!(read.unwrap().unwrap(), 0, "no {part:?} in {text:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_watch_of_the_http_api_goes_on_for_a_client_that_has_only_finished_sending() {
+    let (fleet, _) = held(1).await;
+    let client = Client::new(&fleet, 1);
+    let mut socket = BufReader::new(client.http("GET /v1/watch?prefix=cc/", "").await);
+    socket.shutdown().await.unwrap();
+    for _ in 0..2 {
+        read_until(&mut socket, "\n:\n\n").await;
+    }
+    client.unlock(1).await;
+    read_until(&mut socket, "delete").await;
+}
+
+#[tokio::test]
+async fn the_late_cleanup_of_a_first_call_leaves_what_a_second_was_granted() {
+    // The second call comes while the first one waits, or when its turn has already come.
+    for (paths, is_released_first) in [(LOCK, false), (CAMPAIGN, true)] {
+        let (fleet, nodes) = held(3).await;
+        let [leader, frozen, other] = [0, 1, 2].map(|at| Client::new(&fleet, nodes[at]));
+        let first = frozen.begin(Face::Grpc, paths, 2, "b").await;
+        let watches = async || fleet.metric(frozen.node, "watches").await;
+        until(watches, |count| *count > Some(0)).await;
+        fleet.signal(frozen.node, Signal::STOP);
+        drop(first);
+        if is_released_first {
+            leader.unlock(1).await;
+        }
+        let second = other.begin(Face::Gateway, paths, 2, "b").await;
+        if !is_released_first {
+            leader.sees(&[HOLDER, (2, 2)]).await;
+            leader.unlock(1).await;
+        }
+        assert_eq!(second.code().await, OK);
+        let commit = async || fleet.status(leader.node).await.unwrap().commit;
+        let before = commit().await;
+        fleet.signal(frozen.node, Signal::CONT);
+        until(commit, |now| *now > before).await;
+        let queue = leader.queue().await.unwrap();
+        assert!(
+            matches!(&queue[..], [own] if own.key == "cc/2"),
+            "{queue:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn calls_that_a_frozen_node_reads_after_their_client_has_gone_change_nothing() {
+    let (fleet, nodes) = held(3).await;
+    let [leader, frozen] = [0, 1].map(|at| Client::new(&fleet, nodes[at]));
+    let own = leader.post(CAMPAIGN.1, request(1, "first")).await["leader"].clone();
+    fleet.signal(frozen.node, Signal::STOP);
+    let mut late = Vec::new();
+    for (path, body) in [
+        (CAMPAIGN.1, request(1, "old")),
+        ("election/proclaim", json!({"leader": own, "value": "b2xk"})),
+        ("election/resign", json!({"leader": own})),
+        ("lock/unlock", json!({"key": own["key"]})),
+    ] {
+        let mut socket = frozen
+            .http(&format!("POST /v3/{path}"), &body.to_string())
+            .await;
+        socket.shutdown().await.unwrap();
+        late.push(Call::Http(socket));
+    }
+    leader.post(CAMPAIGN.1, request(1, "new")).await;
+    fleet.signal(frozen.node, Signal::CONT);
+    for call in late {
+        assert_eq!(call.code().await, CANCELED);
+    }
+    assert_eq!(leader.queue().await.unwrap()[0].value, "new");
+}
+
+#[tokio::test]
+async fn of_two_calls_with_one_lease_either_may_give_up() {
+    let (fleet, _) = held(1).await;
+    let client = Client::new(&fleet, 1);
+    let begin = async |queue: &[(i64, u64)]| {
+        let call = client.begin(Face::Grpc, LOCK, 2, "").await;
+        client.sees(queue).await;
+        has_watches(&fleet, 2 * queue[1].1).await;
+        call
+    };
+    // The key leaves with the last of them.
+    drop((
+        begin(&[HOLDER, (2, 1)]).await,
+        begin(&[HOLDER, (2, 2)]).await,
+    ));
+    client.sees(&[HOLDER]).await;
+    has_watches(&fleet, 0).await;
+    // The later one takes the key along, and the earlier one enters again.
+    let earlier = begin(&[HOLDER, (2, 1)]).await;
+    drop(begin(&[HOLDER, (2, 2)]).await);
+    client.sees(&[HOLDER, (2, 1)]).await;
+    // The later ones keep the place of the earlier one, and both are granted the lock.
+    let later = [
+        begin(&[HOLDER, (2, 2)]).await,
+        begin(&[HOLDER, (2, 3)]).await,
+    ];
+    let next = client.begin(Face::Grpc, LOCK, 3, "").await;
+    client.sees(&[HOLDER, (2, 3), (3, 1)]).await;
+    drop(earlier);
+    has_watches(&fleet, 6).await;
+    client.unlock(1).await;
+    for call in later {
+        assert_eq!(call.code().await, OK);
+    }
+    assert_eq!(client.queue().await.unwrap()[0].key, "cc/2");
+    // A key that its client removes does not come back.
+    client.unlock(3).await;
+    assert_eq!(next.code().await, UNKNOWN);
+}
+
+#[tokio::test]
+async fn a_waiter_leaves_the_queue_when_its_node_stops_or_has_lost_the_leader() {
+    let (fleet, nodes) = held(3).await;
+    let [leader, follower] = [0, 1].map(|at| Client::new(&fleet, nodes[at]));
+    let impatient = follower.sending("hasleader", "true");
+    let call = impatient.begin(Face::Grpc, LOCK, 2, "").await;
+    let watches = async || fleet.metric(follower.node, "watches").await;
+    until(watches, |count| *count > Some(0)).await;
+    let signal_others = |signal| [0, 2].map(|at| fleet.signal(nodes[at], signal));
+    signal_others(Signal::STOP);
+    assert_eq!(call.code().await, UNAVAILABLE);
+    signal_others(Signal::CONT);
+    leader.sees(&[HOLDER]).await;
+
+    let call = follower.begin(Face::Gateway, LOCK, 2, "").await;
+    leader.sees(&[HOLDER, (2, 1)]).await;
+    fleet.signal(follower.node, Signal::TERM);
+    assert_eq!(call.code().await, UNAVAILABLE);
+    leader.sees(&[HOLDER]).await;
+}
