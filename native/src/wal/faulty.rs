@@ -212,7 +212,9 @@ impl Files for MemFiles {
     }
 
     fn open(&self, name: &str) -> io::Result<MemFile> {
-        let content = Arc::clone(&self.lock().visible[name]);
+        let content = self.lock().visible.get(name).cloned();
+        // Another thread may have removed it since it was listed.
+        let content = content.ok_or(io::ErrorKind::NotFound)?;
         Ok(MemFile {
             disk: self.clone(),
             content,
