@@ -1,23 +1,14 @@
 """Traefik, from conda-forge, takes its routes from three members and follows their changes."""
 
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
-from rig import WORK, Cluster, fetch, output, until
-
-VERSION = "3.7.1"
-FOLDER = WORK / f"traefik-{VERSION}"
-TRAEFIK = FOLDER / "bin/traefik"
+from rig import Cluster, fetch, need, until
 
 
 def prepare():
-    if not TRAEFIK.exists():
-        if not shutil.which("micromamba"):
-            sys.exit(f"install micromamba, or put Traefik at {TRAEFIK}")
-        source = ["--override-channels", "--channel", "conda-forge", f"traefik={VERSION}"]
-        output("micromamba", "create", "--yes", "--prefix", FOLDER, *source)
+    need("traefik")
     return ["routes_come_and_go"]
 
 
@@ -27,7 +18,7 @@ def run(_case):
     service = "traefik/http/services/files/loadbalancer/servers/0/url"
     cluster.etcdctl("put", service, "http://127.0.0.1:8001")
     flags = ["--global.checknewversion=false", "--entrypoints.web.address=127.0.0.1:8000"]
-    subprocess.Popen([TRAEFIK, *flags, f"--providers.etcd.endpoints={','.join(cluster.endpoints)}"])
+    subprocess.Popen(["traefik", *flags, f"--providers.etcd.endpoints={','.join(cluster.endpoints)}"])
     # Traefik may find the first route when it starts; the second can only come by its watch.
     for name in ["first", "second"]:
         Path(name).write_text(name)

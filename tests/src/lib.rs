@@ -4,7 +4,7 @@
 //! measures time: waiting is done by polling with a generous bound, so a slow machine makes a test
 //! slow and not red.
 //!
-//! What must exist before: `dist/` (made by `cargo xtask ui`), the server (`cargo build --release
+//! What must exist before: `dist/` (made by `cargo xtask ui`), the server (`cargo build
 //! -p raftwerk-native`), Chromium and chromedriver. What is missing is named in the error.
 
 mod browser;

@@ -10,16 +10,16 @@ use tempfile::TempDir;
 use crate::process::{Process, Signal};
 use crate::{root, target};
 
-/// The built server: `RAFTWERK_BIN` if set, else the one in the target folder of this test.
+/// The built server: `RAFTWERK_BIN` if set, else the debug build in the target folder of this test.
 pub fn binary() -> Result<PathBuf> {
     if let Some(set) = std::env::var_os("RAFTWERK_BIN") {
         return Ok(PathBuf::from(set));
     }
     let name = format!("raftwerk{}", std::env::consts::EXE_SUFFIX);
-    let path = target().join("release").join(name);
+    let path = target().join("debug").join(name);
     if !path.exists() {
         bail!(
-            "no {}; `cargo build --release -p raftwerk-native` makes it",
+            "no {}; `cargo build -p raftwerk-native` makes it",
             path.display()
         );
     }

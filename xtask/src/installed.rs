@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
+use crate::steps::browser;
 use crate::workspace::{Workspace, must};
 use crate::{deb, package};
 
@@ -52,13 +53,8 @@ fn from_git(workspace: &Workspace, to: &Path) -> Result<()> {
 
 /// A browser opens the page of a cluster that this program runs.
 fn shows_its_page(workspace: &Workspace, program: &Path) -> Result<()> {
-    let mut test = workspace.cargo();
-    test.args(["test", "-p", "raftwerk-tests", "--test", "browser"]);
-    test.args([
-        "--",
-        "--exact",
-        "nodes::the_page_of_one_node_shows_and_breaks_all_of_them",
-    ]);
+    let mut test = browser::tests(workspace);
+    test.arg("nodes::the_page_of_one_node_shows_and_breaks_all_of_them");
     must(test.env("RAFTWERK_BIN", program))
         .with_context(|| format!("the page of {}", program.display()))
 }

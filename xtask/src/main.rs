@@ -20,6 +20,7 @@ mod page;
 mod play;
 mod sabotage;
 mod server;
+mod setup;
 mod shrink;
 mod site;
 mod size;
@@ -41,11 +42,10 @@ Build and test commands of Raftwerk
 
   cargo xtask play [flags]     open the playground, then build and start a cluster on this machine;
                                `cargo xtask play --help` lists the flags
-  cargo xtask test [--fast | --soak] [step...]
-                               run every check, or the named ones; --fast skips the browser, the
-                               server's processes and most seeds; --soak runs the weekly checks:
-                               every schedule of small clusters, the installed program, that of
-                               the Docker image, other Raft crates, all judges, and Trunk
+  cargo xtask test [--fast | --soak | step...]
+                               install what the checks need, and run them, or the named ones;
+                               --fast runs only lints, unit tests and a few storms; --soak runs the
+                               weekly checks, which CONTRIBUTING.md lists
   cargo xtask judges [judge...] [--only raftwerk|etcd] [--cases PATTERN] [--program FILE]
                                run other people's suites and programs on Raftwerk and on etcd:
                                e2e, etcd-client, etcd3gw, patroni, juicefs, traefik

@@ -8,11 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 
+use crate::steps::SABOTAGE;
 use crate::workspace::{Workspace, command_line};
 
 /// The tests of every crate that has rules to break, and what they need, in one build.
-pub const TESTS: &str = "test -p raftwerk-core -p raftwerk-sim -p raftwerk-lab -p raftwerk-tests \
-                         --features raftwerk-sim/sabotage,raftwerk-lab/sabotage --lib --test all";
+pub fn tests() -> String {
+    format!("test {SABOTAGE} --lib --bins --test all")
+}
+
 /// Printed by a test if the build does not know the rule.
 const UNKNOWN: &str = "a rule of that name";
 
@@ -21,7 +24,7 @@ type Place = (String, String);
 
 /// Runs the test of every rule without that rule.
 pub fn run(workspace: &Workspace) -> Result<()> {
-    let tests = tests(workspace)?;
+    let tests = tests_of_the_core(workspace)?;
     let table = output(table(workspace).arg("--tests"))?;
     let rows: Vec<_> = table
         .lines()
@@ -55,7 +58,7 @@ pub fn run(workspace: &Workspace) -> Result<()> {
     }
 }
 
-/// The program behind the table, which the build of [`TESTS`] leaves there. An optimised build would
+/// The program behind the table, which the build of [`tests`] leaves there. An optimised build would
 /// take longer than it saves.
 pub fn table(workspace: &Workspace) -> Command {
     let name = format!("debug/sabotage{}", std::env::consts::EXE_SUFFIX);
@@ -63,9 +66,14 @@ pub fn table(workspace: &Workspace) -> Command {
 }
 
 /// Every test of the core by its name.
-fn tests(workspace: &Workspace) -> Result<BTreeMap<String, Place>> {
+fn tests_of_the_core(workspace: &Workspace) -> Result<BTreeMap<String, Place>> {
     let list = ["--no-run", "--message-format=json"];
-    let built = output(workspace.cargo().args(TESTS.split_whitespace()).args(list))?;
+    let built = output(
+        workspace
+            .cargo()
+            .args(tests().split_whitespace())
+            .args(list),
+    )?;
     let mut tests = BTreeMap::new();
     for line in built.lines() {
         let message: serde_json::Value = serde_json::from_str(line).context("cargo's messages")?;

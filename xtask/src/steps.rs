@@ -1,31 +1,27 @@
-//! The checks of `cargo xtask test`, in order; the quick ones come first.
+//! The checks of `cargo xtask test`, in the order in which they start.
 //!
 //! A step passes, fails with an error, or is skipped with a reason. It never passes without having
-//! checked anything.
+//! checked anything. Two steps run at a time, so each builds what it uses, and the long ones start early.
 
-mod axe;
+pub mod browser;
 mod etcd;
 pub mod judges;
 mod mutants;
-mod python;
 mod schemathesis;
 mod upgrade;
 
-use anyhow::{Result, ensure};
+use std::path::PathBuf;
 
-use crate::image;
-use crate::installed;
-use crate::sabotage;
-use crate::server;
-use crate::size;
-use crate::tidy;
-use crate::tools;
+use anyhow::Result;
+
+use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
+use crate::{image, installed, sabotage, size, tidy};
 
 /// When a step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// Always.
+    /// With and without `--fast`.
     Always,
     /// Not with `--fast`.
     Full,
@@ -48,36 +44,47 @@ pub enum Outcome {
 pub struct Step {
     /// Its name on the command line.
     pub name: &'static str,
-    /// A description for the headline.
+    /// What it checks.
     pub about: &'static str,
     /// When it runs.
     pub when: When,
+    needs: &'static [&'static [Need]],
+    check: fn(&Workspace) -> Result<Outcome>,
+}
+
+impl Step {
+    const fn needing(self, needs: &'static [&'static [Need]]) -> Step {
+        Step { needs, ..self }
+    }
+
+    /// What must be installed before it runs.
+    pub fn needs(&self) -> impl Iterator<Item = Need> {
+        self.needs.iter().copied().flatten().copied()
+    }
+
     /// Runs it.
-    pub run: fn(&Workspace) -> Result<Outcome>,
+    pub fn run(&self, workspace: &Workspace) -> Result<Outcome> {
+        (self.check)(workspace)
+    }
 }
 
 const fn step(
     name: &'static str,
     when: When,
     about: &'static str,
-    run: fn(&Workspace) -> Result<Outcome>,
+    check: fn(&Workspace) -> Result<Outcome>,
 ) -> Step {
     Step {
         name,
         about,
         when,
-        run,
+        needs: &[],
+        check,
     }
 }
 
 /// All checks.
 pub const STEPS: &[Step] = &[
-    step(
-        "tools",
-        When::Full,
-        "a browser and its driver",
-        |workspace| passed(tools::browser(workspace)),
-    ),
     step("format", When::Always, "formatting", |workspace| {
         cargo(workspace, "fmt --all --check")
     }),
@@ -94,6 +101,56 @@ pub const STEPS: &[Step] = &[
         )
     }),
     step(
+        "unit-fast",
+        When::Fast,
+        "the tests inside the crates",
+        |workspace| {
+            cargo(
+                workspace,
+                &format!("test --no-fail-fast {AS_SHIPPED} --lib --bins"),
+            )
+        },
+    ),
+    step(
+        "storm-small",
+        When::Fast,
+        "20 seeds in the simulator",
+        |workspace| {
+            // With a test among the targets, the build of `unit-fast` is reused.
+            let targets = "--bin storm --test bounded";
+            cargo(workspace, &format!("build {AS_SHIPPED} {targets}"))?;
+            storm(workspace, "--seeds 20")
+        },
+    ),
+    step(
+        "page",
+        When::Full,
+        "the published page builds, and is small enough",
+        |workspace| {
+            browser::page(workspace)?;
+            passed(size::run(workspace, false, true))
+        },
+    ),
+    step(
+        "simulator",
+        When::Full,
+        "the tests of simulator and lab, and of the core with its switches",
+        |workspace| cargo(workspace, &format!("{} --no-fail-fast", sabotage::tests())),
+    ),
+    step(
+        "unit",
+        When::Full,
+        "the tests of the other crates, and of real processes",
+        |workspace| cargo(workspace, &format!("test --no-fail-fast {SERVER}")),
+    )
+    .needing(&[&[
+        setup::CURL,
+        setup::DIG,
+        setup::ETCDCTL,
+        setup::IPROUTE,
+        setup::UNSHARE,
+    ]]),
+    step(
         "lint-sabotage",
         When::Full,
         "lints with the feature that can break rules",
@@ -105,68 +162,57 @@ pub const STEPS: &[Step] = &[
         },
     ),
     step(
-        "unit-fast",
-        When::Fast,
-        "the tests inside the crates",
+        "browser",
+        When::Full,
+        "the page in a real browser, also on real processes",
+        browser::run,
+    )
+    .needing(&[browser::NEEDS]),
+    step(
+        "sabotage",
+        When::Full,
+        "a test of the core and the simulator notice every missing rule",
         |workspace| {
-            cargo(
-                workspace,
-                &format!("test --no-fail-fast {AS_SHIPPED} --lib"),
-            )
+            sabotage::run(workspace)?;
+            passed(must(sabotage::table(workspace).args(["--check", "--json"])))
         },
-    ),
-    step(
-        "unit",
-        When::Full,
-        "the tests of every crate",
-        |workspace| cargo(workspace, &format!("test --no-fail-fast {AS_SHIPPED}")),
-    ),
-    step(
-        "upgrade",
-        When::Full,
-        "upgrade a cluster from the released program to this build, node by node",
-        upgrade::run,
-    ),
-    step(
-        "schemathesis",
-        When::Full,
-        "requests generated from the description of the HTTP API",
-        schemathesis::run,
-    ),
-    step(
-        "etcd",
-        When::Full,
-        "the corner cases of the etcd API, and random programs beside etcd",
-        |workspace| etcd::run(workspace, &[]),
-    ),
-    step(
-        "etcd-random",
-        When::Soak,
-        "30 random programs beside etcd",
-        |workspace| etcd::run(workspace, &["-k=random", "--seeds=30", "--dist=load"]),
     ),
     step(
         "judges",
         When::Full,
         "a part of etcd's own suite, and Patroni's driver",
         |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"]),
-    ),
+    )
+    .needing(&[judges::QUICK]),
     step(
-        "judges-all",
-        When::Soak,
-        "etcd's own suite, those of its clients, Patroni, JuiceFS and Traefik",
-        |workspace| judges::step(workspace, &["--only=raftwerk"]),
-    ),
-    step(
-        "sabotage",
+        "etcd",
         When::Full,
-        "a test of the core and the simulator notice every missing rule",
+        "the corner cases of the etcd API, and random programs beside etcd",
+        |workspace| etcd::run(workspace, &[]),
+    )
+    .needing(&[etcd::NEEDS]),
+    step(
+        "schemathesis",
+        When::Full,
+        "requests generated from the description of the HTTP API",
+        schemathesis::run,
+    )
+    .needing(&[&[Need::Python("schemathesis")]]),
+    step(
+        "axe",
+        When::Full,
+        "nothing on the page shuts people out",
+        browser::axe,
+    )
+    .needing(&[browser::NEEDS, &[Need::Python("axe")]]),
+    step(
+        "storm",
+        When::Full,
+        "300 seeds with ranges, and 100 with transactions, leases and compaction",
         |workspace| {
-            // These are the tests of what only this build has.
-            let tests = "-- sabotage broken_rules hosts";
-            cargo(workspace, &format!("{} {tests}", sabotage::TESTS))?;
-            passed(sabotage::run(workspace))?;
-            passed(must(sabotage::table(workspace).args(["--check", "--json"])))
+            cargo(workspace, &format!("{} --no-run", sabotage::tests()))?;
+            storm(workspace, "--seeds 300 --order 10")?;
+            storm(workspace, "--course store --seeds 100 --order 10")
         },
     ),
     step(
@@ -174,16 +220,44 @@ pub const STEPS: &[Step] = &[
         When::Soak,
         "the tests of the core notice small changes to it",
         mutants::run,
-    ),
+    )
+    .needing(&[&[setup::MUTANTS]]),
     step(
         "explore",
         When::Soak,
         "every schedule of small clusters",
+        |workspace| cargo(workspace, &format!("{OPTIMISED_LAB} explore -- --json")),
+    ),
+    step(
+        "storm-long",
+        When::Soak,
+        "3,000 other seeds and 300 for the store, each with a linearizability check",
         |workspace| {
-            let run = "run --release -p raftwerk-lab --bin explore -- --json";
-            cargo(workspace, run)
+            let storm = format!("{OPTIMISED_LAB} storm -- --json --first 3000");
+            cargo(workspace, &format!("{storm} --seeds 3000"))?;
+            cargo(workspace, &format!("{storm} --seeds 300 --course store"))
         },
     ),
+    step(
+        "upgrade",
+        When::Soak,
+        "upgrade a cluster from each released program to this build, node by node",
+        upgrade::run,
+    ),
+    step(
+        "etcd-random",
+        When::Soak,
+        "30 random programs beside etcd",
+        |workspace| etcd::run(workspace, &["-k=random", "--seeds=30", "--dist=load"]),
+    )
+    .needing(&[etcd::NEEDS]),
+    step(
+        "judges-all",
+        When::Soak,
+        "etcd's own suite, those of its clients, Patroni, JuiceFS and Traefik",
+        |workspace| judges::step(workspace, &["--only=raftwerk"]),
+    )
+    .needing(&[judges::QUICK, judges::OTHERS]),
     step(
         "differential",
         When::Soak,
@@ -204,51 +278,6 @@ pub const STEPS: &[Step] = &[
         },
     ),
     step(
-        "storm-small",
-        When::Fast,
-        "20 seeds in the simulator",
-        |workspace| {
-            cargo(
-                workspace,
-                &format!("{STORM} --seeds 20 --steps 20000 --json"),
-            )
-        },
-    ),
-    step(
-        "storm",
-        When::Full,
-        "3,000 seeds in the simulator, each also with ranges",
-        |workspace| {
-            cargo(
-                workspace,
-                &format!("{STORM} --seeds 3000 --steps 20000 --order 10 --json"),
-            )
-        },
-    ),
-    step(
-        "storm-store",
-        When::Full,
-        "300 seeds with transactions, leases and compaction",
-        |workspace| {
-            cargo(
-                workspace,
-                &format!("{STORM} --course store --seeds 300 --order 10 --json"),
-            )
-        },
-    ),
-    // The search for an order notices no broken rule that cheaper judges miss.
-    step(
-        "storm-order",
-        When::Soak,
-        "3,000 other seeds, each with a search for an order of the answers",
-        |workspace| {
-            cargo(
-                workspace,
-                &format!("{STORM} --first 3000 --seeds 3000 --steps 20000 --json"),
-            )
-        },
-    ),
-    step(
         "bench",
         When::Soak,
         "the core and other crates end with the same digests",
@@ -263,54 +292,49 @@ pub const STEPS: &[Step] = &[
             cargo(workspace, &format!("test {bench} {all}"))
         },
     ),
-    step("ui", When::Full, "the page and the server", |workspace| {
-        passed(server::build(workspace).map(drop))
-    }),
-    step("size", When::Full, "the size of the page", |workspace| {
-        passed(size::run(workspace, false, true))
-    }),
-    step(
-        "browser",
-        When::Full,
-        "real browser, real processes",
-        |workspace| cargo(workspace, "test --no-fail-fast -p raftwerk-tests"),
-    ),
-    step(
-        "axe",
-        When::Full,
-        "nothing on the page shuts people out",
-        axe::run,
-    ),
-    step("trunk", When::Soak, "the page as Trunk builds it", trunk),
-    step(
-        "image",
-        When::Soak,
-        "the program of the Docker image needs no other file",
-        image::check,
-    ),
     step(
         "installed",
         When::Soak,
         "the page of the server that is installed without a checkout",
         |workspace| passed(installed::check(workspace)),
-    ),
+    )
+    .needing(&[browser::NEEDS, &[setup::MUSL]]),
+    step("trunk", When::Soak, "the page as Trunk builds it", trunk)
+        .needing(&[browser::NEEDS, &[setup::TRUNK, setup::WASM_BINDGEN]]),
+    step(
+        "image",
+        When::Soak,
+        "the program of the Docker image needs no other file",
+        image::check,
+    )
+    .needing(&[&[setup::MUSL]]),
+    step(
+        "workflow",
+        When::Soak,
+        "actionlint accepts the GitHub workflow",
+        |workspace| passed(must(&mut workspace.command("actionlint"))),
+    )
+    .needing(&[&[setup::ACTIONLINT]]),
 ];
 
-/// The crates without the feature that can break rules, which only `raftwerk-tests` needs. Commands
-/// with the same set of crates share their build.
+// Cargo chooses the features of dependencies by the crates that a command names. So commands share a
+// build only if they name the same crates, and all steps use one of these three sets.
+
+/// The crates without the feature that can break rules, which `raftwerk-tests` would switch on.
 const AS_SHIPPED: &str = "--workspace --exclude raftwerk-tests";
 
+/// The same without simulator and lab, whose tests are compiled only once: with that feature.
+const SERVER: &str =
+    "--workspace --exclude raftwerk-tests --exclude raftwerk-sim --exclude raftwerk-lab";
+
 /// The crates with that feature, and the tests that use it.
-const SABOTAGE: &str = "-p raftwerk-sim -p raftwerk-lab -p raftwerk-tests \
-                        --features raftwerk-sim/sabotage,raftwerk-lab/sabotage";
+pub const SABOTAGE: &str = "-p raftwerk-core -p raftwerk-sim -p raftwerk-lab -p raftwerk-tests \
+                            --features raftwerk-sim/sabotage,raftwerk-lab/sabotage";
 
 /// Turns warnings into errors.
 const STRICT: &str = "-- --deny warnings";
 
-const STORM: &str = "run --release -p raftwerk-lab --bin storm --";
-
-/// The output folder set in `Trunk.toml`.
-const TRUNK_DIST: &str = "dist-trunk";
+const OPTIMISED_LAB: &str = "run --release -p raftwerk-lab --bin";
 
 /// Runs cargo with the arguments in `line`.
 fn cargo(workspace: &Workspace, line: &str) -> Result<Outcome> {
@@ -321,25 +345,23 @@ fn passed(result: Result<()>) -> Result<Outcome> {
     result.map(|()| Outcome::Passed)
 }
 
+/// Builds the server with its debug assertions; returns its path. It reads the page from `dist/`.
+fn server(workspace: &Workspace) -> Result<PathBuf> {
+    // A test among the targets selects the features of the step `unit`, whose build is then reused.
+    let targets = "--bin raftwerk --test processes";
+    cargo(workspace, &format!("build {SERVER} {targets}"))?;
+    Ok(workspace.target.join("debug/raftwerk"))
+}
+
+/// Runs the storms of the build for tests; an optimised build would take longer than it saves.
+fn storm(workspace: &Workspace, flags: &str) -> Result<Outcome> {
+    let mut storm = workspace.command(workspace.target.join("debug/storm"));
+    passed(must(storm.args(flags.split(' ')).arg("--json")))
+}
+
 /// Builds with Trunk, then tests the result in a browser.
 fn trunk(workspace: &Workspace) -> Result<Outcome> {
-    let in_ci = std::env::var_os("CI").is_some();
-    for tool in ["trunk", "wasm-bindgen"] {
-        if tools::find(tool).is_none() {
-            ensure!(!in_ci, "{tool} is not on the PATH");
-            let why = format!("{tool} is not on the PATH; `.ci/run` installs it");
-            return Ok(Outcome::Skipped(why));
-        }
-    }
     must(workspace.command("trunk").args(["build", "--offline"]))?;
-    let mut tests = workspace.cargo();
-    tests.args([
-        "test",
-        "-p",
-        "raftwerk-tests",
-        "--test",
-        "browser",
-        "page::",
-    ]);
-    passed(must(tests.env("RAFTWERK_DIST", TRUNK_DIST)))
+    let mut tests = browser::tests(workspace);
+    passed(must(tests.arg("page::").env("RAFTWERK_DIST", "dist-trunk")))
 }

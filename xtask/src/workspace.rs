@@ -44,7 +44,18 @@ impl Workspace {
         let mut command = Command::new(program);
         command.current_dir(&self.root);
         clean_environment(&mut command);
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let folders = std::iter::once(self.tools().join("bin")).chain(std::env::split_paths(&path));
+        command.env(
+            "PATH",
+            std::env::join_paths(folders).unwrap_or(path.clone()),
+        );
         command
+    }
+
+    /// Where the checks install programs; its `bin` comes first on the PATH of every command.
+    pub fn tools(&self) -> PathBuf {
+        self.target.join("tools")
     }
 
     /// Writes the files of a commit into a folder.

@@ -1,26 +1,51 @@
 //! Other people's suites and programs judge the etcd API; see `tests/judges/run.py`.
 
-use super::{Outcome, etcd, passed, python};
+use super::{Outcome, passed, server};
+use crate::setup::{self, Missing, Need};
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
 
-/// `cargo xtask judges`. It builds the server, unless `--program` names one.
-pub fn run(workspace: &Workspace, args: &[impl AsRef<str>]) -> Result<()> {
-    let mut args = args.iter().map(AsRef::as_ref);
-    let mut judges = workspace.command(python::install(workspace, "judges")?.join("bin/python"));
-    judges
-        .args(["-B", "tests/judges/run.py"])
-        .args(args.clone());
-    if !args.any(|arg| arg.starts_with("--program")) {
-        judges.arg("--program").arg(etcd::server(workspace)?);
+/// What the judges of every change need.
+pub const QUICK: &[Need] = &[
+    setup::CURL,
+    setup::ETCDCTL,
+    setup::ETCD_SOURCE,
+    setup::GO,
+    setup::IPROUTE,
+    setup::UNSHARE,
+    Need::Python("judges"),
+];
+
+/// What the others need besides.
+pub const OTHERS: &[Need] = &[setup::FUSE, setup::PROTOC, setup::TRAEFIK];
+
+/// `cargo xtask judges`, which compares with etcd.
+pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
+    let mut needs = [QUICK, OTHERS, &[setup::ETCD]].concat();
+    // It alone takes micromamba, which nobody should have to install for another judge.
+    let names_a_judge = args.first().is_some_and(|arg| !arg.starts_with('-'));
+    if names_a_judge && !args.iter().any(|arg| arg == "traefik") {
+        needs.retain(|need| *need != setup::TRAEFIK);
     }
-    must(&mut judges)
+    Missing::find(workspace, &needs)?.install(workspace)?;
+    judge(workspace, args)
 }
 
 /// The same as a step of `cargo xtask test`.
 pub fn step(workspace: &Workspace, args: &[&str]) -> Result<Outcome> {
-    match etcd::missing(workspace, &["unshare", "etcdctl", "go"])? {
-        Some(why) => Ok(Outcome::Skipped(why)),
-        None => passed(run(workspace, args)),
+    passed(judge(workspace, args))
+}
+
+/// Builds the server, unless `--program` names one.
+fn judge(workspace: &Workspace, args: &[impl AsRef<str>]) -> Result<()> {
+    let mut args = args.iter().map(AsRef::as_ref);
+    let python = setup::python_folder(workspace, "judges").join("bin/python");
+    let mut judges = workspace.command(python);
+    judges
+        .args(["-B", "tests/judges/run.py"])
+        .args(args.clone());
+    if !args.any(|arg| arg.starts_with("--program")) {
+        judges.arg("--program").arg(server(workspace)?);
     }
+    must(&mut judges)
 }

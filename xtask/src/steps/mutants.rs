@@ -1,7 +1,6 @@
 //! `cargo mutants` makes small changes to the core, drawn at random, which its tests must notice.
 
 use super::Outcome;
-use crate::tools;
 use crate::workspace::Workspace;
 use anyhow::{Context, Result, ensure};
 use std::fs;
@@ -15,10 +14,6 @@ const WANTED: usize = 95;
 
 /// Tries a sample on a copy of the last commit.
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
-    if tools::find("cargo-mutants").is_none() {
-        let why = "cargo-mutants is not on the PATH; `.ci/run mutants` installs it";
-        return Ok(Outcome::Skipped(why.to_string()));
-    }
     let source = workspace.target.join("mutants");
     if source.exists() {
         fs::remove_dir_all(&source)?;
