@@ -126,10 +126,7 @@ pub const STEPS: &[Step] = &[
         "page",
         When::Full,
         "the published page builds, and is small enough",
-        |workspace| {
-            browser::page(workspace)?;
-            passed(size::run(workspace, false, true))
-        },
+        |workspace| passed(size::run(workspace, false, true)),
     ),
     step(
         "simulator",

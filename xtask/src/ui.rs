@@ -2,6 +2,7 @@
 //!
 //! `dist/` is for the small page only, because every release build of the server takes what lies there.
 
+use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -56,6 +57,10 @@ pub fn run(workspace: &Workspace, profile: Profile) -> Result<()> {
 /// Compiles and bundles the page; returns whether it changed.
 pub fn build(workspace: &Workspace, profile: Profile) -> Result<bool> {
     must(&mut compile(workspace, profile))?;
+    // Two checks may want the page at the same time.
+    fs::create_dir_all(workspace.target.join("xtask"))?;
+    let lock = File::create(workspace.target.join("xtask/page.lock"))?;
+    lock.lock()?;
     bundle(workspace, profile)
 }
 
