@@ -11,3 +11,4 @@ mod playground;
 mod poll;
 mod rig;
 mod site;
+mod start;
