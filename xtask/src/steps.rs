@@ -8,6 +8,8 @@ mod etcd;
 pub mod judges;
 mod mutants;
 mod schemathesis;
+mod systems;
+mod trunk;
 mod upgrade;
 
 use std::path::PathBuf;
@@ -147,6 +149,12 @@ pub const STEPS: &[Step] = &[
         setup::IPROUTE,
         setup::UNSHARE,
     ]]),
+    step(
+        "systems",
+        When::Full,
+        "the server compiles for macOS, and xtask for Windows",
+        systems::run,
+    ),
     step(
         "lint-sabotage",
         When::Full,
@@ -296,7 +304,7 @@ pub const STEPS: &[Step] = &[
         |workspace| passed(installed::check(workspace)),
     )
     .needing(&[browser::NEEDS, &[setup::MUSL]]),
-    step("trunk", When::Soak, "the page as Trunk builds it", trunk)
+    step("trunk", When::Soak, "`trunk serve`, with Live", trunk::run)
         .needing(&[browser::NEEDS, &[setup::TRUNK, setup::WASM_BINDGEN]]),
     step(
         "image",
@@ -354,11 +362,4 @@ fn server(workspace: &Workspace) -> Result<PathBuf> {
 fn storm(workspace: &Workspace, flags: &str) -> Result<Outcome> {
     let mut storm = workspace.command(workspace.target.join("debug/storm"));
     passed(must(storm.args(flags.split(' ')).arg("--json")))
-}
-
-/// Builds with Trunk, then tests the result in a browser.
-fn trunk(workspace: &Workspace) -> Result<Outcome> {
-    must(workspace.command("trunk").args(["build", "--offline"]))?;
-    let mut tests = browser::tests(workspace);
-    passed(must(tests.arg("page::").env("RAFTWERK_DIST", "dist-trunk")))
 }

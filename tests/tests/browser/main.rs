@@ -12,3 +12,4 @@ mod poll;
 mod rig;
 mod site;
 mod start;
+mod trunk;

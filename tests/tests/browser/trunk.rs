@@ -1,0 +1,51 @@
+//! `trunk serve` shows the playground by itself, and Live once a cluster runs.
+
+use anyhow::Result;
+use raftwerk_tests::{Browser, Process, Raftwerk, Viewport, free_port, root, until_true};
+use std::net::TcpStream;
+use std::process::Command;
+
+#[tokio::test]
+#[ignore = "needs Trunk: `cargo xtask test trunk`"]
+async fn trunk_serves_the_playground_and_passes_live_on() -> Result<()> {
+    let (page, cluster) = (free_port()?, free_port()?.to_string());
+    // The project's settings, with a port that is free. Their paths start at the file's folder.
+    let settings = std::fs::read_to_string(root().join("Trunk.toml"))?;
+    let config = tempfile::Builder::new()
+        .suffix(".toml")
+        .tempfile_in(root())?;
+    std::fs::write(&config, settings.replace("7878", &cluster))?;
+    let mut trunk = Command::new("trunk");
+    trunk.args(["serve", "--offline", "--port", &page.to_string()]);
+    trunk.arg("--config").arg(config.path()).current_dir(root());
+    let log = tempfile::NamedTempFile::new()?;
+    let mut trunk = Process::start(trunk, log.path())?;
+    until_true("Trunk listens", async || {
+        trunk.must_run()?;
+        Ok(TcpStream::connect(("127.0.0.1", page)).is_ok())
+    })
+    .await?;
+
+    let mut browser = Browser::open(Viewport::DESK).await?;
+    browser.goto(&format!("http://127.0.0.1:{page}/")).await?;
+    browser.find("[data-role='leader']").await?;
+    browser.must_be_quiet().await?;
+    browser.click("#mode-live").await?;
+    browser
+        .wait_for_text("#live-notice", "No cluster answers")
+        .await?;
+
+    let args = ["play", "--no-open", "--nodes", "3", "--port", &cluster];
+    let _play = Raftwerk::start(&[&args[..], &["--data", "{dir}/data"]].concat())?;
+    let put =
+        "return fetch('v1/kv/city', {method: 'PUT', body: 'Basel'}).then(answer => answer.ok)";
+    browser.wait_for_text("#live-status", "3 of 3").await?;
+    browser.wait_for(put).await?;
+
+    browser
+        .goto(&format!("http://localhost:{page}/?mode=live"))
+        .await?;
+    browser.wait_for_text("#live-status", "3 of 3").await?;
+    browser.wait_for(put).await?;
+    Ok(())
+}

@@ -1,0 +1,38 @@
+//! Type-checks what has to compile on the systems that no test here runs on: the server and its tests
+//! for macOS, and xtask for Windows. The other crates do not depend on the system.
+
+use super::{Outcome, SERVER, passed};
+use crate::workspace::{Workspace, must};
+use anyhow::Result;
+
+/// The targets, and what is checked for each.
+const CHECKED: [(&str, &str); 2] = [
+    (
+        "aarch64-apple-darwin",
+        "--profile test --lib --test cluster --test processes",
+    ),
+    ("x86_64-pc-windows-msvc", "--bin raftwerk-xtask"),
+];
+
+/// Installs the standard libraries of both targets, and checks one after the other.
+pub fn run(workspace: &Workspace) -> Result<Outcome> {
+    let mut rustup = workspace.command("rustup");
+    let targets = CHECKED.map(|(target, _)| target);
+    must(rustup.args(["target", "add"]).args(targets))?;
+    passed(CHECKED.into_iter().try_for_each(|(target, what)| {
+        let mut check = workspace.cargo();
+        check.args(["check", "--target", target]);
+        // Naming only one crate would change the features of macros and build scripts, which would
+        // then be compiled again instead of being shared with the other steps.
+        check.args(SERVER.split(' '));
+        check.args(["--exclude", "raftwerk-decoders"]);
+        check.args(what.split(' '));
+        // Code that only Linux uses would fail the lints on a Mac.
+        check.env("CARGO_BUILD_WARNINGS", "deny");
+        // Nothing is linked, so a program that does nothing can stand in for the tools that build C.
+        for tool in ["CC", "AR"] {
+            check.env(format!("{tool}_{}", target.replace('-', "_")), "true");
+        }
+        must(&mut check)
+    }))
+}
