@@ -26,6 +26,8 @@ mod register;
 mod restore;
 mod status;
 mod txn;
+mod unused;
+mod variables;
 mod watch;
 mod words;
 
@@ -36,12 +38,13 @@ pub use node::{cluster_id, member};
 use crate::play::{self, DEFAULT_PORT, PlayFlags};
 use crate::tls::ClientTlsOptions;
 use clap::error::ErrorKind;
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use endpoints::Endpoints;
 use output::{Failure, Kind, Output};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::newer::LEVEL;
 use std::env::VarError;
+use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::LazyLock;
 use tokio::runtime::{Builder, Runtime};
@@ -211,7 +214,7 @@ struct ClientFlags {
 
 impl ClientFlags {
     /// The endpoints from the flag or the environment, or the default.
-    fn connect(&self) -> Result<Endpoints, Failure> {
+    fn named(&self) -> Result<Endpoints, Failure> {
         let named = match std::env::var(ENDPOINT) {
             _ if !self.endpoints.is_empty() => self.endpoints.clone(),
             Ok(text) => text.split(',').map(str::to_string).collect(),
@@ -220,7 +223,7 @@ impl ClientFlags {
                 return Err(Failure::new("bad_endpoint", format!("{ENDPOINT}: {why}")));
             }
         };
-        Endpoints::new(&named, self.timeout)?.secured(&self.tls)
+        Endpoints::new(&named, self.timeout)
     }
 }
 
@@ -231,22 +234,45 @@ fn read_mode(name: &str) -> Result<ReadMode, String> {
     ReadMode::parse(name).ok_or_else(|| format!("it must be {}", ReadMode::NAMES))
 }
 
+/// All commands with their flags.
+fn program() -> Command {
+    unused::explained(Cli::command(), "")
+}
+
+/// The command that these words describe, if it uses all of them.
+fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Verb, clap::Error> {
+    let mut program = program();
+    let given = program.try_get_matches_from_mut(words)?;
+    unused::check(&program, &given).map_err(invalid)?;
+    Ok(Cli::from_arg_matches(&given)?.command)
+}
+
+fn invalid(why: String) -> clap::Error {
+    clap::Error::raw(ErrorKind::InvalidValue, why + "\n")
+}
+
 /// Runs the command of this process to its end.
 #[must_use]
 pub fn main() -> ExitCode {
     let words: Vec<_> = std::env::args_os().collect();
     let settings = match config::Settings::read(Cli::command(), &words) {
         Ok(settings) => settings,
-        Err(why) => return refused(&clap::Error::raw(ErrorKind::InvalidValue, why + "\n")),
+        Err(why) => return refused(&invalid(why)),
     };
-    let cli = match Cli::try_parse_from(words.into_iter().chain(settings.words())) {
-        Ok(cli) => cli,
+    let verb = match parse(words.into_iter().chain(settings.words())) {
+        Ok(verb) => verb,
         Err(error) => return refused(&error),
     };
-    match cli.command {
+    match &verb {
+        // `play` has warned for its nodes.
+        Verb::Node(flags) if flags.exit_with_parent => {}
+        Verb::Completion { .. } => {}
+        _ => variables::warn(matches!(verb, Verb::Node(_) | Verb::Config(_))),
+    }
+    match verb {
         Verb::Play(flags) => serve("play", play::run(flags)),
         Verb::Node(flags) => serve("node", node::run(*flags)),
-        Verb::Config(flags) => output::print(Ok(settings.show()), flags.json, Kind::Question),
+        Verb::Config(flags) => output::print(settings.show(), flags.json, Kind::Question),
         Verb::Put(flags) => ask(&flags.reach, Kind::Change, async |to| {
             kv::put(to, &flags).await
         }),
@@ -310,8 +336,8 @@ pub fn main() -> ExitCode {
         Verb::Bench(flags) => ask(&flags.reach, Kind::Change, async |to| {
             bench::bench(to, &flags).await
         }),
-        Verb::Completion { shell } => reference::completion(Cli::command(), shell),
-        Verb::Man { dir } => reference::man(Cli::command(), &dir),
+        Verb::Completion { shell } => reference::completion(program(), shell),
+        Verb::Man { dir } => reference::man(program(), &dir),
         Verb::Health { reach } => ask(&reach, Kind::Question, async |to| status::health(to).await),
     }
 }
@@ -407,7 +433,7 @@ fn answer<T>(
     reach: &ClientFlags,
     work: impl AsyncFnOnce(&Endpoints) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let mut endpoints = reach.connect()?;
+    let mut endpoints = reach.named()?.secured(&reach.tls)?;
     endpoints.credentials = access::credentials(reach.login.as_deref())?;
     if let Some(range) = reach.range.as_ref().and_then(|name| name.parse().ok()) {
         endpoints

@@ -23,9 +23,10 @@
 //! | `ranges/`        | with ranges: the log of all groups, and the snapshots of the ranges |
 //! | `ranges.json`    | nothing; proves that there was such a log                   |
 //!
-//! `records` keeps these files up to date while the node runs.
+//! `records` keeps these files up to date while the node runs. `place` says where a new one may be.
 
 pub mod applied;
+pub mod place;
 pub mod private;
 mod records;
 mod small_file;
@@ -282,38 +283,6 @@ fn advice(name: &str) -> &'static str {
     }
 }
 
-/// Checks that a new data directory does not lie inside that of a node. It would go with the outer
-/// one when that is deleted, copied back or recovered.
-///
-/// # Errors
-/// Names the other directory.
-pub fn check_place(path: &Path) -> Result<(), String> {
-    // Earlier versions accepted such a place, and their data has to open.
-    let used = |name| path.join(name).exists();
-    if used("identity.json") || used("cluster.json") {
-        return Ok(());
-    }
-    let whole = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
-    let there = whole.ancestors().find(|at| at.exists());
-    // Links lead to where the directory really lies.
-    let Some(real) = there.and_then(|there| there.canonicalize().ok()) else {
-        return Ok(());
-    };
-    let owner = |at: &Path| match read_small::<Identity>(&at.join("identity.json")) {
-        Ok(Some(owner)) => Some((at.to_path_buf(), owner.node)),
-        _ => None,
-    };
-    match real.ancestors().find_map(owner) {
-        None => Ok(()),
-        Some((outer, node)) => Err(format!(
-            "{} lies inside {}, which is the data directory of node {node}. Choose a directory \
-             outside of it with --data",
-            path.display(),
-            outer.display()
-        )),
-    }
-}
-
 /// Checks that this version can read the layout of a directory, whatever else `identity.json` says.
 pub fn check_layout(path: &Path) -> Result<(), Newer> {
     #[derive(Deserialize)]
@@ -354,28 +323,6 @@ mod tests {
             disk,
             founders: vec![1, 2, 3],
         }
-    }
-
-    #[test]
-    fn no_new_data_lies_inside_the_directory_of_another_node() {
-        let place = tempfile::tempdir().expect("a folder");
-        let [outer, link] = ["outer", "link"].map(|name| place.path().join(name));
-        let dir = DataDir::lock(&outer).expect("free");
-        assert_eq!(check_place(&outer.join("inner")), Ok(()), "nobody's yet");
-        dir.write_identity(&identity()).expect("writable");
-        std::os::unix::fs::symlink(&outer, &link).expect("writable");
-        std::fs::create_dir(outer.join("log")).expect("writable");
-        for inner in ["log", "inner", "in/ner"] {
-            for outer in [&outer, &link] {
-                let why = check_place(&outer.join(inner)).expect_err("refused");
-                assert!(why.contains("of node 2"), "{why}");
-            }
-        }
-        for good in ["outer", "other", "outer-2/inner"] {
-            assert_eq!(check_place(&place.path().join(good)), Ok(()), "{good}");
-        }
-        std::fs::write(outer.join("log/identity.json"), "{}").expect("writable");
-        assert_eq!(check_place(&outer.join("log")), Ok(()), "it is in use");
     }
 
     #[test]

@@ -119,7 +119,8 @@ fn check_early(options: &NodeOptions) -> Result<(), NodeError> {
             .advertise
             .get_or_insert(format!("http://{DEFAULT_LISTEN}"));
     }
-    complete.check().map(drop).map_err(NodeError::Options)
+    complete.check().map_err(NodeError::Options)?;
+    options.check_data()
 }
 
 /// Logs a line for a node whose own log is not open.

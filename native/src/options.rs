@@ -5,6 +5,7 @@
 
 mod listen;
 pub mod names;
+pub mod paths;
 pub mod placement;
 mod tls;
 
@@ -32,6 +33,8 @@ pub struct NodeOptions {
     pub id: u64,
     /// `--data`: directory of its log and identity; created if missing.
     pub data: PathBuf,
+    /// `--config`: the file from which some of these options have come.
+    pub config_file: Option<PathBuf>,
     /// `--listen`: where clients, peers and browsers connect. Default [`DEFAULT_LISTEN`].
     pub listen: SocketAddr,
     /// `--listen https://`: that port speaks only TLS, and so does this node to all others.
@@ -125,6 +128,9 @@ pub const CLOCK_DRIFT_PPM: u64 = 100_000;
 /// The most first members of a cluster.
 const MAX_FIRST_MEMBERS: usize = 9;
 
+/// The longest time that the core takes, in milliseconds.
+const LONGEST_MS: u64 = 24 * 3_600_000;
+
 /// Numbers in JSON are exact up to here.
 pub const MAX_NODE_ID: u64 = (1 << 53) - 1;
 
@@ -135,6 +141,7 @@ impl NodeOptions {
         NodeOptions {
             id,
             data,
+            config_file: None,
             listen: DEFAULT_LISTEN,
             listen_tls: false,
             tls: TlsOptions::default(),
@@ -190,7 +197,19 @@ impl NodeOptions {
                 "node id {id} is too large; the largest is 2^53 - 1"
             ));
         }
-        let config = self.config(0);
+        wrong.extend(self.wrong_values());
+        if wrong.is_empty() {
+            let config = self.config(0);
+            Ok(ValidOptions { config, urls })
+        } else {
+            Err(wrong)
+        }
+    }
+
+    /// The errors that do not depend on the node's place in its cluster.
+    #[must_use]
+    pub fn wrong_values(&self) -> Vec<String> {
+        let (config, mut wrong) = (self.config(0), Vec::new());
         if let Err(reasons) = config.validate() {
             wrong.extend(reasons.iter().map(|why| with_flags(why)));
         }
@@ -203,11 +222,22 @@ impl NodeOptions {
                  to a full disk. Use {least} bytes at least, or 0 for none"
             ));
         }
-        if wrong.is_empty() {
-            Ok(ValidOptions { config, urls })
-        } else {
-            Err(wrong)
+        for (flag, ms) in [
+            ("--heartbeat-ms", self.heartbeat_ms),
+            ("--election-ms-min", self.election_ms_min),
+            ("--election-ms-max", self.election_ms_max),
+            ("--autopilot-stable-ms", self.autopilot_stable_ms),
+            ("--autopilot-dead-ms", self.autopilot_dead_ms),
+        ] {
+            if ms > Some(LONGEST_MS) {
+                wrong.push(format!(
+                    "{flag} must be at most {LONGEST_MS}, which is a day"
+                ));
+            }
         }
+        self.check_range_ports(&mut wrong);
+        self.check_tls_dir(&mut wrong);
+        wrong
     }
 
     /// An id that JSON in browsers cannot hold exactly.
@@ -367,7 +397,7 @@ fn with_flags(reason: &str) -> String {
 
 /// Milliseconds from a flag, kept far from overflow.
 fn millis(ms: u64) -> Span {
-    Span(ms.saturating_mul(1_000).min(3_600_000_000))
+    Span(ms.min(LONGEST_MS) * 1_000)
 }
 
 /// Options that passed all checks.

@@ -111,7 +111,7 @@ impl Tls {
 
 impl Sources {
     fn need_authority(&self) -> bool {
-        self.given.peer_cert.is_none() && (self.nodes || self.given.tls_cert.is_none())
+        self.given.need_authority(self.nodes)
     }
 }
 

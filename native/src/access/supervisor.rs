@@ -6,8 +6,10 @@ use axum::http::{HeaderMap, HeaderValue};
 use std::process::Command;
 use std::sync::LazyLock;
 
-const VARIABLE: &str = "RAFTWERK_SUPERVISOR_KEY";
-const HEADER: &str = "raftwerk-supervisor";
+/// The variable in which a node gets the key.
+pub const VARIABLE: &str = "RAFTWERK_SUPERVISOR_KEY";
+/// The header in which the supervisor shows it.
+pub const HEADER: &str = "raftwerk-supervisor";
 
 /// The secret of this process.
 static OWN: LazyLock<Secret> = LazyLock::new(Secret::random);

@@ -29,7 +29,7 @@ pub struct BackupFlags {
     )]
     prefix: OsString,
     /// PREFIX is in base64.
-    #[arg(long)]
+    #[arg(long, requires = "prefix")]
     base64: bool,
     /// Replace the file if it exists.
     #[arg(long)]
@@ -50,9 +50,9 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
         encode(&bytes(&flags.prefix, flags.base64)?)
     );
     if flags.file == Path::new("-") {
-        if flags.reach.json {
-            let why = "--json cannot be used when the backup itself goes to standard output; leave \
-                       it out, or name a file";
+        if flags.reach.json || flags.force {
+            let why = "--json and --force cannot be used when the backup itself goes to standard \
+                       output; leave them out, or name a file";
             return Err(Failure::new("usage", why));
         }
         let mut answer = to.open(&path).await?;

@@ -51,7 +51,7 @@ pub struct BenchFlags {
     #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = value_parser!(u64).range(..=100))]
     reads: u64,
     /// Send requests that do nothing, to find the limit of the server's front and of this client.
-    #[arg(long, conflicts_with = "reads")]
+    #[arg(long, conflicts_with_all = ["reads", "keys", "value_bytes", "range"])]
     empty: bool,
     /// Requests a second [default: as many as possible].
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]

@@ -6,7 +6,8 @@
 mod file;
 
 use super::node::NodeFlags;
-use super::output::Output;
+use super::output::{Failure, Output};
+use super::{Verb, variables};
 use clap::parser::ValueSource;
 use clap::{Arg, Args, Command};
 use serde_json::{Map, json};
@@ -57,7 +58,7 @@ enum Source {
 }
 
 /// The documented flags of `node`, none of them required.
-fn flags() -> Vec<Arg> {
+pub fn flags() -> Vec<Arg> {
     let node = NodeFlags::augment_args(Command::new("node"));
     let shown = node.get_arguments().filter(|flag| !flag.is_hide_set());
     shown.map(|flag| flag.clone().required(false)).collect()
@@ -94,7 +95,7 @@ impl Settings {
                 Some(ValueSource::CommandLine) => Source::Flag,
                 _ => Source::Default,
             };
-            let variable = format!("RAFTWERK_{}", id.to_uppercase());
+            let variable = variables::of_flag(id);
             let mut setting = Setting {
                 flag,
                 value,
@@ -126,8 +127,27 @@ impl Settings {
         added.filter_map(Setting::word)
     }
 
+    /// The values that `node` would refuse. Those that are missing may still be added.
+    fn check(&self) -> Result<(), String> {
+        let given = self.0.iter().filter(|one| one.source != Source::Default);
+        let lacks_data = !given.clone().any(|one| name(&one.flag) == "data");
+        let start = ["raftwerk", "node"].into_iter();
+        let start = start
+            .chain(lacks_data.then_some("--data=."))
+            .map(OsString::from);
+        match super::parse(start.chain(given.filter_map(Setting::word))) {
+            Ok(Verb::Node(flags)) => flags.check_values(),
+            Ok(_) => Ok(()),
+            Err(why) => Err(why.to_string()),
+        }
+    }
+
     /// `config`: each value with its source.
-    pub fn show(&self) -> Output {
+    ///
+    /// # Errors
+    /// A node would refuse one of them.
+    pub fn show(&self) -> Result<Output, Failure> {
+        self.check().map_err(|why| Failure::new("usage", why))?;
         let (mut all, mut lines) = (Map::new(), Vec::new());
         let lengths = self.0.iter().map(|one| name(&one.flag).len());
         let width = lengths.max().unwrap_or_default();
@@ -153,7 +173,7 @@ impl Settings {
                 value.as_deref().unwrap_or("-")
             ));
         }
-        Output::line(all.into(), lines.join("\n"))
+        Ok(Output::line(all.into(), lines.join("\n")))
     }
 }
 

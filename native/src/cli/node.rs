@@ -5,6 +5,7 @@ mod previous_run;
 
 use super::endpoints::{complete, url};
 use super::output::complain;
+use crate::error::NodeError;
 use crate::identity::private;
 use crate::node::{Ending, JOINING_FILE, set_aside_if_removed};
 use crate::options::names::NameOptions;
@@ -64,11 +65,12 @@ pub struct NodeFlags {
     /// learners replace dead voters. Must be the same for all nodes.
     #[arg(long, value_name = "VOTERS")]
     autopilot: Option<u64>,
-    /// How long a learner must be connected and up to date before it becomes a voter [default:
-    /// 10000].
+    /// With --autopilot, --expect or ranges: how long a node must be connected and up to date before
+    /// it becomes a voter or gets replicas [default: 10000].
     #[arg(long, value_name = "MS")]
     autopilot_stable_ms: Option<u64>,
-    /// How long a node must be silent before it is replaced [default: 30000].
+    /// With --autopilot, --expect or ranges: how long a node must be silent before it is replaced
+    /// [default: 30000].
     #[arg(long, value_name = "MS")]
     autopilot_dead_ms: Option<u64>,
     /// Additional host names under which browsers may open this node. Addresses, localhost and the
@@ -144,8 +146,8 @@ pub struct NodeFlags {
     #[command(flatten)]
     tls: TlsOptions,
     /// Exit when standard input closes; `raftwerk play` uses this.
-    #[arg(long, hide = true)]
-    exit_with_parent: bool,
+    #[arg(long, hide = true, conflicts_with = "config")]
+    pub(super) exit_with_parent: bool,
 }
 
 /// Clients such as Patroni fail on any other form.
@@ -158,37 +160,8 @@ fn version(text: &str) -> Result<String, &'static str> {
 }
 
 impl NodeFlags {
-    /// Sets the data of a removed node aside, except for the files that these flags name.
-    fn leave_old_data(&self) -> Result<(), String> {
-        let tls = &self.tls;
-        let named = [
-            &self.config,
-            &tls.tls_dir,
-            &tls.tls_cert,
-            &tls.tls_key,
-            &tls.client_ca,
-            &tls.client_crl,
-            &tls.peer_cert,
-            &tls.peer_key,
-            &tls.peer_ca,
-        ];
-        let named: Vec<&PathBuf> = named.into_iter().flatten().collect();
-        if let Some(old) =
-            set_aside_if_removed(&self.data, &named).map_err(|why| why.to_string())?
-        {
-            complain(&format!(
-                "this node was removed, and joins anew; its old data is in {}",
-                old.display()
-            ));
-        }
-        Ok(())
-    }
-
-    /// The options of the node, from its flags and from its data directory.
-    ///
-    /// # Errors
-    /// A flag is missing, and neither a default nor the data directory can replace it.
-    pub fn options(mut self) -> Result<NodeOptions, String> {
+    /// The options as the flags give them, before the data directory has completed them.
+    fn given(self) -> Result<NodeOptions, String> {
         let listen = self.listen.resolve("--listen")?;
         let etcd_listen = self
             .etcd_listen
@@ -203,58 +176,25 @@ impl NodeFlags {
         if dns.is_some_and(|dns| dns.tls) {
             return Err("--dns does not speak TLS: leave out https://".to_string());
         }
-        let assigned_id = self.id.is_none() && !self.join.is_empty();
-        if assigned_id {
-            self.leave_old_data()?;
-        }
-        let previous = PreviousRun::read(&self.data)?;
         let names = NameOptions {
-            assigned_id,
-            any_cluster: previous.is_none() && self.cluster.is_none(),
+            assigned_id: self.id.is_none() && !self.join.is_empty(),
             dns: dns.map(|dns| dns.address),
             ..NameOptions::default()
         };
-        let lost_identity =
-            self.data.join("log").exists() && !self.data.join(JOINING_FILE).exists();
-        let (id, cluster) = match &previous {
-            Some(previous) => (
-                self.id.or(Some(previous.node)),
-                self.cluster.or(Some(previous.cluster)),
-            ),
-            None if assigned_id && !lost_identity => (Some(0), self.cluster.or(Some(ClusterId(0)))),
-            None => (self.id, self.cluster),
-        };
-        let again = self.initial_cluster.is_empty() && self.join.is_empty();
-        let (Some(id), Some(cluster), false) = (id, cluster, again && previous.is_none()) else {
-            return Err(previous_run::missing(&self.data));
-        };
-        let previous = previous.filter(|_| again);
-        if previous.is_some() && self.advertise.is_none() {
-            self.advertise = Some(previous_run::url_of(listen.address)?);
-        }
-        if let Some(previous) = previous.as_ref().filter(|run| run.still_joins) {
-            let others = previous.cluster_info.urls.iter();
-            self.join = others.map(|(_, url)| url.clone()).collect();
-        }
-        if listen.tls {
-            // `host:port` was completed before the protocol was known.
-            for url in self.advertise.iter_mut().chain(&mut self.join) {
-                *url = url.replacen("http://", "https://", 1);
-            }
-        }
         Ok(NodeOptions {
-            id,
+            id: self.id.unwrap_or(0),
             data: self.data,
+            config_file: self.config,
             listen: listen.address,
             listen_tls: listen.tls,
             tls: self.tls,
             names,
             placement: self.placement,
             advertise: self.advertise,
-            cluster,
+            cluster: self.cluster.unwrap_or(ClusterId(0)),
             initial_cluster: self.initial_cluster,
             join: self.join,
-            cluster_info: previous.map(|previous| previous.cluster_info),
+            cluster_info: None,
             autopilot: self.autopilot,
             autopilot_stable_ms: self.autopilot_stable_ms,
             autopilot_dead_ms: self.autopilot_dead_ms,
@@ -279,6 +219,76 @@ impl NodeFlags {
             page: Some(ui::page),
         })
     }
+
+    /// Checks the values that do not depend on the node's place in its cluster.
+    ///
+    /// # Errors
+    /// Why a node would refuse them.
+    pub fn check_values(self) -> Result<(), String> {
+        let mut options = self.given()?;
+        options.id = options.id.max(1);
+        match options.wrong_values() {
+            wrong if wrong.is_empty() => Ok(()),
+            wrong => Err(NodeError::Options(wrong).to_string()),
+        }
+    }
+
+    /// The options of the node, from its flags and from its data directory.
+    ///
+    /// # Errors
+    /// A flag is missing, and neither a default nor the data directory can replace it.
+    pub fn options(self) -> Result<NodeOptions, String> {
+        let (id, cluster) = (self.id, self.cluster);
+        let mut options = self.given()?;
+        let (data, assigned_id) = (&options.data, options.names.assigned_id);
+        if assigned_id {
+            leave_old_data(&options)?;
+        }
+        let previous = PreviousRun::read(data)?;
+        options.names.any_cluster = previous.is_none() && cluster.is_none();
+        let lost_identity = data.join("log").exists() && !data.join(JOINING_FILE).exists();
+        let (id, cluster) = match &previous {
+            Some(previous) => (
+                id.or(Some(previous.node)),
+                cluster.or(Some(previous.cluster)),
+            ),
+            None if assigned_id && !lost_identity => (Some(0), Some(options.cluster)),
+            None => (id, cluster),
+        };
+        let again = options.initial_cluster.is_empty() && options.join.is_empty();
+        let (Some(id), Some(cluster), false) = (id, cluster, again && previous.is_none()) else {
+            return Err(previous_run::missing(data));
+        };
+        (options.id, options.cluster) = (id, cluster);
+        let previous = previous.filter(|_| again);
+        if previous.is_some() && options.advertise.is_none() {
+            options.advertise = Some(previous_run::url_of(options.listen)?);
+        }
+        if let Some(previous) = previous.as_ref().filter(|run| run.still_joins) {
+            let others = previous.cluster_info.urls.iter();
+            options.join = others.map(|(_, url)| url.clone()).collect();
+        }
+        if options.listen_tls {
+            // `host:port` was completed before the protocol was known.
+            for url in options.advertise.iter_mut().chain(&mut options.join) {
+                *url = url.replacen("http://", "https://", 1);
+            }
+        }
+        options.cluster_info = previous.map(|previous| previous.cluster_info);
+        Ok(options)
+    }
+}
+
+/// Sets the data of a removed node aside, except for the files that its flags name.
+fn leave_old_data(options: &NodeOptions) -> Result<(), String> {
+    let old = set_aside_if_removed(&options.data, &options.named_files());
+    if let Some(old) = old.map_err(|why| why.to_string())? {
+        complain(&format!(
+            "this node was removed, and joins anew; its old data is in {}",
+            old.display()
+        ));
+    }
+    Ok(())
 }
 
 /// Runs the node to its end.

@@ -50,15 +50,10 @@ pub struct RestoreFlags {
     /// The file that `raftwerk backup` wrote.
     file: PathBuf,
     /// Put this prefix in front of every key, to restore next to the existing keys.
-    #[arg(
-        long,
-        value_name = "PREFIX",
-        default_value = "",
-        allow_hyphen_values = true
-    )]
-    below: OsString,
+    #[arg(long, value_name = "PREFIX", allow_hyphen_values = true)]
+    below: Option<OsString>,
     /// --below is in base64.
-    #[arg(long)]
+    #[arg(long, requires = "below")]
     base64: bool,
     /// Also replace keys that exist with another value.
     #[arg(long)]
@@ -90,7 +85,13 @@ struct Plan {
 /// `restore FILE`.
 pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Failure> {
     let place = flags.file.display();
-    let below: Arc<[u8]> = words::bytes(&flags.below, flags.base64)?.into();
+    let below = flags.below.as_deref().unwrap_or_default();
+    if flags.overwrite && flags.below.is_some() && below.is_empty() {
+        let why = "--below is empty, so --overwrite would replace the keys themselves. Nothing was \
+                   changed; leave --below out if that is meant";
+        return Err(Failure::new("usage", why));
+    }
+    let below: Arc<[u8]> = words::bytes(below, flags.base64)?.into();
     // Before the cluster is contacted, so that a damaged file is reported at once.
     let (file, front) = (flags.file.clone(), Arc::clone(&below));
     let checked = spawn_blocking(move || check(&file, &front)).await;

@@ -6,13 +6,12 @@ use std::path::Path;
 
 fn parse(line: &str) -> Result<Verb, String> {
     let words = std::iter::once("raftwerk").chain(line.split_whitespace());
-    let cli = Cli::try_parse_from(words).map_err(|error| error.to_string())?;
-    Ok(cli.command)
+    super::parse(words.map(OsString::from)).map_err(|error| error.to_string())
 }
 
 #[test]
 fn the_flags_fit_together() {
-    Cli::command().debug_assert();
+    program().debug_assert();
 }
 
 #[test]

@@ -16,7 +16,7 @@ pub use words::beyond_help;
 
 use crate::entries;
 use crate::error::NodeError;
-use crate::identity::{DataDir, Identity, applied, check_place};
+use crate::identity::{DataDir, Identity, applied};
 use crate::logbook::Logbook;
 use crate::node::alone::Others;
 use crate::options::{NodeOptions, ValidOptions};
@@ -189,7 +189,6 @@ impl OpenLog {
 impl Disk {
     /// Opens the data directory.
     pub fn open(options: &NodeOptions, checked: &ValidOptions) -> Result<Disk, NodeError> {
-        check_place(&options.data).map_err(NodeError::Data)?;
         let dir = DataDir::lock(&options.data)?;
         // `raftwerk recover` may have been interrupted after its commit point.
         let finished = switch::finish(&options.data);

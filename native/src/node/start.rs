@@ -70,6 +70,7 @@ impl Node {
     /// If the operating system cannot start a thread.
     pub fn start(mut options: NodeOptions, listener: TcpListener) -> Result<Node, NodeError> {
         let checked = options.check().map_err(NodeError::Options)?;
+        options.check_data()?;
         let tls = options.certificates(&checked)?;
         let listeners = listeners::open(&mut options, listener, tls.as_ref())?;
         let listens: Vec<ListenUrl> = options.listen_urls().collect();

@@ -2,6 +2,7 @@
 
 use super::{NodeOptions, ValidOptions};
 use crate::peer_url::PeerUrl;
+use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
 use std::net::SocketAddr;
 
@@ -29,6 +30,21 @@ impl NodeOptions {
             tls: self.listen_tls,
         };
         [own].into_iter().chain(self.etcd_listen.iter().copied())
+    }
+
+    /// The clients of a port that `--etcd-range` has missed would work on `main`.
+    pub(super) fn check_range_ports(&self, wrong: &mut Vec<String>) {
+        let mut seen = BTreeSet::new();
+        for (port, _) in &self.placement.etcd_range {
+            if !seen.insert(port) {
+                wrong.push(format!("--etcd-range names port {port} twice"));
+            } else if self.listen_urls().all(|url| url.address.port() != *port) {
+                wrong.push(format!(
+                    "--etcd-range names port {port}, on which this node does not listen: add it to \
+                     --etcd-listen"
+                ));
+            }
+        }
     }
 
     /// Those of [`Self::listen_urls`] that other machines can reach.

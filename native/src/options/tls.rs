@@ -26,6 +26,14 @@ impl NodeOptions {
         ));
     }
 
+    /// An authority that signs nothing would be taken for one that is trusted.
+    pub(super) fn check_tls_dir(&self, wrong: &mut Vec<String>) {
+        if self.tls.tls_dir.is_some() && !self.tls.need_authority(self.listen_tls) {
+            let why = "--tls-dir has no effect, since flags name all certificates: leave it out";
+            wrong.push(why.to_string());
+        }
+    }
+
     fn uses_tls(&self) -> bool {
         self.listen_urls().any(|url| url.tls)
     }

@@ -38,6 +38,14 @@ pub struct TlsOptions {
     pub peer_ca: Option<PathBuf>,
 }
 
+impl TlsOptions {
+    /// Whether the node has to make itself a certificate. `nodes`: they use TLS among themselves.
+    #[must_use]
+    pub fn need_authority(&self, nodes: bool) -> bool {
+        self.peer_cert.is_none() && (nodes || self.tls_cert.is_none())
+    }
+}
+
 // The flags of a command that talks to nodes.
 #[expect(missing_docs)]
 #[derive(Clone, Debug, Default, Args)]

@@ -10,6 +10,7 @@ mod reference;
 mod running;
 mod tls;
 mod txn;
+mod unused;
 mod watch;
 
 use crate::rig::{BOUND, Fleet};

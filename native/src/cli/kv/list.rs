@@ -5,7 +5,7 @@ use crate::cli::endpoints::{Endpoints, encode, read};
 use crate::cli::output::{Failure, Output};
 use crate::cli::words::{bytes, from_json, quoted, shown};
 use crate::cli::{ClientFlags, read_mode};
-use clap::Args;
+use clap::{ArgGroup, Args};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_wire::client::{Item, ListPage, ReadMode};
@@ -18,6 +18,7 @@ const SHOWN: usize = 200;
 
 /// Flags of `list`.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("bytes").args(["prefix", "after"]).multiple(true))]
 pub struct ListFlags {
     /// Only keys with this prefix.
     #[arg(default_value = "")]
@@ -41,7 +42,7 @@ pub struct ListFlags {
     #[arg(long, value_name = "MODE", default_value = "leader", value_parser = read_mode)]
     read: ReadMode,
     /// PREFIX and --after are in base64.
-    #[arg(long)]
+    #[arg(long, requires = "bytes")]
     base64: bool,
     #[command(flatten)]
     pub(in crate::cli) reach: ClientFlags,

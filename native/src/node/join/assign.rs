@@ -7,7 +7,7 @@ use super::record::{Assignment, Record};
 use crate::client::Client;
 use crate::client::seeds::Seed;
 use crate::error::NodeError;
-use crate::identity::{DataDir, check_place, new_id};
+use crate::identity::{DataDir, new_id};
 use crate::limits::JOIN;
 use crate::node::say;
 use crate::options::{ClusterInfo, NodeOptions};
@@ -64,7 +64,6 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
         ..options.clone()
     };
     let checked = with_id.check().map_err(NodeError::Options)?;
-    check_place(&options.data).map_err(NodeError::Data)?;
     let dir = DataDir::lock(&options.data)?;
     if let Some(note) = &dir.note {
         say(0, note.clone()).await;

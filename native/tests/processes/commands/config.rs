@@ -60,6 +60,7 @@ fn a_mistake_in_the_file_is_named() {
             "node.toml: line 2: unknown setting",
         ),
         (b"id = -1", "not valid for id"),
+        (b"data = '~/raft'", "a shell"),
         (b"id = [1]", "the type array"),
         (b"\nlisten = :1", "line 2"),
         (b"cluster = 0x10", "in quotes"),

@@ -1,0 +1,49 @@
+//! Warns of variables of the environment that look like settings, but that no command reads.
+//!
+//! They are not refused, since the environment is shared: Kubernetes, for one, makes variables from
+//! the names of services.
+
+use super::config;
+use super::output::complain;
+use crate::access::supervisor;
+
+const PREFIX: &str = "RAFTWERK_";
+
+/// What follows the prefix in the variables of clients, and in those that `lock` sets.
+#[rustfmt::skip]
+const OF_CLIENTS: [&str; 7] = ["ENDPOINT", "USER", "CACERT", "CERT", "CERT_KEY", "LOCK_KEY", "LOCK_REVISION"];
+
+/// The same for the build and the tests, which start this program.
+#[rustfmt::skip]
+const OF_THE_BUILD: [&str; 7] = ["AXE", "BASELINE", "BIN", "DIST", "NO_PAGE", "RELEASED", "SCHEMATHESIS"];
+
+/// Prints the warnings. A node may have taken the place of etcd, so it also names those of etcd.
+pub fn warn(is_node: bool) {
+    for (name, _) in std::env::vars_os() {
+        let name = name.to_string_lossy();
+        let is_unknown = match name.strip_prefix(PREFIX) {
+            Some(rest) => !is_known(&name, rest),
+            None => is_node && name.starts_with("ETCD_"),
+        };
+        if is_unknown {
+            let list = if is_node { "help node" } else { "help get" };
+            complain(&format!(
+                "raftwerk: WARNING: the variable {name} is unknown, and has no effect; `raftwerk \
+                 {list}` explains the variables"
+            ));
+        }
+    }
+}
+
+/// The variable that sets the flag of a node with this id.
+pub fn of_flag(id: &str) -> String {
+    format!("{PREFIX}{}", id.to_uppercase())
+}
+
+fn is_known(name: &str, rest: &str) -> bool {
+    let sets = |flag: &clap::Arg| of_flag(flag.get_id().as_str()) == name;
+    OF_CLIENTS.contains(&rest)
+        || OF_THE_BUILD.contains(&rest)
+        || name == supervisor::VARIABLE
+        || config::flags().iter().any(sets)
+}
