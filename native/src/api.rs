@@ -23,12 +23,16 @@
 //!
 //! Guarantees: every error is `application/problem+json`; every wait and every body has a limit;
 //! whatever needs the leader follows one rule (`forward`); pages of other servers are refused
-//! (`crate::guard`); a new route under `/v1/` is for root only (`checks`).
+//! (`crate::guard`); a new route under `/v1/` is for root only (`checks`); a parameter, header or
+//! body that `openapi` does not list for a route is refused (`accepted`).
 
+pub(crate) mod accepted;
 mod alarms;
 mod backup;
+mod body;
 mod chaos;
 mod checks;
+mod chosen;
 pub(crate) mod connection;
 mod cors;
 mod dns;
@@ -43,7 +47,6 @@ mod layer;
 mod leases;
 pub(crate) mod listener;
 mod members;
-mod numbers;
 mod observe;
 mod openapi;
 pub(crate) mod past;
@@ -363,6 +366,11 @@ impl ApiCall {
 
     fn query(&self) -> &str {
         self.target.split_once('?').map_or("", |(_, query)| query)
+    }
+
+    /// Its parameters. `accepted` has refused those that its route does not have.
+    fn parameters(&self) -> Result<query::Query, Trouble> {
+        query::Query::read(self.query())
     }
 
     fn path(&self) -> &str {

@@ -17,7 +17,7 @@ mod cuts;
 mod flags;
 mod fleet;
 mod folder;
-mod forward;
+pub(crate) mod forward;
 mod pages;
 mod ports;
 mod process;

@@ -138,7 +138,7 @@ pub struct ProcessView {
 /// rest and passes these on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[serde(tag = "fault", rename_all = "snake_case")]
+#[serde(tag = "fault", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Chaos {
     /// Kill the process (SIGKILL).
     Crash {
@@ -180,7 +180,8 @@ pub enum Chaos {
         groups: Vec<Vec<u64>>,
     },
     /// Undo every cut.
-    Heal,
+    // With braces, since serde ignores the fields of a unit variant: `"node": 2` would heal all.
+    Heal {},
     /// Let a node's election timer fire now.
     TimeOut {
         /// Which.

@@ -105,9 +105,9 @@ pub enum Step {
     },
     /// Delete all keys with a prefix.
     DeletePrefix {
-        /// The prefix.
-        #[serde(default)]
-        prefix: String,
+        /// The prefix. Either this or `prefix_base64` is required; an empty one matches every key.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        prefix: Option<String>,
         /// The prefix in base64, if it is not text.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         prefix_base64: Option<String>,
@@ -129,7 +129,7 @@ pub enum Step {
         /// The prefix in base64, if it is not text.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         prefix_base64: Option<String>,
-        /// The most keys to return, up to 1000; 100 if it is not given.
+        /// The most keys to return, from 1 to 1000; 100 if it is not given.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         limit: Option<u64>,
     },

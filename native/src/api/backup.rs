@@ -3,7 +3,6 @@
 //! Guarantees: the node keeps working meanwhile; at most [`BACKUPS`] are made at a time, since each
 //! holds on to overwritten values until it ends; a client that stops reading is disconnected.
 
-use super::query::Query;
 use super::reads::own_path;
 use super::{Answer, ApiCall, Server, stamped};
 use crate::api::forward::ServedBy;
@@ -41,7 +40,7 @@ static PLACES: Semaphore = Semaphore::const_new(BACKUPS);
 /// `GET /v1/backup?read=&prefix=`.
 pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let query = Query::parse(call.query(), &["read", "prefix"])?;
+    let query = call.parameters()?;
     let path = own_path(&query, "a backup")?;
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let server = server.route(&call, || vec![Keys::prefix(&prefix)]).await?;

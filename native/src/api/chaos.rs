@@ -5,8 +5,7 @@
 //! nodes concerned, so that the page of any node can break the whole cluster.
 
 use super::checks::proxy_headers;
-use super::query::Query;
-use super::{Answer, ApiCall, Server, numbers};
+use super::{Answer, ApiCall, Server, body};
 use crate::client::{Client, Limits};
 use crate::inbox::Urgent;
 use crate::limits::{CHAOS_PASSED_ON, JSON_BODY_BYTES};
@@ -17,6 +16,7 @@ use axum::http::{HeaderMap, Method, Request, Response, StatusCode};
 use hyper::body::Bytes;
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::observe::Chaos;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 
@@ -27,8 +27,8 @@ pub async fn chaos(State(server): State<Arc<Server>>, request: Request<Body>) ->
         return Err(Trouble::new(StatusCode::FORBIDDEN, "chaos_disabled", why));
     }
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let fault: Chaos = numbers::read(&call.body).map_err(|error| Trouble::bad_fault(&error))?;
-    if Query::parse(call.query(), &["everywhere"])?.flag("everywhere")? {
+    let fault: Chaos = body::read(&call.body).map_err(|error| Trouble::bad_fault(&error))?;
+    if call.parameters()?.widens("everywhere")? {
         server.spread(&fault, &call).await?;
     } else {
         server.carry_out(&fault)?;
@@ -43,23 +43,25 @@ impl Server {
         let me = self.id;
         match fault {
             Chaos::Cut { from, to } => {
-                self.known(&[*from, *to])?;
-                if *from == me {
-                    self.peers.cut(|cuts| {
-                        cuts.insert(*to);
-                    });
-                }
+                self.check_link(*from, *to)?;
+                self.peers.cut(|cuts| {
+                    cuts.insert(*to);
+                });
             }
             Chaos::Restore { from, to } => {
-                self.known(&[*from, *to])?;
-                if *from == me {
-                    self.peers.cut(|cuts| {
-                        cuts.remove(to);
-                    });
-                }
+                self.check_link(*from, *to)?;
+                self.peers.cut(|cuts| {
+                    cuts.remove(to);
+                });
             }
             Chaos::Partition { groups } => {
-                self.known(&groups.concat())?;
+                let named = groups.concat();
+                self.known(&named)?;
+                if named.is_empty() || BTreeSet::from_iter(&named).len() < named.len() {
+                    let why = "a partition must name at least one node, and each only once. \
+                               Nothing was done";
+                    return Err(Trouble::bad("bad_fault", why));
+                }
                 let mine = |id: &u64| groups.iter().position(|group| group.contains(id));
                 let others: Vec<u64> = self
                     .peers
@@ -68,16 +70,10 @@ impl Server {
                     .collect();
                 self.peers.cut(|cuts| *cuts = others.into_iter().collect());
             }
-            Chaos::Heal => self.peers.cut(std::collections::BTreeSet::clear),
-            Chaos::TimeOut { node } if *node == me => self.inbox.urgent(Urgent::TimeOut),
+            Chaos::Heal {} => self.peers.cut(BTreeSet::clear),
             Chaos::TimeOut { node } => {
-                return Err(Trouble::bad(
-                    "wrong_node",
-                    format!(
-                        "this is node {me}, not node {node}; ask that node, or add \
-                         ?everywhere=true"
-                    ),
-                ));
+                self.check_own(*node)?;
+                self.inbox.urgent(Urgent::TimeOut);
             }
             Chaos::Crash { .. }
             | Chaos::Restart { .. }
@@ -126,6 +122,26 @@ impl Server {
             missing.join("; ")
         );
         Err(Trouble::new(StatusCode::BAD_GATEWAY, "not_everywhere", why))
+    }
+
+    /// Only the sender can cut a link.
+    fn check_link(&self, from: u64, to: u64) -> Result<(), Trouble> {
+        self.known(&[from, to])?;
+        if from == to {
+            let why = "a node has no link to itself. Nothing was done";
+            return Err(Trouble::bad("bad_fault", why));
+        }
+        self.check_own(from)
+    }
+
+    fn check_own(&self, node: u64) -> Result<(), Trouble> {
+        let me = self.id;
+        if node == me {
+            return Ok(());
+        }
+        let why =
+            format!("this is node {me}, not node {node}; ask that node, or add ?everywhere=true");
+        Err(Trouble::bad("wrong_node", why))
     }
 
     fn known(&self, ids: &[u64]) -> Result<(), Trouble> {

@@ -1,6 +1,6 @@
 //! `/v1/kv`: keys and values over HTTP. Keys are percent-decoded paths, values raw bodies.
 
-pub(super) mod conditions;
+mod conditions;
 mod leased;
 mod list;
 mod merged;
@@ -18,9 +18,7 @@ use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{
-    HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header,
-};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::Payload;
 use raftwerk_kv::{
@@ -46,7 +44,7 @@ pub async fn get(State(server): State<Arc<Server>>, request: Request<Body>) -> A
 }
 
 async fn read(server: &Server, call: &ApiCall, key: Payload) -> Answer {
-    let query = Query::parse(call.query(), &["read", "revision"])?;
+    let query = call.parameters()?;
     let path = path_of(&query)?;
     let what = match query.number("revision")? {
         None => inbox::Query::Get(key),
@@ -301,12 +299,9 @@ struct WriteQuery {
 }
 
 fn write_query(call: &mut ApiCall) -> Result<WriteQuery, Trouble> {
-    let query = Query::parse(call.query(), &["prev", "if_revision", "if_value", "lease"])?;
+    let query = call.parameters()?;
     let bad = |why| Err(Trouble::bad("bad_parameter", why));
     let lease = query.text("lease")?.map(leases::parse).transpose()?;
-    if lease.is_some() && call.method != Method::PUT {
-        return bad("only PUT has the parameter lease");
-    }
     let prev = query.flag("prev")?;
     let mut expect = match (query.number("if_revision")?, query.bytes("if_value")) {
         (Some(_), Some(_)) => return bad("use either if_revision or if_value, not both"),

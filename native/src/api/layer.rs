@@ -1,7 +1,7 @@
 //! The one layer around all routes: checks every request, limits how many are in progress, and adds
 //! the headers that every answer has.
 
-use super::{Server, connection::is_reserved_for, cors, kv::conditions};
+use super::{Server, accepted, chosen, connection::is_reserved_for, cors};
 use crate::access::supervisor;
 use crate::problem::Trouble;
 use axum::body::Body;
@@ -28,7 +28,7 @@ pub async fn layer(
     let shown = request.headers().get(header::AUTHORIZATION);
     let has_token = shown.is_some_and(|shown| shown.as_bytes().starts_with(b"Bearer"));
     let checked = server.guard.check(request.method(), request.headers());
-    let mut response = match checked.and_then(|()| conditions::check(&request)) {
+    let mut response = match checked {
         Err(trouble) => trouble.into_response(),
         Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => Response::default(),
         Ok(()) => match server.turnstile(&request).try_acquire() {
@@ -37,11 +37,11 @@ pub async fn layer(
                     || supervisor::has_sent(request.headers()) =>
             {
                 match Box::pin(server.admit(request)).await {
-                    Ok(request) => next.run(request).await,
+                    Ok(request) => route(&server, request, next).await,
                     Err(trouble) => trouble.into_response(),
                 }
             }
-            Ok(_permit) => next.run(request).await,
+            Ok(_permit) => route(&server, request, next).await,
             Err(_) => {
                 let why = "this node has too many requests in progress. Nothing was done; try \
                            again shortly";
@@ -72,6 +72,21 @@ pub async fn layer(
     }
     server.metrics.answered(response.status().as_u16());
     response
+}
+
+/// Gives a request to its route, if that uses all of it.
+async fn route(server: &Server, request: Request<Body>, next: Next) -> Response<Body> {
+    let request = match accepted::check(request).await {
+        Ok(request) => request,
+        Err(trouble) => return trouble.into_response(),
+    };
+    match chosen::other_node(server, &request) {
+        Ok(None) => next.run(request).await,
+        Ok(Some(url)) => Box::pin(chosen::ask(server, url, request))
+            .await
+            .into_response(),
+        Err(trouble) => trouble.into_response(),
+    }
 }
 
 impl Server {

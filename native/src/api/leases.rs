@@ -4,7 +4,7 @@
 use super::forward::{ServedBy, trouble};
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::txn::refused;
-use super::{Answer, ApiCall, Server, json, json_in, query, room, stamped};
+use super::{Answer, ApiCall, Server, json, json_in, room, stamped};
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
@@ -21,7 +21,7 @@ use std::sync::Arc;
 pub async fn grant(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let server = server.route(&call, Vec::new).await?;
-    let NewLease { seconds, id } = serde_json::from_slice(&call.body).map_err(|error| {
+    let NewLease { seconds, id } = super::body::object(&call.body).map_err(|error| {
         let why = format!("this is not a lease: {error}. Example: {{\"seconds\":30}}");
         Trouble::bad("bad_lease", why)
     })?;
@@ -71,7 +71,7 @@ pub async fn show(State(server): State<Arc<Server>>, request: Request<Body>) -> 
 pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
     let server = server.route(&call, Vec::new).await?;
-    let query = query::Query::parse(call.query(), &["after"])?;
+    let query = call.parameters()?;
     let after = query.text("after")?.map(parse).transpose()?;
     ask_leader(&server, &call, Query::LeasesAfter(after)).await
 }

@@ -10,7 +10,7 @@ mod own;
 mod words;
 
 use super::forward::{Attempt, ServedBy, ordered};
-use super::{Answer, ApiCall, Server, json, numbers, stamped};
+use super::{Answer, ApiCall, Server, body, json, stamped};
 use crate::inbox::answer::{EndedOrder, OrderOutcome};
 use crate::inbox::{Order, Urgent};
 use crate::limits::{HEALTH, JSON_BODY_BYTES, REQUEST};
@@ -51,7 +51,7 @@ pub async fn list(State(server): State<Arc<Server>>) -> Answer {
 /// `POST /v1/cluster/members`.
 pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let wish = numbers::read(&call.body).map_err(|error| {
+    let wish = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","id":4,"url":"http://host:port"}, {"do":"promote","id":4}, {"do":"demote","id":4}, {"do":"remove","id":4} or {"do":"replace","id":2,"by":4}"#;
         Trouble::bad(
             "bad_change",
@@ -67,14 +67,7 @@ pub async fn remove(State(server): State<Arc<Server>>, request: Request<Body>) -
     let Some(id) = call.id() else {
         return Err(Trouble::bad("bad_node", "a node id must be a number"));
     };
-    let force = match call.query() {
-        "" | "force=false" => false,
-        "force=true" => true,
-        other => {
-            let why = format!("the only parameter here is force=true, not \"{other}\"");
-            return Err(Trouble::bad("bad_parameter", why));
-        }
-    };
+    let force = call.parameters()?.widens("force")?;
     let change = MemberChange::Remove { id };
     server.change(&call, ChangeRequest { change, force }).await
 }
@@ -82,12 +75,12 @@ pub async fn remove(State(server): State<Arc<Server>>, request: Request<Body>) -
 /// `POST /v1/cluster/transfer`: with `{"to":2}`, or with `{}` to let the leader choose.
 pub async fn transfer(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let body: &[u8] = if call.body.is_empty() {
+    let text: &[u8] = if call.body.is_empty() {
         b"{}"
     } else {
         &call.body
     };
-    let TransferTo { to } = numbers::read(body).map_err(|error| {
+    let TransferTo { to } = body::read(text).map_err(|error| {
         let detail = format!(r#"this is not a transfer: {error}. Example: {{"to":2}}"#);
         Trouble::bad("bad_transfer", detail)
     })?;

@@ -3,6 +3,8 @@
 //!
 //! docs/http-api.md describes the same for people; a test compares both with the actual routes. The
 //! two WebSockets are only in that page, since OpenAPI cannot describe them.
+//!
+//! The table is also what a node goes by: `accepted` refuses whatever it does not list for a route.
 
 use super::Server;
 use super::users::{AccessChange, AccessList, Login, Token};
@@ -13,7 +15,7 @@ use Form::{
 };
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Response, StatusCode};
+use axum::http::{Method, Response, StatusCode};
 use raftwerk_kv::MAX_KEY_BYTES;
 use raftwerk_wire::client::{
     ListPage, MemberChange, MemberList, Problem, ReadMode, SessionOpened, Status, TransferTo,
@@ -183,7 +185,15 @@ const EVERYWHERE: Parameter = (
 
 /// The paths that begin like this are about one store, and take [`RANGE`].
 #[rustfmt::skip]
-const OF_A_STORE: [&str; 6] = ["/v1/kv", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/sessions"];
+const OF_A_STORE: [&str; 7] = ["/v1/kv", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/sessions", "/v1/tokens"];
+
+#[rustfmt::skip]
+const GET: &[Parameter] = &[
+    KEY,
+    READ,
+    REVISION,
+    ("If-Match", "header", Tag, "Only if the key has this revision"),
+];
 
 /// Parameters of a delete: those of a put, without the lease.
 const DELETE: &[Parameter] = WRITE.split_at(1).1;
@@ -255,7 +265,7 @@ type Operation = (
 #[rustfmt::skip]
 const OPERATIONS: &[Operation] = &[
     ("get", "/v1/kv", "List keys in order, page by page", LIST, None, 200, Some(Type("ListPage"))),
-    ("get", "/v1/kv/{key}", "Read a key", &[KEY, READ, REVISION], None, 200, Some(Bytes)),
+    ("get", "/v1/kv/{key}", "Read a key", GET, None, 200, Some(Bytes)),
     ("put", "/v1/kv/{key}", "Write a key", WRITE, Some(Bytes), 200, Some(Type("Written"))),
     ("delete", "/v1/kv/{key}", "Delete a key", DELETE, None, 200, Some(Type("Written"))),
     ("post", "/v1/txn", "Read and change several keys at one revision, if conditions hold", IN_SESSION, Some(Type("Txn")), 200, Some(Type("TxnResult"))),
@@ -306,7 +316,7 @@ fn document(lease_reads: bool) -> Value {
         change["additionalProperties"] = json!(false);
         change["properties"]["force"] = Flag.schema();
     }
-    for name in ["AccessChange", "RangeChange"] {
+    for name in ["AccessChange", "Chaos", "RangeChange"] {
         for change in types[name]["oneOf"].as_array_mut().into_iter().flatten() {
             change["additionalProperties"] = json!(false);
         }
@@ -332,19 +342,58 @@ fn document(lease_reads: bool) -> Value {
     document
 }
 
-fn described(operation: &Operation) -> Value {
-    let (_, path, about, parameters, body, status, answer) = operation;
-    let of_a_store = OF_A_STORE.iter().any(|start| path.starts_with(start));
-    let parameters = parameters.iter().chain(of_a_store.then_some(&RANGE));
-    let parameters = parameters.map(|(name, place, form, about)| {
-        json!({
-            "name": name,
-            "in": place,
-            "description": about,
-            "required": *place == "path",
-            "schema": form.schema(),
-        })
-    });
+/// What a route takes.
+#[derive(Clone, Copy)]
+pub struct Inputs(&'static Operation);
+
+impl Inputs {
+    /// Those of a request; `None`: no route is described for it.
+    pub fn of(method: &Method, path: &str) -> Option<Inputs> {
+        let method = match method.as_str() {
+            "HEAD" => "GET",
+            other => other,
+        };
+        let matches = |route: &str| match route.split_once('{') {
+            Some((start, _)) => path.len() > start.len() && path.starts_with(start),
+            None => path == route,
+        };
+        let mut all = OPERATIONS.iter();
+        all.find(|(verb, route, ..)| verb.eq_ignore_ascii_case(method) && matches(route))
+            .map(Inputs)
+    }
+
+    /// The names of its parameters in `query` or in `header`.
+    pub fn names(self, place: &'static str) -> impl Iterator<Item = &'static str> {
+        let there = self.parameters().filter(move |(_, at, ..)| *at == place);
+        there.map(|(name, ..)| *name)
+    }
+
+    /// Whether it has a body.
+    pub fn has_body(self) -> bool {
+        let (_, _, _, _, body, ..) = self.0;
+        body.is_some()
+    }
+
+    fn parameters(self) -> impl Iterator<Item = &'static Parameter> {
+        let (_, path, _, parameters, ..) = self.0;
+        let of_a_store = OF_A_STORE.iter().any(|start| path.starts_with(start));
+        parameters.iter().chain(of_a_store.then_some(&RANGE))
+    }
+}
+
+fn described(operation: &'static Operation) -> Value {
+    let (_, _, about, _, body, status, answer) = operation;
+    let parameters = Inputs(operation)
+        .parameters()
+        .map(|(name, place, form, about)| {
+            json!({
+                "name": name,
+                "in": place,
+                "description": about,
+                "required": *place == "path",
+                "schema": form.schema(),
+            })
+        });
     let mut answered = json!({"description": "Done"});
     if let Some(form) = answer {
         answered["content"] = form.body();

@@ -4,7 +4,6 @@
 //! them for. A node that does not answer in time, or runs a version without this route, is left out.
 
 use super::checks::proxy_headers;
-use super::query::Query;
 use super::{Answer, ApiCall, Server, room};
 use crate::client::Limits;
 use crate::limits::{HEALTH, JSON_BODY_BYTES, OBSERVE_ITEM_BYTES, PAST_BYTES, PAST_WAIT, PASTS};
@@ -25,7 +24,7 @@ static PLACES: Semaphore = Semaphore::const_new(PASTS);
 /// `GET /v1/past?own=`.
 pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let own = Query::parse(call.query(), &["own"])?.flag("own")?;
+    let own = call.parameters()?.flag("own")?;
     let (mut others, mut place) = (JoinSet::new(), None);
     if !own {
         let why = "this node is already collecting the past for others; try again shortly";

@@ -14,25 +14,37 @@ const MAX_PARAMETERS: usize = 16;
 #[derive(Debug)]
 pub struct Query {
     parameters: Vec<(String, Vec<u8>)>,
+    /// The names with nothing after their `=`.
+    blank: Vec<String>,
 }
 
 impl Query {
-    /// Reads a query string in which only these names may occur. `node` is always allowed: the
-    /// supervisor of `raftwerk play` uses it to choose a node, and it means nothing here.
+    /// Reads a query string in which only these names may occur. `node` is always allowed: it
+    /// chooses the node that is asked (`accepted`).
     ///
     /// # Errors
     /// What is wrong with it.
     pub fn parse(query: &str, names: &[&str]) -> Result<Query, Trouble> {
+        let query = Query::read(query)?;
+        let mut given = query.parameters.iter().map(|(name, _)| name.as_str());
+        let Some(name) = given.find(|name| *name != "node" && !names.contains(name)) else {
+            return Ok(query);
+        };
+        let known = match names {
+            [] => "none".to_string(),
+            _ => names.join(", "),
+        };
+        let why = format!("unknown parameter {name:?}; this route has {known}. Nothing was done");
+        Err(Trouble::bad("bad_parameter", why))
+    }
+
+    /// Reads a query string whose names were checked before.
+    pub(super) fn read(query: &str) -> Result<Query, Trouble> {
         let mut parameters: Vec<(String, Vec<u8>)> = Vec::new();
+        let mut blank = Vec::new();
         for part in query.split('&').filter(|part| !part.is_empty()) {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
             let bad = |why: String| Trouble::bad("bad_parameter", why);
-            if name != "node" && !names.contains(&name) {
-                let known = names.join(", ");
-                return Err(bad(format!(
-                    "unknown parameter {name:?}; this route has {known}"
-                )));
-            }
             if parameters.iter().any(|(seen, _)| seen == name) {
                 return Err(bad(format!("the parameter {name:?} is given twice")));
             }
@@ -43,9 +55,12 @@ impl Query {
             }
             let value = decode(&value.replace('+', " "))
                 .ok_or_else(|| bad(format!("the value of {name:?} has an invalid %-sequence")))?;
+            if value.is_empty() && part.ends_with('=') {
+                blank.push(name.to_string());
+            }
             parameters.push((name.to_string(), value));
         }
-        Ok(Query { parameters })
+        Ok(Query { parameters, blank })
     }
 
     /// The bytes of a parameter.
@@ -98,6 +113,19 @@ impl Query {
                 format!("{name} must be true or false, not {other:?}"),
             )),
         }
+    }
+
+    /// A flag that lets a request do more. It is not set by `?force=`, which is what a script sends
+    /// if its variable is empty.
+    ///
+    /// # Errors
+    /// It is neither true nor false.
+    pub fn widens(&self, name: &str) -> Result<bool, Trouble> {
+        if self.blank.iter().any(|blank| blank == name) {
+            let why = format!("{name} must be true or false. Nothing was done");
+            return Err(Trouble::bad("bad_parameter", why));
+        }
+        self.flag(name)
     }
 }
 

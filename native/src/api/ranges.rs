@@ -16,7 +16,7 @@ pub use placer::Placer;
 pub use routing::{HEADER_ROUTED, across, address, old_map};
 pub use servers::{RangeScope, Servers};
 
-use super::{Answer, ApiCall, Server, json, numbers};
+use super::{Answer, ApiCall, Server, body, json};
 use crate::limits::{JSON_BODY_BYTES, REQUEST};
 use crate::members::ChangeRequest;
 use crate::problem::Trouble;
@@ -37,7 +37,7 @@ pub async fn list(State(server): State<Arc<Server>>) -> Answer {
 /// `POST /v1/ranges`.
 pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let change = numbers::read(&call.body).map_err(|error| {
+    let change = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
         Trouble::bad(
             "bad_change",

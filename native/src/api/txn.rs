@@ -7,7 +7,7 @@
 use super::forward::ServedBy;
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::query::bytes;
-use super::{Answer, ApiCall, Server, json_in, stamped};
+use super::{Answer, ApiCall, Server, body, json_in, stamped};
 use crate::budget::ANSWERS;
 use crate::limits::{LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
 use crate::problem::Trouble;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 /// `POST /v1/txn`.
 pub async fn txn(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, TXN_BYTES).await?;
-    let txn: Txn = serde_json::from_slice(&call.body).map_err(|error| {
+    let txn: Txn = body::object(&call.body).map_err(|error| {
         let like =
             r#"{"if":[{"key":"a","value":"1"}],"then":[{"do":"put","key":"a","value":"2"}]}"#;
         Trouble::bad(
@@ -102,6 +102,12 @@ fn transaction(txn: Txn) -> Result<Transaction, Trouble> {
 
 /// The bytes of a field and of the one in base64 beside it.
 fn exact(text: &str, base64: Option<&str>) -> Result<Payload, Trouble> {
+    // The base64 counts, so an empty one would turn a prefix into all keys.
+    if base64 == Some("") && !text.is_empty() {
+        let why = "a field in base64 is empty, but the text beside it is not. Nothing was done; \
+                   leave one of them out";
+        return Err(Trouble::bad("bad_txn", why));
+    }
     let bytes = bytes::exact(text, base64).map(Payload::from);
     bytes.ok_or_else(|| Trouble::bad("bad_txn", "a field in base64 is broken. Nothing was done"))
 }
@@ -168,12 +174,27 @@ fn operation(step: Step) -> Result<Operation, Trouble> {
         }),
         Step::Delete { key, key_base64 } => delete(Keys::One(exact(&key, key_base64.as_deref())?)),
         Step::DeletePrefix {
+            prefix: None,
+            prefix_base64: None,
+        } => {
+            let why =
+                "delete_prefix needs a prefix; an empty one deletes every key. Nothing was done";
+            return Err(Trouble::bad("bad_txn", why));
+        }
+        Step::DeletePrefix {
             prefix,
             prefix_base64,
-        } => delete(Keys::prefix(&exact(&prefix, prefix_base64.as_deref())?)),
+        } => {
+            let prefix = exact(&prefix.unwrap_or_default(), prefix_base64.as_deref())?;
+            delete(Keys::prefix(&prefix))
+        }
         Step::Get { key, key_base64 } => {
             let key = exact(&key, key_base64.as_deref())?;
             Operation::Range(Range::of(Keys::One(key)))
+        }
+        Step::List { limit: Some(0), .. } => {
+            let why = "the limit of a list must be at least 1. Nothing was done";
+            return Err(Trouble::bad("bad_txn", why));
         }
         Step::List {
             prefix,
@@ -183,7 +204,7 @@ fn operation(step: Step) -> Result<Operation, Trouble> {
             let prefix = exact(&prefix, prefix_base64.as_deref())?;
             let limit = limit.unwrap_or(LIST_DEFAULT as u64);
             Operation::Range(Range {
-                limit: limit.clamp(1, LIST_MAX as u64),
+                limit: limit.min(LIST_MAX as u64),
                 ..Range::of(Keys::prefix(&prefix))
             })
         }

@@ -26,6 +26,8 @@ pub async fn token(State(server): State<Arc<Server>>, request: Request<Body>) ->
     let Login { user, password } = parse(&call, r#"{"user":"ada","password":"secret"}"#)?;
     server.refresh_settings(true).await?;
     let (token, seconds) = (server.log_in(user, password).await?, server.logins.seconds);
+    // A token is valid in every range, so a client of one may name it here, too.
+    server.route(&call, Vec::new).await?;
     Ok(json(StatusCode::OK, &Token { token, seconds }))
 }
 
@@ -55,6 +57,23 @@ pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> 
 pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let change = match parse(&call, r#"{"do":"grant","user":"ada","role":"staff"}"#)? {
+        // Both are what a script sends if its variable is not set.
+        AccessChange::AddUser {
+            password: Some(password),
+            ..
+        }
+        | AccessChange::SetPassword { password, .. }
+            if password.is_empty() =>
+        {
+            let why = "the password is empty, so anybody could log in. Nothing was changed";
+            return Err(Trouble::bad("bad_change", why));
+        }
+        AccessChange::Permit {
+            key, prefix: false, ..
+        } if key.is_empty() => {
+            let why = "the key is empty, so this would permit nothing. Nothing was changed";
+            return Err(Trouble::bad("bad_change", why));
+        }
         AccessChange::Enable {} => Change::Enable(Secret::random()),
         AccessChange::Disable {} => Change::Disable,
         AccessChange::AddUser { user, password } => match password {
@@ -74,6 +93,7 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
             right,
             key,
             prefix,
+            ..
         } => {
             let (key, end) = interval(key, prefix);
             Change::Permit(role, Permission { key, end, right })
@@ -127,7 +147,7 @@ fn interval(key: String, prefix: bool) -> (Vec<u8>, Vec<u8>) {
 }
 
 fn parse<T: DeserializeOwned>(call: &ApiCall, example: &str) -> Result<T, Trouble> {
-    serde_json::from_slice(&call.body).map_err(|error| {
+    super::body::object(&call.body).map_err(|error| {
         Trouble::bad(
             "bad_change",
             format!("cannot read the body: {error}. Example: {example}"),

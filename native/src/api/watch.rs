@@ -24,12 +24,10 @@ use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
 use std::sync::Arc;
 use stream::Until;
 
-const PARAMETERS: [&str; 7] = ["key", "prefix", "from", "prev", "only", "follow", "read"];
-
 /// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
 pub async fn watch(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let query = Query::parse(call.query(), &PARAMETERS)?;
+    let query = call.parameters()?;
     let (keys, fresh) = (
         requested(&query, 0)?.keys,
         own_path(&query, "a watch")?.is_some(),
@@ -61,7 +59,7 @@ async fn open(main: &Arc<Server>, call: &ApiCall) -> Answer {
             response.map(|body| Body::from_stream(body.into_data_stream().take_until(closing)))
         );
     }
-    let query = Query::parse(call.query(), &PARAMETERS)?;
+    let query = call.parameters()?;
     let keys = requested(&query, 0)?.keys;
     server.check_map(call, || Some(keys.clone()))?;
     let (path, after) = (own_path(&query, "a watch")?, after(call, &query)?);

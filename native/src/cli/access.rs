@@ -61,6 +61,17 @@ pub async fn access(to: &Endpoints, change: Option<&AccessChange>) -> Result<Out
     let Some(change) = change else {
         return list(to).await;
     };
+    if let AccessChange::Permit {
+        key,
+        prefix: true,
+        all: false,
+        ..
+    } = change
+        && key.is_empty()
+    {
+        let why = "an empty KEY matches every key; add --all to permit all keys";
+        return Err(Failure::new("usage", why));
+    }
     let mut change = json!(change);
     if change["password"] == "-" {
         change["password"] = read_password()?.into();

@@ -92,7 +92,7 @@ impl FaultHandler {
                 let what = format!("the network is split: {} directions are cut", wanted.len());
                 self.replace(wanted, what).await
             }
-            Chaos::Heal => {
+            Chaos::Heal {} => {
                 self.replace(BTreeSet::new(), "every link is open".to_string())
                     .await
             }

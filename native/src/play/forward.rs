@@ -260,7 +260,8 @@ pub fn take_node(query: &str) -> Result<(Option<u64>, String), Trouble> {
     Ok((pinned, rest))
 }
 
-fn passed(headers: &HeaderMap) -> HeaderMap {
+/// The headers that go on to the next server, or back to the client.
+pub(crate) fn passed(headers: &HeaderMap) -> HeaderMap {
     let mut passed = headers.clone();
     for name in NOT_FORWARDED {
         passed.remove(name);
@@ -268,7 +269,8 @@ fn passed(headers: &HeaderMap) -> HeaderMap {
     passed
 }
 
-fn pass_back(answer: Answer) -> Response {
+/// The answer of a node, for the client.
+pub(crate) fn pass_back(answer: Answer) -> Response {
     let mut response = Response::new(Body::from(answer.body));
     *response.status_mut() = answer.status;
     *response.headers_mut() = passed(&answer.headers);

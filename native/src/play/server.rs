@@ -4,11 +4,11 @@
 
 use super::board::{Board, past};
 use super::chaos::{FaultHandler, chaos};
-use super::forward::{Forwarder, forward, forward_long};
+use super::forward::{Forwarder, forward, forward_long, take_node};
 use super::pages::{Pages, observe};
 use super::proxy::restore_host;
 use super::watch::watch;
-use crate::api::wrong_method;
+use crate::api::{accepted, wrong_method};
 use crate::client::Client;
 use crate::guard::Guard;
 use crate::limits::PLAY_REQUESTS;
@@ -120,7 +120,19 @@ async fn enter(
         let why = "too many requests are under way. Nothing was done; try again shortly";
         return Trouble::later("overloaded", why).into_response();
     };
-    next.run(request).await
+    let (path, query) = (
+        request.uri().path(),
+        request.uri().query().unwrap_or_default(),
+    );
+    if matches!(path, "/v1/chaos" | "/v1/past") && !matches!(take_node(query), Ok((None, _))) {
+        let why =
+            "`raftwerk play` answers this itself, for all nodes. Nothing was done; leave out node";
+        return Trouble::bad("bad_parameter", why).into_response();
+    }
+    match accepted::check(request).await {
+        Ok(request) => next.run(request).await,
+        Err(trouble) => trouble.into_response(),
+    }
 }
 
 /// The page shows the map without a password, as it shows the nodes.

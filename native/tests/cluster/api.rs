@@ -1,11 +1,13 @@
 //! The API, status by status.
 
+mod accepted;
 mod bytes;
 mod closing;
 mod conditions;
 mod documented;
 mod http;
 mod leases;
+mod missing;
 mod ready;
 mod transactions;
 mod watch;

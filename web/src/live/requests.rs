@@ -39,7 +39,7 @@ pub fn faults(what: &Intervention, members: &[u64]) -> Result<Vec<Chaos>, String
         Intervention::Partition(groups) => one(Chaos::Partition {
             groups: groups.clone(),
         }),
-        Intervention::Heal => one(Chaos::Heal),
+        Intervention::Heal => one(Chaos::Heal {}),
         Intervention::Drop(_)
         | Intervention::Deliver(_)
         | Intervention::Duplicate(_)

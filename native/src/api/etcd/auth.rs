@@ -149,6 +149,10 @@ fn permission(message: Option<authpb::Permission>) -> Result<Permission, Status>
         Type::Write => Right::Write,
         Type::Readwrite => Right::ReadWrite,
     };
+    // As etcd 3.5 does: without the key, the interval would begin before all keys.
+    if message.key.is_empty() {
+        return Err(Code::InvalidArgument.says("etcdserver: invalid auth management"));
+    }
     let (key, end) = (message.key.into(), message.range_end.into());
     Ok(Permission { key, end, right })
 }

@@ -17,10 +17,10 @@ use axum::http::{HeaderMap, Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use futures_util::{FutureExt, SinkExt, Stream, StreamExt, stream};
 use prost::Message as _;
-use prost_reflect::{DescriptorPool, DeserializeOptions, DynamicMessage};
+use prost_reflect::{DescriptorPool, DynamicMessage, Kind};
 use prost_reflect::{MessageDescriptor, MethodDescriptor, SerializeOptions};
 use serde::de::IgnoredAny;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::sync::{Arc, LazyLock};
 use tokio::task::spawn_blocking;
@@ -192,15 +192,16 @@ fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
             .next()?
             .map_or(text.len(), |_| objects.byte_offset());
         let object = text.split_to(length);
-        let read = |strict| {
-            let options = DeserializeOptions::new().deny_unknown_fields(strict);
-            let mut json = serde_json::Deserializer::from_slice(&object);
-            DynamicMessage::deserialize_with_options(input.clone(), &mut json, &options)
-        };
+        let mut json = serde_json::Deserializer::from_slice(&object);
         // etcd ignores an unknown field but refuses an unknown name of an enum; the library has one
-        // switch for both.
-        let message = match read(true) {
-            Err(error) if error.to_string().starts_with("unrecognized field") => read(false),
+        // switch for both. A comparison whose `result` is ignored would test something else.
+        let message = match DynamicMessage::deserialize(input.clone(), &mut json) {
+            Err(error) if error.to_string().starts_with("unrecognized field") => {
+                serde_json::from_slice(&object).and_then(|mut json| {
+                    drop_unknown_fields(&mut json, &input);
+                    DynamicMessage::deserialize(input.clone(), json)
+                })
+            }
             message => message,
         };
         Some(
@@ -210,6 +211,24 @@ fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
         )
     };
     stream::iter(std::iter::from_fn(next)).boxed()
+}
+
+/// Removes the fields that a message does not have, at any depth.
+fn drop_unknown_fields(json: &mut Value, message: &MessageDescriptor) {
+    match json {
+        Value::Array(all) => all
+            .iter_mut()
+            .for_each(|one| drop_unknown_fields(one, message)),
+        Value::Object(fields) => fields.retain(|name, value| {
+            let field = message.get_field_by_json_name(name);
+            let field = field.or_else(|| message.get_field_by_name(name));
+            if let Some(Kind::Message(inner)) = field.as_ref().map(|field| field.kind()) {
+                drop_unknown_fields(value, &inner);
+            }
+            field.is_some()
+        }),
+        _ => {}
+    }
 }
 
 /// Runs a call. Each response comes with the HTTP status that it has if it is the first.

@@ -209,6 +209,10 @@ pub async fn move_leader(
     call: Call,
     request: pb::MoveLeaderRequest,
 ) -> Result<pb::MoveLeaderResponse, Status> {
+    // Its client has seen the leader of the range, but this would move that of `main`.
+    if call.names_range() {
+        return Err(FailedPrecondition.says("the leaders of ranges are placed by the cluster"));
+    }
     let (status, target) = (call.server.status().await?, request.target_id);
     if status.leader != Some(status.node) {
         return Err(FailedPrecondition.says("etcdserver: not leader"));

@@ -6,36 +6,12 @@
 use crate::problem::Trouble;
 use crate::ui::names_tag;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 use axum::response::IntoResponse;
 use raftwerk_wire::client::HEADER_REVISION;
 
 /// A revision that no key ever has: a comparison with it fails.
 const NEVER: u64 = u64::MAX;
-
-/// Refuses a write with a condition that its route does not support.
-///
-/// # Errors
-/// Names the header.
-pub fn check(request: &Request<Body>) -> Result<(), Trouble> {
-    if matches!(*request.method(), Method::GET | Method::HEAD) {
-        return Ok(());
-    }
-    let of_key = request.uri().path().starts_with("/v1/kv/");
-    let known =
-        |name: &HeaderName| of_key && [header::IF_MATCH, header::IF_NONE_MATCH].contains(name);
-    let conditional = |name: &HeaderName| {
-        *name == header::CONTENT_RANGE || name == "if" || name.as_str().starts_with("if-")
-    };
-    let mut names = request.headers().keys();
-    match names.find(|name| conditional(name) && !known(name)) {
-        None => Ok(()),
-        Some(name) => Err(bad(format!(
-            "the header {name} is not supported here. Nothing was done. A write of a key supports \
-             If-Match: \"REVISION\" and If-None-Match: *"
-        ))),
-    }
-}
 
 /// The revision that a key must have for this write; 0: it must not exist.
 ///

@@ -46,8 +46,7 @@ impl Listing {
 /// `GET /v1/kv?prefix=&limit=&next=&revision=`.
 pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let mut call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
-    let names = ["read", "prefix", "after", "next", "limit", "revision"];
-    let query = Query::parse(call.query(), &names)?;
+    let query = call.parameters()?;
     let path = path_of(&query)?;
     let limit = match query.number("limit")? {
         None => LIST_DEFAULT,

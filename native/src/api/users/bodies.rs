@@ -7,6 +7,7 @@ use utoipa::ToSchema;
 
 /// Body of `POST /v1/tokens`.
 #[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
 pub struct Login {
     pub user: String,
     pub password: String,
@@ -33,6 +34,7 @@ pub enum AccessChange {
         /// Its name.
         user: String,
         /// Its password.
+        #[schema(min_length = 1)]
         password: Option<String>,
     },
     /// Change the password of a user, which ends its tokens.
@@ -40,6 +42,7 @@ pub enum AccessChange {
         /// The user.
         user: String,
         /// The new password.
+        #[schema(min_length = 1)]
         password: String,
     },
     /// Delete a user.
@@ -83,6 +86,10 @@ pub enum AccessChange {
         #[serde(default)]
         #[arg(long)]
         prefix: bool,
+        /// With --prefix: allow an empty KEY, which matches every key.
+        #[serde(skip)]
+        #[arg(long, requires = "prefix")]
+        all: bool,
     },
     /// Take back a permission.
     Forbid {

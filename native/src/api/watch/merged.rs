@@ -4,8 +4,7 @@
 //! newer than that id, so it is watched from its beginning. When a replica moves or its node stops, the
 //! watch of that group continues at another one.
 
-use super::{PARAMETERS, follows, stream::end};
-use crate::api::query::Query;
+use super::{follows, stream::end};
 use crate::api::ranges::{across, old_map};
 use crate::api::{Answer, ApiCall, Server, closed};
 use crate::client::events::{EventReader, WatchEvent};
@@ -46,7 +45,7 @@ struct Merged {
 
 /// Opens the watches of these groups.
 pub async fn open(main: Arc<Server>, call: ApiCall, keys: Keys, mut names: Vec<String>) -> Answer {
-    let query = Query::parse(call.query(), &PARAMETERS)?;
+    let query = call.parameters()?;
     let resumed = call.headers.get(HEADER_LAST_EVENT).map(|id| {
         let why = "the header Last-Event-ID must be the id of an event, such as main:7,users:3";
         id.to_str()

@@ -11,7 +11,8 @@ async fn no_condition_is_ignored() {
     // Two of them pass the request on.
     for node in [1, 2, 3] {
         let send = async |method: Method, headers: &[(&str, &str)]| {
-            let sent = rig.send(node, method, "/v1/kv/x", headers, b"second");
+            let body = if method == Method::PUT { "second" } else { "" };
+            let sent = rig.send(node, method, "/v1/kv/x", headers, body.as_bytes());
             sent.await.expect("answers")
         };
         let (tag, old) = (format!("\"{revision}\""), format!("\"{}\"", revision - 1));

@@ -136,7 +136,8 @@ async fn a_put_under_a_lease_has_conditions_and_the_lease_shows_its_key() {
         (Method::GET, "leases?after=7", 200, r#"[{"lease":8"#),
         (Method::GET, "leases?after=x", 400, "bad_lease"),
     ] {
-        let answer = send(&rig, 1, method, &format!("/v1/{path}"), "x").await;
+        let body = if method == Method::PUT { "x" } else { "" };
+        let answer = send(&rig, 1, method, &format!("/v1/{path}"), body).await;
         let text = String::from_utf8_lossy(&answer.body);
         assert!(
             answer.status == status && text.contains(part),

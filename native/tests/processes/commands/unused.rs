@@ -81,6 +81,7 @@ fn a_flag_without_effect_and_a_word_for_the_shell_are_refused() {
             "access --range main permit r read k",
             "--range has no effect",
         ),
+        ("access permit r write '' --prefix", "add --all"),
         ("restore f --below '' --overwrite", "--below is empty"),
         ("put k v --cacert ca.pem", "without TLS"),
         ("list --base64", "required"),

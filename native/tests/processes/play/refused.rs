@@ -73,6 +73,8 @@ async fn errors_have_one_form_and_say_what_to_do() {
             "leader, lease, follower, quorum or stale",
         ),
         (Method::GET, "/v1/kv/a?read=%ff", "", 400, "UTF-8"),
+        (Method::GET, "/v1/past?node=1", "", 400, "itself"),
+        (Method::POST, "/v1/chaos?dry_run", "{}", 400, "dry_run"),
         (Method::GET, "/v1/kv/a?node=x", "", 400, "by its number"),
         (Method::GET, "/v1/kv/a?node=7", "", 404, "no node 7"),
         (Method::POST, "/v1/kv/a", "", 405, "Allow"),

@@ -1,7 +1,5 @@
-//! Reads JSON bodies from programs that write whole numbers as 4.0.
-//!
-//! It also refuses a number where a body names a change or a fault: serde would take it for the
-//! index of a variant.
+//! Reads JSON bodies, and refuses the forms that only serde knows: a list in the place of an object,
+//! whose missing items would get defaults, and a number in the place of the name of a change.
 
 use crate::options::MAX_NODE_ID;
 use serde::de::{DeserializeOwned, Error};
@@ -11,12 +9,23 @@ use std::ops::BitOr;
 /// The fields that name what a body asks for.
 const NAMES: [&str; 2] = ["do", "fault"];
 
-/// Reads a JSON body in which whole numbers may have a fraction of zero.
+/// Reads a JSON body that is an object.
+///
+/// # Errors
+/// It is not such a body.
+pub fn object<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
+    if body.trim_ascii_start().starts_with(b"[") {
+        return Err(Error::custom("it must be an object, not a list"));
+    }
+    serde_json::from_slice(body)
+}
+
+/// The same for a short body in which whole numbers may have a fraction of zero, as in 4.0.
 ///
 /// # Errors
 /// It is not such a body.
 pub fn read<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
-    let mut value: Value = serde_json::from_slice(body)?;
+    let mut value: Value = object(body)?;
     if let Some(name) = NAMES.into_iter().find(|name| value[name].is_number()) {
         return Err(Error::custom(format!("`{name}` must be a string")));
     }

@@ -1,0 +1,74 @@
+//! `?node=N` at a node: the client has chosen the node that it asks, as the page does.
+//!
+//! A request for one key is passed on to that node, which treats it as that of a client. All others
+//! are refused, since their answers may have no end. `observe` relays its stream itself.
+
+use super::forward::{CONNECT, unknown};
+use super::query::Query;
+use super::{Answer, ApiCall, Server};
+use crate::client::{ClientError, Limits};
+use crate::limits::{LIST_BYTES, REQUEST};
+use crate::play::forward::{pass_back, passed, take_node};
+use crate::problem::Trouble;
+use axum::body::Body;
+use axum::http::{Request, StatusCode};
+use raftwerk_kv::MAX_VALUE_BYTES;
+use raftwerk_wire::client::HEADER_FORWARDED;
+
+/// The URL of the node that a request names, unless that is this one.
+///
+/// # Errors
+/// There is no such node, or the request cannot be passed on.
+pub fn other_node(server: &Server, request: &Request<Body>) -> Result<Option<String>, Trouble> {
+    let (path, query) = (request.uri().path(), request.uri().query());
+    let Some(query) = query.filter(|query| query.contains("node")) else {
+        return Ok(None);
+    };
+    // The node that was chosen forwards the request to its leader as it came.
+    let is_forwarded = request.headers().contains_key(HEADER_FORWARDED);
+    if is_forwarded || !path.starts_with("/v1/") || path == "/v1/observe" {
+        return Ok(None);
+    }
+    let node = Query::read(query)?.number("node")?;
+    let Some(node) = node.filter(|node| *node != server.id) else {
+        return Ok(None);
+    };
+    let Some(url) = server.url(node) else {
+        let why = format!("there is no node {node}. Nothing was done");
+        return Err(Trouble::new(StatusCode::NOT_FOUND, "no_such_node", why));
+    };
+    if !path.starts_with("/v1/kv/") {
+        let me = server.id;
+        let why = format!("this is node {me}, not node {node}. Nothing was done; ask {url}");
+        return Err(Trouble::bad("wrong_node", why));
+    }
+    Ok(Some(url))
+}
+
+/// Passes a request on to the node at this URL, once.
+pub async fn ask(server: &Server, url: String, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, MAX_VALUE_BYTES).await?.with_body();
+    // Without the parameter, so that a wrong address cannot send it in circles.
+    let target = format!("{url}{}{}", call.path(), take_node(call.query())?.1);
+    let limits = Limits {
+        connect: CONNECT,
+        total: REQUEST + CONNECT,
+        body: 3 * LIST_BYTES,
+    };
+    let (method, headers, body) = (
+        call.method.clone(),
+        passed(&call.headers),
+        call.body.clone(),
+    );
+    let answer = server
+        .client
+        .request(method, &target, headers, body, limits);
+    answer.await.map(pass_back).map_err(|error| match error {
+        ClientError::NotSent(why) | ClientError::Invalid(why) => {
+            let why = format!("cannot reach {url}: {why}. Nothing was done; ask another node");
+            Trouble::later("unreachable", why)
+        }
+        _ if call.reads() => Trouble::read_timeout(),
+        error => unknown(call.path(), &error.to_string()),
+    })
+}

@@ -1,0 +1,107 @@
+//! Every route refuses the parameters, headers and bodies that it would ignore.
+
+use crate::rig::{Rig, number, problem};
+use axum::http::Method;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// The place and the name of each parameter of a route, except those in its path.
+fn inputs(operation: &Value) -> BTreeSet<(&str, &str)> {
+    let all = operation["parameters"].as_array().expect("a list").iter();
+    let named = all.filter_map(|one| one["in"].as_str().zip(one["name"].as_str()));
+    named.filter(|(place, _)| *place != "path").collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_route_takes_what_belongs_to_another() {
+    let rig = Rig::started(1).await;
+    let described = rig.send(1, Method::GET, "/v1/openapi.json", &[], b"").await;
+    let described: Value = serde_json::from_slice(&described.expect("answers").body).expect("JSON");
+    let mut routes = Vec::new();
+    for (path, methods) in described["paths"].as_object().expect("paths") {
+        for (method, operation) in methods.as_object().expect("methods") {
+            let method: Method = method.to_uppercase().parse().expect("a method");
+            routes.push((
+                method,
+                path.replace("{key}", "k").replace("{id}", "7"),
+                operation,
+            ));
+        }
+    }
+    routes.retain(|(_, path, _)| path.starts_with("/v1/"));
+    let mut all = BTreeSet::from([("query", "dry_run"), ("header", "Raftwerk-Sesion")]);
+    all.extend(routes.iter().flat_map(|(.., operation)| inputs(operation)));
+    assert!(routes.len() > 25 && all.len() > 20, "{all:?}");
+    for (method, path, operation) in &routes {
+        let refused = async |query: &str, headers: &[(&str, &str)], body: &str, part: &str| {
+            let target = format!("{path}{query}");
+            let sent = rig.send(1, method.clone(), &target, headers, body.as_bytes());
+            let answer = sent.await.expect("answers");
+            assert_eq!(answer.status, 400, "{method} {target} {headers:?}");
+            let why = problem(&answer).detail;
+            assert!(why.contains(part), "{method} {target} {headers:?}: {why}");
+        };
+        for (place, name) in all.difference(&inputs(operation)) {
+            match (*place, *name) {
+                ("query", _) => refused(&format!("?{name}=1"), &[], "", name).await,
+                // What browsers add to a read, and what commands send with their probe.
+                (_, "Last-Event-ID") => {}
+                (_, "If-None-Match") if method == Method::GET => {}
+                (_, "Raftwerk-Range") if path == "/v1/cluster" => {}
+                _ => refused("", &[(name, "1")], "", &name.to_lowercase()).await,
+            }
+        }
+        if operation["requestBody"].is_null() {
+            refused("", &[], "if_revision=5", "no body").await;
+        }
+    }
+    let session = [("raftwerk-session", "1"), ("raftwerk-sequence", "1")];
+    let put = rig.send(
+        1,
+        Method::POST,
+        "/v3/kv/put",
+        &session,
+        br#"{"key":"YQ=="}"#,
+    );
+    assert_eq!(put.await.expect("answers").status, 400);
+    let path = "/ranges/users/v3/maintenance/transfer-leadership";
+    let moved = rig.send(1, Method::POST, path, &[], br#"{"targetID":1}"#);
+    assert_eq!(moved.await.expect("answers").status, 400);
+    for (method, path, body) in [
+        (Method::POST, "/v1/sessions", "{}"),
+        (Method::GET, "/readyz?verbose", ""),
+    ] {
+        let answer = rig.send(1, method, path, &[], body.as_bytes()).await;
+        assert!(answer.expect("answers").status.is_success(), "{path}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_node_that_a_request_names_is_the_one_that_acts() {
+    let rig = Rig::started(2).await;
+    for node in [1, 2] {
+        let target = format!("k{node}?node={node}&if_revision=0");
+        assert_eq!(rig.put(1, &target, b"v").await.status, 200);
+        assert_eq!(rig.put(1, &target, b"w").await.status, 412);
+        let read = rig
+            .get(1, &format!("k{node}?read=follower&node={node}"))
+            .await;
+        assert_eq!(
+            (number(&read, "raftwerk-node"), &read.body[..]),
+            (node, &b"v"[..])
+        );
+    }
+    for (method, path, body, kind) in [
+        (Method::GET, "/v1/kv/k1?node=9", "", "no_such_node"),
+        (Method::GET, "/v1/cluster?node=2", "", "wrong_node"),
+        (
+            Method::POST,
+            "/v1/chaos",
+            r#"{"fault":"cut","from":2,"to":1}"#,
+            "wrong_node",
+        ),
+    ] {
+        let answer = rig.send(1, method, path, &[], body.as_bytes()).await;
+        assert_eq!(problem(&answer.expect("answers")).kind, kind, "{path}");
+    }
+}
