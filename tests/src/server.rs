@@ -1,8 +1,10 @@
 //! The built `raftwerk` program as a child process.
 
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
@@ -26,10 +28,29 @@ pub fn binary() -> Result<PathBuf> {
     Ok(path)
 }
 
-/// A port on which nothing listens right now.
+/// The ports of these tests. The system gives none of them to other sockets, and the server's own tests
+/// take higher ones.
+const PORTS: Range<u16> = 10_000..21_000;
+/// The distance between two of them: `play` gives its nodes ports a little above its own.
+const PORT_STEP: usize = 40;
+
+/// A free port that no other test gets while this program runs, so a server can also leave it and come
+/// back.
+///
+/// The TCP port cannot be held, since the server has to bind it. The UDP port of the same number is held
+/// instead, which tests in other processes notice as well.
 pub fn free_port() -> Result<u16> {
-    let listener = TcpListener::bind("127.0.0.1:0").context("no free port")?;
-    Ok(listener.local_addr()?.port())
+    static CLAIMS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
+    let claim = |port| {
+        let claim = UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
+        Some((port, claim))
+    };
+    let found = PORTS.step_by(PORT_STEP).find_map(claim);
+    let (port, claim) = found.context("no free port")?;
+    let mut claims = CLAIMS.lock().unwrap_or_else(PoisonError::into_inner);
+    claims.push(claim);
+    Ok(port)
 }
 
 /// A running `raftwerk` with a folder of its own; both are gone when it is dropped.

@@ -2,13 +2,43 @@
 //! must not become a second cluster beside the one that it forgot (trap D9).
 
 use super::damage::{folder, joining, options, until};
+use super::faults::metric;
 use super::rig::{Rig, problem};
 use axum::http::Method;
 use raftwerk_native::options::ClusterInfo;
 use std::time::{Duration, Instant};
 
-/// Long enough for several elections of the nodes here, if there could be one.
-const ELECTIONS: Duration = Duration::from_millis(1_500);
+/// Waits until each of two nodes has asked the other for its vote several times. One answer would have
+/// made a majority.
+async fn ignore_each_other(rig: &Rig, nodes: [u64; 2]) {
+    let sent = async |id: u64, kind: &str| {
+        let name = format!(r#"raftwerk_messages_sent_total{{node="{id}",kind="{kind}"}}"#);
+        metric(rig, id, &name).await
+    };
+    let end = Instant::now() + Duration::from_secs(60);
+    for id in nodes {
+        let before = sent(id, "PreVote").await;
+        while sent(id, "PreVote").await < before + 3 {
+            assert_eq!(rig.status(id).await.term, 0, "node {id} got a vote");
+            assert!(Instant::now() < end, "node {id} asks for no votes");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+    for id in nodes {
+        assert_eq!(sent(id, "PreVoteReply").await, 0, "node {id} answered");
+        assert_eq!(rig.status(id).await.term, 0);
+    }
+}
+
+/// Fires the election timer of a node, which must not begin an election then.
+async fn does_not_campaign(rig: &Rig, id: u64) {
+    let time_out = format!(r#"{{"fault":"time_out","node":{id}}}"#);
+    rig.chaos(id, &time_out).await;
+    // The event loop answers this after the timer has fired.
+    let status = rig.status(id).await;
+    let state = (status.role.as_str(), status.term, status.leader);
+    assert_eq!(state, ("follower", 0, None), "{status:?}");
+}
 
 /// Waits until a node says why it takes no part.
 async fn until_out(rig: &Rig, id: u64, words: &str) {
@@ -73,11 +103,9 @@ async fn a_majority_of_emptied_disks_founds_no_second_cluster() {
         for id in [2, 3] {
             until_out(&rig, id, "node 1 met it").await;
         }
-        tokio::time::sleep(ELECTIONS).await;
         for id in [2, 3] {
+            does_not_campaign(&rig, id).await;
             serves_nobody(&rig, id, "empty_disk", "node 1").await;
-            let status = rig.status(id).await;
-            assert_eq!((status.term, status.leader), (0, None), "{status:?}");
         }
         for id in [2, 3] {
             rig.stop(id).await;
@@ -97,7 +125,7 @@ async fn a_majority_of_emptied_disks_founds_no_second_cluster() {
     for id in [2, 3] {
         rig.start(id).expect("it starts");
     }
-    tokio::time::sleep(ELECTIONS).await;
+    ignore_each_other(&rig, [2, 3]).await;
     for id in [2, 3] {
         until_out(&rig, id, "waits for node 1:").await;
         serves_nobody(&rig, id, "waiting_for_members", "node 1").await;
@@ -273,8 +301,7 @@ async fn a_cluster_begins_when_all_first_members_have_met() {
     assert_eq!((said.level, three.level), (one.level, 0), "{said:?}");
     let trouble = three.trouble.as_deref().unwrap_or_default();
     assert!(trouble.starts_with("not met yet"), "{trouble}");
-    tokio::time::sleep(ELECTIONS).await;
-    assert_eq!(rig.status(1).await.term, 0);
+    ignore_each_other(&rig, [1, 2]).await;
     serves_nobody(&rig, 1, "waiting_for_members", "node 3").await;
     empty(&mut rig, 2).await;
     for id in [2, 3] {

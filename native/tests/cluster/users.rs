@@ -1,11 +1,13 @@
 //! Users and roles over HTTP.
 
+use crate::faults::metric;
 use crate::rig::{Rig, problem};
 use axum::http::{HeaderMap, header::AUTHORIZATION};
 use futures_util::StreamExt;
 use raftwerk_native::client::stream::begin;
 use raftwerk_native::client::{Limits, Response};
 use serde_json::{Value, json};
+use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -50,10 +52,15 @@ async fn enable(rig: &Rig, node: u64) {
 
 /// Three nodes whose leader a busy machine does not unseat. Returns it, and the followers.
 async fn three() -> (Rig, [u64; 3]) {
+    with_election_timeouts([1_500; 3]).await
+}
+
+/// The same with a shortest election timeout for each node, in milliseconds.
+async fn with_election_timeouts(shortest: [u64; 3]) -> (Rig, [u64; 3]) {
     let mut rig = Rig::new(3);
-    for id in 1..=3 {
+    for (id, ms) in (1..).zip(shortest) {
         let mut options = rig.options(id);
-        (options.election_ms_min, options.election_ms_max) = (Some(1_500), Some(3_000));
+        (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
         rig.start_with(options).expect("it starts");
     }
     let leader = rig.leader().await;
@@ -202,7 +209,9 @@ async fn streams_end_with_the_right() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_has_missed_the_change_admits_nobody() {
-    let (rig, [leader, behind, _]) = three().await;
+    // However long the change takes, node 3 goes on believing in its leader.
+    let (rig, [leader, ..]) = with_election_timeouts([1_500, 1_500, 30_000]).await;
+    let behind = 3;
     done(&rig, behind, "", "PUT /v1/kv/b").await;
     let cut = json!({"fault": "cut", "from": leader, "to": behind});
     rig.chaos(leader, &cut.to_string()).await;
@@ -213,15 +222,22 @@ async fn a_node_that_has_missed_the_change_admits_nobody() {
         "GET /v1/kv/b?read=follower",
         r#"POST /v3/kv/put {"key":"Yg=="}"#,
     ];
-    let answers =
-        futures_util::future::join_all(late.map(|request| ask(&rig, behind, "", request)));
+    let answered = Cell::new(0);
+    let answers = futures_util::future::join_all(late.map(async |request| {
+        let answer = ask(&rig, behind, "", request).await;
+        answered.set(answered.get() + 1);
+        answer
+    }));
+    // The node hears of the change only when it has admitted every request: each is answered, or waits
+    // in its core.
     let heal = async {
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        let all = late.len() as u64;
+        while answered.get() + metric(&rig, behind, "raftwerk_open_requests").await < all {}
         done(&rig, leader, ROOT, r#"POST /v1/chaos {"fault":"heal"}"#).await
     };
-    for answer in tokio::join!(answers, heal).0 {
-        assert!(!answer.status.is_success(), "{answer:?}");
-    }
+    let (answers, _) = tokio::join!(answers, heal);
+    let statuses = Vec::from_iter(answers.iter().map(|answer| answer.status.as_u16()));
+    assert_eq!(statuses, [401, 401, 401, 400], "{answers:?}");
     assert_eq!(done(&rig, leader, ROOT, "GET /v1/kv").await["revision"], 2);
 }
 

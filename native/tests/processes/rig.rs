@@ -319,6 +319,31 @@ impl Drop for Fleet {
     }
 }
 
+/// Waits until so many connections to the frozen process at `url` each hold at least `bytes` that it has
+/// not read: their requests have been sent, and wait for it.
+pub async fn until_unread(url: &str, connections: usize, bytes: usize) {
+    let port: u16 = url.rsplit(':').next().unwrap().parse().unwrap();
+    let local = format!(":{port:04X}");
+    let waits = |line: &&str| {
+        // The columns are: number, local address, remote address, state, unsent:unread.
+        let columns: Vec<&str> = line.split_whitespace().collect();
+        let unread = columns[4].rsplit(':').next().unwrap();
+        let is_established = columns[3] == "01";
+        columns[1].ends_with(&local)
+            && is_established
+            && usize::from_str_radix(unread, 16).unwrap() >= bytes
+    };
+    let end = Instant::now() + BOUND;
+    loop {
+        let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
+        if sockets.lines().skip(1).filter(waits).count() >= connections {
+            return;
+        }
+        assert!(Instant::now() < end, "no request waits at {url}");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
 /// Free ports, none of them given out twice in this process.
 fn ports(count: usize) -> Vec<u16> {
     static NEXT: AtomicU16 = AtomicU16::new(0);

@@ -1,7 +1,7 @@
 //! Members learn where the others are, whatever each was told at its start.
 
 use super::joined::{TIMING, change, of_kind, put, until};
-use super::rig::{BOUND, Fleet};
+use super::rig::{BOUND, Fleet, until_unread};
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 async fn grown() -> Fleet {
     let mut fleet = Fleet::start(1, &TIMING);
     fleet.leader_of(&[1]).await;
-    // It is held for a moment, so that both ask it at the same time.
+    // It is held until both have asked, so that neither learns of the other from its answer.
     fleet.signal(1, Signal::STOP);
     fleet.join(1);
     fleet.join(1);
-    tokio::time::sleep(Duration::from_millis(300)).await;
+    until_unread(&fleet.url(1), 2, 1).await;
     fleet.signal(1, Signal::CONT);
     until(&fleet, 1, &[1], &[2, 3]).await;
     for id in [2, 3] {

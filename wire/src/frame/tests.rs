@@ -161,17 +161,41 @@ proptest! {
 
     #[test]
     fn random_bytes_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
-        let _ = decode(&bytes);
+        prop_assert!(decode(&bytes).is_err());
+        // With the right version, it is the checksum that refuses them.
+        let framed = [&[PROTOCOL], &bytes[..]].concat();
+        let why = if framed.len() < HEAD { FrameError::TooShort } else { FrameError::Damaged };
+        prop_assert_eq!(decode(&framed), Err(why));
     }
 
-    /// Random content behind a right checksum reaches the inner decoder.
+    /// Random content behind a right checksum reaches the inner decoder. Some of it is a frame by
+    /// chance.
     #[test]
-    fn random_content_is_refused(
-        kind in 0u8..6,
+    fn random_content_is_refused_or_is_a_frame_of_its_kind(
+        kind in 0u8..7,
         body in proptest::collection::vec(any::<u8>(), 0..300),
     ) {
         let mut bytes = start(kind, 0);
         bytes.extend_from_slice(&body);
-        let _ = decode(&seal(bytes));
+        let frame = match decode(&seal(bytes)) {
+            Ok(frame) => frame,
+            Err(why) => {
+                let is_short = kind == KIND_MESSAGE && body.len() < ENVELOPE;
+                let wanted = if is_short { FrameError::TooShort } else { FrameError::Malformed };
+                prop_assert_eq!(why, wanted);
+                return Ok(());
+            }
+        };
+        let again = match &frame {
+            Incoming::Hello(hello) => hello.encode(),
+            Incoming::Message(one) => {
+                encode(one.group, one.serial, one.boot, &one.message).expect("fits")
+            }
+            Incoming::Chunk(chunk) => chunk.encode(),
+            Incoming::Got(got) => got.encode(),
+            Incoming::Leaders(reports) => encode_leaders(reports),
+        };
+        prop_assert_eq!(again[1], kind);
+        prop_assert_eq!(decode(&again), Ok(frame));
     }
 }

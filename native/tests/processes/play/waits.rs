@@ -1,9 +1,9 @@
 //! Requests that wait for a node that does not go on.
 
 use super::rig::{Play, pid};
+use crate::rig::until_unread;
 use hyper::http::Method;
 use rustix::process::{Signal, kill_process};
-use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_without_an_answer_is_reported_as_unknown() {
@@ -38,14 +38,15 @@ async fn a_node_that_stands_still_is_not_waited_for() {
     let place = tempfile::tempdir().unwrap();
     let play = Play::start(place.path(), 3);
     play.said(&["put", "a", "1"]);
-    let pids = play.pids().await;
+    let (processes, _) = play.observe(1).await;
+    let process = |node| processes.iter().find(|one| one.node == node).unwrap();
 
     // Stopped behind the back of the supervisor, which hears of it from the next leader. Tried
     // again when an election was over before the request was sent, or took too long.
     let (mut leader, mut term, mut meetings) = (0, 0, 0);
     loop {
         (leader, term) = play.leader(3, term + u64::from(leader > 0)).await;
-        let stopped = pid(pids[usize::try_from(leader).unwrap() - 1]);
+        let stopped = pid(process(leader).pid.unwrap());
         kill_process(stopped, Signal::STOP).unwrap();
         let put = play.ask(Method::PUT, "/v1/kv/a", &[], "2").await;
         let said = String::from_utf8_lossy(&put.body).into_owned();
@@ -58,18 +59,20 @@ async fn a_node_that_stands_still_is_not_waited_for() {
         assert!(meetings < 8, "the last answer: {said}");
     }
 
-    // Frozen from the page while a request waits for exactly this node.
-    let path = format!("/v1/kv/a?node={leader}");
-    let (put, ()) = tokio::join!(play.ask(Method::PUT, &path, &[], "3"), async {
-        // Whichever comes first: down when it is asked, or frozen while it is waited for.
-        tokio::time::sleep(Duration::from_millis(200)).await;
+    // Frozen from the page while a request waits for exactly this node. The request is known by its
+    // length: other nodes send far less.
+    let (path, value) = (format!("/v1/kv/a?node={leader}"), "3".repeat(30_000));
+    let (put, ()) = tokio::join!(play.ask(Method::PUT, &path, &[], &value), async {
+        until_unread(&process(leader).url, 1, value.len()).await;
         play.fault("freeze", leader).await;
     });
     let said = String::from_utf8_lossy(&put.body).into_owned();
-    assert!(
-        (put.status == 504 && said.contains("was frozen")) || put.status == 503,
-        "{put:?}"
-    );
+    assert!(put.status == 504 && said.contains("was frozen"), "{put:?}");
+
+    // Once it is known to be frozen, nothing is sent to it.
+    let put = play.ask(Method::PUT, &path, &[], "4").await;
+    let said = String::from_utf8_lossy(&put.body).into_owned();
+    assert!(put.status == 503 && said.contains("is frozen"), "{put:?}");
     play.fault("thaw", leader).await;
     play.leader(3, term + 1).await;
 }
