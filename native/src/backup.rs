@@ -18,8 +18,10 @@
 mod serve;
 #[cfg(test)]
 mod tests;
+mod unapplied;
 
 pub use serve::Copy;
+pub use unapplied::Unapplied;
 // For `tests/decoders`, which makes damaged backups with a valid checksum.
 #[doc(hidden)]
 pub use sha2::{Digest, Sha256};
@@ -63,6 +65,13 @@ pub struct Head {
     pub keys: u64,
     /// The version of the program.
     pub version: String,
+    /// For a stale backup: the entries in the log of the node that it lacks ([`Unapplied`]).
+    #[serde(skip_serializing_if = "is_zero")]
+    pub omitted_entries: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl Head {

@@ -140,8 +140,10 @@ pub enum Query {
         /// It leaves out everything up to the revision that is read.
         from_now: bool,
     },
-    /// The store at this moment, for a backup.
+    /// The store at this moment.
     All,
+    /// The same, and the entries that follow it in the log. Only for a stale read.
+    AllWithLog,
 }
 
 /// The queue has no room.

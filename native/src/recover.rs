@@ -199,8 +199,9 @@ impl Survivor {
 fn has_ranges(path: &Path) -> String {
     format!(
         "{} belongs to a cluster with ranges, which one node cannot recover. Start the nodes that \
-         are left, save main and each range with `raftwerk backup --read stale --range NAME`, and \
-         restore the files to a new cluster",
+         are left, save main and each range with `raftwerk backup FILE --read stale --uncommitted \
+         --range NAME`, and restore the files to a new cluster. If several nodes hold a range, \
+         save it at each of them, and use the file with the highest revision",
         path.display()
     )
 }

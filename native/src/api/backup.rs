@@ -6,15 +6,16 @@
 use super::reads::own_path;
 use super::{Answer, ApiCall, Server, stamped};
 use crate::api::forward::ServedBy;
-use crate::backup::{Copy, Head};
+use crate::backup::{Copy, Head, Unapplied};
 use crate::inbox;
 use crate::inbox::answer::QueryResult;
 use crate::limits::JSON_BODY_BYTES;
 use crate::problem::Trouble;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::http::{HeaderValue, Method, Request, Response, header};
+use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use raftwerk_kv::{Keys, Payload, Store};
+use raftwerk_wire::client::HEADER_OMITTED;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -37,26 +38,80 @@ const PIECES: usize = 4;
 
 static PLACES: Semaphore = Semaphore::const_new(BACKUPS);
 
-/// `GET /v1/backup?read=&prefix=`.
+/// What a backup is made of.
+pub(super) struct Source {
+    store: Store,
+    unapplied: Unapplied,
+}
+
+impl Source {
+    /// The query for it. A read that is `fresh` proves that the log holds no further acknowledged write.
+    pub fn query(fresh: bool) -> inbox::Query {
+        if fresh {
+            inbox::Query::All
+        } else {
+            inbox::Query::AllWithLog
+        }
+    }
+
+    /// Takes it from the result of that query.
+    pub fn of(result: QueryResult) -> Result<Source, Trouble> {
+        let (store, unapplied) = match result {
+            QueryResult::All(store) => (*store, Unapplied::default()),
+            QueryResult::AllWithLog(Some((store, unapplied))) => (*store, unapplied),
+            QueryResult::AllWithLog(None) => {
+                let why = "this node is installing a snapshot; try again shortly";
+                return Err(Trouble::later("starting", why));
+            }
+            _ => return Err(Trouble::wrong_result()),
+        };
+        Ok(Source { store, unapplied })
+    }
+
+    /// Applies the rest of the log to this copy of the store.
+    async fn with_uncommitted(mut self, is_main: bool) -> Result<Source, Trouble> {
+        let applied = tokio::task::spawn_blocking(move || {
+            let unapplied = std::mem::take(&mut self.unapplied);
+            unapplied.apply(&mut self.store, is_main).map(|()| self)
+        });
+        applied.await.map_err(|_| Trouble::stopping())?.map_err(|why| {
+            let why = format!(
+                "the end of the log cannot be applied: {why}. Ask another node, or take the backup \
+                 without uncommitted entries"
+            );
+            Trouble::new(StatusCode::CONFLICT, "not_possible", why)
+        })
+    }
+}
+
+/// `GET /v1/backup?read=&prefix=&uncommitted=`.
 pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let path = own_path(&query, "a backup")?;
+    let uncommitted = query.widens("uncommitted")?;
+    if uncommitted && path.is_some() {
+        let why = "uncommitted needs read=stale: every other backup has all acknowledged writes";
+        return Err(Trouble::bad("bad_parameter", why));
+    }
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let server = server.route(&call, || vec![Keys::prefix(&prefix)]).await?;
     if !server.has_store() {
         return server.forward_stream(&call).await;
     }
     let place = place()?;
-    let found = match server.read_checked(&call, path, inbox::Query::All).await? {
+    let what = Source::query(path.is_some());
+    let found = match server.read_checked(&call, path, what).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(response),
     };
-    let QueryResult::All(store) = found.result else {
-        return Err(Trouble::wrong_result());
-    };
+    let mut source = Source::of(found.result)?;
     server.check_map(&call, || Some(Keys::prefix(&prefix)))?;
-    let copy = copy(&server, *store, prefix).await?;
+    if uncommitted {
+        source = source.with_uncommitted(server.range.is_none()).await?;
+    }
+    let omitted = HeaderValue::from(source.unapplied.count());
+    let copy = copy(&server, source, prefix).await?;
     let (length, revision) = (copy.length(), copy.revision());
     let body = match call.method {
         Method::HEAD => Body::empty(),
@@ -65,6 +120,7 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
     let mut response = Response::new(body);
     let form = HeaderValue::from_static("application/octet-stream");
     response.headers_mut().insert(header::CONTENT_TYPE, form);
+    response.headers_mut().insert(HEADER_OMITTED, omitted);
     let length = HeaderValue::from(length);
     response
         .headers_mut()
@@ -83,11 +139,17 @@ pub(super) fn place() -> Result<SemaphorePermit<'static>, Trouble> {
 }
 
 /// Prepares a backup of the keys with a prefix.
-pub(super) async fn copy(server: &Server, store: Store, prefix: Payload) -> Result<Copy, Trouble> {
+pub(super) async fn copy(
+    server: &Server,
+    source: Source,
+    prefix: Payload,
+) -> Result<Copy, Trouble> {
+    let Source { store, unapplied } = source;
     let head = Head {
         cluster: server.cluster.clone(),
         node: server.id,
         version: env!("CARGO_PKG_VERSION").to_string(),
+        omitted_entries: unapplied.count(),
         ..Head::default()
     };
     let copy = tokio::task::spawn_blocking(move || Copy::new(store, prefix, head)).await;

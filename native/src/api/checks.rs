@@ -166,7 +166,7 @@ impl Server {
                 Query::Watch { watch, .. } => rights.keys(Right::Read, &watch.keys),
                 Query::KeepAlive(id) => rights.lease(Right::Write, *id, store),
                 Query::Lease(id) => rights.lease(Right::Read, *id, store),
-                Query::LeasesAfter(_) | Query::All => rights.root(),
+                Query::LeasesAfter(_) | Query::All | Query::AllWithLog => rights.root(),
             })
         };
         check().await?;

@@ -233,6 +233,8 @@ const LIST: &[Parameter] = &[
 const BACKUP: &[Parameter] = &[
     ("read", "query", OWN, "How fresh the answer must be"),
     ("prefix", "query", Text, "Only keys with this prefix"),
+    ("uncommitted", "query", Flag, "With read=stale: include the entries that the node does not \
+                                    know to be committed"),
 ];
 
 #[rustfmt::skip]

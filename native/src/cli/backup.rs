@@ -8,6 +8,7 @@ use super::words::bytes;
 use crate::backup::{Head, Reader};
 use crate::client::stream::ResponseStream;
 use clap::Args;
+use raftwerk_wire::client::HEADER_OMITTED;
 use serde_json::json;
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions, rename};
@@ -38,17 +39,25 @@ pub struct BackupFlags {
     /// but also works without a leader.
     #[arg(long, value_name = "MODE", default_value = "follower", value_parser = ["follower", "quorum", "stale"])]
     read: String,
+    /// With `--read stale`, when the majority is lost for good: include the entries that the node does
+    /// not know to be committed. They may have been acknowledged, or not.
+    #[arg(long)]
+    uncommitted: bool,
     #[command(flatten)]
     pub reach: ClientFlags,
 }
 
 /// `backup FILE`.
 pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failure> {
-    let path = format!(
+    let mut path = format!(
         "/v1/backup?read={}&prefix={}",
         flags.read,
         encode(&bytes(&flags.prefix, flags.base64)?)
     );
+    // Only then, since older nodes refuse the parameter.
+    if flags.uncommitted {
+        path += "&uncommitted=true";
+    }
     if flags.file == Path::new("-") {
         if flags.reach.json || flags.force {
             let why = "--json and --force cannot be used when the backup itself goes to standard \
@@ -57,10 +66,12 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
         }
         let mut answer = to.open(&path).await?;
         let taken = take(&mut answer, &mut std::io::stdout().lock()).await?;
+        let warning = warning(omitted(&answer, flags));
+        let warning = warning.map_or(String::new(), |warning| format!("\n{warning}"));
         return Ok(Output {
             json: json!({ "bytes": taken }),
             plain: Vec::new(),
-            note: Some(format!("{taken} bytes")),
+            note: Some(format!("{taken} bytes{warning}")),
         });
     }
     let partial = Partial::begin(&flags.file, flags.force)?;
@@ -69,10 +80,46 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
     let head = partial.finish()?;
     let place = flags.file.display();
     let (keys, revision) = (head.keys, head.revision);
-    Ok(Output::line(
+    let omitted = omitted(&answer, flags);
+    let output = Output::line(
         json!({ "file": flags.file, "bytes": bytes, "keys": keys, "revision": revision,
-            "cluster": head.cluster, "node": head.node }),
+            "cluster": head.cluster, "node": head.node, "omitted_entries": omitted }),
         format!("{place}: {keys} keys of revision {revision}, {bytes} bytes"),
+    );
+    Ok(Output {
+        note: warning(omitted),
+        ..output
+    })
+}
+
+/// The entries in the log of the node that a backup lacks; `None`: an older node does not count them.
+fn omitted(answer: &ResponseStream, flags: &BackupFlags) -> Option<u64> {
+    let header = answer.headers.get(HEADER_OMITTED);
+    let counted = header.and_then(|value| value.to_str().ok()?.parse().ok());
+    counted.or((flags.read != "stale").then_some(0))
+}
+
+fn warning(omitted: Option<u64>) -> Option<String> {
+    let Some(omitted) = omitted else {
+        let why = "warning: this backup may lack acknowledged writes that the node holds in its log. \
+                   Its version does not count them; upgrade the node to find out";
+        return Some(why.to_string());
+    };
+    lacks(omitted).map(|what| {
+        format!("{what}. If the majority is lost for good, take it again with --uncommitted")
+    })
+}
+
+/// The warning about a backup that lacks so many entries, if it lacks any.
+pub(super) fn lacks(omitted: u64) -> Option<String> {
+    let entries = match omitted {
+        0 => return None,
+        1 => "1 entry".to_string(),
+        _ => format!("{omitted} entries"),
+    };
+    Some(format!(
+        "warning: this backup lacks {entries} from the end of the log, which the node did not know \
+         to be committed. Acknowledged writes may be missing"
     ))
 }
 

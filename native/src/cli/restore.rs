@@ -138,11 +138,15 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
             ..Failure::new("changed_meanwhile", why)
         });
     }
-    Ok(Output::line(
+    let output = Output::line(
         json!({ "written": write, "kept": kept, "replaced": others, "revision": head.revision,
-            "cluster": head.cluster }),
+            "cluster": head.cluster, "omitted_entries": head.omitted_entries }),
         line,
-    ))
+    );
+    Ok(Output {
+        note: super::backup::lacks(head.omitted_entries),
+        ..output
+    })
 }
 
 fn stopped(why: tokio::task::JoinError) -> Failure {

@@ -6,6 +6,9 @@
 //! hurry. Except for the last moment it survives the end of the process, even SIGKILL; after a
 //! power cut it may be half a minute old. An applied entry stays committed, so an old record is as
 //! true as a new one.
+//!
+//! That is how `main` does it. The replicas of ranges put the record into their shared log instead
+//! (`node/replicas/disk.rs`), which spares each a thread, a file and its syncs.
 
 use raftwerk_core::LogId;
 use std::fs::{File, OpenOptions};
@@ -16,9 +19,10 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+use tokio::sync::watch;
 
 /// Shortest time between two writes.
-const PAUSE: Duration = Duration::from_millis(10);
+pub const PAUSE: Duration = Duration::from_millis(10);
 /// Shortest time between two syncs.
 const SYNC_PAUSE: Duration = Duration::from_secs(1);
 
@@ -86,6 +90,10 @@ impl Mailbox {
     }
 }
 
+/// The newest entry that a state machine has applied since its start. It closes when the [`Keeper`] is
+/// dropped.
+pub type Reached = watch::Receiver<Option<LogId>>;
+
 /// Keeps the record up to date. When this is dropped, the newest one is written.
 pub struct Keeper {
     /// Whether the state machine has caught up with where it was before this node was started.
@@ -94,6 +102,8 @@ pub struct Keeper {
     /// The file was removed or renamed.
     gone: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
+    /// Gets the record instead of the mailbox, if there is no file.
+    caller: Option<watch::Sender<Option<LogId>>>,
 }
 
 impl Keeper {
@@ -115,21 +125,22 @@ impl Keeper {
             mailbox,
             gone,
             thread: Some(thread.expect("a thread for the note")),
+            caller: None,
         }
     }
 
-    /// Keeps the record in memory, for a caller that stores it with something else. Also returns the way
-    /// to read it.
-    pub fn without_file(complete: bool) -> (Keeper, impl Fn() -> Option<LogId> + Send + use<>) {
-        let shared = Arc::new(Mailbox::default());
-        let mailbox = Arc::clone(&shared);
+    /// Passes the record to a caller that stores it with something else.
+    #[must_use]
+    pub fn without_file(complete: bool) -> (Keeper, Reached) {
+        let (caller, reached) = watch::channel(None);
         let keeper = Keeper {
             complete,
-            mailbox,
+            mailbox: Arc::default(),
             gone: Arc::default(),
             thread: None,
+            caller: Some(caller),
         };
-        (keeper, move || shared.lock().applied)
+        (keeper, reached)
     }
 
     /// Whether the data directory was removed or renamed while this node was writing to it.
@@ -140,6 +151,10 @@ impl Keeper {
 
     /// The state machine has applied everything up to this entry.
     pub fn reached(&self, applied: LogId) {
+        if let Some(caller) = &self.caller {
+            caller.send_replace(Some(applied));
+            return;
+        }
         // If a record is waiting, the thread knows.
         if self.mailbox.lock().applied.replace(applied).is_none() {
             self.mailbox.changed.notify_one();

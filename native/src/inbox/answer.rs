@@ -1,5 +1,6 @@
 //! The replies of the event loop, and the channels that carry them.
 
+use crate::backup::Unapplied;
 use crate::members::Objection;
 use crate::watches::{WatchRefusal, Watcher};
 use raftwerk_core::{Members, Outcome, Refusal};
@@ -130,4 +131,6 @@ pub enum QueryResult {
     Watcher(Result<Watcher, WatchRefusal>),
     /// The whole store.
     All(Box<Store>),
+    /// The same, and the entries that follow it in the log; `None` while a snapshot replaces both.
+    AllWithLog(Option<(Box<Store>, Unapplied)>),
 }

@@ -178,6 +178,23 @@ impl SharedLog {
         self.finish()
     }
 
+    /// Records that a group has applied an entry; `None` if one of its writes has recorded that already.
+    ///
+    /// # Panics
+    /// If the group has no log.
+    pub fn record_applied(&mut self, group: u32, applied: LogId) -> Option<Write> {
+        let log = &mut self.groups.get_mut(&group).expect("it has a log").log;
+        if log
+            .applied
+            .is_some_and(|known| known.index >= applied.index)
+        {
+            return None;
+        }
+        log.applied = Some(applied);
+        self.push(group, SharedBody::Change(Change::default()));
+        Some(self.finish())
+    }
+
     /// The group whose copy keeps too much of the shared log.
     fn in_the_way(&self) -> Option<u32> {
         let content: u64 = self.groups.values().map(|placed| placed.bytes).sum();

@@ -4,6 +4,7 @@ mod etcd;
 mod moving;
 mod routing;
 mod sharing;
+mod survivor;
 
 use crate::rig::{BOUND, Fleet};
 use axum::http::Method;

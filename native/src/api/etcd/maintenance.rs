@@ -176,9 +176,15 @@ pub fn snapshot(
 ) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     let begun = async move {
         let place = backup::place()?;
-        let store = call.store(call.has_leader()).await?;
+        let fresh = call.has_leader();
+        let read = || async {
+            let found = call.server.read_here(fresh, backup::Source::query(fresh));
+            backup::Source::of(found.await?.result)
+        };
+        let source = call.patiently(read).await?;
+        call.check_again()?;
         call.check_range(&raftwerk_kv::Keys::all())?;
-        let copy = backup::copy(&call.server, store, Arc::default())
+        let copy = backup::copy(&call.server, source, Arc::default())
             .await?
             .padded();
         let length = copy.length();

@@ -1,6 +1,7 @@
 //! Reads in the event loop: served from the store, with a second look at the clock for lease reads.
 
 use super::{EventLoop, Waiter};
+use crate::backup::Unapplied;
 use crate::clock;
 use crate::inbox::Query;
 use crate::inbox::answer::{LeaseState, QueryResult, ReadOutcome, ReadReply, ReadResult};
@@ -79,6 +80,10 @@ impl EventLoop {
             }
             // A clone shares its contents, so this takes no time.
             Query::All => QueryResult::All(self.store.clone().into()),
+            Query::AllWithLog => {
+                let log = Unapplied::of(self.parts.raft.view());
+                QueryResult::AllWithLog(log.map(|log| (self.store.clone().into(), log)))
+            }
         };
         if lease.is_some_and(|end| clock::now() >= end) {
             self.again.push((what, reply));

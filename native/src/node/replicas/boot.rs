@@ -48,11 +48,11 @@ impl Host {
         let observer = Arc::new(Observer::new(id, self.boot, Arc::clone(&metrics)).without_past());
         let snapshots = folder.clone();
         let queue = GroupQueue {
-            disk,
+            disk: Arc::clone(&disk),
             group,
             inbox: Arc::clone(&inbox),
             complete: Arc::new(move |write| install(&snapshots, write)),
-            applied: Box::new(applied),
+            applied: Some(applied.clone()),
         };
         let reserve = self.reserve();
         let listener = SnapshotListener {
@@ -98,7 +98,8 @@ impl Host {
         });
         let main = Arc::clone(&self.main);
         Ok(tokio::spawn(async move {
-            if let Err(why) = end.await.unwrap_or_else(|_| Err(bug())) {
+            let (end, ()) = tokio::join!(end, disk.record_applied(group, applied));
+            if let Err(why) = end.unwrap_or_else(|_| Err(bug())) {
                 main.urgent(Urgent::Fail(why));
             }
             drop(running);

@@ -2,12 +2,13 @@
 
 use crate::error::NodeError;
 use crate::flusher::{DiskReport, Flusher, LogDisk, LogQueue};
+use crate::identity::applied::{PAUSE, Reached};
 use crate::inbox::{Inbox, Urgent};
 use crate::metrics::Metrics;
 use crate::node::disk::shared::OpenShared;
 use crate::wal::Files;
 use crate::wal::shared::{ReplicaLog, SharedLog};
-use raftwerk_core::{Entry, LogId, Write, WriteSeq};
+use raftwerk_core::{Entry, Write, WriteSeq};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -99,9 +100,24 @@ impl SharedDisk {
                 of_group: None,
                 synced,
             },
-            |log| log.replace(group, new),
+            |log| Some(log.replace(group, new)),
         );
         done.await.map_err(|_| "the disk failed".to_string())
+    }
+
+    /// Records how far a replica has applied its log, until it stops. Each of its writes does that too, so
+    /// this writes only when no other follows soon. Without it, a node that starts without a leader would
+    /// not show the last entries that it had applied.
+    pub async fn record_applied(&self, group: u32, mut reached: Reached) {
+        while reached.changed().await.is_ok() {
+            let applied = *reached.borrow_and_update();
+            tokio::time::sleep(PAUSE).await;
+            let pending = Pending {
+                of_group: None,
+                synced: Box::new(|| ()),
+            };
+            self.queue(pending, |log| log.record_applied(group, applied?));
+        }
     }
 
     /// Whether the disk is full.
@@ -119,10 +135,12 @@ impl SharedDisk {
         }
     }
 
-    fn queue(&self, pending: Pending, change: impl FnOnce(&mut SharedLog) -> Write) {
+    fn queue(&self, pending: Pending, change: impl FnOnce(&mut SharedLog) -> Option<Write>) {
         // Locked to the end, so that writes reach the thread in their order.
         let mut log = lock(&self.log);
-        let write = change(&mut log);
+        let Some(write) = change(&mut log) else {
+            return;
+        };
         let bytes = write.append.iter().map(Entry::size).sum();
         self.progress.unwritten.fetch_add(bytes, SeqCst);
         lock(&self.progress.pending).insert(write.seq, (pending, bytes));
@@ -170,8 +188,8 @@ pub struct GroupQueue {
     pub group: u32,
     pub inbox: Arc<Inbox>,
     pub complete: Complete,
-    /// Returns the last entry that it has applied.
-    pub applied: Box<dyn Fn() -> Option<LogId> + Send>,
+    /// The last entry that it has applied, unless that is recorded elsewhere.
+    pub applied: Option<Reached>,
 }
 
 impl LogQueue for GroupQueue {
@@ -181,9 +199,9 @@ impl LogQueue for GroupQueue {
             of_group: Some((Arc::clone(&self.complete), write.clone())),
             synced: Box::new(move || inbox.urgent(Urgent::Disk(DiskReport::Synced(seq)))),
         };
-        self.disk.queue(pending, |log| {
-            log.write(self.group, &write, (self.applied)())
-        });
+        let applied = self.applied.as_ref().and_then(|reached| *reached.borrow());
+        self.disk
+            .queue(pending, |log| Some(log.write(self.group, &write, applied)));
     }
 }
 

@@ -65,7 +65,7 @@ impl<F: Files + Clone> MainLog<F> {
             inbox: Arc::clone(&self.inbox),
             complete: Arc::clone(&self.complete),
             // It has a file for that.
-            applied: Box::new(|| None),
+            applied: None,
         };
         let mut route = lock(&self.route);
         let Route::Held(writes) = &mut *route else {

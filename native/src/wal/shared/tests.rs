@@ -44,6 +44,24 @@ fn begun(groups: u32) -> (SharedLog, State) {
     (shared, disk)
 }
 
+#[test]
+fn what_an_idle_group_has_applied_is_recorded_once() {
+    let ((mut shared, mut disk), mut model) = (begun(2), Durable::default());
+    let (first, second) = (LogId::new(1, 1), LogId::new(2, 2));
+    for applied in [None, Some(first)] {
+        let write = next_write(&model, 2);
+        model.perform(&write);
+        perform(&mut disk, &shared.write(1, &write, applied));
+    }
+    assert!(shared.record_applied(1, first).is_none());
+    perform(&mut disk, &shared.record_applied(1, second).expect("news"));
+    assert!(shared.record_applied(1, second).is_none());
+    let found = SharedLog::replay(disk, 0).expect("it can be read");
+    let log = found.get(1).expect("it is there");
+    assert_eq!(log.applied, Some(second));
+    assert_eq!(log.state.entries, model.entries);
+}
+
 proptest! {
     #[test]
     fn a_changed_record_is_refused_or_leaves_no_hole(record in 0..3_usize, at: usize, byte: u8) {
