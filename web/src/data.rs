@@ -1,16 +1,19 @@
 //! The data of the live cluster: keys by prefix, page by page, each value whole, and changes to them.
 //!
 //! The list is asked for again when a node reports a newer revision, but never so often that it
-//! costs more than a tenth of the time. Every change has a condition: the key is as it was read.
+//! costs more than a tenth of the time. Every change has a condition: the key is as it was read. It
+//! changes only what was edited: the lease of the key stays, and so do its line ends (`lines`).
 
 mod ask;
 mod item;
+mod lines;
+mod page;
 
 use crate::driver::real_now;
 use crate::panel::PanelProps;
-use ask::Page;
 use gloo_timers::callback::Timeout;
 use item::{DRAFT, Editor};
+use page::{Page, Wanted};
 use raftwerk_wire::client::Item;
 use std::rc::Rc;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
@@ -35,7 +38,7 @@ pub enum Msg {
     /// It is time to ask.
     Ask,
     /// The answer to a request.
-    Answer(u64, Result<Page, String>),
+    Answer(u64, Result<Box<Page>, String>),
     /// Look at a key; `None`: make a new one.
     Open(Option<Rc<Item>>),
     /// Back to the keys; with what was done, if anything was.
@@ -87,7 +90,7 @@ impl Component for Data {
         let nodes = ctx.props().view.nodes.iter();
         let newest = nodes.filter_map(|card| Some(card.view.as_ref()?.store.revision));
         let known = self.page.as_ref().map_or(0, |page| page.list.revision);
-        let is_partitioned = self.page.as_ref().is_some_and(|page| page.is_partitioned);
+        let is_partitioned = self.page.as_ref().is_some_and(Page::is_partitioned);
         if (is_partitioned || newest.max() > Some(known)) && !self.waits && self.timer.is_none() {
             let pause = (REST * self.took).max(PAUSE);
             self.later(ctx, (self.asked + pause - real_now()).max(0.0) as u32);
@@ -96,6 +99,11 @@ impl Component for Data {
     }
 
     fn update(&mut self, ctx: &Context<Data>, msg: Msg) -> bool {
+        if matches!(msg, Msg::Prefix(_) | Msg::Stale(_) | Msg::Turn(_)) {
+            // That news, and an answer that is on its way, are about other keys.
+            self.news.clear();
+            self.request += 1;
+        }
         match msg {
             Msg::Prefix(prefix) => {
                 (self.prefix, self.cursors) = (prefix, Vec::new());
@@ -121,12 +129,11 @@ impl Component for Data {
                 self.took = real_now() - self.asked;
                 match answer {
                     Ok(page) => {
-                        if let Some(before) = &self.page
-                            && before.list.revision != page.list.revision
-                        {
-                            self.news = ask::difference(before, &page);
+                        let before = self.page.as_ref();
+                        if let Some(news) = before.and_then(|before| page.news_since(before)) {
+                            self.news = news;
                         }
-                        (self.page, self.wrong) = (Some(page), None);
+                        (self.page, self.wrong) = (Some(*page), None);
                     }
                     Err(why) => self.wrong = Some(why),
                 }
@@ -180,10 +187,13 @@ impl Data {
         self.request += 1;
         (self.waits, self.asked) = (true, real_now());
         let (link, request) = (ctx.link().clone(), self.request);
-        let (prefix, stale) = (self.prefix.clone(), self.stale);
-        let cursor = self.cursors.last().cloned();
+        let wanted = Wanted {
+            prefix: self.prefix.clone(),
+            cursor: self.cursors.last().cloned(),
+            stale: self.stale,
+        };
         wasm_bindgen_futures::spawn_local(async move {
-            let answer = ask::list(&prefix, cursor, stale).await;
+            let answer = ask::list(wanted).await.map(Box::new);
             link.send_message(Msg::Answer(request, answer));
         });
     }
@@ -214,7 +224,7 @@ impl Data {
     /// Where the list is from, and what is new in it.
     fn source(&self) -> String {
         match &self.page {
-            Some(page) => format!("{} {}", page.source, self.news),
+            Some(page) => format!("{} {}", page.source(), self.news),
             None if self.waits => format!("Asking. {}", self.news),
             None => String::new(),
         }
@@ -242,7 +252,7 @@ impl Data {
             html! {
                 <li key={item.key.clone()}>
                     <button {onclick} data-key={item.key.clone()}>
-                        <b>{ &item.key }</b>
+                        <b title={item.key.clone()}>{ &item.key }</b>
                         <span class="mono">{ value }</span>
                         <small title="Revision that last changed it">{ item.mod_revision }</small>
                     </button>

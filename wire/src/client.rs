@@ -111,6 +111,9 @@ pub struct Item {
     pub mod_revision: u64,
     /// Changes since it was created.
     pub version: u64,
+    /// The lease that removes it when it ends, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease: Option<i64>,
 }
 
 /// Answer of `PUT` and `DELETE`.

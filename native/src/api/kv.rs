@@ -10,7 +10,7 @@ pub use list::list;
 use super::forward::ServedBy;
 use super::query::{self, Query, bytes};
 use super::txn::refused;
-use super::{Answer, ApiCall, Server, json_in, leases, room, stamped};
+use super::{Answer, ApiCall, Server, json_in, room, stamped};
 use crate::access::Right;
 use crate::inbox;
 use crate::inbox::answer::{AppliedWrite, QueryResult};
@@ -90,7 +90,7 @@ pub async fn put(State(server): State<Arc<Server>>, request: Request<Body>) -> A
     let (key, query) = (checked_key(&call)?, write_query(&mut call)?);
     let value: Payload = Payload::from(&call.body[..]);
     let command = match (query.lease, query.expect) {
-        (lease @ Some(_), expect) => {
+        (Some(lease), expect) => {
             let (value, previous) = (Some(value), query.prev);
             leased::command(
                 Put {
@@ -295,13 +295,14 @@ pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, Trouble> {
 struct WriteQuery {
     expect: Option<Expect>,
     prev: bool,
-    lease: Option<i64>,
+    /// The lease as [`Put`] takes it, if the parameter is there.
+    lease: Option<Option<i64>>,
 }
 
 fn write_query(call: &mut ApiCall) -> Result<WriteQuery, Trouble> {
     let query = call.parameters()?;
     let bad = |why| Err(Trouble::bad("bad_parameter", why));
-    let lease = query.text("lease")?.map(leases::parse).transpose()?;
+    let lease = query.text("lease")?.map(leased::parameter).transpose()?;
     let prev = query.flag("prev")?;
     let mut expect = match (query.number("if_revision")?, query.bytes("if_value")) {
         (Some(_), Some(_)) => return bad("use either if_revision or if_value, not both"),
@@ -384,6 +385,7 @@ pub(super) fn item(kv: &KeyValue) -> Item {
         create_revision: kv.create_revision,
         mod_revision: kv.mod_revision,
         version: kv.version,
+        lease: (kv.lease != 0).then_some(kv.lease),
     }
 }
 

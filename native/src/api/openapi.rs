@@ -11,7 +11,7 @@ use super::users::{AccessChange, AccessList, Login, Token};
 use crate::options::MAX_NODE_ID;
 use Form::{
     Any, Bytes, Cursor, EventId, Events, Flag, Key, Name, Node, Number, OneOf, Positive, Signed,
-    Star, Tag, Text, Type,
+    SignedOr, Star, Tag, Text, Type,
 };
 use axum::body::Body;
 use axum::extract::State;
@@ -99,6 +99,8 @@ enum Form {
     Number,
     /// A number that may be negative.
     Signed,
+    /// Such a number, or this word.
+    SignedOr(&'static str),
     /// A number from 1.
     Positive,
     /// One of these words.
@@ -125,6 +127,9 @@ impl Form {
             Star => json!({"type": "string", "enum": ["*"]}),
             Number => json!({"type": "integer", "minimum": 0, "maximum": u64::MAX}),
             Signed => json!({"type": "integer", "minimum": i64::MIN, "maximum": i64::MAX}),
+            SignedOr(word) => {
+                json!({"anyOf": [Signed.schema(), {"type": "string", "enum": [word]}]})
+            }
             Positive => json!({"type": "integer", "minimum": 1, "maximum": u64::MAX}),
             Node => json!({"type": "integer", "minimum": 1, "maximum": MAX_NODE_ID}),
             OneOf(words) => json!({"type": "string", "enum": words}),
@@ -201,7 +206,8 @@ const DELETE: &[Parameter] = WRITE.split_at(1).1;
 /// Parameters of a write of a key.
 #[rustfmt::skip]
 const WRITE: &[Parameter] = &[
-    ("lease", "query", Signed, "The lease that removes the key when it ends; 0: none"),
+    ("lease", "query", SignedOr("keep"), "The lease that removes the key when it ends; 0: none; \
+                                          keep: the one that the key has"),
     KEY,
     ("if_revision", "query", Number, "Only if the key has this revision; 0: only if it does not \
                                       exist"),

@@ -169,3 +169,79 @@ async fn keys_are_read_changed_and_deleted_and_nobody_is_overwritten() -> Result
     ensure!(cli(&url, &["get", "city"]).is_err());
     Ok(())
 }
+
+#[tokio::test]
+async fn saving_changes_only_what_was_edited() -> Result<()> {
+    let (_play, url) = cluster()?;
+    cli(&url, &["put", "city", "Basel"])?;
+    cli(&url, &["range", "add", "users", "u..v"])?;
+    let users = |args: &[&str]| cli(&url, &[args, &["--range", "users"]].concat());
+    let lease = users(&["lease", "grant", "600"])?;
+    let key = "u/../a b?#%";
+    let put = |value: &str| users(&["put", key, value, "--lease", &lease]);
+    let holds = |value: &str, is_leased: bool| -> Result<()> {
+        let page: serde_json::Value = serde_json::from_str(&users(&["list", "u", "--json"])?)?;
+        let item = &page["items"][0];
+        ensure!(item["key"] == key && item["value"] == value, "{page}");
+        ensure!(item["lease"].as_i64() == lease.parse().ok().filter(|_| is_leased));
+        Ok(())
+    };
+    put("\u{feff}one\r\ntwo\rthree\n")?;
+    let browser = Browser::open(Viewport::DESK).await?;
+    browser.goto(&format!("{url}/?mode=live")).await?;
+    browser.click("#tab-data").await?;
+    let row = format!("[data-key='{key}']");
+    browser.click(&row).await?;
+    browser.click("#data-arm").await?;
+    browser.wait_for_text("#data-lease", &lease).await?;
+    let append = async |text: &str| {
+        browser.find("#data-save").await?;
+        let script = format!(
+            "const field = document.getElementById('data-value'); field.focus(); \
+             field.setSelectionRange(1e9, 1e9); document.execCommand('insertText', false, '{text}')"
+        );
+        browser.script(&script).await.map(drop)
+    };
+    let save = async |button: &str| {
+        browser.click(button).await?;
+        browser.wait_for_text("#data-source", "Written").await?;
+        browser.click(&row).await
+    };
+    append("x").await?;
+    save("#data-save").await?;
+    holds("\u{feff}one\r\ntwo\rthree\nx", true)?;
+
+    // After a conflict, the other value is the one whose line ends stay.
+    put("a\rb\r\n")?;
+    browser.click("#data-save").await?;
+    browser.find("#data-conflict").await?;
+    browser.screenshot(&artifact("data-lease.png")).await?;
+    browser.click("#data-theirs").await?;
+    append("y").await?;
+    put("overwritten")?;
+    browser.click("#data-save").await?;
+    save("#data-mine").await?;
+    holds("a\rb\r\ny", true)?;
+
+    users(&["del", key])?;
+    browser.click("#data-save").await?;
+    browser.wait_for_text("#data-conflict", "deleted").await?;
+    save("#data-mine").await?;
+    holds("a\rb\r\ny", true)?;
+
+    users(&["lease", "revoke", &lease])?;
+    browser.click("#data-save").await?;
+    browser.wait_for_text("#data-conflict", "has ended").await?;
+    save("#data-mine").await?;
+    holds("a\rb\r\ny", false)?;
+
+    // Another prefix after a write: the keys of the first one are not gone.
+    browser.click("#data-back").await?;
+    cli(&url, &["put", "city", "Bern"])?;
+    fill(&browser, "data-prefix", "ci").await?;
+    let source = "return document.querySelectorAll('#data-keys li').length === 1 \
+        && document.getElementById('data-source').textContent";
+    let source = browser.wait_for(source).await?;
+    ensure!(!source.to_string().contains("gone"), "{source}");
+    Ok(())
+}

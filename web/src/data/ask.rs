@@ -1,6 +1,7 @@
 //! What the data browser asks a cluster, and what the answers mean.
 
-use crate::live::http::send;
+use super::page::{Page, Wanted};
+use crate::live::http::{send, send_to_range};
 use crate::live::requests::{Reply, Request, encode, encode_bytes, words};
 use raftwerk_wire::client::{Item, ListPage};
 use std::rc::Rc;
@@ -8,16 +9,29 @@ use std::rc::Rc;
 /// Keys on a page.
 const PAGE: usize = 50;
 
-/// A page of keys.
-pub struct Page {
-    /// As it came, without its items.
-    pub list: ListPage,
-    /// The keys.
-    pub items: Vec<Rc<Item>>,
-    /// Who answered, and how new that is.
-    pub source: String,
-    /// It comes from ranges, whose revisions the nodes on the stage do not report.
-    pub is_partitioned: bool,
+/// A change of one key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    pub key: Vec<u8>,
+    /// `None` deletes the key.
+    pub value: Option<String>,
+    /// Only if the key still has this revision; 0: if it does not exist.
+    pub revision: u64,
+    /// The lease that the key had when it was read. A key that is created again gets it back.
+    pub lease: Option<i64>,
+    /// The range of the key, once it is known. A request that names a lease has to name that too.
+    pub range: Option<String>,
+}
+
+/// What has become of a key since it was read.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Conflict {
+    /// This is there now.
+    Changed(Rc<Item>),
+    /// It is gone from `main`, or from this range.
+    Deleted(Option<String>),
+    /// It is gone, and so is this lease, which it had.
+    LeaseEnded(i64),
 }
 
 /// How a change ended.
@@ -25,27 +39,22 @@ pub struct Page {
 pub enum Outcome {
     /// It was done, at this revision.
     Done(String),
-    /// The key is not as it was read; this is what is there now, if anything is.
-    Conflict(Option<Rc<Item>>),
+    /// The key is not as it was read.
+    Conflict(Conflict),
     /// It was not done, or may have been, in words.
     Failed(String),
 }
 
-/// The keys with a prefix, from a cursor on.
-pub async fn list(prefix: &str, cursor: Option<String>, stale: bool) -> Result<Page, String> {
-    let read = if stale { "stale" } else { "leader" };
-    let mut path = format!("v1/kv?read={read}&limit={PAGE}&prefix={}", encode(prefix));
-    if let Some(cursor) = cursor {
+/// Reads a page of keys.
+pub async fn list(wanted: Wanted) -> Result<Page, String> {
+    let read = if wanted.stale { "stale" } else { "leader" };
+    let prefix = encode(&wanted.prefix);
+    let mut path = format!("v1/kv?read={read}&limit={PAGE}&prefix={prefix}");
+    if let Some(cursor) = &wanted.cursor {
         path += &format!("&next={cursor}");
     }
-    let (reply, mut list) = read_list(path).await?;
-    let items = std::mem::take(&mut list.items);
-    Ok(Page {
-        items: items.into_iter().map(Rc::new).collect(),
-        source: source(&reply, &list, stale),
-        is_partitioned: reply.range.is_some() || !list.revisions.is_empty(),
-        list,
-    })
+    let (reply, list) = read_list(path).await?;
+    Ok(Page::new(wanted, reply, list))
 }
 
 async fn read_list(path: String) -> Result<(Reply, ListPage), String> {
@@ -60,38 +69,6 @@ async fn read_list(path: String) -> Result<(Reply, ListPage), String> {
 
 fn request(method: &'static str, path: String, body: Option<String>) -> Request {
     Request { method, path, body }
-}
-
-fn source(reply: &Reply, list: &ListPage, stale: bool) -> String {
-    if !list.revisions.is_empty() {
-        let parts = list
-            .revisions
-            .iter()
-            .map(|part| format!("{} at revision {}", part.range, part.revision));
-        return format!("From {}.", parts.collect::<Vec<_>>().join(", "));
-    }
-    let node = reply.node.as_deref().unwrap_or("?");
-    let age = match (&reply.age, stale) {
-        (_, false) => String::new(),
-        (Some(age), true) => format!(", at most {age} ms old"),
-        (None, true) => ", of unknown age".to_string(),
-    };
-    format!("From S{node}, revision {}{age}.", list.revision)
-}
-
-/// What changed in a page of keys.
-#[must_use]
-pub fn difference(before: &Page, after: &Page) -> String {
-    let is_new = |item: &&Rc<Item>| item.mod_revision > before.list.revision;
-    let changed = after.items.iter().filter(is_new).count();
-    let still = |item: &&Rc<Item>| !after.items.iter().any(|other| other.key == item.key);
-    let gone = before.items.iter().filter(still).count();
-    match (changed, gone) {
-        (0, 0) => String::new(),
-        (changed, 0) => format!("{changed} changed."),
-        (0, gone) => format!("{gone} gone."),
-        (changed, gone) => format!("{changed} changed, {gone} gone."),
-    }
 }
 
 /// The bytes of a key.
@@ -112,22 +89,52 @@ pub fn decode(coded: &str) -> Vec<u8> {
     letters.chars().map(|letter| letter as u8).collect()
 }
 
-/// Writes a key, or deletes it, if it still has a revision; 0: if it does not exist.
-pub async fn change(key: &[u8], value: Option<String>, revision: u64) -> Outcome {
-    let method = if value.is_some() { "PUT" } else { "DELETE" };
-    let path = format!("v1/kv/{}?if_revision={revision}", encode_bytes(key));
-    let reply = match send(&request(method, path, value)).await {
-        Ok(reply) => reply,
-        Err(why) => return Outcome::Failed(open(&why)),
-    };
-    match reply.status {
-        200..=299 => Outcome::Done(reply.revision.unwrap_or_default()),
-        412 => match find(key).await {
-            Ok(there) => Outcome::Conflict(there),
-            Err(why) => Outcome::Failed(format!("The key has changed since. {why}")),
-        },
-        500 | 504 => Outcome::Failed(open(&words(&reply))),
-        _ => Outcome::Failed(words(&reply)),
+impl Change {
+    fn request(&self) -> Request {
+        let (key, revision) = (encode_bytes(&self.key), self.revision);
+        let path = format!("v1/kv/{key}?if_revision={revision}");
+        let lease = match (&self.value, self.lease) {
+            (None, _) => return request("DELETE", path, None),
+            // Also if no lease is known: an older node does not report it.
+            _ if revision > 0 => "&lease=keep".to_string(),
+            (_, Some(lease)) => format!("&lease={lease}"),
+            (_, None) => String::new(),
+        };
+        request("PUT", path + &lease, self.value.clone())
+    }
+
+    /// Asks the cluster for it.
+    pub async fn send(&self) -> Outcome {
+        let reply = match send_to_range(&self.request(), self.range.as_deref()).await {
+            Ok(reply) => reply,
+            Err(why) => return Outcome::Failed(open(&why)),
+        };
+        match reply.status {
+            200..=299 => Outcome::Done(reply.revision.unwrap_or_default()),
+            412 => match find(&self.key).await {
+                Ok(Some(there)) => Outcome::Conflict(Conflict::Changed(there)),
+                Ok(None) => {
+                    let ended = self.ended_lease(reply.range.as_deref()).await;
+                    Outcome::Conflict(ended.unwrap_or(Conflict::Deleted(reply.range)))
+                }
+                Err(why) => Outcome::Failed(format!("The key has changed since. {why}")),
+            },
+            // The lease may have ended while the page offered to create the key again.
+            409 if self.revision == 0 => match self.ended_lease(self.range.as_deref()).await {
+                Some(ended) => Outcome::Conflict(ended),
+                None => Outcome::Failed(words(&reply)),
+            },
+            500 | 504 => Outcome::Failed(open(&words(&reply))),
+            _ => Outcome::Failed(words(&reply)),
+        }
+    }
+
+    /// Asks whether the lease of the key has ended.
+    async fn ended_lease(&self, range: Option<&str>) -> Option<Conflict> {
+        let lease = self.lease?;
+        let question = request("GET", format!("v1/leases/{lease}"), None);
+        let reply = send_to_range(&question, range).await;
+        (reply.ok()?.status == 404).then_some(Conflict::LeaseEnded(lease))
     }
 }
 
@@ -142,4 +149,33 @@ async fn find(key: &[u8]) -> Result<Option<Rc<Item>>, String> {
     let mut items = list.items.into_iter();
     // The first key with this prefix is the key itself, if it exists.
     Ok(items.find(|item| self::key(item) == key).map(Rc::new))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_keeps_its_lease_and_gets_it_back_when_it_is_created_again() {
+        for (value, revision, lease, wanted) in [
+            (Some("v"), 5, Some(7), "PUT if_revision=5&lease=keep"),
+            (Some("v"), 5, None, "PUT if_revision=5&lease=keep"),
+            (Some("v"), 0, Some(7), "PUT if_revision=0&lease=7"),
+            (Some("v"), 0, None, "PUT if_revision=0"),
+            (None, 5, Some(7), "DELETE if_revision=5"),
+        ] {
+            let change = Change {
+                key: b"a/../\xff?".to_vec(),
+                value: value.map(String::from),
+                revision,
+                lease,
+                range: None,
+            };
+            let Request { method, path, .. } = change.request();
+            let query = path
+                .strip_prefix("v1/kv/a%2F..%2F%FF%3F?")
+                .expect("the key");
+            assert_eq!(format!("{method} {query}"), wanted);
+        }
+    }
 }

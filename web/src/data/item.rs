@@ -1,6 +1,7 @@
 //! One key: its value whole, and changing, creating or deleting it.
 
-use super::ask::{Outcome, change, decode, key};
+use super::ask::{Change, Conflict, Outcome, decode, key};
+use super::lines;
 use crate::action::Action;
 use crate::share::can_copy;
 use js_sys::encode_uri_component;
@@ -33,14 +34,22 @@ pub struct EditorProps {
 /// What happens to the editor.
 pub enum Msg {
     Name(String),
+    /// The text field has changed.
     Text(String),
     /// Asks whether the key shall really be deleted, or no longer.
     Sure(bool),
-    /// Writes a value, or deletes the key, if it has this revision.
-    Send(Option<String>, u64),
-    Ended(Option<String>, Outcome),
+    /// Writes the value or deletes the key, if it has this revision.
+    Send(Deed, u64),
+    Ended(Deed, Outcome),
     /// Goes on with what is there now.
     Take(Rc<Item>),
+}
+
+/// What is done to the key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Deed {
+    Save,
+    Delete,
 }
 
 /// The value and what can be done with it.
@@ -48,12 +57,13 @@ pub struct Editor {
     /// The key as it was read last.
     item: Option<Rc<Item>>,
     name: String,
+    /// The value with its own line ends, which the text field does not have.
     text: String,
     sure: bool,
     sent: bool,
     wrong: Option<String>,
-    /// What is there now instead of what was read, and what was to be written.
-    conflict: Option<(Option<Rc<Item>>, Option<String>)>,
+    /// Why a change was not done, and which.
+    conflict: Option<(Conflict, Deed)>,
     back: NodeRef,
 }
 
@@ -106,35 +116,37 @@ impl Component for Editor {
     fn update(&mut self, ctx: &Context<Editor>, msg: Msg) -> bool {
         let edits = matches!(msg, Msg::Name(_) | Msg::Text(_) | Msg::Take(_));
         match msg {
-            Msg::Name(name) => self.name = name,
-            Msg::Text(text) => self.text = text,
-            Msg::Sure(sure) => self.sure = sure,
-            Msg::Send(value, revision) => {
-                (self.sent, self.sure, self.wrong, self.conflict) = (true, false, None, None);
-                let link = ctx.link().clone();
-                let bytes = match &self.item {
-                    Some(item) => key(item),
-                    None => self.name.clone().into_bytes(),
+            // A conflict was about the key with the former name.
+            Msg::Name(name) => (self.name, self.conflict) = (name, None),
+            Msg::Text(field) => {
+                let read = self.item.as_ref().map(|item| &item.value);
+                self.text = match read.filter(|read| lines::shown(read) == field) {
+                    // All edits were undone, also those that removed a line with its end.
+                    Some(read) => read.clone(),
+                    None => lines::edited(&self.text, &field),
                 };
+            }
+            Msg::Sure(sure) => self.sure = sure,
+            Msg::Send(deed, revision) => {
+                let (link, change) = (ctx.link().clone(), self.change(deed, revision));
+                (self.sent, self.sure, self.wrong, self.conflict) = (true, false, None, None);
                 wasm_bindgen_futures::spawn_local(async move {
-                    let outcome = change(&bytes, value.clone(), revision).await;
-                    link.send_message(Msg::Ended(value, outcome));
+                    link.send_message(Msg::Ended(deed, change.send().await));
                 });
             }
-            Msg::Ended(value, outcome) => {
+            Msg::Ended(deed, outcome) => {
                 self.sent = false;
                 match outcome {
                     Outcome::Done(at) => {
-                        let did = if value.is_some() {
-                            "Written"
-                        } else {
-                            "Deleted"
+                        let did = match deed {
+                            Deed::Save => "Written",
+                            Deed::Delete => "Deleted",
                         };
                         ctx.props()
                             .close
                             .emit(Some(format!("{did} as revision {at}.")));
                     }
-                    Outcome::Conflict(there) => self.conflict = Some((there, value)),
+                    Outcome::Conflict(why) => self.conflict = Some((why, deed)),
                     Outcome::Failed(why) => self.wrong = Some(why),
                 }
             }
@@ -161,14 +173,19 @@ impl Component for Editor {
                 <button id="data-back" ref={self.back.clone()} onclick={close}>{ "\u{2190} Keys" }</button>
                 <h3>{ title }</h3>
             </div>
-            if let Some(item) = &self.item { <p class="soft">{ facts(item) }</p> }
+            if let Some(item) = &self.item {
+                <p class="soft">{ facts(item) }</p>
+                if let Some(lease) = item.lease {
+                    <p id="data-lease">{ format!(
+                        "It belongs to lease {lease}, and is removed when that ends. Saving keeps the lease."
+                    ) }</p>
+                }
+            }
             { self.value(ctx) }
             { self.buttons(ctx) }
             if self.sure { { self.question(ctx) } }
             if let Some(why) = &self.wrong { <p class="wrong" role="alert">{ why }</p> }
-            if let Some((there, value)) = &self.conflict {
-                { conflict(ctx, there.as_ref(), value.as_ref()) }
-            }
+            if let Some((why, deed)) = &self.conflict { { conflict(ctx, why, *deed) } }
         </> }
     }
 }
@@ -176,6 +193,23 @@ impl Component for Editor {
 impl Editor {
     fn revision(&self) -> u64 {
         self.item.as_ref().map_or(0, |item| item.mod_revision)
+    }
+
+    fn change(&self, deed: Deed, revision: u64) -> Change {
+        let item = self.item.as_deref();
+        let lease = item.and_then(|item| item.lease);
+        let (lease, range) = match &self.conflict {
+            Some((Conflict::LeaseEnded(_), _)) if revision == 0 => (None, None),
+            Some((Conflict::Deleted(range), _)) => (lease, range.clone()),
+            _ => (lease, None),
+        };
+        Change {
+            key: item.map_or_else(|| self.name.clone().into_bytes(), key),
+            value: (deed == Deed::Save).then(|| self.text.clone()),
+            revision,
+            lease,
+            range,
+        }
     }
 
     /// The value in base64, if it is not text.
@@ -203,14 +237,14 @@ impl Editor {
                     oninput={onname} />
             }
             <textarea id="data-value" aria-label="Value" rows="8" spellcheck="false"
-                readonly={self.sent || ctx.props().lock.is_some()} value={self.text.clone()} {oninput} />
+                readonly={self.sent || ctx.props().lock.is_some()} value={lines::shown(&self.text)} {oninput} />
         </> }
     }
 
     fn buttons(&self, ctx: &Context<Editor>) -> Html {
         let (link, props) = (ctx.link(), ctx.props());
-        let (text, revision) = (self.text.clone(), self.revision());
-        let save = link.callback(move |_: MouseEvent| Msg::Send(Some(text.clone()), revision));
+        let revision = self.revision();
+        let save = link.callback(move |_: MouseEvent| Msg::Send(Deed::Save, revision));
         let ask = link.callback(|_: MouseEvent| Msg::Sure(true));
         let arm = props.act.reform(|_: MouseEvent| Action::Arm(true));
         let is_new = self.item.is_none();
@@ -239,7 +273,7 @@ impl Editor {
         let revision = self.revision();
         let delete = ctx
             .link()
-            .callback(move |_: MouseEvent| Msg::Send(None, revision));
+            .callback(move |_: MouseEvent| Msg::Send(Deed::Delete, revision));
         let keep = ctx.link().callback(|_: MouseEvent| Msg::Sure(false));
         html! {
             <div id="data-sure" class="row" role="alert">
@@ -251,33 +285,53 @@ impl Editor {
     }
 }
 
-/// Both values, and the choice between them.
-fn conflict(ctx: &Context<Editor>, there: Option<&Rc<Item>>, value: Option<&String>) -> Html {
+/// What has become of the key, and what can be done now.
+fn conflict(ctx: &Context<Editor>, why: &Conflict, deed: Deed) -> Html {
     let link = ctx.link();
-    let (revision, sent) = (there.map_or(0, |there| there.mod_revision), value.cloned());
-    let again = link.callback(move |_: MouseEvent| Msg::Send(sent.clone(), revision));
-    let does = match value {
-        Some(_) => "Save mine instead",
-        None => "Delete it all the same",
+    let again = |revision: u64, does: &'static str| {
+        let onclick = link.callback(move |_: MouseEvent| Msg::Send(deed, revision));
+        let disabled = ctx.props().lock.is_some();
+        html! { <button id="data-mine" {onclick} {disabled}>{ does }</button> }
     };
-    let Some(there) = there else {
-        return html! {
+    let gone = |what: String, does: &'static str| {
+        html! {
             <div id="data-conflict" role="alert">
-                <p><b>{ "Not done: somebody has deleted this key since." }</b></p>
-                if value.is_some() { <button onclick={again}>{ "Create it again" }</button> }
+                <p><b>{ what }</b></p>
+                if deed == Deed::Save { { again(0, does) } }
             </div>
-        };
+        }
+    };
+    let there = match why {
+        Conflict::Changed(there) => there,
+        Conflict::Deleted(_) => {
+            let what = "Not done: somebody has deleted this key since.";
+            return gone(what.to_string(), "Create it again");
+        }
+        Conflict::LeaseEnded(lease) => {
+            let what = format!("Not done: lease {lease} has ended since, and the key is gone.");
+            return gone(what, "Create it again, without a lease");
+        }
+    };
+    let does = match deed {
+        Deed::Save => "Save mine instead",
+        Deed::Delete => "Delete it all the same",
     };
     let take = {
         let there = there.clone();
         link.callback(move |_: MouseEvent| Msg::Take(there.clone()))
     };
+    let revision = there.mod_revision;
+    let lease = there
+        .lease
+        .map(|lease| format!(" belongs to lease {lease}, and"));
+    let lease = lease.unwrap_or_default();
+    let bytes = there.value_base64.as_ref().map(|coded| hex(&decode(coded)));
     html! {
         <div id="data-conflict" role="alert">
-            <p><b>{ format!("Not done: the key has changed since. Revision {revision} is:") }</b></p>
-            <pre tabindex="0">{ &there.value }</pre>
+            <p><b>{ format!("Not done: the key has changed since. Revision {revision}{lease} is:") }</b></p>
+            <pre tabindex="0">{ bytes.unwrap_or_else(|| lines::shown(&there.value)) }</pre>
             <div class="row">
-                <button id="data-mine" onclick={again}>{ does }</button>
+                { again(revision, does) }
                 <button id="data-theirs" onclick={take}>{ "Take this one" }</button>
             </div>
         </div>

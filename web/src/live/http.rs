@@ -88,11 +88,19 @@ pub async fn fault(fault: &Chaos) -> Result<(), String> {
 
 /// Sends a request; the answer with whatever status it has.
 pub async fn send(request: &Request) -> Result<Reply, String> {
+    send_to_range(request, None).await
+}
+
+/// The same for a request that names its range, if there are ranges.
+pub async fn send_to_range(request: &Request, range: Option<&str>) -> Result<Reply, String> {
+    if let Some(refusal) = request.refusal() {
+        return Ok(refusal);
+    }
     let abort = AbortController::new().ok();
     let timer = abort
         .clone()
         .map(|abort| gloo_timers::callback::Timeout::new(LIMIT, move || abort.abort()));
-    let result = transfer(request, abort.as_ref()).await;
+    let result = transfer(request, range, abort.as_ref()).await;
     drop(timer);
     result.map_err(|error| {
         if abort.is_some_and(|abort| abort.signal().aborted()) {
@@ -105,23 +113,30 @@ pub async fn send(request: &Request) -> Result<Reply, String> {
     })
 }
 
-async fn transfer(request: &Request, abort: Option<&AbortController>) -> Result<Reply, JsValue> {
+async fn transfer(
+    request: &Request,
+    range: Option<&str>,
+    abort: Option<&AbortController>,
+) -> Result<Reply, JsValue> {
     let init = RequestInit::new();
     init.set_method(request.method);
     if let Some(abort) = abort {
         init.set_signal(Some(&abort.signal()));
     }
+    let headers = Headers::new()?;
+    if let Some(range) = range {
+        headers.set(HEADER_RANGE, range)?;
+    }
     if let Some(body) = &request.body {
-        let headers = Headers::new()?;
         let kind = if request.path == CHAOS || request.path == RANGES {
             "application/json"
         } else {
             "application/octet-stream"
         };
         headers.set("content-type", kind)?;
-        init.set_headers(&headers);
         init.set_body(&JsValue::from_str(body));
     }
+    init.set_headers(&headers);
     let window = web_sys::window().ok_or(JsValue::NULL)?;
     let answer = JsFuture::from(window.fetch_with_str_and_init(&request.path, &init)).await?;
     let answer: Response = answer.dyn_into()?;
@@ -134,7 +149,9 @@ async fn transfer(request: &Request, abort: Option<&AbortController>) -> Result<
         range: header(HEADER_RANGE),
         age: header(HEADER_AGE),
     };
-    let body = JsFuture::from(answer.text()?).await?;
-    reply.body = body.as_string().unwrap_or_default();
+    // `text()` would drop a byte order mark, and a comparison would then hold for another value.
+    let body = JsFuture::from(answer.array_buffer()?).await?;
+    let body = js_sys::Uint8Array::new(&body).to_vec();
+    reply.body = String::from_utf8_lossy(&body).into_owned();
     Ok(reply)
 }

@@ -134,6 +134,25 @@ pub struct Request {
     pub body: Option<String>,
 }
 
+impl Request {
+    /// The answer to a request that must not be sent. A browser takes the keys `.` and `..` for steps in
+    /// the path, however they are encoded, and would ask another route.
+    #[must_use]
+    pub fn refusal(&self) -> Option<Reply> {
+        let route = self.path.split('?').next().unwrap_or_default();
+        let problem = matches!(route, "v1/kv/." | "v1/kv/..").then(|| Problem {
+            detail: "A browser cannot address this key. Nothing was done; use the command line."
+                .to_string(),
+            ..Problem::default()
+        })?;
+        Some(Reply {
+            status: 400,
+            body: serde_json::to_string(&problem).unwrap_or_default(),
+            ..Reply::default()
+        })
+    }
+}
+
 /// What an operation sends first.
 #[must_use]
 pub fn first(op: &Op, node: u64) -> Request {
@@ -348,6 +367,21 @@ mod tests {
         };
         assert_eq!(first(&create, 2).path, "v1/kv/x?if_revision=0&node=2");
         assert_eq!(first(&write(), 2).body.as_deref(), Some("1"));
+    }
+
+    #[test]
+    fn a_key_that_the_browser_would_take_for_a_path_is_not_sent() {
+        let refusal = |key: &str| first(&Op::Delete { key: key.into() }, 1).refusal();
+        for key in [".", ".."] {
+            let refusal = refusal(key).expect("it is refused");
+            assert!(words(&refusal).contains("Nothing was done"));
+        }
+        assert!(
+            ["...", "../a", "a/.."]
+                .map(refusal)
+                .iter()
+                .all(Option::is_none)
+        );
     }
 
     #[test]

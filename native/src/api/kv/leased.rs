@@ -1,10 +1,17 @@
 //! `PUT /v1/kv/{key}?lease=`. Only a transaction can put a key under a lease, so the write becomes
 //! one, and its answer becomes that of a plain write.
 
+use crate::api::leases;
+use crate::problem::Trouble;
 use raftwerk_kv::{
     Answer, Command, Compare, Expect, Keys, Operation, OperationAnswer, Put, Range, Relation,
     Target, Transaction,
 };
+
+/// Reads the parameter: the id of a lease, or `keep` for the one that the key has (`None`).
+pub fn parameter(text: &str) -> Result<Option<i64>, Trouble> {
+    (text != "keep").then(|| leases::parse(text)).transpose()
+}
 
 /// The transaction for a put and its condition.
 pub fn command(put: Put, expect: Option<Expect>) -> Command {

@@ -123,6 +123,23 @@ async fn a_put_under_a_lease_has_conditions_and_the_lease_shows_its_key() {
             r#"{"revision":3}"#,
         ),
         (Method::PUT, "kv/a?lease=8&prev", 200, r#""value":"x""#),
+        (
+            Method::PUT,
+            "kv/a?lease=keep&if_revision=3",
+            412,
+            "revision 4",
+        ),
+        (Method::PUT, "kv/a?lease=keep&if_revision=4", 200, "5"),
+        (Method::PUT, "kv/a?lease=keep&prev", 200, r#""lease":8"#),
+        (Method::GET, "kv?prefix=a", 200, r#""version":5,"lease":8}"#),
+        (Method::PUT, "kv/b?lease=keep", 409, "not_possible"),
+        (
+            Method::PUT,
+            "kv/b?lease=keep&if_revision=4",
+            412,
+            "not exist",
+        ),
+        (Method::DELETE, "kv/a?lease=keep", 400, "bad_parameter"),
         (Method::DELETE, "kv/a?lease=8", 400, "bad_parameter"),
         (
             Method::GET,

@@ -111,6 +111,7 @@ pub fn bodies() -> Samples {
         create_revision: 2,
         mod_revision: 5,
         version: 2,
+        lease: None,
     };
     let groups = vec![vec![1, 2], vec![3]];
     let page = ListPage {
