@@ -7,11 +7,12 @@ use std::process::{Command, Stdio};
 
 /// Opens a URL. If that fails, it prints the URL.
 pub fn open(url: &str) {
-    let (program, first): (_, &[&str]) = match std::env::consts::OS {
-        "macos" => ("open", &[]),
-        "windows" => ("rundll32", &["url.dll,FileProtocolHandler"]),
-        _ => ("xdg-open", &[]),
+    let opener: &[&str] = match std::env::consts::OS {
+        "macos" => &["open"],
+        "windows" => &["rundll32", "url.dll,FileProtocolHandler"],
+        _ => &["xdg-open"],
     };
+    let (program, first) = (opener[0], &opener[1..]);
     let screen = ["DISPLAY", "WAYLAND_DISPLAY"]
         .iter()
         .any(|name| std::env::var_os(name).is_some());
