@@ -68,7 +68,6 @@ impl Driver {
         let profile = self.folder.path().join("profile");
         let mut args: Vec<String> = [
             "--headless",
-            "--no-sandbox",
             "--disable-gpu",
             "--disable-quic",
             "--disable-dev-shm-usage",
@@ -76,9 +75,16 @@ impl Driver {
             "--disable-background-networking",
             "--disable-component-update",
             "--disable-sync",
+            // Parts of the window that are web pages themselves take a third of a short test's time.
+            "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI,\
+             WebUIReloadButton,PreloadTopChromeWebUI",
         ]
         .map(str::to_owned)
         .to_vec();
+        // Chromium's sandbox refuses to run as root.
+        if rustix::process::geteuid().is_root() {
+            args.push("--no-sandbox".to_owned());
+        }
         args.push(format!("--user-data-dir={}", profile.display()));
         let browser = program(
             "CHROMIUM",
