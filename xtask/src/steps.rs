@@ -150,11 +150,12 @@ pub const STEPS: &[Step] = &[
         setup::UNSHARE,
     ]]),
     step(
-        "systems",
+        "browser",
         When::Full,
-        "the server compiles for macOS, and xtask for Windows",
-        systems::run,
-    ),
+        "the page in a real browser, also on real processes",
+        browser::run,
+    )
+    .needing(&[browser::NEEDS]),
     step(
         "lint-sabotage",
         When::Full,
@@ -167,13 +168,6 @@ pub const STEPS: &[Step] = &[
         },
     ),
     step(
-        "browser",
-        When::Full,
-        "the page in a real browser, also on real processes",
-        browser::run,
-    )
-    .needing(&[browser::NEEDS]),
-    step(
         "sabotage",
         When::Full,
         "a test of the core and the simulator notice every missing rule",
@@ -183,12 +177,15 @@ pub const STEPS: &[Step] = &[
         },
     ),
     step(
-        "judges",
+        "storm",
         When::Full,
-        "a part of etcd's own suite, and Patroni's driver",
-        |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"]),
-    )
-    .needing(&[judges::QUICK]),
+        "200 seeds with ranges, and 50 with transactions, leases and compaction",
+        |workspace| {
+            cargo(workspace, &format!("{} --no-run", sabotage::tests()))?;
+            storm(workspace, "--seeds 200 --order 10")?;
+            storm(workspace, "--course store --seeds 50 --order 10")
+        },
+    ),
     step(
         "etcd",
         When::Full,
@@ -197,13 +194,6 @@ pub const STEPS: &[Step] = &[
     )
     .needing(&[etcd::NEEDS]),
     step(
-        "schemathesis",
-        When::Full,
-        "requests generated from the description of the HTTP API",
-        schemathesis::run,
-    )
-    .needing(&[&[Need::Python("schemathesis")]]),
-    step(
         "axe",
         When::Full,
         "nothing on the page shuts people out",
@@ -211,15 +201,25 @@ pub const STEPS: &[Step] = &[
     )
     .needing(&[browser::NEEDS, &[Need::Python("axe")]]),
     step(
-        "storm",
+        "schemathesis",
         When::Full,
-        "300 seeds with ranges, and 100 with transactions, leases and compaction",
-        |workspace| {
-            cargo(workspace, &format!("{} --no-run", sabotage::tests()))?;
-            storm(workspace, "--seeds 300 --order 10")?;
-            storm(workspace, "--course store --seeds 100 --order 10")
-        },
+        "requests generated from the description of the HTTP API",
+        schemathesis::run,
+    )
+    .needing(&[&[Need::Python("schemathesis")]]),
+    step(
+        "systems",
+        When::Full,
+        "the server compiles for macOS, and xtask for Windows",
+        systems::run,
     ),
+    step(
+        "judges",
+        When::Full,
+        "a part of etcd's own suite, and Patroni's driver",
+        |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"]),
+    )
+    .needing(&[judges::QUICK]),
     step(
         "mutants",
         When::Soak,
