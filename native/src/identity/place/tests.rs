@@ -1,3 +1,5 @@
+//! Which folders a node takes for its data, and which it refuses.
+
 use super::*;
 use tempfile::TempDir;
 
