@@ -68,6 +68,12 @@ pub struct Head {
     /// For a stale backup: the entries in the log of the node that it lacks ([`Unapplied`]).
     #[serde(skip_serializing_if = "is_zero")]
     pub omitted_entries: u64,
+    /// For a stale backup: the term of the last entry in the log of the node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_term: Option<u64>,
+    /// And its index.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_index: Option<u64>,
 }
 
 fn is_zero(number: &u64) -> bool {

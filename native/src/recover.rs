@@ -201,7 +201,8 @@ fn has_ranges(path: &Path) -> String {
         "{} belongs to a cluster with ranges, which one node cannot recover. Start the nodes that \
          are left, save main and each range with `raftwerk backup FILE --read stale --uncommitted \
          --range NAME`, and restore the files to a new cluster. If several nodes hold a range, \
-         save it at each of them, and use the file with the highest revision",
+         save it at each of them, and use the file whose log ends in the highest term, \
+         and among those at the highest index; `backup` prints both",
         path.display()
     )
 }

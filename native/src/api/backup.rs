@@ -71,8 +71,9 @@ impl Source {
     /// Applies the rest of the log to this copy of the store.
     async fn with_uncommitted(mut self, is_main: bool) -> Result<Source, Trouble> {
         let applied = tokio::task::spawn_blocking(move || {
-            let unapplied = std::mem::take(&mut self.unapplied);
-            unapplied.apply(&mut self.store, is_main).map(|()| self)
+            self.unapplied
+                .apply(&mut self.store, is_main)
+                .map(|()| self)
         });
         applied.await.map_err(|_| Trouble::stopping())?.map_err(|why| {
             let why = format!(
@@ -150,6 +151,8 @@ pub(super) async fn copy(
         node: server.id,
         version: env!("CARGO_PKG_VERSION").to_string(),
         omitted_entries: unapplied.count(),
+        last_term: unapplied.last().map(|last| last.term.0),
+        last_index: unapplied.last().map(|last| last.index.0),
         ..Head::default()
     };
     let copy = tokio::task::spawn_blocking(move || Copy::new(store, prefix, head)).await;

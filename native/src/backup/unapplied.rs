@@ -7,12 +7,15 @@
 
 use crate::entries::{damaged, newer};
 use crate::settings::Settings;
-use raftwerk_core::{Entry, EntryBody, View};
+use raftwerk_core::{Entry, EntryBody, LogId, View};
 use raftwerk_kv::{Answer, Store};
 
 /// See the module. Only entries with a command are kept.
 #[derive(Debug, Default)]
-pub struct Unapplied(Vec<Entry>);
+pub struct Unapplied {
+    entries: Vec<Entry>,
+    last: Option<LogId>,
+}
 
 impl Unapplied {
     /// Those of a node; `None` while its log does not continue its store, since a snapshot is about to
@@ -26,28 +29,36 @@ impl Unapplied {
         let count = view.last().index.0 - applied.0;
         let mut entries = view.tail(usize::try_from(count).ok()?);
         entries.retain(|entry| matches!(entry.body, EntryBody::Command(_)));
-        Some(Unapplied(entries))
+        let last = Some(view.last());
+        Some(Unapplied { entries, last })
     }
 
     /// How many there are.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.0.len() as u64
+        self.entries.len() as u64
     }
 
-    /// Applies them to a copy of the store, with the result that they have if they are committed.
+    /// The last entry of the log. It decides which of two nodes is more up to date (paper 5.4.1). The
+    /// revision does not: a deposed leader may hold many entries that were replaced at the others.
+    #[must_use]
+    pub fn last(&self) -> Option<LogId> {
+        self.last
+    }
+
+    /// Moves them into a copy of the store, with the result that they have if they are committed.
     ///
     /// # Errors
     /// One of them cannot be read.
-    pub fn apply(&self, store: &mut Store, is_main: bool) -> Result<(), String> {
-        if let Some(entry) = damaged(&self.0) {
+    pub fn apply(&mut self, store: &mut Store, is_main: bool) -> Result<(), String> {
+        if let Some(entry) = damaged(&self.entries) {
             return Err(format!("entry {entry} is damaged"));
         }
-        if let Some(newer) = newer(&self.0) {
+        if let Some(newer) = newer(&self.entries) {
             return Err(newer.to_string());
         }
         let mut settings = is_main.then(|| Settings::of(store));
-        for entry in &self.0 {
+        for entry in self.entries.drain(..) {
             if let EntryBody::Command(bytes) = &entry.body
                 && settings.as_ref().is_none_or(|now| now.admit(bytes, store))
                 && let Answer::Compared { .. } = store.apply(entry.id.index.0, 0, bytes)

@@ -81,10 +81,17 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
     let place = flags.file.display();
     let (keys, revision) = (head.keys, head.revision);
     let omitted = omitted(&answer, flags);
+    let log = match (head.last_term, head.last_index) {
+        (Some(term), Some(index)) if flags.uncommitted => {
+            format!("; the log ends in term {term} at index {index}")
+        }
+        _ => String::new(),
+    };
     let output = Output::line(
         json!({ "file": flags.file, "bytes": bytes, "keys": keys, "revision": revision,
-            "cluster": head.cluster, "node": head.node, "omitted_entries": omitted }),
-        format!("{place}: {keys} keys of revision {revision}, {bytes} bytes"),
+            "cluster": head.cluster, "node": head.node, "omitted_entries": omitted,
+            "last_term": head.last_term, "last_index": head.last_index }),
+        format!("{place}: {keys} keys of revision {revision}, {bytes} bytes{log}"),
     );
     Ok(Output {
         note: warning(omitted),

@@ -118,6 +118,44 @@ async fn no_acknowledged_write_is_left_out_of_a_backup_in_silence() {
     assert!(complete.iter().all(|nodes| *nodes >= 2), "{complete:?}");
 }
 
+/// A deposed leader has the longer log and the higher revision, but lacks an acknowledged write.
+#[tokio::test]
+async fn the_advised_choice_among_survivors_has_the_acknowledged_writes() {
+    let mut fleet = Fleet::with_users().await;
+    fleet.write_to_both(0..1).await;
+    let deposed = fleet.leader_of(&fleet.ids()).await;
+    let mut others = fleet.ids();
+    others.retain(|node| *node != deposed);
+    others.iter().for_each(|node| fleet.kill(*node));
+    let paths: Vec<String> = (1..9).map(|key| format!("/v1/kv/a{key}")).collect();
+    let put = |path| fleet.send(deposed, Method::PUT, path, &[], "v");
+    for write in futures_util::future::join_all(paths.iter().map(String::as_str).map(put)).await {
+        assert_ne!(write.unwrap().status, 200);
+    }
+    fleet.kill(deposed);
+    others.iter().for_each(|node| fleet.restart(*node));
+    let leader = fleet.leader_of(&others).await;
+    fleet.run(leader, "put acknowledged v").unwrap();
+    others.iter().for_each(|node| fleet.kill(*node));
+
+    let mut saved = Vec::new();
+    for node in [deposed, leader] {
+        fleet.restart(node);
+        fleet.listed(node, "a").await;
+        let file = fleet.data(9).display().to_string();
+        let line = format!("backup {file} --force --read stale --uncommitted --range main");
+        let said = fleet.run(node, &line).unwrap();
+        fleet.kill(node);
+        let reader = Reader::open(std::fs::File::open(file).unwrap()).unwrap();
+        let head = reader.head();
+        let (term, index) = (head.last_term.unwrap(), head.last_index.unwrap());
+        assert!(said.contains(&format!("in term {term} at index {index}")));
+        saved.push(((term, index), head.keys));
+    }
+    let [(old_end, old_keys), (new_end, new_keys)] = [saved[0], saved[1]];
+    assert!(old_keys > new_keys && new_end > old_end, "{saved:?}");
+}
+
 /// A leader that is left alone cannot tell its last entry from one that was acknowledged.
 #[tokio::test]
 async fn a_backup_names_the_entries_that_it_lacks_and_includes_them_on_request() {
