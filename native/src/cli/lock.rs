@@ -31,7 +31,8 @@ use tokio::time::{sleep, timeout};
 pub const HELP: &str = "\
 Contenders take turns in the order of their arrival. As in etcd, each has the key NAME/LEASE, with
 its lease in hexadecimal; keep no other keys or locks below NAME/. Without COMMAND, the key is
-printed when its turn has come, and held until Ctrl-C or SIGTERM.
+printed when its turn has come, and held until Ctrl-C or SIGTERM. With COMMAND, the output is that
+of COMMAND, and --json applies only to the errors of this program.
 
 If the key is deleted, or the lease is about to expire, COMMAND gets SIGTERM, and within 2 seconds
 SIGKILL. So do its children, unless standard input is a terminal. COMMAND continues if this process

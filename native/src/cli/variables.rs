@@ -1,7 +1,6 @@
 //! Warns of variables of the environment that look like settings, but that no command reads.
 //!
-//! They are not refused, since the environment is shared: Kubernetes, for one, makes variables from
-//! the names of services.
+//! They are not refused, since the environment is shared with other programs.
 
 use super::config;
 use super::output::complain;
@@ -15,7 +14,7 @@ const OF_CLIENTS: [&str; 7] = ["ENDPOINT", "USER", "CACERT", "CERT", "CERT_KEY",
 
 /// The same for the build and the tests, which start this program.
 #[rustfmt::skip]
-const OF_THE_BUILD: [&str; 7] = ["AXE", "BASELINE", "BIN", "DIST", "NO_PAGE", "RELEASED", "SCHEMATHESIS"];
+const OF_THE_BUILD: [&str; 8] = ["AXE", "BASELINE", "BIN", "DIST", "NO_PAGE", "PAGE", "RELEASED", "SCHEMATHESIS"];
 
 /// Prints the warnings. A node may have taken the place of etcd, so it also names those of etcd.
 pub fn warn(is_node: bool) {
@@ -25,7 +24,7 @@ pub fn warn(is_node: bool) {
             Some(rest) => !is_known(&name, rest),
             None => is_node && name.starts_with("ETCD_"),
         };
-        if is_unknown {
+        if is_unknown && !is_from_kubernetes(&name) {
             let list = if is_node { "help node" } else { "help get" };
             complain(&format!(
                 "raftwerk: WARNING: the variable {name} is unknown, and has no effect; `raftwerk \
@@ -38,6 +37,12 @@ pub fn warn(is_node: bool) {
 /// The variable that sets the flag of a node with this id.
 pub fn of_flag(id: &str) -> String {
     format!("{PREFIX}{}", id.to_uppercase())
+}
+
+/// Kubernetes gives each pod variables for the services beside it, such as `RAFTWERK_PORT_7878_TCP`.
+fn is_from_kubernetes(name: &str) -> bool {
+    let names_a_service = |word| ["PORT", "SERVICE"].contains(&word);
+    std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() && name.split('_').any(names_a_service)
 }
 
 fn is_known(name: &str, rest: &str) -> bool {

@@ -122,6 +122,9 @@ fn an_unknown_variable_gets_a_warning_and_fails_nothing() {
         "ETCD_NAME",
         "RAFTWERK_HEARTBEAT_MS",
         "RAFTWERK_CACERT",
+        "KUBERNETES_SERVICE_HOST",
+        "RAFTWERK_SERVICE_HOST",
+        "RAFTWERK_PORT_7878_TCP",
     ] {
         config.env(name, "50");
     }
