@@ -35,9 +35,16 @@ const FORM: [(&str, &str); 2] = [
     ("grpc-metadata-content-type", "application/grpc"),
 ];
 
-/// Services whose calls end when the client hangs up: they may wait for ever, or act on a lock that
+/// The calls that end when the client hangs up: they may wait for ever, or act on a lock that
 /// the client no longer expects them to. All others answer a client that has only finished sending.
-const ENDED_BY_HANGUP: [&str; 3] = [".Lock/", ".Election/", ".Watch/"];
+const ENDED_BY_HANGUP: [&str; 6] = [
+    ".Lock/",
+    "/Campaign",
+    "/Proclaim",
+    "/Resign",
+    "/Observe",
+    ".Watch/",
+];
 
 const CANCELED: Status = Code::Canceled.says("context canceled");
 
