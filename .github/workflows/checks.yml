@@ -33,6 +33,10 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - if: env.WEEKLY == 'false'
         run: .ci/run
+        env:
+          CHANGED_SINCE: ${{ github.event.pull_request.base.sha || github.event.before }}
+      - if: env.WEEKLY == 'true'
+        run: .ci/run --all
       - if: env.WEEKLY == 'true'
         uses: mamba-org/setup-micromamba@v2
         with:

@@ -6,6 +6,7 @@
 mod arrange;
 mod bench;
 mod bundle;
+mod changes;
 mod chart;
 mod deb;
 mod figures;
@@ -42,10 +43,10 @@ Build and test commands of Raftwerk
 
   cargo xtask play [flags]     open the playground, then build and start a cluster on this machine;
                                `cargo xtask play --help` lists the flags
-  cargo xtask test [--fast | --soak | step...]
+  cargo xtask test [--fast | --all | --soak | step...]
                                install what the checks need, and run them, or the named ones;
-                               --fast runs only lints, unit tests and a few storms; --soak runs the
-                               weekly checks, which CONTRIBUTING.md lists
+                               --fast runs only lints, unit tests and a few storms; --all also those
+                               whose files have not changed; --soak the weekly ones
   cargo xtask judges [judge...] [--only raftwerk|etcd] [--cases PATTERN] [--program FILE]
                                run other people's suites and programs on Raftwerk and on etcd:
                                e2e, etcd-client, etcd3gw, patroni, juicefs, traefik

@@ -27,6 +27,8 @@ pub enum When {
     Always,
     /// Not with `--fast`.
     Full,
+    /// Like `Full` if files below these paths have changed, and with `--all`.
+    Changed(&'static [&'static str]),
     /// Only with `--fast`.
     Fast,
     /// Only with `--soak`, or by name: they take long, and what they look at changes seldom.
@@ -152,8 +154,15 @@ pub const STEPS: &[Step] = &[
     step(
         "browser",
         When::Full,
-        "the page in a real browser, also on real processes",
-        browser::run,
+        "a real browser: the start of the page, and Live on real processes",
+        |workspace| browser::run(workspace, &["--skip", "playground::"]),
+    )
+    .needing(&[browser::NEEDS]),
+    step(
+        "playground",
+        When::Changed(&["web/", "static/", "sim/", "tests/src/", "tests/tests/"]),
+        "a real browser: every panel of the playground, and every lesson",
+        |workspace| browser::run(workspace, &["playground::"]),
     )
     .needing(&[browser::NEEDS]),
     step(
@@ -195,27 +204,32 @@ pub const STEPS: &[Step] = &[
     .needing(&[etcd::NEEDS]),
     step(
         "axe",
-        When::Full,
+        When::Changed(&["web/", "static/", "tests/axe/", "tests/tests/"]),
         "nothing on the page shuts people out",
         browser::axe,
     )
     .needing(&[browser::NEEDS, &[Need::Python("axe")]]),
     step(
         "schemathesis",
-        When::Full,
+        When::Changed(&[
+            "native/src/api",
+            "wire/",
+            "schemathesis",
+            "tests/schemathesis/",
+        ]),
         "requests generated from the description of the HTTP API",
         schemathesis::run,
     )
     .needing(&[&[Need::Python("schemathesis")]]),
     step(
         "systems",
-        When::Full,
+        When::Changed(&["native/", "xtask/"]),
         "the server compiles for macOS, and xtask for Windows",
         systems::run,
     ),
     step(
         "judges",
-        When::Full,
+        When::Changed(&["native/src/", "kv/", "tests/judges/"]),
         "a part of etcd's own suite, and Patroni's driver",
         |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"]),
     )

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 
+use crate::changes::Changes;
 use crate::setup::{Missing, Need};
 use crate::steps::{Outcome, STEPS, Step, When};
 use crate::workspace::Workspace;
@@ -31,18 +32,28 @@ enum Verdict {
     Skipped,
 }
 
-/// Runs the selected steps: `--fast`, `--soak` or the named ones; by default all but the weekly ones.
+/// Runs the selected steps: `--fast`, `--all`, `--soak` or the named ones; by default those of a change.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     if let [flag, name] = args
         && flag == ALONE
     {
         return alone(workspace, named(name)?);
     }
-    let steps = chosen(args)?;
+    let changes = args.is_empty().then(|| Changes::find(workspace));
+    let (steps, untouched): (Vec<&Step>, Vec<&Step>) =
+        (chosen(args)?.into_iter()).partition(|step| match (step.when, &changes) {
+            (When::Changed(paths), Some(changes)) => changes.touch(paths),
+            _ => true,
+        });
     let start = Instant::now();
     let needs: Vec<Need> = steps.iter().flat_map(|step| step.needs()).collect();
     let missing = Missing::find(workspace, &needs)?;
-    let results = run_all(workspace, &steps, &missing)?;
+    let mut results = run_all(workspace, &steps, &missing)?;
+    for step in untouched {
+        let why = "its files have not changed; --all runs it";
+        let line = result_line(step, Verdict::Skipped, why, Duration::ZERO);
+        results.push((Verdict::Skipped, line));
+    }
 
     eprintln!("\n== summary after {}", shown(start.elapsed()));
     for (_, line) in &results {
@@ -142,10 +153,10 @@ fn chosen(args: &[String]) -> Result<Vec<&'static Step>> {
     let (flags, names): (Vec<&str>, Vec<&str>) = args
         .iter()
         .map(String::as_str)
-        .partition(|arg| ["--fast", "--soak"].contains(arg));
+        .partition(|arg| ["--fast", "--all", "--soak"].contains(arg));
     ensure!(
         flags.is_empty() || args.len() == 1,
-        "give --fast, or --soak, or the names of steps"
+        "give one of --fast, --all and --soak, or the names of steps"
     );
     for name in &names {
         named(name)?;
@@ -154,7 +165,7 @@ fn chosen(args: &[String]) -> Result<Vec<&'static Step>> {
         _ if !names.is_empty() => names.contains(&step.name),
         ["--fast"] => matches!(step.when, When::Always | When::Fast),
         ["--soak"] => step.when == When::Soak,
-        _ => matches!(step.when, When::Always | When::Full),
+        _ => matches!(step.when, When::Always | When::Full | When::Changed(_)),
     };
     Ok(STEPS.iter().filter(wanted).collect())
 }
@@ -208,6 +219,7 @@ mod tests {
     #[test]
     fn chooses_steps() {
         assert!(names("").contains(&"browser"));
+        assert!(names("--all").contains(&"playground"));
         assert!(!names("").contains(&"storm-small"));
         assert!(names("--fast").contains(&"storm-small"));
         assert!(!names("--fast").contains(&"browser"));

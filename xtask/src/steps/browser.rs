@@ -11,11 +11,11 @@ use crate::workspace::{Workspace, must};
 
 pub const NEEDS: &[Need] = &[setup::CHROMIUM, setup::CHROMEDRIVER];
 
-/// Runs all that need no more than a browser.
-pub fn run(workspace: &Workspace) -> Result<Outcome> {
+/// Runs the tests that these arguments choose.
+pub fn run(workspace: &Workspace, which: &[&str]) -> Result<Outcome> {
     ui::run(workspace, Profile::Small)?;
     server(workspace)?;
-    passed(must(&mut tests(workspace)))
+    passed(must(tests(workspace).args(which)))
 }
 
 /// axe-core, which a package for Python contains, looks for what shuts people out, in every state of
