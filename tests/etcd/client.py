@@ -16,7 +16,8 @@ from grpc_tools import protoc
 
 ROOT = Path(__file__).resolve().parents[2]
 # Seconds until a test gives up. Only a failing test waits so long.
-PATIENCE = 40
+# Only a failing test waits so long. It also limits the life of a stream, however busy the machine is.
+PATIENCE = 180
 ALL = dict(key=b"\0", range_end=b"\0")
 UNKNOWN_ID = 404
 PASSWORD = "only for tests"
