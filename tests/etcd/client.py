@@ -15,8 +15,8 @@ from google.protobuf import descriptor_pb2, json_format, message_factory
 from grpc_tools import protoc
 
 ROOT = Path(__file__).resolve().parents[2]
-# Seconds until a test gives up. Only a failing test waits so long.
-# Only a failing test waits so long. It also limits the life of a stream, however busy the machine is.
+# Seconds until a test gives up. Only a failing test waits so long, but it also limits the whole
+# life of a stream, however busy the machine is.
 PATIENCE = 180
 ALL = dict(key=b"\0", range_end=b"\0")
 UNKNOWN_ID = 404
