@@ -197,7 +197,7 @@ fn a_lesson_begins_at_once_ends_with_a_text_and_passes_over_none() {
 fn what_is_shown_belongs_to_the_place_at_which_it_was_said() {
     let (mut lesson, mut history) = Lesson::begin(file("cold-start")).unwrap();
     let first = lesson.view(&history, "en");
-    assert!(first.text.starts_with("Five machines"), "{}", first.text);
+    assert!(first.text.starts_with("One node must"), "{}", first.text);
     let question = first.question.expect("it asks");
     assert_eq!((question.chosen, question.right), (None, None));
     assert_eq!(lesson.advance(&mut history, 0), Pace::Later);
@@ -208,7 +208,7 @@ fn what_is_shown_belongs_to_the_place_at_which_it_was_said() {
     let question = won.question.expect("it is answered");
     assert_eq!((question.chosen, question.right), (Some(0), Some(1)));
     let why = question.why.expect("a wrong answer has a reason");
-    assert!(why.starts_with("Then two of them"), "{why}");
+    assert!(why.starts_with("With two votes each"), "{why}");
     to_the_end(&mut lesson, &mut history);
     assert_eq!(lesson.view(&history, "en").question, None);
     // Back at the start it is as unanswered as it was, and the way on stops at the same texts.

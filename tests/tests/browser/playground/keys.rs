@@ -126,7 +126,7 @@ async fn a_message_is_held_and_goes_on() -> Result<()> {
 async fn panels_and_lessons_are_gone_through_by_keys() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
     browser
-        .wait_for_text("#lesson .said", "Five machines")
+        .wait_for_text("#lesson .said", "five nodes have just")
         .await?;
     for tab in ["events", "checks", "clients"] {
         browser.press("v").await?;
@@ -138,12 +138,12 @@ async fn panels_and_lessons_are_gone_through_by_keys() -> Result<()> {
     faster(&browser).await?;
     browser.press("PageDown").await?;
     let further = "return !document.querySelector('#lesson .said').textContent\
-                   .includes('Five machines')";
+                   .includes('five nodes have just')";
     browser.wait_for(further).await?;
     until_true("what was said at first", async || {
         browser.press("PageUp").await?;
         let said = browser.find("#lesson .said").await?.text().await?;
-        Ok(said.contains("Five machines"))
+        Ok(said.contains("five nodes have just"))
     })
     .await?;
     browser.must_be_quiet().await

@@ -32,7 +32,7 @@ async fn a_lesson_is_read_answered_and_ends_with_the_next_one() -> Result<()> {
         .await?;
     browser.click("[data-lesson='cold-start']").await?;
     browser
-        .wait_for_text("#lesson .said", "Five machines")
+        .wait_for_text("#lesson .said", "five nodes have just")
         .await?;
     browser.click("#lesson .ask button:nth-of-type(1)").await?;
     browser
@@ -48,13 +48,13 @@ async fn a_lesson_is_read_answered_and_ends_with_the_next_one() -> Result<()> {
         .wait_for_text("#lesson [data-right='true']", "Three")
         .await?;
     browser
-        .wait_for_text("#lesson .why", "Then two of them could win")
+        .wait_for_text("#lesson .why", "With two votes each")
         .await?;
     to_the_end(&browser).await?;
     // Back at the start it is as unanswered as it was.
     browser.press("Home").await?;
     browser
-        .wait_for_text("#lesson .said", "Five machines")
+        .wait_for_text("#lesson .said", "five nodes have just")
         .await?;
     browser
         .wait_for("return document.querySelector('#lesson [data-right]') === null")
@@ -157,7 +157,7 @@ async fn lessons_are_read_in_german() -> Result<()> {
     browser.click("#lessons-open").await?;
     browser.click("#lessons [lang='de']").await?;
     browser
-        .wait_for_text("#lesson .said", "Fünf Rechner")
+        .wait_for_text("#lesson .said", "fünf Knoten")
         .await?;
     browser
         .wait_for_text("#lessons h2", "Erste Schritte")
