@@ -8,6 +8,7 @@
 
 #[cfg(feature = "sabotage")]
 mod found;
+mod lessons;
 #[cfg(feature = "sabotage")]
 mod list;
 #[cfg(not(feature = "sabotage"))]
@@ -15,6 +16,8 @@ mod none;
 #[cfg(feature = "sabotage")]
 mod search;
 
+#[allow(unused_imports)]
+pub use lessons::of_lesson;
 #[cfg(not(feature = "sabotage"))]
 pub use none::*;
 #[cfg(feature = "sabotage")]

@@ -1,0 +1,31 @@
+//! Which rule a lesson teaches.
+
+/// Each lesson that teaches a rule which can be broken, and the name of that rule.
+const TAUGHT: [(&str, &str); 17] = [
+    ("agreement", "r14-half"),
+    ("cold-start", "e1-vote"),
+    ("leader-crash", "e5-no-check"),
+    ("one-write", "d1-ack-early"),
+    ("two-leaders", "r14-half"),
+    ("long-log-high-term", "e5-no-check"),
+    ("figure-8", "r13-old-term"),
+    ("vote-once", "e1-vote"),
+    ("crash-forgets", "e1-term"),
+    ("old-letter", "r1-cut-all"),
+    ("overtaken-write", "d1-ack-early"),
+    ("partition", "r14-half"),
+    ("read-index", "l4-no-round"),
+    ("silent-start", "l6-drift"),
+    ("slow-follower", "s11-no-sessions"),
+    ("joint", "m4-direct"),
+    ("change-too-early", "m1-no-own-entry"),
+];
+
+/// The rule that a lesson teaches, as `?break=RULE` names it. A build that keeps every rule has none.
+#[must_use]
+#[allow(dead_code)]
+pub fn of_lesson(lesson: &str) -> Option<&'static str> {
+    let found = TAUGHT.iter().find(|(id, _)| *id == lesson);
+    let rule = found.map(|(_, rule)| *rule);
+    rule.filter(|_| cfg!(feature = "sabotage"))
+}
