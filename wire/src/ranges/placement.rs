@@ -111,7 +111,7 @@ impl<'a> Placement<'a> {
         let report = view.report(range.group).filter(|_| range.moving > 0)?;
         if report.generation >= range.moving && range.matches(report) {
             return Action::Finish(range.group).because(format!(
-                "The move of {name} has ended: its leader reports the members as committed."
+                "The move of {name} has ended: its new members are committed."
             ));
         }
         let staying = range.replicas.iter().filter(|replica| !replica.leaving);
@@ -141,7 +141,12 @@ impl<'a> Placement<'a> {
                 !self.view.map.label(*node).serves(),
             )
         });
-        self.shift(range, worst, None, &format!("it has more than {REPLICAS}"))
+        self.shift(
+            range,
+            worst,
+            None,
+            &format!("it has more than {REPLICAS} replicas"),
+        )
     }
 
     fn evacuate(&self, range: &KeyRange) -> Option<Decision> {
@@ -180,7 +185,7 @@ impl<'a> Placement<'a> {
             range,
             None,
             Some(to),
-            &format!("it has only {count} of {REPLICAS}"),
+            &format!("it has only {count} of {REPLICAS} replicas"),
         )
     }
 
@@ -205,7 +210,10 @@ impl<'a> Placement<'a> {
             (as_safe && host.replicas >= to.replicas + 2).then_some((host, to))
         });
         let (from, to) = pairs.max_by_key(|(from, to)| from.replicas - to.replicas)?;
-        let why = format!("they hold {} and {} replicas", from.replicas, to.replicas);
+        let why = format!(
+            "node {} has {} replicas, while node {} has {}",
+            from.label.node, from.replicas, to.label.node, to.replicas
+        );
         self.shift(range, Some(from.label.node), Some(to), &why)
     }
 
@@ -219,8 +227,8 @@ impl<'a> Placement<'a> {
             .filter(|to| from.leads >= to.leads + 2)?;
         let (group, replica) = (range.group, range.on(to.label.node)?.id);
         Action::Prefer { group, replica }.because(format!(
-            "Node {} takes the lead of {} from node {}: they lead {} and {} ranges.",
-            to.label.node, range.name, from.label.node, to.leads, from.leads
+            "Node {0} becomes the leader of {1}: node {2} leads {3} ranges, while node {0} leads {4}.",
+            to.label.node, range.name, from.label.node, from.leads, to.leads
         ))
     }
 

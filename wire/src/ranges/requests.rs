@@ -161,7 +161,7 @@ impl RangesView {
             );
         }
         let what = if draining {
-            "is emptied"
+            "is being drained"
         } else {
             "may hold replicas again"
         };

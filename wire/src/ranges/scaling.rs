@@ -30,7 +30,7 @@ impl RangesView {
         let willing = labels.filter(|label| label.serves() || (must_go && !label.leaving));
         let to = willing.min_by_key(|label| label.draining)?.node;
         Action::HandOver(to).because(format!(
-            "Node {to} takes the lead of main: node {leader} is being emptied."
+            "Node {to} becomes the leader of main: node {leader} is being drained."
         ))
     }
 
@@ -42,13 +42,23 @@ impl RangesView {
             .filter(|node| node.voter || node.health == Health::Steady)
             .count();
         let wanted = (present.max(floor).clamp(1, MAX_VOTERS) - 1) | 1;
-        let why = format!("{wanted} should vote, of {present} that are there to stay");
+        let why = match wanted {
+            1 => "a cluster of fewer than 3 nodes should have one voter".to_string(),
+            _ if present < wanted => format!("the cluster should keep {wanted} voters"),
+            _ => format!("a cluster of {present} nodes should have {wanted} voters"),
+        };
         if self.voters().len() > wanted {
             let others = self
                 .nodes
                 .iter()
                 .filter(|node| node.voter && Some(node.id) != self.leader);
-            let id = others.max_by_key(|node| (!stays(node), node.health))?.id;
+            let node = others.max_by_key(|node| (!stays(node), node.health))?;
+            let id = node.id;
+            let why = match node.health {
+                _ if self.map.label(id).leaving => "it is leaving",
+                Health::Dead => "it has been silent for too long",
+                _ => &why,
+            };
             let change = self.can_spare(id).then_some(MemberChange::Demote { id })?;
             return Action::Members(change).because(format!("Node {id} becomes a learner: {why}."));
         }
@@ -106,7 +116,7 @@ impl RangesView {
             ..self.map.label(node)
         })
         .because(format!(
-            "Node {node} is emptied: it was stopped, and wants to leave."
+            "Node {node} is being drained: it was asked to stop and leave the cluster."
         ))
     }
 

@@ -14,7 +14,7 @@ async fn a_range_moves_to_a_new_node_and_its_raft_is_one_click_away() -> Result<
         .screenshot(&artifact("playground-ranges.png"))
         .await?;
     browser
-        .wait_for_text("#decisions", "to node 4: they hold 4 and 0 replicas")
+        .wait_for_text("#decisions", "has 4 replicas, while node 4 has 0")
         .await?;
     browser.click("[data-range='carts']").await?;
     browser.find("[data-role][data-node='4']").await?;
