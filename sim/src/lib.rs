@@ -80,8 +80,8 @@ pub use history::{BranchInfo, History, Messages, Passage, PassageEnd, Sent};
 pub use intervention::{Intervention, Op};
 pub use picture::PeerFlight;
 pub use recording::{
-    Deed, IN_ADDRESS, Line, MAX_FILE, MAX_REMARK, Moment, Progress, Recording, Remark, text,
-    too_large,
+    Deed, IN_ADDRESS, Line, MAX_FILE, MAX_REMARK, Moment, Progress, Recording, Remark, seal, text,
+    too_large, unseal,
 };
 pub use rng::{Purpose, Stream};
 pub use run::{Act, Claim, PANIC, Run};

@@ -14,19 +14,19 @@
 //! | `leaders` | what the leaders of `main` and of the ranges do            |
 //! | `writers` | clients, which route by the map of any node                |
 //! | `checks`  | what must hold across groups                               |
-//! | `lessons` | scripts with texts for the page                            |
+//! | `start`   | clusters to begin with                                     |
 
 mod catalog;
 mod checks;
 mod event;
 mod group;
 mod leaders;
-mod lessons;
 mod machine;
+mod start;
 mod writers;
 
 pub use event::Event;
-pub use lessons::{LESSONS, Lesson, Scene};
+pub use start::RANGES;
 pub use writers::Receipt;
 
 use crate::{Intervention, MAX_NODES, Op, Purpose, Run, Setup, Stream, World};
@@ -59,6 +59,7 @@ pub struct Totals {
 }
 
 /// Machines with their groups at one moment.
+#[derive(Clone)]
 pub struct Cluster {
     /// The model of every group.
     setup: Setup,

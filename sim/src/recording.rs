@@ -164,9 +164,8 @@ impl Recording {
     #[must_use]
     pub fn to_word(&self) -> String {
         let packed = self.clone().with(changes::pack(&self.setup));
-        let mut bytes = postcard::to_allocvec(&packed).expect("plain data can be packed");
-        bytes.extend(sum(&bytes));
-        format!("{VERSION}{}", letters::write(&bytes))
+        let bytes = postcard::to_allocvec(&packed).expect("plain data can be packed");
+        format!("{VERSION}{}", seal(bytes))
     }
 
     /// Reads a recording from its word, or from an address that contains it. Line breaks in the word
@@ -191,15 +190,7 @@ impl Recording {
     }
 
     fn unpack(word: &str) -> Result<Recording, String> {
-        let damaged = "This run is damaged: part of the link is missing or was changed. \
-                       Copy the whole link again.";
-        let bytes = letters::read(word).filter(|bytes| bytes.len() > SUM);
-        let bytes = bytes.ok_or(damaged)?;
-        let (bytes, end) = bytes.split_at(bytes.len() - SUM);
-        if sum(bytes) != end {
-            return Err(damaged.to_string());
-        }
-        let packed = postcard::from_bytes::<Recording<PackedSetup>>(bytes);
+        let packed = postcard::from_bytes::<Recording<PackedSetup>>(&unseal(word)?);
         let packed = packed.map_err(|_| "This build cannot read this run.")?;
         let setup = changes::unpack(&packed.setup)?;
         Ok(packed.with(setup))
@@ -367,6 +358,26 @@ fn newer() -> String {
 pub fn too_large(bytes: usize) -> String {
     let (has, most) = (bytes.div_ceil(1 << 20), MAX_FILE >> 20);
     format!("This file is too large for a run: it has {has} MiB, and {most} are accepted.")
+}
+
+/// Bytes and their checksum, in characters that are allowed in an address.
+#[must_use]
+pub fn seal(mut bytes: Vec<u8>) -> String {
+    bytes.extend(sum(&bytes));
+    letters::write(&bytes)
+}
+
+/// The bytes that [`seal`] was given.
+///
+/// # Errors
+/// The word is damaged.
+pub fn unseal(word: &str) -> Result<Vec<u8>, &'static str> {
+    let damaged = "This run is damaged: part of the link is missing or was changed. \
+                   Copy the whole link again.";
+    let bytes = letters::read(word).filter(|bytes| bytes.len() > SUM);
+    let mut bytes = bytes.ok_or(damaged)?;
+    let end = bytes.split_off(bytes.len() - SUM);
+    (end == sum(&bytes)).then_some(bytes).ok_or(damaged)
 }
 
 fn sum(bytes: &[u8]) -> [u8; SUM] {

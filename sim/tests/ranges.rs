@@ -1,7 +1,7 @@
-//! Clusters with ranges: the mistakes that other partitioned stores have made, and the lessons.
+//! Clusters with ranges: the mistakes that other partitioned stores have made.
 //! Idle groups are in `lab/tests/fleet.rs`, and reads by an old map in `lab/tests/ranges.rs`.
 
-use raftwerk_sim::ranges::{Cluster, Event, LESSONS};
+use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{History, Intervention, Setup};
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, Step};
 
@@ -276,52 +276,5 @@ fn each_group_replays_as_a_run_of_its_own() {
             History::of_run(&cluster.run_of(group)).hash(),
             cluster.world(group).hash()
         );
-    }
-}
-
-#[test]
-fn the_lessons_show_what_they_say_at_any_pace_of_reading() {
-    // After each scene: nodes, voters, nodes with replicas, and the most replicas on one.
-    let claims: [&[[usize; 4]]; 2] = [
-        &[
-            [5, 5, 0, 0],
-            [5, 5, 3, 1],
-            [5, 5, 5, 3],
-            [5, 5, 4, 3],
-            [5, 5, 4, 3],
-        ],
-        &[
-            [3, 3, 3, 4],
-            [4, 3, 4, 3],
-            [5, 5, 5, 3],
-            [4, 3, 4, 3],
-            [3, 3, 3, 4],
-            [3, 3, 3, 4],
-        ],
-    ];
-    for (lesson, claims) in LESSONS.iter().zip(claims) {
-        assert_eq!(lesson.scenes.len(), claims.len());
-        for pause in [0, 7, 33, 200] {
-            let mut cluster = (lesson.start)();
-            for (scene, claim) in lesson.scenes.iter().zip(claims) {
-                cluster.after_rest((scene.events)());
-                ticks(&mut cluster, pause);
-                until(&mut cluster, Cluster::is_at_rest);
-                let loads = || {
-                    cluster
-                        .nodes()
-                        .map(|(id, _)| cluster.map().held_by(id).count())
-                };
-                let voters = cluster.world(0).members().voters.len();
-                let used = loads().filter(|load| *load > 0).count();
-                assert_eq!(
-                    [loads().count(), voters, used, loads().max().unwrap()],
-                    *claim,
-                    "{}",
-                    scene.text[0]
-                );
-            }
-            cluster.finish().unwrap();
-        }
     }
 }

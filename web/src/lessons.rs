@@ -12,7 +12,7 @@ pub use strip::LessonStrip;
 
 use crate::action::{Action, Course};
 use crate::media::storage;
-use raftwerk_sim::ranges::LESSONS;
+use crate::ranges::LESSONS;
 use raftwerk_sim::scenario::{File, Topic};
 use std::sync::Arc;
 use words::{LANGUAGES, Words, words};

@@ -8,8 +8,10 @@ mod lists;
 mod remote;
 mod ring;
 mod sandbox;
+mod script;
 
 pub use sandbox::{Sandbox, lesson_named};
+pub use script::LESSONS;
 
 use crate::action::{Action, Mode};
 use gloo_timers::callback::Interval;

@@ -10,6 +10,7 @@ use raftwerk_wire::ranges::{KeyRange, RangeMap};
 /// A write to this key proposes the map whose number is its value.
 pub(super) const MAP_KEY: &str = "#map";
 
+#[derive(Clone)]
 pub(super) struct Catalog {
     /// All maps that were proposed, the empty one first.
     proposed: Vec<RangeMap>,

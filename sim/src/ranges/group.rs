@@ -17,11 +17,13 @@ pub(super) enum Stage {
 }
 
 /// The place of a replica.
+#[derive(Clone)]
 pub(super) struct Seat {
     pub node: u64,
     pub stage: Stage,
 }
 
+#[derive(Clone)]
 pub(super) struct Group {
     pub number: u32,
     pub world: World,

@@ -9,6 +9,7 @@ use raftwerk_wire::ranges::{Action, Decision, LeaderReport, NodeLabel, Step};
 const CLIENT: u64 = OWN_CLIENTS;
 
 /// A decision on its way through the log of `main`.
+#[derive(Clone)]
 pub(super) struct Proposal {
     node: u64,
     action: Action,

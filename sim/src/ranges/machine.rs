@@ -20,6 +20,7 @@ struct Contact {
 }
 
 /// A node, apart from its replicas.
+#[derive(Clone)]
 pub(super) struct Machine {
     pub id: u64,
     pub condition: NodeCondition,

@@ -10,6 +10,7 @@ use raftwerk_wire::ranges::DNS_PREFIX;
 pub(super) const WRITERS: usize = 3;
 
 /// The newest acknowledged write to a key in a group.
+#[derive(Clone)]
 pub struct Receipt {
     /// The key.
     pub key: String,
@@ -19,7 +20,7 @@ pub struct Receipt {
     pub revision: u64,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Writers {
     /// In how many of a million ticks a random write begins.
     pub rate: u32,

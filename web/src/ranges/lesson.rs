@@ -1,9 +1,9 @@
 //! The text of a lesson about ranges, in the form that all lessons have.
 
+use super::script::Lesson;
 use super::{Board, Msg};
 use crate::action::{Action, Course};
 use crate::lessons::{self, words::words};
-use raftwerk_sim::ranges::Lesson;
 use yew::prelude::*;
 
 impl Board<'_> {

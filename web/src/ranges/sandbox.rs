@@ -1,7 +1,8 @@
 //! The simulated cluster with ranges. It outlives its screen, and waits while a group is looked at.
 
+use super::script::{LESSONS, Lesson};
 use raftwerk_sim::Recording;
-use raftwerk_sim::ranges::{Cluster, Event, LESSONS, Lesson};
+use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::ranges::MAIN;
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
