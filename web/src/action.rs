@@ -34,6 +34,17 @@ pub enum Mode {
     Live,
 }
 
+/// A page of Live.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Page {
+    /// The console.
+    Cluster,
+    /// Keys and values.
+    Data,
+    /// The ranges and their replicas.
+    Ranges,
+}
+
 /// What the inspector is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Selection {
@@ -167,6 +178,8 @@ pub enum Action {
     SpaceTime,
     /// Open or close the screen of ranges.
     Ranges(bool),
+    /// Go to a page of Live.
+    Page(Page),
     /// Put the Raft group of this name on the stage.
     Group(String),
     /// Draw for a room, or end that.

@@ -3,6 +3,7 @@
 //! Draws when the event shown, the selection or a mode changes; never per frame.
 
 mod act;
+mod console;
 mod keyboard;
 mod panels;
 mod parts;
@@ -76,8 +77,6 @@ pub enum Tab {
     Checks,
     /// The space-time diagram.
     Time,
-    /// The data of a live cluster.
-    Data,
 }
 
 impl Tab {
@@ -91,17 +90,6 @@ impl Tab {
             Tab::Kv => "Clients",
             Tab::Checks => "Checks",
             Tab::Time => "Time",
-            Tab::Data => "Data",
-        }
-    }
-
-    /// What stands in its place: the checks run only in the playground, and only a live cluster has
-    /// data of its own.
-    #[must_use]
-    pub fn of(self, mode: Mode) -> Tab {
-        match (self, mode) {
-            (Tab::Checks, Mode::Live) => Tab::Data,
-            (tab, _) => tab,
         }
     }
 }
@@ -203,6 +191,8 @@ pub struct App {
     /// Whether the screen of ranges is open, and its simulated cluster.
     ranges: bool,
     sandbox: Sandbox,
+    /// Whether Live shows its page Data.
+    data: bool,
     sheet: u8,
     menu: u32,
     ask: Option<(&'static str, &'static str)>,
@@ -294,6 +284,9 @@ impl Component for App {
         if self.screen != Screen::Desk {
             return self.shown(ctx);
         }
+        if self.mode == Mode::Live {
+            return self.console(ctx);
+        }
         let room = match self.room {
             Room::Wide => "wide",
             Room::Medium => "medium",
@@ -302,9 +295,7 @@ impl Component for App {
         };
         let sheet = ["peek", "half", "full"][usize::from(self.sheet)];
         html! {
-            <div class={classes!("app", room, format!("sheet-{sheet}"),
-                (self.mode == Mode::Live).then_some("is-live"),
-                self.is_past().then_some("is-past"))}>
+            <div class={classes!("app", room, format!("sheet-{sheet}"))}>
                 <div class="page" inert={self.has_dialog()}>
                 { self.top() }
                 { self.sharing() }
@@ -384,6 +375,7 @@ impl App {
             spacetime: false,
             ranges: false,
             sandbox: Sandbox::default(),
+            data: false,
             sheet: 1,
             menu: 0,
             ask: None,

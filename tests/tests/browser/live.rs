@@ -357,6 +357,7 @@ async fn condition(browser: &Browser, node: u64, name: &str) -> Result<()> {
 
 /// Sends an operation from the form of the clients and waits until it ended well.
 async fn ask(browser: &Browser, node: u64, op: &str, key: &str, value: &str) -> Result<()> {
+    browser.click("#tab-clients").await?;
     let node = node.to_string();
     let mut fields = vec![("kv-op", op), ("kv-node", node.as_str()), ("kv-key", key)];
     if op == "put" {

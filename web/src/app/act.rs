@@ -85,6 +85,7 @@ impl App {
             }
             Action::SpaceTime => self.toggle_spacetime(),
             Action::Ranges(open) => self.show_ranges(ctx, open),
+            Action::Page(page) => self.turn_to(ctx, page),
             Action::Group(name) => self.show_group(ctx, name),
             Action::Show(screen) => self.show(ctx, screen),
             Action::Export(what) => self.export(ctx, what),
@@ -145,7 +146,7 @@ impl App {
         self.selection = selection;
         self.close();
         self.choose_message();
-        if self.room != Room::Wide {
+        if self.room != Room::Wide || self.mode == Mode::Live {
             match selection {
                 Selection::Nothing => {}
                 Selection::Client(_) => self.tab = Tab::Kv,
@@ -232,6 +233,10 @@ impl App {
         self.observe(ctx, None);
         self.mode = mode;
         self.news &= mode != Mode::Live;
+        (self.data, self.tab) = match mode {
+            Mode::Live => (false, Tab::Events),
+            Mode::Playground => (false, Tab::Node),
+        };
         self.selection = Selection::Nothing;
         self.armed = false;
         {

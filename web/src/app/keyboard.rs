@@ -20,7 +20,7 @@ impl App {
         }
         let name = page::name(&event.key(), event.shift_key());
         // The other keys act on the stage, which is hidden.
-        if self.ranges && name != "Escape" {
+        if (self.ranges || self.data) && name != "Escape" {
             return false;
         }
         if self.remote(ctx, &name) {
@@ -140,11 +140,11 @@ impl App {
     /// The panel after the one that is shown.
     fn next_tab(&self) -> Tab {
         let tabs = match self.room {
+            _ if self.mode == Mode::Live => super::console::BELOW,
             Room::Wide => panels::BESIDE,
             Room::Medium => panels::WITHOUT_LOGS,
             Room::Low | Room::Narrow => panels::ALL,
         };
-        let tabs = self.offered(tabs);
         let here = tabs.iter().position(|tab| *tab == self.tab).unwrap_or(0);
         tabs[(here + 1) % tabs.len()]
     }

@@ -3,7 +3,6 @@
 use super::refresh::{LEFT, LOGS, Pane, RIGHT};
 use super::{App, Msg, Room, Tab};
 use crate::checks::Checks;
-use crate::data::Data;
 use crate::events::Events;
 use crate::inspector::Inspector;
 use crate::keys::{self, Does};
@@ -78,8 +77,7 @@ impl App {
     }
 
     /// A row of tabs and the panel of the chosen one, else of the first.
-    fn tabs(&self, ctx: &Context<Self>, tabs: &[Tab], place: usize) -> Html {
-        let tabs = self.offered(tabs);
+    pub fn tabs(&self, ctx: &Context<Self>, tabs: &[Tab], place: usize) -> Html {
         let chosen = tabs.iter().find(|tab| **tab == self.tab);
         let shown = *chosen.unwrap_or(&tabs[0]);
         let one = |tab: &Tab| {
@@ -117,12 +115,6 @@ impl App {
             Tab::Kv => html! { <KvPanel ..props /> },
             Tab::Checks => html! { <Checks ..props /> },
             Tab::Time => self.spacetime(false),
-            Tab::Data if self.is_recorded() => html! {
-                <section class="panel">
-                    <p class="empty">{ "A recording has the first keys of every node: select one." }</p>
-                </section>
-            },
-            Tab::Data => html! { <Data ..props /> },
         }
     }
 

@@ -18,6 +18,7 @@ impl App {
             <div class="app with-ranges">
                 <div class="page">
                     if !is_article { { self.top() } }
+                    { self.pages() }
                     <Ranges mode={self.mode} armed={self.armed} sandbox={self.sandbox.clone()}
                         act={self.wires.act.clone()} />
                 </div>

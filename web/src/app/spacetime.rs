@@ -26,13 +26,6 @@ impl App {
         }
     }
 
-    /// The tabs that have something to show.
-    pub(super) fn offered(&self, tabs: &[Tab]) -> Vec<Tab> {
-        let offered = |tab: &Tab| *tab != Tab::Time || self.mode == Mode::Playground;
-        let here = tabs.iter().map(|tab| tab.of(self.mode));
-        here.filter(offered).collect()
-    }
-
     /// The stage, with the diagram beside it.
     pub(super) fn stage_and_time(&self) -> Html {
         let offered = self.room == Room::Wide && self.mode == Mode::Playground;

@@ -1,0 +1,90 @@
+//! The pages of Live, and the row of tabs between them: Cluster, Data and Ranges.
+
+use super::refresh::RIGHT;
+use super::{App, Room, Tab};
+use crate::action::{Action, Mode, Page};
+use crate::data::Data;
+use yew::prelude::*;
+
+/// What there is a tab for below the picture of a live cluster.
+pub const BELOW: &[Tab] = &[Tab::Events, Tab::Node, Tab::Logs, Tab::Kv];
+
+impl App {
+    /// Cluster or Data. Ranges has a frame of its own, which the playground shares.
+    pub(super) fn console(&self, ctx: &Context<Self>) -> Html {
+        html! {
+            <div class={classes!("app", "is-live", (self.room == Room::Narrow).then_some("narrow"),
+                self.is_past().then_some("is-past"))}>
+                <div class="page" inert={self.has_dialog()}>
+                    { self.top() }
+                    { self.sharing() }
+                    { self.pages() }
+                    { self.notice() }
+                    if self.data { { self.data_page() } } else { { self.cluster_page(ctx) } }
+                </div>
+                { self.above(ctx) }
+            </div>
+        }
+    }
+
+    /// The row of tabs. The playground has none.
+    pub(super) fn pages(&self) -> Html {
+        if self.mode != Mode::Live {
+            return html! {};
+        }
+        let shown = match (self.ranges, self.data) {
+            (true, _) => Page::Ranges,
+            (_, true) => Page::Data,
+            _ => Page::Cluster,
+        };
+        let tab = |id: &'static str, name: &'static str, page: Page| {
+            let onclick = self.wires.act.reform(move |_| Action::Page(page));
+            html! { <button {id} aria-current={(page == shown).then_some("page")} {onclick}>{ name }</button> }
+        };
+        html! {
+            <nav class="tabs pages" aria-label="Pages of Live">
+                { tab("tab-cluster", "Cluster", Page::Cluster) }
+                { tab("tab-data", "Data", Page::Data) }
+                { tab("tab-ranges", "Ranges", Page::Ranges) }
+                if !self.is_recorded() {
+                    <a id="to-poll" href="poll" target="_blank" rel="noopener"
+                        title="An example app: vote from phones while the leader is killed">{ "Poll" }</a>
+                }
+            </nav>
+        }
+    }
+
+    /// Goes to another page of Live.
+    pub(super) fn turn_to(&mut self, ctx: &Context<Self>, page: Page) {
+        if self.ranges != (page == Page::Ranges) {
+            self.show_ranges(ctx, !self.ranges);
+        }
+        self.data = page == Page::Data;
+    }
+
+    fn data_page(&self) -> Html {
+        html! {
+            <main class="data-page">
+                if self.is_recorded() {
+                    <section class="panel">
+                        <p class="empty">{ "A recording has the first keys of every node: select one in Cluster." }</p>
+                    </section>
+                } else {
+                    <Data ..self.props(&self.panes[RIGHT]) />
+                }
+            </main>
+        }
+    }
+
+    fn cluster_page(&self, ctx: &Context<Self>) -> Html {
+        html! { <>
+            <main class={classes!("console", (self.tab == Tab::Kv).then_some("with-clients"))}>
+                <div class="seen">
+                    <section class="views">{ self.stage() }</section>
+                    <aside aria-label="Panels">{ self.tabs(ctx, BELOW, RIGHT) }</aside>
+                </div>
+            </main>
+            <footer>{ self.time() }</footer>
+        </> }
+    }
+}
