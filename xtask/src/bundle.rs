@@ -14,9 +14,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 use wasm_bindgen_cli_support::{Bindgen, Output};
 
-use crate::arrange::arrange;
 use crate::html::{self, Directive, Kind};
-use crate::locals::renumber;
 use crate::pack::Packer;
 use crate::shrink;
 use crate::workspace::Workspace;
@@ -27,11 +25,8 @@ const NAME: &str = "raftwerk";
 /// The sources of the bundler: a page built by a different bundler is out of date.
 const BUNDLER: &str = concat!(
     include_str!("../pack/src/main.rs"),
-    include_str!("arrange.rs"),
     include_str!("bundle.rs"),
     include_str!("html.rs"),
-    include_str!("locals.rs"),
-    include_str!("locals/lifetimes.rs"),
     include_str!("shrink.rs")
 );
 
@@ -112,11 +107,6 @@ fn program_files(program: &[u8], names: bool) -> Result<Files> {
         shorten(&mut output)?
     };
     let wasm = output.wasm_mut().emit_wasm();
-    let wasm = if names {
-        wasm
-    } else {
-        arrange(&renumber(&wasm)?)?
-    };
     let wasm_name = hashed(&format!("{NAME}_bg"), "wasm", &wasm);
     let js = js.replace(&format!("{NAME}_bg.wasm"), &wasm_name);
     let mut files = Files::new();

@@ -3,7 +3,6 @@
 //! Building and running needs only the pinned Rust toolchain and a C compiler. Every command exits
 //! with status 0 on success and 1 on failure, and explains a failure in one line.
 
-mod arrange;
 mod bench;
 mod bundle;
 mod changes;
@@ -14,7 +13,6 @@ mod files;
 mod html;
 mod image;
 mod installed;
-mod locals;
 mod pack;
 mod package;
 mod page;

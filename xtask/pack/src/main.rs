@@ -1,18 +1,13 @@
-//! `raftwerk-pack gz|br`: compresses standard input to standard output, as well as it can.
+//! `raftwerk-pack gz|br`: compresses standard input to standard output.
 //!
 //! The bundler runs it for the small page. It is a program of its own so that `cargo xtask play`
 //! does not wait until the two compressors are compiled.
 
 use std::io::{self, Read, Write};
-use std::num::NonZeroU64;
 
 use brotli::enc::BrotliEncoderParams;
-
-/// Compression iterations; more gain nothing.
-const EFFORT: NonZeroU64 = NonZeroU64::new(5).expect("above zero");
-
-/// Most blocks with separate statistics into which a file may be split.
-const SPLITS: u16 = 60;
+use flate2::Compression;
+use flate2::write::GzEncoder;
 
 fn main() -> io::Result<()> {
     let compress = match std::env::args().nth(1).as_deref() {
@@ -29,14 +24,9 @@ fn main() -> io::Result<()> {
 }
 
 fn gzip(content: &[u8]) -> io::Result<Vec<u8>> {
-    let effort = zopfli::Options {
-        iteration_count: EFFORT,
-        maximum_block_splits: SPLITS,
-        ..zopfli::Options::default()
-    };
-    let mut small = Vec::new();
-    zopfli::compress(effort, zopfli::Format::Gzip, content, &mut small)?;
-    Ok(small)
+    let mut small = GzEncoder::new(Vec::new(), Compression::best());
+    small.write_all(content)?;
+    small.finish()
 }
 
 fn brotli(mut content: &[u8]) -> io::Result<Vec<u8>> {
