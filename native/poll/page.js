@@ -1,12 +1,13 @@
 // The two views of a poll: the lecturer's at /poll, and a student's at /poll#CODE.
 
 import { Client } from "./client.js";
+import { followNodes } from "./nodes.js";
 import { Poll, randomWord } from "./poll.js";
 
 const $ = (id) => document.getElementById(id);
 const isStudent = location.hash.length > 1;
 const poll = new Poll(isStudent ? location.hash.slice(1) : sessionStorage.poll);
-const voter = (localStorage.voter ??= randomWord(8));
+const voter = (localStorage.voter ??= randomWord(12));
 const login = { user: "", password: "" };
 const lecturer = new Client(login);
 
@@ -40,7 +41,7 @@ function show(state) {
 
 function showEnd() {
   setText($("question"), "This poll has ended.");
-  for (const id of ["answers", "total", "connection"]) $(id).replaceChildren();
+  for (const id of ["answers", "total", "connection", "nodes"]) $(id).replaceChildren();
 }
 
 function showNode(node) {
@@ -51,8 +52,10 @@ function showNode(node) {
 /** Latecomers need a node that is still alive. */
 function invite(node) {
   const link = `${node}/poll#${poll.code}`;
-  if ($("link").textContent === link) return;
-  $("link").href = $("link").textContent = link;
+  if ($("link").getAttribute("href") === link) return;
+  $("link").href = link;
+  // Browsers supply this scheme themselves.
+  $("link").textContent = link.replace(/^http:\/\//, "");
   $("code").src = `${node}/poll/code.svg?text=${encodeURIComponent(link)}`;
 }
 
@@ -73,10 +76,10 @@ function makeRow(answer, at) {
 }
 
 function follow() {
-  poll.follow(voter, show, showNode).catch((error) => {
-    if (error.kind === "unauthenticated") showEnd();
-    else showError(error);
-  });
+  const refused = (error) => (error.kind === "unauthenticated" ? showEnd() : showError(error));
+  poll.follow(voter, show, showNode).catch(refused);
+  // Only the wall asks for the nodes: a room full of phones would keep them busy.
+  if (!isStudent) followNodes(poll.student, $("nodes"), $("node")).catch(refused);
 }
 
 function showForm(visible) {

@@ -9,15 +9,18 @@
 
 import { Client } from "./client.js";
 
-/** A random word of this many bytes. */
-export function randomWord(bytes) {
-  const digits = (byte) => byte.toString(16).padStart(2, "0");
-  return Array.from(crypto.getRandomValues(new Uint8Array(bytes)), digits).join("");
+// 32 characters that are not mistaken for each other when they are typed from a wall.
+const LETTERS = "23456789abcdefghijkmnpqrstuvwxyz";
+
+/** A random word of this length, with five bits in each character. */
+export function randomWord(length) {
+  const letter = (byte) => LETTERS[byte % LETTERS.length];
+  return Array.from(crypto.getRandomValues(new Uint8Array(length)), letter).join("");
 }
 
 export class Poll {
   /** `code` is ID.PASSWORD, as in the link. */
-  constructor(code = `${randomWord(4)}.${randomWord(10)}`) {
+  constructor(code = `${randomWord(5)}.${randomWord(8)}`) {
     const [id, password = ""] = code.split(".");
     this.code = code;
     this.login = { user: `poll-${id}`, password };

@@ -23,10 +23,11 @@ pub const API: [&str; 7] = [
 
 /// Path, type and content.
 #[rustfmt::skip]
-const FILES: [(&str, &str, &str); 5] = [
+const FILES: [(&str, &str, &str); 6] = [
     ("/poll", "text/html", include_str!("../poll/index.html")),
     ("/poll/poll.css", "text/css", include_str!("../poll/poll.css")),
     ("/poll/page.js", "text/javascript", include_str!("../poll/page.js")),
+    ("/poll/nodes.js", "text/javascript", include_str!("../poll/nodes.js")),
     ("/poll/poll.js", "text/javascript", include_str!("../poll/poll.js")),
     ("/poll/client.js", "text/javascript", include_str!("../poll/client.js")),
 ];

@@ -64,6 +64,16 @@ async fn counts(page: &Browser, expected: &str) -> Result<()> {
         .map(drop)
 }
 
+/// Waits until the wall shows this node in this state, and a leader.
+async fn shows(wall: &Browser, node: usize, state: &str) -> Result<()> {
+    wall.wait_for(&format!(
+        "const states = [...nodes.children].map(node => node.dataset.state);
+        return states[{node} - 1] === '{state}' && states.includes('leader')"
+    ))
+    .await
+    .map(drop)
+}
+
 #[tokio::test]
 async fn the_poll_outlives_the_leader_that_served_it() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
@@ -76,7 +86,9 @@ async fn the_poll_outlives_the_leader_that_served_it() -> Result<()> {
         .await?;
     phone.wait_for_text("#total", "Tap your answer").await?;
     phone.script(LOSE_ANSWERS).await?;
+    shows(&wall, leader, "leader").await?;
     nodes[leader - 1].process().kill()?;
+    shows(&wall, leader, "no contact").await?;
     phone.tap(".answer:nth-child(3)").await?;
     phone.tap(".answer:nth-child(2)").await?;
     phone.wait_for("return answers === 4").await?;
