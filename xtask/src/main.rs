@@ -51,7 +51,8 @@ Build and test commands of Raftwerk
   cargo xtask ui [--dev | --into DIR]
                                build the small page into dist/, or into DIR; --dev builds the quick
                                page, which is bigger, into target/quick-page
-  cargo xtask site             build target/site, the page for any web server, without a cluster
+  cargo xtask site [address]   build target/site, the page for any web server, without a cluster;
+                               with the address of the site, shared links get a preview picture
   cargo xtask size [--json] [--check]
                                print the size of the page; --check fails above the budget
   cargo xtask bench core [--quick] [--json]
@@ -140,8 +141,12 @@ fn run(args: &[String]) -> Result<()> {
             _ => bail!("`cargo xtask ui` takes --dev or --into DIR"),
         },
         "site" => {
-            only(rest, &[])?;
-            println!("{}", site::run(&workspace)?.display());
+            let address = match rest {
+                [] => None,
+                [address] => Some(address.as_str()),
+                _ => bail!("`cargo xtask site` takes at most the address of the site"),
+            };
+            println!("{}", site::run(&workspace, address)?.display());
             Ok(())
         }
         "size" => {
