@@ -83,8 +83,6 @@ pub enum Theme {
 /// What a reader does with lessons.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Course {
-    /// Open or close the list.
-    List(bool),
     /// Begin one, by its name.
     Begin(String),
     /// Choose an answer.
@@ -97,7 +95,7 @@ pub enum Course {
     Skip,
     /// Back to its branch.
     Return,
-    /// Leave it, or the first minute; the run stays.
+    /// Leave it; the run stays.
     Leave,
 }
 
@@ -106,6 +104,10 @@ pub enum Course {
 pub enum Action {
     /// Playground or live.
     Mode(Mode),
+    /// Another page of the top bar.
+    Visit(crate::page::Page),
+    /// Another language, by its code.
+    Language(&'static str),
     /// Play or pause.
     TogglePlay,
     /// Play (true) or pause.

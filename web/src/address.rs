@@ -12,6 +12,7 @@ pub use selection::is_known;
 use crate::action::{Mode, Selection};
 use crate::driver::real_now;
 use crate::host::Host;
+use crate::page::Page;
 use crate::ranges::lesson_named;
 use crate::screen::{self, Screen};
 use crate::settings::{MOST_CLIENTS, VOTERS, parse_seed};
@@ -27,7 +28,10 @@ const FIRST_SEED: u64 = 0x4f2a;
 /// Longest run in an address: every browser keeps it.
 const MOST_LETTERS: usize = 60_000;
 /// The parameters that belong to the state of the page. Those of the run are only read.
-const PARAMETERS: [&str; 12] = [
+const PARAMETERS: &[&str] = &[
+    "story",
+    "lessons",
+    "break",
     "mode",
     "time",
     "at",
@@ -48,6 +52,8 @@ pub const PAUSE: u32 = 400;
 /// What a link shows.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Place {
+    /// Which page.
+    pub page: Page,
     /// Playground or live.
     pub mode: Mode,
     /// What the playground shows; `None`: what it showed before.
@@ -92,7 +98,8 @@ impl Place {
         let recorded = hash.strip_prefix(IN_ADDRESS).map(Recording::from_word);
         // A link to a lesson or a run means the playground, whatever serves the page.
         let plain = recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
-        let hosted = plain && Host::now() == Host::Cluster;
+        let has_view = get(screen::PARAMETER).is_some();
+        let hosted = plain && (Host::is_node() || has_view && Host::now() == Host::Cluster);
         let mut lesson = get("lesson");
         let ranges = lesson.take_if(|id| lesson_named(id).is_some());
         let run = match (recorded, lesson) {
@@ -102,10 +109,22 @@ impl Place {
             (None, None) => Start::New(Box::new(setup(get))),
         };
         let live = get("mode").map_or(hosted, |mode| mode == "live");
+        let ranges = ranges.or(get("ranges"));
+        let page = match &run {
+            _ if live || ranges.is_some() || get("mode").is_some() => Page::Workbench,
+            Start::Lesson(_) => Page::Figure,
+            Start::Recorded(recording) => Page::of(recording),
+            _ if has_view => Page::Workbench,
+            _ if get("lessons").is_some() => Page::Lessons,
+            _ if get("break").is_some() => Page::Rules,
+            _ if plain || get("story").is_some() => Page::Story,
+            _ => Page::Workbench,
+        };
         Place {
+            page,
             mode: if live { Mode::Live } else { Mode::Playground },
-            run: (!live).then_some(run),
-            ranges: ranges.or(get("ranges")),
+            run: (!live && page.has_run()).then_some(run),
+            ranges,
             group: get("group"),
             time: get("time").and_then(|time| time.parse().ok()),
             layout: Layout::parse(&get("at").unwrap_or_default()),
@@ -128,10 +147,15 @@ impl Place {
         let fits = word.as_ref().is_none_or(|word| word.len() <= MOST_LETTERS);
         if let Ok(params) = UrlSearchParams::new_with_str(&query.unwrap_or_default()) {
             PARAMETERS.iter().for_each(|name| params.delete(name));
-            match self.mode {
-                Mode::Live => params.set("mode", "live"),
-                Mode::Playground if !fits => params.set("mode", "playground"),
-                Mode::Playground => {}
+            match (self.page, self.mode) {
+                (_, Mode::Live) => params.set("mode", "live"),
+                // Without a parameter, the page of a node shows its cluster.
+                (Page::Story, _) if Host::is_node() => params.set("story", ""),
+                (Page::Story, _) => {}
+                (Page::Lessons, _) => params.set("lessons", ""),
+                (Page::Rules, _) => params.set("break", ""),
+                (Page::Figure, _) if fits => {}
+                (Page::Figure | Page::Workbench, _) => params.set("mode", "playground"),
             }
             if let Some(time) = self.time {
                 params.set("time", &time.to_string());
@@ -141,10 +165,11 @@ impl Place {
                     params.set(name, value);
                 }
             }
-            if !self.layout.is_ring() {
+            if self.page.has_run() && !self.layout.is_ring() {
                 params.set("at", &self.layout.to_text());
             }
-            if let Some(selected) = selection::write(self.selection) {
+            if let Some(selected) = selection::write(self.selection).filter(|_| self.page.has_run())
+            {
                 params.set("select", &selected);
             }
             match screen.word() {
@@ -153,7 +178,8 @@ impl Place {
             }
             let query = String::from(params.to_string());
             if !query.is_empty() {
-                address += &format!("?{query}");
+                // `?lessons=` and `?lessons` mean the same.
+                address += &format!("?{}", query.trim_end_matches('='));
             }
         }
         if let Some(word) = word.filter(|_| fits) {

@@ -5,6 +5,7 @@
 mod act;
 mod console;
 mod keyboard;
+mod pages;
 mod panels;
 mod parts;
 mod place;
@@ -29,7 +30,7 @@ use crate::host::{self, Host};
 use crate::live::Live;
 use crate::live::bar::Reel;
 use crate::media::{self, Media};
-use crate::minute::{self, Minute};
+use crate::page::Page;
 use crate::ranges::Sandbox;
 use crate::rules::{News, Search};
 use crate::screen::Screen;
@@ -172,6 +173,11 @@ pub struct App {
     timeline_at: f64,
     spoken: (u64, f64),
     announce: AttrValue,
+    page: Page,
+    /// The page and the language that the document was last marked with.
+    marks: Option<(Page, &'static str)>,
+    /// The run played when a page hid it, and goes on when it is shown again.
+    waits: bool,
     mode: Mode,
     selection: Selection,
     armed: bool,
@@ -199,9 +205,7 @@ pub struct App {
     /// Whether single characters are keys.
     letters: bool,
     settings: bool,
-    lessons: bool,
     sharing: bool,
-    minute: Option<Minute>,
     /// The search for what a missing rule does.
     search: Option<Search>,
     /// The run that was shown before a rule was taken away.
@@ -221,15 +225,10 @@ impl Component for App {
     type Properties = ();
 
     fn create(ctx: &Context<Self>) -> App {
-        let asks_for_nothing = minute::asks_for_nothing();
         let mut app = App::of(ctx);
         app.set_letters(media::letters());
         app.watch(ctx);
         app.go(ctx, Place::read(), address::was_playing());
-        if asks_for_nothing {
-            app.shared.borrow_mut().driver.find_leader();
-            app.jumped();
-        }
         app
     }
 
@@ -270,7 +269,7 @@ impl Component for App {
             Msg::Arrived => self.go(ctx, Place::read(), address::was_playing()),
             Msg::File(read) => self.open(ctx, read),
             Msg::Heard(news) => self.hear(ctx, news),
-            Msg::Host(host) => (self.host, self.news) = (host, true),
+            Msg::Host(host) => (self.host, self.news) = (host, self.page != Page::Story),
             Msg::NewsRead => self.news = false,
         }
         self.follow(ctx);
@@ -278,10 +277,13 @@ impl Component for App {
     }
 
     fn view(&self, ctx: &Context<Self>) -> Html {
+        if !self.page.has_run() {
+            return self.reading(ctx);
+        }
         if self.ranges {
             return self.ranges_page(ctx);
         }
-        if self.screen != Screen::Desk {
+        if self.is_large() {
             return self.shown(ctx);
         }
         if self.mode == Mode::Live {
@@ -321,6 +323,7 @@ impl Component for App {
     }
 
     fn rendered(&mut self, _: &Context<Self>, _: bool) {
+        self.mark();
         if let Some((op, field)) = self.ask.take() {
             panels::ask(op, field);
         }
@@ -340,7 +343,7 @@ impl App {
         let host = Host::now();
         App {
             host,
-            news: !host.has_live(),
+            news: !host.has_live() && host != Host::Site,
             wires: Wires::new(ctx, &shared),
             shared,
             parked: None,
@@ -360,6 +363,9 @@ impl App {
             timeline_at: f64::MIN,
             spoken: (0, 0.0),
             announce: AttrValue::default(),
+            page: Page::Workbench,
+            marks: None,
+            waits: false,
             mode: Mode::Playground,
             selection: Selection::Nothing,
             armed: false,
@@ -381,9 +387,7 @@ impl App {
             ask: None,
             letters: true,
             settings: false,
-            lessons: false,
             sharing: false,
-            minute: Minute::begin(),
             search: None,
             healthy: None,
             names: Rc::default(),

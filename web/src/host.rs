@@ -4,6 +4,7 @@
 //! and again until that tag names a cluster, so it offers *Live* without a reload.
 
 use crate::action::{Action, Mode};
+use crate::lessons::words::words;
 use crate::live::http;
 use crate::live::requests::Request;
 use gloo_timers::callback::Timeout;
@@ -32,9 +33,13 @@ pub enum Host {
     Ended,
 }
 
+/// The word of a single node; `raftwerk play` has another.
+const NODE: &str = "live";
+
 /// The words of the tag.
-const WORDS: [(Host, &str); 6] = [
-    (Host::Cluster, "live"),
+const WORDS: [(Host, &str); 7] = [
+    (Host::Cluster, "play"),
+    (Host::Cluster, NODE),
     (Host::Site, "playground"),
     (Host::Building, "building"),
     (Host::Failed, "failed"),
@@ -55,6 +60,15 @@ impl Host {
     pub fn now() -> Host {
         let word = tag().and_then(|tag| tag.get_attribute("content"));
         Host::named(&word.unwrap_or_default())
+    }
+
+    /// Whether a node itself serves the page, which then opens on its cluster.
+    #[must_use]
+    pub fn is_node() -> bool {
+        tag()
+            .and_then(|tag| tag.get_attribute("content"))
+            .as_deref()
+            == Some(NODE)
     }
 
     fn named(word: &str) -> Host {
@@ -83,18 +97,15 @@ impl Host {
     /// What there is to say about the real nodes.
     #[must_use]
     pub fn news(self) -> Option<&'static str> {
+        let nodes = &words().nodes;
         Some(match self {
-            Host::Unknown | Host::Site => return None,
-            Host::Cluster => "The real nodes are running. Your run stays in the playground.",
-            Host::Building => {
-                "The real nodes are being built, which takes a few minutes. The playground and the \
-                 lessons work meanwhile."
-            }
-            Host::Failed => "The real nodes could not be built. The terminal says why.",
-            Host::Unsupported => {
-                "On Windows, real nodes need WSL. The playground and the lessons work without them."
-            }
-            Host::Ended => "The start ended before the real nodes ran. Run cargo xtask play again.",
+            Host::Unknown => return None,
+            Host::Site => nodes.none,
+            Host::Cluster => nodes.running,
+            Host::Building => nodes.building,
+            Host::Failed => nodes.failed,
+            Host::Unsupported => nodes.unsupported,
+            Host::Ended => nodes.ended,
         })
     }
 }
@@ -133,12 +144,12 @@ pub fn line(host: Host, act: &Callback<Action>, close: &Callback<()>) -> Html {
     };
     let live = act.reform(|_: MouseEvent| Action::Mode(Mode::Live));
     html! {
-        <section id="nodes-news" class="notice nodes-news" aria-label="Real nodes">
+        <section id="nodes-news" class="notice nodes-news" lang={words().code} aria-label={words().nodes.name}>
             <p role="status">{ news }</p>
             if host == Host::Cluster {
-                <button id="show-live" class="primary" onclick={live}>{ "Show Live" }</button>
+                <button id="show-live" class="primary" onclick={live}>{ words().nodes.show }</button>
             }
-            <button id="nodes-news-close" onclick={close.reform(|_: MouseEvent| ())}>{ "Close" }</button>
+            <button id="nodes-news-close" onclick={close.reform(|_: MouseEvent| ())}>{ words().close }</button>
         </section>
     }
 }

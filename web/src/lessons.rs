@@ -1,7 +1,7 @@
 //! Lessons: the scenarios of `static/scenarios`, the same files that are golden tests, played in
 //! the playground with their texts.
 //!
-//! The list opens from the top bar (here); a lesson under way has a strip above the stage
+//! The list is a page (here); a lesson under way has a strip beside the stage
 //! (`strip`). Its texts come from the file, with values of the run; what is right comes from the run
 //! alone. All other words around lessons are in `words`.
 
@@ -12,10 +12,11 @@ pub use strip::LessonStrip;
 
 use crate::action::{Action, Course};
 use crate::media::storage;
+use crate::page::Page;
 use crate::ranges::LESSONS;
 use raftwerk_sim::scenario::{File, Topic};
 use std::sync::Arc;
-use words::{LANGUAGES, Words, words};
+use words::{Words, words};
 use yew::prelude::*;
 
 /// Id and text of each scenario.
@@ -53,12 +54,6 @@ fn all() -> Vec<Arc<File>> {
 pub fn find(id: &str) -> Result<Arc<File>, String> {
     let found = all().into_iter().find(|file| file.id == id);
     found.ok_or_else(|| format!("There is no lesson {id:?}."))
-}
-
-/// The name of the lesson for a reader who knows nothing yet.
-#[must_use]
-pub fn first() -> String {
-    ALL.with(|all| all.first().map_or_else(String::new, |file| file.id.clone()))
 }
 
 /// A lesson as the list shows it.
@@ -138,57 +133,31 @@ pub fn finish(id: &str) {
     }
 }
 
-/// Props of [`Lessons`].
-#[derive(Properties, PartialEq)]
-pub struct LessonsProps {
-    /// What to do.
-    pub act: Callback<Action>,
-}
-
-/// The list of lessons, below the top bar.
-#[function_component]
-pub fn Lessons(props: &LessonsProps) -> Html {
-    let again = use_force_update();
+/// The page that lists all lessons.
+pub fn list(act: &Callback<Action>) -> Html {
     let (words, lessons, done) = (words(), entries(), done());
     let topic = |(topic, name): (Option<Topic>, &'static str)| {
         let mine = lessons.iter().filter(|lesson| lesson.topic == topic);
-        let entries = mine.map(|lesson| entry(props, words, lesson, done.contains(&lesson.id)));
-        let topic = topic.map(|topic| format!("{topic:?}"));
-        html! { <>
-            <h2>{ name }</h2>
-            <ol class="plain" data-topic={topic}>{ for entries }</ol>
-        </> }
+        let entries = mine.map(|lesson| entry(act, words, lesson, done.contains(&lesson.id)));
+        html! { <section><h2>{ name }</h2><ol>{ for entries }</ol></section> }
     };
-    let language = |other: &&'static Words| {
-        let (code, act, again) = (other.code, props.act.clone(), again.clone());
-        let onclick = Callback::from(move |_: MouseEvent| {
-            words::choose(code);
-            again.force_update();
-            // The lesson under way is shown in the other language, too.
-            act.emit(Action::Lesson(Course::List(true)));
-        });
-        html! {
-            <button lang={code} aria-pressed={(code == words.code).to_string()} {onclick}>
-                { other.name }</button>
-        }
-    };
+    let story = act.reform(|_: MouseEvent| Action::Visit(Page::Story));
     html! {
-        <section id="lessons" class="popover" lang={words.code} aria-label={words.list}>
-            <div class="segments" role="group" aria-label="Language">
-                { for LANGUAGES.iter().map(language) }
+        <div id="lessons">
+            <h1>{ words.list }</h1>
+            <p class="lead">{ words.about }</p>
+            <button id="to-story" onclick={story}>{ words.bar.story }{ " \u{2192}" }</button>
+            <div class="topics">
+                { for Topic::ALL.map(Some).into_iter().zip(words.topics).map(topic) }
+                { topic((None, words.ranges)) }
             </div>
-            <p class="soft">{ words.about }</p>
-            { for Topic::ALL.map(Some).into_iter().zip(words.topics).map(topic) }
-            { topic((None, words.ranges)) }
-        </section>
+        </div>
     }
 }
 
-fn entry(props: &LessonsProps, words: &Words, lesson: &Entry, done: bool) -> Html {
+fn entry(act: &Callback<Action>, words: &Words, lesson: &Entry, done: bool) -> Html {
     let id = lesson.id.clone();
-    let onclick = props
-        .act
-        .reform(move |_: MouseEvent| Action::Lesson(Course::Begin(id.clone())));
+    let onclick = act.reform(move |_: MouseEvent| Action::Lesson(Course::Begin(id.clone())));
     html! {
         <li><button data-lesson={lesson.id.clone()} data-done={done.to_string()} {onclick}>
             <span>{ &lesson.title }</span>

@@ -1,11 +1,12 @@
-//! The top bar: which source, which run, who leads, whether the checks hold, how it looks.
+//! The top bar: which page, which run, who leads, whether the checks hold, how it looks.
 
-use crate::action::{Action, Course, Mode, Theme};
+use crate::action::{Action, Mode, Theme};
 use crate::export::ExportMenu;
 use crate::host::Host;
 use crate::keys::{self, Does};
-use crate::lessons::Lessons;
+use crate::lessons::words::{LANGUAGES, words};
 use crate::order::in_order;
+use crate::page::Page;
 use crate::picture::Picture;
 use crate::screen::Screen;
 use crate::settings::Settings;
@@ -60,8 +61,12 @@ pub struct TopBarProps {
     pub on_calm: Callback<bool>,
     /// Whether the settings are open, and how to open them.
     pub settings: bool,
-    /// Whether the list of lessons is open.
-    pub lessons: bool,
+    /// The page that is shown.
+    pub page: Page,
+    /// Whether the run belongs to a lesson.
+    pub lesson: bool,
+    /// The language of its words.
+    pub lang: &'static str,
     /// Whether the screen of ranges is open.
     pub ranges: bool,
     /// Whether the panel about links and files is open.
@@ -77,25 +82,88 @@ pub struct TopBarProps {
 /// The top bar.
 #[function_component]
 pub fn TopBar(props: &TopBarProps) -> Html {
+    html! {
+        <header class="topbar">
+            { pages(props) }
+            if props.page == Page::Workbench {
+                <div class="bench">{ tools(props) }</div>
+            } else {
+                <span class="grow" />
+                { language(props) }
+                { theme(props) }
+                if props.page == Page::Figure { { present(props) } }
+            }
+        </header>
+    }
+}
+
+/// The pages. They are the same wherever one is.
+fn pages(props: &TopBarProps) -> Html {
+    let (words, bar) = (words(), &words().bar);
+    let here = match props.page {
+        Page::Workbench => Action::Mode(props.mode),
+        Page::Figure if props.lesson => Action::Visit(Page::Lessons),
+        Page::Figure => Action::Visit(Page::Rules),
+        page => Action::Visit(page),
+    };
+    let one = |id: &'static str, name: Html, title: Option<&'static str>, action: Action| {
+        let current = (action == here).then_some("page");
+        let onclick = props.act.reform(move |_: MouseEvent| action.clone());
+        html! { <button {id} {title} aria-current={current} {onclick}>{ name }</button> }
+    };
+    let name = html! { <>{ logo() }<span>{ "Raftwerk" }</span></> };
+    let why_not = props.host.news().filter(|_| !props.host.has_live());
+    html! {
+        <nav lang={props.lang} aria-label={bar.pages}>
+            { one("story-open", name, Some(bar.story), Action::Visit(Page::Story)) }
+            { one("lessons-open", words.list.into(), None, Action::Visit(Page::Lessons)) }
+            { one("rules-open", bar.rules.into(), None, Action::Visit(Page::Rules)) }
+            { one("mode-playground", bar.playground.into(), None, Action::Mode(Mode::Playground)) }
+            { one("mode-live", "Live".into(), why_not, Action::Mode(Mode::Live)) }
+        </nav>
+    }
+}
+
+/// Offers the next language, in that language.
+fn language(props: &TopBarProps) -> Html {
+    let at = LANGUAGES.iter().position(|words| words.code == props.lang);
+    let other = LANGUAGES[at.map_or(0, |at| at + 1) % LANGUAGES.len()];
+    let onclick = props
+        .act
+        .reform(|_: MouseEvent| Action::Language(other.code));
+    html! {
+        <button id="language" class="quiet" lang={other.code} aria-label={other.name} {onclick}>
+            <span class="word">{ other.name }</span><span class="code">{ other.code }</span></button>
+    }
+}
+
+fn present(props: &TopBarProps) -> Html {
+    let onclick = props.act.reform(|_: MouseEvent| Action::Show(Screen::Wall));
+    let name = words().bar.present;
+    html! {
+        <button class="icon" id="present" aria-label={name} {onclick}
+            title={keys::tip(name, Does::Present)} aria-keyshortcuts={keys::name(Does::Present)}>
+            <svg viewBox="0 0 24 24" aria-hidden="true">
+                <path class="hollow" d="M3.5 5H20.5V15.5H3.5ZM12 15.5V18M8 20.5 12 18 16 20.5" />
+            </svg></button>
+    }
+}
+
+/// What the workbench adds.
+fn tools(props: &TopBarProps) -> Html {
     let (nodes, seed, _) = props.run;
     // Some may have come since the run began.
     let nodes = nodes.max(props.view.nodes.len() as u64);
     let open = props.settings;
     let toggle = props.on_settings.reform(move |_: MouseEvent| !open);
-    let listed = props.lessons;
-    let lessons = props
-        .act
-        .reform(move |_: MouseEvent| Action::Lesson(Course::List(!listed)));
     let shown = props.ranges;
     let ranges = props
         .act
         .reform(move |_: MouseEvent| Action::Ranges(!shown));
-    let present = props.act.reform(|_: MouseEvent| Action::Show(Screen::Wall));
     let help = props.act.reform(|_: MouseEvent| Action::ShowHelp(true));
     html! {
-        <header class="topbar">
-            <h1>{ logo() }<span>{ "Raftwerk" }</span></h1>
-            if props.host != Host::Site { { modes(props) } }
+        <>
+            <h1 class="visually-hidden">{ "Raftwerk" }</h1>
             if props.mode == Mode::Playground {
                 <button id="settings-open" class="setup" aria-expanded={open.to_string()}
                     title="Nodes, seed, rules, looks" onclick={toggle}>
@@ -104,12 +172,6 @@ pub fn TopBar(props: &TopBarProps) -> Html {
                     if props.lies { <b class="lies">{ "disks lie" }</b> }
                     <svg viewBox="0 0 10 6" aria-hidden="true"><path d="M1 1 5 5 9 1" /></svg>
                 </button>
-                <button id="lessons-open" class="setup" aria-expanded={props.lessons.to_string()}
-                    aria-label="Lessons" onclick={lessons}>
-                    <span class="word">{ "Lessons" }</span>
-                    <svg class="book" viewBox="0 0 20 16" aria-hidden="true">
-                        <path d="M10 3C7 1 4 1 1 2V14C4 13 7 13 10 15 13 13 16 13 19 14V2C16 1 13 1 10 3V15" />
-                    </svg></button>
             } else {
                 { live(props) }
             }
@@ -121,17 +183,9 @@ pub fn TopBar(props: &TopBarProps) -> Html {
             { share(props) }
             { theme(props) }
             <ExportMenu act={props.act.clone()} />
-            <button class="icon" id="present" aria-label="Present" onclick={present}
-                title={keys::tip("Present: stage and logs, large", Does::Present)}
-                aria-keyshortcuts={keys::name(Does::Present)}>
-                <svg viewBox="0 0 24 24" aria-hidden="true">
-                    <path class="hollow" d="M3.5 5H20.5V15.5H3.5ZM12 15.5V18M8 20.5 12 18 16 20.5" />
-                </svg></button>
+            { present(props) }
             <button class="icon" id="help" title={keys::tip("Keys and signs", Does::Help)} aria-label="Help"
                 aria-keyshortcuts={keys::name(Does::Help)} onclick={help}>{ "?" }</button>
-            if listed && props.mode == Mode::Playground {
-                <Lessons act={props.act.clone()} />
-            }
             if open {
                 <Settings run={props.run} lies={props.lies} autopilot={props.autopilot}
                     switches={props.switches} theme={props.theme} calm={props.calm} on_calm={props.on_calm.clone()} act={props.act.clone()}
@@ -139,7 +193,7 @@ pub fn TopBar(props: &TopBarProps) -> Html {
                     playground={props.mode == Mode::Playground}
                     close={props.on_settings.reform(|()| false)} />
             }
-        </header>
+        </>
     }
 }
 
@@ -151,24 +205,6 @@ fn logo() -> Html {
             <circle cx="26" cy="12.8" r="3.1" /><circle cx="22.2" cy="24.5" r="3.1" />
             <circle cx="9.8" cy="24.5" r="3.1" /><circle cx="6" cy="12.8" r="3.1" />
         </svg>
-    }
-}
-
-fn modes(props: &TopBarProps) -> Html {
-    let button = |id: &'static str, name: &'static str, mode: Mode| {
-        let onclick = props.act.reform(move |_: MouseEvent| Action::Mode(mode));
-        let disabled = mode == Mode::Live && !props.host.has_live();
-        let title = props.host.news().filter(|_| disabled);
-        html! {
-            <button {id} aria-pressed={(props.mode == mode).to_string()} {disabled} {title}
-                {onclick}>{ name }</button>
-        }
-    };
-    html! {
-        <div class="segments" role="group" aria-label="Source">
-            { button("mode-playground", "Playground", Mode::Playground) }
-            { button("mode-live", "Live", Mode::Live) }
-        </div>
     }
 }
 
@@ -279,15 +315,15 @@ fn share(props: &TopBarProps) -> Html {
 }
 
 fn theme(props: &TopBarProps) -> Html {
+    let [system, light, dark] = words().bar.colours;
     let (next, name) = match props.theme {
-        Theme::System => (Theme::Light, "System"),
-        Theme::Light => (Theme::Dark, "Light"),
-        Theme::Dark => (Theme::System, "Dark"),
+        Theme::System => (Theme::Light, system),
+        Theme::Light => (Theme::Dark, light),
+        Theme::Dark => (Theme::System, dark),
     };
     let onclick = props.act.reform(move |_: MouseEvent| Action::Theme(next));
     html! {
-        <button id="theme" class="icon" {onclick} title={format!("Colours: {name}")}
-            aria-label={format!("Colours: {name}")}>
+        <button id="theme" class="icon" {onclick} title={name} aria-label={name}>
             <svg viewBox="0 0 24 24" aria-hidden="true">
                 <circle class="hollow" cx="12" cy="12" r="7.5" />
                 if props.theme == Theme::System { <path d="M12 4.5a7.5 7.5 0 0 1 0 15Z" /> }

@@ -14,7 +14,7 @@ const SERIOUS: &str = "const dark = matchMedia('(prefers-color-scheme: dark)').m
     one.nodes.map(node => `${one.id}: ${node.target} ${node.failureSummary}`)))";
 
 /// How to come to each state of the playground from the one before.
-const STATES: [(&str, &str); 16] = [
+const STATES: [(&str, &str); 15] = [
     ("a node", "key('1')"),
     ("a crashed node", "key('x')"),
     (
@@ -27,7 +27,6 @@ const STATES: [(&str, &str); 16] = [
     ("rules", "click('#rules > summary')"),
     ("space-time", "key('s')"),
     ("settings", "click('#settings-open')"),
-    ("lessons", "click('#lessons-open')"),
     ("share", "click('#share-open')"),
     ("export", "click('#share-open'); click('#export > summary')"),
     ("help", "click('#export > summary'); click('#help')"),
@@ -144,6 +143,7 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
         }
         inspector.open(&at("nodes=3"), "#tab-checks").await?;
         inspector.click_through(theme, &BROKEN_RULE).await?;
+        inspector.open(&at("lessons"), "#lessons").await?;
         inspector.open(&at("ranges"), "#decisions").await?;
         inspector.open(&at("lesson=scaling"), "#lesson").await?;
         let lesson = at("lesson=cold-start");
@@ -152,7 +152,7 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
     let embedded = at("lesson=figure-7&view=embed");
     inspector.open(&embedded, "#lesson").await?;
     inspector.open(&at("mode=live"), "#live-notice").await?;
-    inspector.open(&base, "#minute").await?;
+    inspector.open(&at("story"), "#story-open").await?;
     inspector.browser.resize(Viewport::PHONE).await?;
     inspector
         .open(&at("lesson=leader-crash"), "#lesson")

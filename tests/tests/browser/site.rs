@@ -46,11 +46,9 @@ async fn an_article_shows_a_lesson_and_reaches_nothing_else() -> Result<()> {
     let lesson = format!("{}raftwerk/index.html?lesson=figure-8", server.url());
     browser.goto(&lesson).await?;
     browser.find("#lesson").await?;
-    let live = "return document.getElementById('mode-live') === null";
-    ensure!(
-        browser.script(live).await? == json!(true),
-        "no cluster, no live view"
-    );
+    browser.click("#mode-live").await?;
+    browser.wait_for_text("#nodes-news", "has none").await?;
+    browser.click("#workbench").await?;
     let kept = "navigator.clipboard.writeText = async line => { window.copied = line }";
     browser.script(kept).await?;
     browser.click("#export > summary").await?;

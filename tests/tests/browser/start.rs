@@ -81,8 +81,8 @@ async fn said(play: &mut Process, words: &str) -> Result<String> {
 }
 
 async fn offers_live(browser: &Browser) -> Result<bool> {
-    let disabled = "return document.getElementById('mode-live').disabled";
-    Ok(browser.script(disabled).await? == false)
+    let why_not = "return document.getElementById('mode-live').title";
+    Ok(browser.script(why_not).await? == "")
 }
 
 async fn pictures(browser: &Browser, name: &str) -> Result<()> {
@@ -104,7 +104,7 @@ async fn the_playground_opens_first_and_offers_live_without_a_reload() -> Result
     let mut play = checkout.play("0")?;
     let mut browser = Browser::open(Viewport::DESK).await?;
     let url = said(&mut play, "The playground is at ").await?;
-    browser.goto(&url).await?;
+    browser.goto(&format!("{url}/?mode=playground")).await?;
     browser.wait_for_text("#nodes-news", "being built").await?;
     ensure!(!offers_live(&browser).await?);
     browser.wait_for("return raftwerk.position() > 0").await?;

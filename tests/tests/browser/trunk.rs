@@ -28,6 +28,7 @@ async fn trunk_serves_the_playground_and_passes_live_on() -> Result<()> {
 
     let mut browser = Browser::open(Viewport::DESK).await?;
     browser.goto(&format!("http://127.0.0.1:{page}/")).await?;
+    browser.click("#mode-playground").await?;
     browser.find("[data-role='leader']").await?;
     browser.must_be_quiet().await?;
     browser.click("#mode-live").await?;

@@ -10,7 +10,7 @@ use crate::keys;
 use crate::lessons;
 use crate::live::{Arrival, Live};
 use crate::media;
-use crate::minute::Minute;
+use crate::page::Page;
 use crate::screen::Screen;
 use raftwerk_sim::{Intervention, Setup};
 use std::rc::Rc;
@@ -22,17 +22,12 @@ const LIES: u32 = 2;
 impl App {
     /// Carries out one action.
     pub fn perform(&mut self, ctx: &Context<Self>, action: Action) {
-        if !matches!(action, Action::Do(_)) {
-            self.minute = self.minute.map(|minute| minute.after(&action));
-        }
         match action {
-            Action::Mode(mode) if mode == self.mode && !self.is_recorded() => {}
-            Action::Mode(mode) => {
-                self.leave(ctx);
-                if self.is_recorded() {
-                    self.set_mode(ctx, Mode::Playground);
-                }
-                self.set_mode(ctx, mode);
+            Action::Mode(mode) => self.visit_source(ctx, mode),
+            Action::Visit(page) => self.visit(ctx, page),
+            Action::Language(code) => {
+                lessons::words::choose(code);
+                self.jumped();
             }
             Action::Select(selection) => self.select(selection),
             Action::Do(what) => self.intervene(ctx, &what),
@@ -91,9 +86,7 @@ impl App {
             Action::Export(what) => self.export(ctx, what),
             Action::ShowHelp(on) => self.help = on,
             Action::ShowPartition(on) => self.partition = on,
-            Action::Escape if self.ranges && !self.lessons && self.toast.is_none() => {
-                self.show_ranges(ctx, false)
-            }
+            Action::Escape if self.ranges && self.toast.is_none() => self.show_ranges(ctx, false),
             Action::Escape => self.escape(),
             Action::Share(open) => self.share(open),
             Action::CopyLink => self.copy_link(),
@@ -171,20 +164,15 @@ impl App {
     fn teach(&mut self, ctx: &Context<Self>, course: Course) {
         if matches!(course, Course::Begin(_)) {
             self.leave(ctx);
-            self.ranges = false;
+            // Whoever took a lesson to the workbench stays there for the next one.
+            let stays = self.page == Page::Workbench && !self.ranges && self.teaches();
+            self.turn(ctx, if stays { Page::Workbench } else { Page::Figure });
         }
         let outcome = {
             let driver = &mut self.shared.borrow_mut().driver;
             match course {
-                Course::List(open) => {
-                    (self.lessons, self.settings, self.sharing) = (open, false, false);
-                    return;
-                }
                 Course::Begin(id) => {
-                    if self.minute.take().is_some() {
-                        Minute::end();
-                    }
-                    (self.lessons, self.selection) = (false, Selection::Nothing);
+                    self.selection = Selection::Nothing;
                     (self.toast, self.layout) = (None, Rc::default());
                     lessons::find(&id).and_then(|file| {
                         self.names = Rc::new(file.names.clone());
@@ -209,9 +197,6 @@ impl App {
                     Ok(())
                 }
                 Course::Leave => {
-                    if self.minute.take().is_some() {
-                        Minute::end();
-                    }
                     self.names = Rc::default();
                     driver.leave_lesson();
                     Ok(())
@@ -265,10 +250,6 @@ impl App {
                 None => Err("There is no cluster.".to_string()),
             },
         };
-        if outcome.is_ok() {
-            let done = Action::Do(what.clone());
-            self.minute = self.minute.map(|minute| minute.after(&done));
-        }
         match outcome {
             Ok(Some(undo)) => {
                 let from = undo.time as f64 / 1e6;
@@ -283,6 +264,7 @@ impl App {
 
     pub(super) fn begin(&mut self, ctx: &Context<Self>, setup: Setup) {
         self.leave(ctx);
+        self.turn(ctx, Page::Workbench);
         self.names = Rc::default();
         self.shared.borrow_mut().driver.restart(setup);
         self.selection = Selection::Nothing;
@@ -292,7 +274,7 @@ impl App {
 
     /// Closes what hangs below the top bar.
     pub(super) fn close(&mut self) {
-        (self.settings, self.lessons, self.sharing) = (false, false, false);
+        (self.settings, self.sharing) = (false, false);
     }
 
     /// Leaves one thing at a time.
@@ -303,7 +285,7 @@ impl App {
             self.partition = false;
         } else if self.screen == Screen::Wall {
             (self.screen, self.dark, self.toast) = (Screen::Desk, false, None);
-        } else if self.settings || self.lessons || self.sharing {
+        } else if self.settings || self.sharing {
             self.close();
         } else if self.toast.is_some() {
             self.toast = None;

@@ -7,7 +7,6 @@ use crate::keys::{self, page};
 use crate::kv_panel::NO_CLIENTS;
 use crate::lessons;
 use crate::panes::{self, Pane};
-use crate::screen::Screen;
 use raftwerk_sim::scenario::Standing;
 use web_sys::KeyboardEvent;
 use yew::prelude::*;
@@ -20,7 +19,7 @@ impl App {
         }
         let name = page::name(&event.key(), event.shift_key());
         // The other keys act on the stage, which is hidden.
-        if (self.ranges || self.data) && name != "Escape" {
+        if (self.ranges || self.data || !self.page.has_run()) && name != "Escape" {
             return false;
         }
         if self.remote(ctx, &name) {
@@ -81,7 +80,7 @@ impl App {
             Wish::Push(right, down) => self.pushed = (self.pushed.0 + 1, right, down),
             Wish::Arrange => self.move_tool = !self.move_tool,
             // There is no form where the page is drawn for an audience.
-            Wish::Ask(_) | Wish::ReadMode if self.screen != Screen::Desk => {
+            Wish::Ask(_) | Wish::ReadMode if self.is_large() => {
                 self.say(
                     ctx,
                     "Clients are not shown here; Esc ends that.".to_string(),

@@ -8,11 +8,9 @@ use crate::host;
 use crate::lessons::LessonStrip;
 use crate::lessons::words::words;
 use crate::live::bar::LiveBar;
-use crate::minute::MinuteStrip;
 use crate::panes::{Edge, Pane};
 use crate::partition::PartitionDialog;
 use crate::picture::Picture;
-use crate::screen::Screen;
 use crate::stage::Stage;
 use crate::timeline::TimelineBar;
 use crate::topbar::TopBar;
@@ -33,7 +31,7 @@ impl App {
                 host={self.host}
                 live={refresh::live_line(&shared)} {run} {lies} {autopilot} switches={setup.switches} sharing={self.sharing}
                 theme={self.theme} calm={self.calm} on_calm={wires.calm.clone()}
-                settings={self.settings} lessons={self.lessons} ranges={self.ranges} letters={self.letters}
+                settings={self.settings} page={self.page} lesson={shared.driver.lesson().is_some()} lang={words().code} ranges={self.ranges} letters={self.letters}
                 on_settings={wires.settings.clone()} on_checks={wires.checks.clone()}
                 act={wires.act.clone()} />
             if self.news { { host::line(self.host, &wires.act, &wires.news_read) } }
@@ -62,7 +60,7 @@ impl App {
         html! { <p id="live-notice" {class} role="status">{ message }</p> }
     }
 
-    /// What a missing rule does, the lesson under way, or the first minute.
+    /// What a missing rule does, or the lesson under way.
     pub(super) fn lesson(&self) -> Html {
         if let Some(story) = self.broken().filter(|_| self.mode == Mode::Playground) {
             return story;
@@ -72,13 +70,6 @@ impl App {
             Some(lesson) if self.mode == Mode::Playground => html! {
                 <LessonStrip lesson={Rc::new(lesson)} playing={shared.driver.playing()}
                     act={self.wires.act.clone()} />
-            },
-            None if self.mode == Mode::Playground => match self.minute {
-                Some(minute) => html! {
-                    <MinuteStrip {minute} view={Picture(self.slow.view.clone())}
-                        notch={shared.driver.notch()} act={self.wires.act.clone()} />
-                },
-                None => html! {},
             },
             _ => html! {},
         }
@@ -111,7 +102,7 @@ impl App {
             <Stage view={Picture(self.view.clone())} selection={self.selection}
                 mode={self.mode} armed={self.armed} past={self.is_past()} calm={self.calm} menu={self.menu}
                 layout={self.layout.clone()} move_tool={self.move_tool} pushed={self.pushed}
-                layer={self.shared.borrow().layer.clone()} large={self.screen != Screen::Desk}
+                layer={self.shared.borrow().layer.clone()} large={self.is_large()}
                 act={self.wires.act.clone()} />
         }
     }

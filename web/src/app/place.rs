@@ -9,6 +9,7 @@ use crate::address::{self, Place, Start};
 use crate::files::{Opened, Read};
 use crate::lessons;
 use crate::live::{Arrival, Live};
+use crate::page::Page;
 use crate::ranges::lesson_named;
 use crate::screen::Screen;
 use crate::share::{self, Share};
@@ -26,8 +27,9 @@ impl App {
         let shared = self.shared.borrow();
         let recording = || Start::Recorded(Box::new(shared.driver.recording()));
         Place {
+            page: self.page,
             mode: self.mode,
-            run: (self.mode == Mode::Playground).then(recording),
+            run: (self.page.has_run() && self.mode == Mode::Playground).then(recording),
             time: shared.live.as_ref().and_then(|live| live.date()),
             layout: (*self.layout).clone(),
             selection: self.selection,
@@ -44,6 +46,7 @@ impl App {
 
     fn write(&mut self, ctx: &Context<Self>) -> bool {
         self.moved = false;
+        self.remember();
         // No link leads to a file.
         if self.is_recorded() {
             return false;
@@ -72,10 +75,11 @@ impl App {
 
     /// Shows a place. `plays`: whether time runs there, if that is known.
     pub(super) fn go(&mut self, ctx: &Context<Self>, place: Place, plays: Option<bool>) {
+        self.turn(ctx, place.page);
         self.layout = Rc::new(place.layout);
         let said = place.run.and_then(|run| self.begin_at(run));
         self.names = Rc::new(self.shared.borrow().driver.names());
-        if let Some(plays) = plays {
+        if let Some(plays) = plays.filter(|_| place.page.has_run()) {
             self.shared.borrow_mut().driver.play(plays);
         }
         self.set_mode(ctx, place.mode);
@@ -135,7 +139,14 @@ impl App {
             Ok(Opened::Past(past)) => self.show_recording(ctx, *past),
             Ok(Opened::Run(recording)) => {
                 self.leave(ctx);
+                // A rule that is broken on the workbench stays there; its repair stays in the figure.
+                let page = if self.page.has_run() {
+                    self.page
+                } else {
+                    Page::of(&recording)
+                };
                 let place = Place {
+                    page,
                     mode: Mode::Playground,
                     run: Some(Start::Recorded(recording)),
                     time: None,
@@ -151,7 +162,7 @@ impl App {
 
     /// Shows a recording of a live cluster, also where there is none.
     fn show_recording(&mut self, ctx: &Context<Self>, past: ClusterPast) {
-        self.close();
+        self.turn(ctx, Page::Workbench);
         self.ranges = false;
         self.set_mode(ctx, Mode::Playground);
         (self.mode, self.selection) = (Mode::Live, Selection::Nothing);

@@ -4,7 +4,7 @@ use super::{App, Msg};
 use crate::action::{Action, Course, Mode, Selection};
 use crate::files::Opened;
 use crate::live::Live;
-use crate::minute::Minute;
+use crate::page::Page;
 use crate::ranges::{Ranges, lesson_named};
 use crate::screen::Screen;
 use raftwerk_wire::ranges::MAIN;
@@ -33,7 +33,7 @@ impl App {
             return self.say(ctx, "A recording has no ranges.".to_string(), None);
         }
         self.leave(ctx);
-        self.close();
+        self.turn(ctx, Page::Workbench);
         (self.ranges, self.toast) = (open, None);
         self.shared.borrow_mut().driver.play(false);
         self.observe(ctx, None);
@@ -58,9 +58,6 @@ impl App {
         if self.mode == Mode::Live {
             self.show_ranges(ctx, false);
             return self.observe(ctx, Some(name));
-        }
-        if self.minute.take().is_some() {
-            Minute::end();
         }
         let (recording, about) = self.sandbox.recording(&name);
         self.open(ctx, Ok(Opened::Run(Box::new(recording))));

@@ -4,7 +4,7 @@ use super::{App, Msg};
 use crate::action::{Action, Mode};
 use crate::address;
 use crate::files::Opened;
-use crate::minute::Minute;
+use crate::page::Page;
 use crate::rules::{self, News, Request, Search};
 use yew::prelude::*;
 
@@ -16,8 +16,8 @@ impl App {
     pub(super) fn rule(&mut self, ctx: &Context<Self>, request: Request) {
         match request {
             Request::Break(rule) => {
-                if self.minute.take().is_some() {
-                    Minute::end();
+                if !self.page.has_run() {
+                    self.visit(ctx, Page::Figure);
                 }
                 let shared = self.shared.borrow();
                 if shared.driver.history().setup().switched_off().is_none() {

@@ -8,7 +8,9 @@ use super::{App, Msg};
 use crate::action::{Action, Mode};
 use crate::checks::Banner;
 use crate::keys::{self, Does};
+use crate::lessons::words::words;
 use crate::logs::Logs;
+use crate::page::Page;
 use crate::panel::PanelProps;
 use crate::screen::{self, Screen};
 use crate::transport::{self, Words};
@@ -29,6 +31,7 @@ impl App {
         html! {
             <div class={classes!("app", "show", self.screen.class())}>
                 <div class="page" inert={self.has_dialog()}>
+                    if self.screen == Screen::Desk { { self.top() }{ self.sharing() } }
                     <Banner ..self.props(&self.slow) />
                     { self.switched_off() }
                     { self.notice() }
@@ -52,8 +55,7 @@ impl App {
 
     /// What the lesson says or what a broken rule does, else what happened last that matters.
     fn sentence(&self) -> Html {
-        let teaches = self.shared.borrow().driver.lesson().is_some() || self.broken().is_some();
-        if self.mode == Mode::Playground && teaches {
+        if self.teaches() {
             return self.lesson();
         }
         html! {
@@ -79,17 +81,20 @@ impl App {
             Some(live) => live.runs(),
             None => shared.driver.playing(),
         };
-        let words = Words::of_run(playing);
+        let (words, bar) = (Words::of_run(playing), &words().bar);
         let end = act.reform(|_: MouseEvent| Action::Show(Screen::Desk));
         html! {
             <footer class="controls" aria-label={words.others.name}>
                 { transport::buttons(act, playing, &words) }
                 if self.screen == Screen::Wall {
-                    <button id="present-end" onclick={end} title={keys::tip("End", Does::Escape)}>
-                        { "End" }</button>
+                    <button id="present-end" onclick={end} title={keys::tip(bar.end, Does::Escape)}>
+                        { bar.end }</button>
+                } else if self.screen == Screen::Desk {
+                    <button id="workbench" onclick={act.reform(|_: MouseEvent| Action::Visit(Page::Workbench))}>
+                        { bar.workbench }</button>
                 } else {
                     <a id="whole-page" href={screen::whole_page()} target="_blank" rel="noopener">
-                        { "Try it yourself" }</a>
+                        { bar.yourself }</a>
                 }
             </footer>
         }

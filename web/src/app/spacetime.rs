@@ -4,7 +4,6 @@
 use super::{App, Room, Tab};
 use crate::action::Mode;
 use crate::panes;
-use crate::screen::Screen;
 use crate::spacetime::{SpaceTime, Switch};
 use yew::prelude::*;
 
@@ -16,7 +15,7 @@ impl App {
 
     /// Opens it, or closes it again.
     pub(super) fn toggle_spacetime(&mut self) {
-        if self.room == Room::Wide || self.screen != Screen::Desk {
+        if self.room == Room::Wide || self.is_large() {
             self.spacetime = !self.spacetime;
         } else if self.tab == Tab::Time {
             self.tab = Tab::Node;

@@ -25,17 +25,6 @@ impl Driver {
         moved
     }
 
-    /// To a moment at which somebody leads and all know it.
-    pub fn find_leader(&mut self) {
-        let led = |driver: &Driver| {
-            let view = driver.history.stage(driver.history.now(), None);
-            let commits = view.nodes.iter().filter_map(|card| card.view.as_ref());
-            commits.map(|view| view.commit).min() >= Some(2)
-        };
-        while !led(self) && self.history.next_landmark() {}
-        self.settle();
-    }
-
     /// To the next interesting event.
     pub fn next_landmark(&mut self) -> bool {
         let moved = if self.lesson.is_none() {

@@ -1,4 +1,4 @@
-//! Every word around lessons and in the first minute, in each language. The texts of a lesson are in
+//! Every word around lessons and in the top bar, in each language. The texts of a lesson are in
 //! its file, in the same languages.
 //!
 //! A new language is a constant here, an entry of [`LANGUAGES`], and its texts in each scenario.
@@ -7,7 +7,6 @@ mod english;
 mod german;
 
 use crate::media::storage;
-use crate::minute::Moment;
 use raftwerk_sim::Intervention;
 use std::cell::Cell;
 
@@ -67,12 +66,12 @@ pub struct Words {
     pub wrong: &'static str,
     /// The name of a deed, and how else to do it.
     pub deed: fn(&Intervention) -> (String, &'static str),
-    /// The first minute as a whole.
-    pub minute: &'static str,
-    /// Closes it.
+    /// Closes something.
     pub close: &'static str,
-    /// What it says, and the name of the deed that it asks for.
-    pub moment: fn(Moment) -> (String, String),
+    /// The top bar, and what stands around a figure.
+    pub bar: Bar,
+    /// What is said about the real nodes.
+    pub nodes: Nodes,
     /// The controls of time.
     pub time: Time,
 }
@@ -84,6 +83,48 @@ impl Words {
         let at = LANGUAGES.iter().position(|words| words.code == self.code);
         texts[at.unwrap_or(0)]
     }
+}
+
+/// The words of the top bar, and around a figure.
+pub struct Bar {
+    /// The row of pages.
+    pub pages: &'static str,
+    /// Leads back to the story.
+    pub story: &'static str,
+    /// The page of the rules that can be broken.
+    pub rules: &'static str,
+    /// The playground.
+    pub playground: &'static str,
+    /// Takes the run of a figure to all panels.
+    pub workbench: &'static str,
+    /// Begins a presentation.
+    pub present: &'static str,
+    /// Ends it.
+    pub end: &'static str,
+    /// Leads from an article to the whole page.
+    pub yourself: &'static str,
+    /// Names the choice of colours: the system's, light, dark.
+    pub colours: [&'static str; 3],
+}
+
+/// What is said about the real nodes.
+pub struct Nodes {
+    /// The line that says it.
+    pub name: &'static str,
+    /// Shows them.
+    pub show: &'static str,
+    /// A plain web server has none.
+    pub none: &'static str,
+    /// They have started.
+    pub running: &'static str,
+    /// They are being built.
+    pub building: &'static str,
+    /// That failed.
+    pub failed: &'static str,
+    /// They do not run on this system.
+    pub unsupported: &'static str,
+    /// The command ended before they ran.
+    pub ended: &'static str,
 }
 
 /// The words at the controls of time.

@@ -1,8 +1,8 @@
-//! Lessons in the page, and the first minute: read, answered, acted in, taken another way.
+//! Lessons in the page: read, answered, acted in, taken another way.
 
 use super::visit::{opened, opened_with};
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, FileServer, Viewport, artifact, dist};
+use raftwerk_tests::{Browser, Viewport, artifact};
 
 /// Goes on as soon as the lesson waits, and plays fast in between; true at its end.
 const GO_ON: &str = "const lesson = document.getElementById('lesson'); \
@@ -67,11 +67,6 @@ async fn a_lesson_is_read_answered_and_ends_with_the_next_one() -> Result<()> {
     browser.click("#lessons-open").await?;
     browser
         .find("[data-lesson='cold-start'][data-done='true']")
-        .await?;
-    browser.click("#lessons-open").await?;
-    browser.click("#lesson-leave").await?;
-    browser
-        .wait_for("return document.getElementById('lesson') === null")
         .await?;
     browser.must_be_quiet().await
 }
@@ -155,58 +150,18 @@ async fn the_reader_acts_and_a_phone_can_read_it() -> Result<()> {
 async fn lessons_are_read_in_german() -> Result<()> {
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
     browser.click("#lessons-open").await?;
-    browser.click("#lessons [lang='de']").await?;
-    browser
-        .wait_for_text("#lesson .said", "fünf Knoten")
-        .await?;
+    browser.click("#language").await?;
     browser
         .wait_for_text("#lessons h2", "Erste Schritte")
         .await?;
+    browser.click("[data-lesson='cold-start']").await?;
     browser.find("#play[aria-label='Abspielen']").await?;
     to_the_end(&browser).await?;
     browser.wait_for_text("#lesson .said", "Merke: ").await?;
+    browser.click("#workbench").await?;
     // The settings say what this run has, though they offer other numbers.
     browser.click("#settings-open").await?;
     let clients = "return document.getElementById('set-clients').value";
     ensure!(browser.script(clients).await? == "0", "it has no clients");
-    browser.must_be_quiet().await
-}
-
-/// The page as a stranger opens it.
-async fn first_visit() -> Result<(Browser, FileServer)> {
-    let server = FileServer::start(&dist())?;
-    let browser = Browser::open(Viewport::DESK).await?;
-    browser.goto(&server.url()).await?;
-    Ok((browser, server))
-}
-
-#[tokio::test]
-async fn the_first_minute_asks_for_one_deed_at_a_time() -> Result<()> {
-    let (mut browser, _server) = first_visit().await?;
-    // The cluster runs, and somebody leads it.
-    browser
-        .wait_for_text("#minute .said", "leads. Crash it.")
-        .await?;
-    browser
-        .screenshot(&artifact("playground-minute.png"))
-        .await?;
-    let deeds = [
-        "Write something",
-        "not get lost",
-        "draw a line",
-        "Slow down",
-        "back in time",
-        "Five short lessons",
-    ];
-    for next in deeds {
-        browser.click("#minute-do").await?;
-        browser.wait_for_text("#minute .said", next).await?;
-        browser.find("#minute-do").await?;
-    }
-    browser.click("#minute-do").await?;
-    browser
-        .wait_for_text("#lesson h2", "What agreement is for")
-        .await?;
-    browser.find("#part-tool").await?;
     browser.must_be_quiet().await
 }

@@ -1,7 +1,6 @@
 //! English.
 
-use super::{Time, Words};
-use crate::minute::Moment;
+use super::{Bar, Nodes, Time, Words};
 use raftwerk_sim::{Intervention, Op};
 
 /// The words.
@@ -39,9 +38,30 @@ pub const WORDS: Words = Words {
     right: "right",
     wrong: "wrong",
     deed,
-    minute: "The first minute",
     close: "Close",
-    moment,
+    bar: Bar {
+        pages: "Pages",
+        story: "The story: how Raft works",
+        rules: "Break a rule",
+        playground: "Playground",
+        workbench: "Open in the workbench",
+        present: "Present",
+        end: "End",
+        yourself: "Try it yourself",
+        colours: ["Colours: System", "Colours: Light", "Colours: Dark"],
+    },
+    nodes: Nodes {
+        name: "Real nodes",
+        show: "Show Live",
+        none: "Live shows real nodes, and this site has none. In a copy of Raftwerk's source, the \
+               command cargo xtask play starts five on your machine.",
+        running: "The real nodes are running. Your run stays in the playground.",
+        building: "The real nodes are being built, which takes a few minutes. The playground and the \
+                   lessons work meanwhile.",
+        failed: "The real nodes could not be built. The terminal says why.",
+        unsupported: "On Windows, real nodes need WSL. The playground and the lessons work without them.",
+        ended: "The start ended before the real nodes ran. Run cargo xtask play again.",
+    },
     time: Time {
         name: "Time",
         start: "To the start",
@@ -97,47 +117,4 @@ fn deed(what: &Intervention) -> (String, &'static str) {
         Intervention::Wipe(node) => (format!("Wipe the disk of S{node}"), ""),
         _ => ("Do it".to_string(), ""),
     }
-}
-
-fn moment(moment: Moment) -> (String, String) {
-    let (text, deed) = match moment {
-        Moment::Electing => (
-            "Nobody leads. One of them will soon ask for votes.".to_string(),
-            String::new(),
-        ),
-        Moment::Copying => (
-            "The leader copies it to the others.".to_string(),
-            String::new(),
-        ),
-        Moment::Crash(leader) => (
-            format!("S{leader} leads. Crash it."),
-            format!("Crash S{leader}"),
-        ),
-        Moment::Write(leader) => (
-            format!("S{leader} leads now, because a majority voted for it. Write something."),
-            "Write x = 1".to_string(),
-        ),
-        Moment::Restart(dead) => (
-            format!("A majority has stored it, so it will not get lost. Start S{dead} again."),
-            format!("Start S{dead} again"),
-        ),
-        Moment::Part(one, other) => (
-            "Now break the network: draw a line around two nodes.".to_string(),
-            format!("Cut off S{one} and S{other}"),
-        ),
-        Moment::Slow => (
-            "Only the side with a majority can decide anything. Is it too fast? Slow down."
-                .to_string(),
-            "Slower".to_string(),
-        ),
-        Moment::Back => (
-            "You can go back in time, too, and do something else there.".to_string(),
-            "Back".to_string(),
-        ),
-        Moment::Learn => (
-            "Five short lessons explain what you have just seen.".to_string(),
-            "First lesson".to_string(),
-        ),
-    };
-    (text, deed)
 }

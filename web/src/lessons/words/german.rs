@@ -1,7 +1,6 @@
 //! German.
 
-use super::{Time, Words};
-use crate::minute::Moment;
+use super::{Bar, Nodes, Time, Words};
 use raftwerk_sim::{Intervention, Op};
 
 /// The words.
@@ -51,9 +50,30 @@ pub const WORDS: Words = Words {
     right: "richtig",
     wrong: "falsch",
     deed,
-    minute: "Die erste Minute",
     close: "Schließen",
-    moment,
+    bar: Bar {
+        pages: "Seiten",
+        story: "Die Einführung: So funktioniert Raft",
+        rules: "Regel brechen",
+        playground: "Spielwiese",
+        workbench: "In der Werkbank öffnen",
+        present: "Vorführen",
+        end: "Beenden",
+        yourself: "Selbst ausprobieren",
+        colours: ["Farben: System", "Farben: hell", "Farben: dunkel"],
+    },
+    nodes: Nodes {
+        name: "Echte Knoten",
+        show: "Live zeigen",
+        none: "Live zeigt echte Knoten, und diese Website hat keine. In einer Kopie des Quelltexts \
+               von Raftwerk startet der Befehl cargo xtask play fünf auf deinem Rechner.",
+        running: "Die echten Knoten laufen. Dein Lauf bleibt auf der Spielwiese.",
+        building: "Die echten Knoten werden gebaut, das dauert ein paar Minuten. Spielwiese und \
+                   Lektionen gehen schon.",
+        failed: "Die echten Knoten ließen sich nicht bauen. Der Grund steht im Terminal.",
+        unsupported: "Unter Windows brauchen echte Knoten WSL. Spielwiese und Lektionen gehen auch ohne sie.",
+        ended: "Der Start endete, bevor die echten Knoten liefen. Starte cargo xtask play noch einmal.",
+    },
     time: Time {
         name: "Zeit",
         start: "Zum Anfang",
@@ -115,49 +135,4 @@ fn deed(what: &Intervention) -> (String, &'static str) {
         Intervention::Wipe(node) => (format!("Platte von S{node} löschen"), ""),
         _ => ("Tu es".to_string(), ""),
     }
-}
-
-fn moment(moment: Moment) -> (String, String) {
-    let (text, deed) = match moment {
-        Moment::Electing => (
-            "Niemand führt. Gleich bittet einer der Knoten um Stimmen.".to_string(),
-            String::new(),
-        ),
-        Moment::Copying => (
-            "Der Leader kopiert es auf die anderen.".to_string(),
-            String::new(),
-        ),
-        Moment::Crash(leader) => (
-            format!("S{leader} führt. Lass ihn abstürzen."),
-            format!("S{leader} abstürzen lassen"),
-        ),
-        Moment::Write(leader) => (
-            format!("Jetzt führt S{leader}, denn eine Mehrheit hat ihn gewählt. Schreib etwas."),
-            "x = 1 schreiben".to_string(),
-        ),
-        Moment::Restart(dead) => (
-            format!(
-                "Eine Mehrheit hat es gespeichert, also geht es nicht verloren. Starte S{dead} wieder."
-            ),
-            format!("S{dead} wieder starten"),
-        ),
-        Moment::Part(one, other) => (
-            "Jetzt stör das Netz: Umkreise zwei Knoten mit dem Zeiger.".to_string(),
-            format!("S{one} und S{other} abtrennen"),
-        ),
-        Moment::Slow => (
-            "Nur die Seite mit der Mehrheit kann noch etwas entscheiden. Zu schnell? Brems."
-                .to_string(),
-            "Langsamer".to_string(),
-        ),
-        Moment::Back => (
-            "Du kannst auch in der Zeit zurückgehen und dort etwas anderes tun.".to_string(),
-            "Zurück".to_string(),
-        ),
-        Moment::Learn => (
-            "Fünf kurze Lektionen erklären, was du gerade gesehen hast.".to_string(),
-            "Erste Lektion".to_string(),
-        ),
-    };
-    (text, deed)
 }
