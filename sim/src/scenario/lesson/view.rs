@@ -42,6 +42,8 @@ pub struct LessonView {
     pub place: (usize, usize),
     /// The last text.
     pub text: String,
+    /// Whether the lesson stopped at this very event, so that its text still describes the picture.
+    pub fresh: bool,
     /// The last question, until the text after its answer.
     pub question: Option<Question>,
     /// What the reader is asked to do now.
@@ -119,6 +121,10 @@ impl Lesson {
             sections: self.file.sections.clone(),
             place: (self.texts(position).count(), all),
             text: text.map_or_else(String::new, |text| self.file.quoted(language, text)),
+            fresh: self
+                .remarks
+                .iter()
+                .any(|remark| remark.position == position),
             question: self.question(position, language),
             deed: self.deed(history, language),
             standing,
