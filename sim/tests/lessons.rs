@@ -257,7 +257,7 @@ fn the_other_way_is_taken_from_where_it_leaves() {
     lesson.choose(&history, 1);
     to_the_end(&mut lesson, &mut history);
     let view = lesson.view(&history, "en");
-    assert!(view.text.starts_with("(e)"), "{}", view.text);
+    assert!(view.text.contains("has survived"), "{}", view.text);
     let question = view.question.expect("it is still there");
     assert_eq!((question.chosen, question.right), (Some(1), Some(0)));
     assert!(question.why.is_some());

@@ -97,7 +97,9 @@ async fn the_other_way_of_a_story_is_taken_from_where_it_leaves() -> Result<()> 
     let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=figure-8").await?;
     to_text(&browser, "(c)").await?;
     browser.click("#lesson .way").await?;
-    to_text(&browser, "(e)").await?;
+    for stop in ["(e)", "only two of five votes", "has survived"] {
+        to_text(&browser, stop).await?;
+    }
     browser
         .wait_for_text("#lesson [data-right='true']", "No")
         .await?;
