@@ -172,6 +172,8 @@ pub enum Action {
     Ring,
     /// Drag nodes to other places (true) or draw with the pointer.
     MoveTool(bool),
+    /// Nodes and logs show values (true) or terms.
+    Values(bool),
     /// Light or dark.
     Theme(Theme),
     /// Whether single letters are keys.

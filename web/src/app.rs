@@ -5,6 +5,7 @@
 mod act;
 mod console;
 mod keyboard;
+mod look;
 mod pages;
 mod panels;
 mod parts;
@@ -183,6 +184,8 @@ pub struct App {
     armed: bool,
     layout: Rc<Layout>,
     move_tool: bool,
+    /// Whether a person has chosen values or terms; a lesson begins with its own choice.
+    values: Option<bool>,
     /// Counts pushes of the selected node by keys, with the direction of the last.
     pushed: (u32, i8, i8),
     theme: Theme,
@@ -371,6 +374,7 @@ impl App {
             armed: false,
             layout: Rc::default(),
             move_tool: false,
+            values: None,
             pushed: (0, 0, 0),
             theme,
             calm: false,

@@ -14,7 +14,7 @@ use crate::speed::{FASTEST, SLOWEST};
 use raftwerk_core::Switches;
 use raftwerk_sim::scenario::Lesson;
 use raftwerk_sim::{Claim, History, Intervention, Setup};
-use raftwerk_wire::view::{ClusterView, ViolationView};
+use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
 use std::rc::Rc;
 use web_sys::Performance;
 
@@ -197,7 +197,13 @@ impl Driver {
 
     /// Takes the picture anew, after an event or a jump.
     fn refresh(&mut self) {
-        let stage = self.history.stage(self.playhead as u64, self.chosen);
+        let mut stage = self.history.stage(self.playhead as u64, self.chosen);
+        // Nodes may be drawn with their values.
+        for view in stage.nodes.iter_mut().filter_map(|card| card.view.as_mut()) {
+            if let Some(store) = self.history.world().store(view.id) {
+                view.store = StoreView::of(store);
+            }
+        }
         self.view = Rc::new(self.judged(stage));
     }
 

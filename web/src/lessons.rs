@@ -43,7 +43,7 @@ fn key(file: &File) -> (Topic, u8, &str) {
 }
 
 /// Every lesson, in the order in which they build on each other.
-fn all() -> Vec<Arc<File>> {
+pub fn all() -> Vec<Arc<File>> {
     ALL.with(Clone::clone)
 }
 

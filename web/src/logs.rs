@@ -6,14 +6,15 @@
 //! screen readers.
 
 mod cells;
+mod extent;
 mod ghosts;
 mod keyboard;
 mod summary;
 
-use crate::action::{Action, Selection};
+use crate::action::{Action, Mode, Selection};
 use crate::panel::PanelProps;
 use crate::size::use_size;
-use cells::Extent;
+use extent::Extent;
 use ghosts::Ghosts;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{NodeCondition, NodeView};
@@ -88,7 +89,7 @@ pub fn Logs(props: &PanelProps) -> Html {
     let placed = use_mut_ref(|| Cell::new(-1.0_f64));
     let frame = use_node_ref();
     let room = use_size(&frame);
-    let mut extent = Extent::of(&props.view);
+    let mut extent = Extent::of(&props.view, &props.look);
     if props.large {
         extent = extent.enlarged(room, props.view.nodes.len());
     }
@@ -109,25 +110,31 @@ pub fn Logs(props: &PanelProps) -> Html {
     let visible = ghosts
         .borrow()
         .list(crate::driver::real_now(), f64::from(GHOST), props.calm);
+    let look = &props.look;
+    let class = classes!("logs", "panel", props.large.then_some("large"));
     html! {
-        <section class="logs panel" aria-labelledby="logs-title" ref={frame}>
-            <div class="head">
-                <h2 id="logs-title">{ "Logs" }</h2>
-                { legend(props) }
-                if !*following {
-                    <button class="small" id="logs-latest" onclick={jump}>
-                        { "Jump to latest" }</button>
-                }
-            </div>
+        <section {class} role="group" aria-label="Logs" lang={look.words.code} ref={frame}>
+            if !props.large {
+                <div class="head">
+                    <h2>{ "Logs" }</h2>
+                    { legend(props) }
+                    if !*following {
+                        <button class="small" id="logs-latest" onclick={jump}>
+                            { look.say("Jump to latest") }</button>
+                    }
+                    if props.mode == Mode::Playground { { switch(props) } }
+                </div>
+            }
             if props.view.nodes.is_empty() {
-                <p class="empty">{ "No node is known yet." }</p>
+                <p class="empty">{ look.say("No node is known yet.") }</p>
             } else {
                 <div class="log-scroll" ref={scroller} {onscroll} tabindex="0" role="application"
-                    aria-label="Logs. Arrow keys move from entry to entry."
+                    aria-label={look.say("Logs. Arrow keys move from entry to entry.")}
                     onclick={click(props)} onkeydown={keyboard::onkeydown(props)}>
                     { cells::grid(props, extent, (sight.left, sight.width), &visible) }
                 </div>
-                { summary::table(&props.view) }
+                if props.large && !look.details { { legend(props) } }
+                { summary::table(&props.view, look) }
             }
         </section>
     }
@@ -150,7 +157,7 @@ fn place(
 ) {
     let width = f64::from(element.client_width());
     if following {
-        let left = (extent.x(extent.last) + extent.pitch() - NEWEST_AT * width)
+        let left = (extent.x(extent.last + 1) - NEWEST_AT * width)
             .max(0.0)
             .round();
         element.set_scroll_left(left as i32);
@@ -201,18 +208,43 @@ fn leader(props: &PanelProps) -> Option<&NodeView> {
     chosen.or_else(|| leaders().max_by_key(|view| view.term))
 }
 
+/// The signs that this look has.
 fn legend(props: &PanelProps) -> Html {
+    let look = &props.look;
     let whose = leader(props).map(|view| format!("next and match of S{}", view.id));
+    let key = |shown: bool, class: &'static str, what: &str| {
+        html! { if shown { <span><i class={classes!("key", class)} />{ look.say(what) }</span> } }
+    };
+    let open = if look.commits {
+        "not known committed"
+    } else {
+        "not yet agreed"
+    };
     html! {
         <div class="legend" aria-hidden="true">
-            <span><i class="key solid" />{ "known committed" }</span>
-            <span><i class="key dashed" />{ "not yet" }</span>
-            <span><i class="key line" />{ "committed" }</span>
-            <span><i class="key applied" />{ "applied" }</span>
-            <span><i class="key wavy" />{ "not on disk" }</span>
-            if let Some(whose) = whose {
-                <span><i class="key next" /><i class="key match" />{ whose }</span>
+            { key(look.faint, "faint", "housekeeping") }
+            { key(true, "dashed", open) }
+            { key(look.details, "applied", "applied") }
+            { key(look.details, "wavy", "not on disk") }
+            if let Some(whose) = whose.filter(|_| look.details) {
+                <span><i class="key next" /><i class="key match" />{ look.say(&whose) }</span>
             }
+        </div>
+    }
+}
+
+/// Chooses what nodes and cells show.
+fn switch(props: &PanelProps) -> Html {
+    let look = &props.look;
+    let choice = |values: bool, name: &str| {
+        html! {
+            <button data-values={values.to_string()} aria-pressed={(look.values == values).to_string()}
+                onclick={props.does(Action::Values(values))}>{ look.say(name) }</button>
+        }
+    };
+    html! {
+        <div class="segments" role="group" aria-label={look.say("Nodes and logs show")}>
+            { choice(true, "Values") }{ choice(false, "Terms") }
         </div>
     }
 }

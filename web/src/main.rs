@@ -25,6 +25,7 @@ mod lessons;
 mod live;
 mod logs;
 mod long;
+mod look;
 mod media;
 mod membership;
 mod message;

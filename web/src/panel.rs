@@ -4,6 +4,7 @@
 //! state. What they emit is an [`Action`], and the app alone carries it out.
 
 use crate::action::{Action, Mode, Selection, locked};
+use crate::look::Look;
 use raftwerk_sim::Landmark;
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard};
 use std::rc::Rc;
@@ -37,6 +38,9 @@ pub struct PanelProps {
     /// Drawn as large as there is room, for an audience.
     #[prop_or_default]
     pub large: bool,
+    /// How the logs are drawn.
+    #[prop_or_default]
+    pub look: Look,
     /// Finds an event by its number, where more are kept than in `events`.
     #[prop_or_default]
     pub lookup: Option<Callback<u64, Option<EventView>>>,
@@ -58,6 +62,7 @@ impl PartialEq for PanelProps {
             && (self.armed, self.past) == (other.armed, other.past)
             && self.calm == other.calm
             && self.large == other.large
+            && self.look == other.look
     }
 }
 

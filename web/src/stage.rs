@@ -18,12 +18,14 @@ pub mod links;
 pub mod node;
 pub mod offers;
 mod outlines;
+pub mod patterns;
 mod pointer;
 pub mod shapes;
 mod sprite;
 mod tools;
 
 use crate::action::{Action, Mode, Selection, locked};
+use crate::look::{Look, Name};
 use crate::membership;
 use crate::message;
 use crate::picture::Picture;
@@ -40,7 +42,7 @@ use links::{Beliefs, Links};
 use node::{Face, NodeGlyph};
 use offers::Target;
 use outlines::{Outlines, Ticks};
-use raftwerk_wire::view::{ClientView, ClusterView, NodeCard};
+use raftwerk_wire::view::{ClientView, NodeCard};
 use std::cell::RefCell;
 use std::rc::Rc;
 use tools::Tools;
@@ -67,6 +69,9 @@ impl PartialEq for SharedLayer {
 pub struct StageProps {
     /// The cluster.
     pub view: Picture,
+    /// How it is drawn.
+    #[prop_or_default]
+    pub look: Look,
     /// What is selected.
     pub selection: Selection,
     /// Where the view comes from.
@@ -142,6 +147,7 @@ impl Component for Stage {
     type Properties = StageProps;
 
     fn create(ctx: &Context<Self>) -> Stage {
+        patterns::provide();
         let mut stage = Stage {
             board: NodeRef::default(),
             flights: NodeRef::default(),
@@ -202,6 +208,12 @@ impl Component for Stage {
                     _ => None,
                 };
                 props.layer.0.borrow_mut().hover(flight.as_ref());
+                let root = self.flights.cast::<Element>();
+                if let Some(Ok(Some(title))) = root.map(|root| root.query_selector("title"))
+                    && let Some(flight) = flight
+                {
+                    title.set_text_content(Some(&props.look.say(&flight.line())));
+                }
                 false
             }
             Msg::Menu(target, at) => self.menu(ctx, target, at),
@@ -238,50 +250,54 @@ impl Component for Stage {
                 )
             })
         };
-        let (cards, outside) = (props.view.nodes.iter(), membership::outside(&props.view));
+        let (look, outside) = (&props.look, membership::outside(&props.view));
         let halves = membership::halves(&props.view);
         let confirmed = membership::confirmed(&halves);
         let size = format!("0 0 {width:.1} {height:.1}");
+        let class = classes!(
+            "stage",
+            props.calm.then_some("calm"),
+            props.move_tool.then_some("moving"),
+            props.large.then_some("large"),
+            look.values.then_some("values"),
+            (!look.clients).then_some("no-clients"),
+            look.names(&Name::Timer).then_some("names-timer"),
+            look.names(&Name::Majority).then_some("names-majority"),
+        );
+        let (cards, words) = (props.view.nodes.iter(), look.words);
         html! {
-            <div class={classes!("stage", props.calm.then_some("calm"),
-                props.move_tool.then_some("moving"))} style={format!("--unit:{unit:.2}")}>
-                <div class="board" ref={self.board.clone()}
+            <div {class} lang={words.code} style={format!("--unit:{unit:.2}")}>
+                <div class="board" ref={self.board.clone()} role="group" aria-label="Cluster"
                     onpointerdown={link.callback(Msg::Down)}
                     onpointermove={link.callback(Msg::Move)}
                     onpointerup={link.callback(Msg::Up)}
                     onpointercancel={link.callback(|_| Msg::Lost)}
                     ondblclick={link.callback(Msg::Double)} onkeydown={link.callback(Msg::Key)}
                     {oncontextmenu}>
-                    <svg role="group" aria-label="Cluster" viewBox={size.clone()}>
-                        { defs() }
-                        <Beliefs geometry={self.geometry.clone()} pairs={beliefs(&props.view)} />
-                        <Outlines geometry={self.geometry.clone()} groups={props.view.groups.clone()} />
-                        <Links geometry={self.geometry.clone()} cuts={props.view.cuts.clone()}
-                            clogs={props.view.clogs.clone()} settings={props.view.settings.clone()}
-                            selected={match props.selection {
-                                Selection::Link(from, to) => Some((from, to)),
-                                _ => None,
-                            }} outside={outside.clone()} />
-                        // Above the links, which lead from one half to the other.
-                        <Outlines geometry={self.geometry.clone()} {halves} />
-                        <g class="nodes">{ for cards.map(|card| self.node(props, card, &outside)) }</g>
-                        <Ticks geometry={self.geometry.clone()} {confirmed} />
-                        <path class="lasso" ref={self.trail.clone()} />
-                    </svg>
-                    // What moves is a drawing of its own, so that nothing else is drawn with it.
-                    <svg class="flights" viewBox={size} ref={self.flights.clone()}
+                    <svg viewBox={size.clone()}>{ self.ground(props, &outside, halves) }</svg>
+                    // What moves is a drawing of its own, so that nothing else is drawn with it. It
+                    // passes below the nodes and their words, which can so always be read.
+                    <svg class="flights" viewBox={size.clone()} ref={self.flights.clone()}
                         onpointerover={link.callback(|event| Msg::Hover(event, true))}
                         onpointerout={link.callback(|event| Msg::Hover(event, false))} />
+                    <svg class="above" viewBox={size}>
+                        <g class="nodes">{ for cards.map(|card| self.node(props, card, &outside)) }</g>
+                        <Ticks geometry={self.geometry.clone()} {confirmed} {words} />
+                        <path class="lasso" ref={self.trail.clone()} />
+                    </svg>
                 </div>
-                if !props.view.clients.is_empty() && !props.view.nodes.is_empty() {
-                    <Clients clients={clients::faces(&props.view)} width={self.geometry.client * unit}
+                if look.clients && !props.view.clients.is_empty() && !props.view.nodes.is_empty() {
+                    <Clients clients={clients::faces(&props.view, look)} {words}
+                        width={self.geometry.client * unit}
                         selection={props.selection} act={props.act.clone()} />
                 }
-                <Tools move_tool={props.move_tool} moved={!props.layout.is_ring()}
-                    act={props.act.clone()} />
+                if !props.large {
+                    <Tools move_tool={props.move_tool} moved={!props.layout.is_ring()} {words}
+                        act={props.act.clone()} />
+                }
                 { self.card(ctx) }
                 if !self.caught.is_empty() {
-                    <Chip at={self.on_screen(self.chip_at)} stage={self.size} members={members}
+                    <Chip at={self.on_screen(self.chip_at)} stage={self.size} {members} {words}
                         caught={self.caught.clone()} answer={link.callback(Msg::Caught)} />
                 }
             </div>
@@ -300,7 +316,9 @@ impl Component for Stage {
                 Selection::Message(id) => Some(id),
                 _ => None,
             });
+            self.name_rings(true);
             layer.sync(&root, &props.view, &self.geometry);
+            self.name_rings(false);
         }
     }
 }
@@ -333,6 +351,40 @@ impl Stage {
         });
     }
 
+    /// The layer finds a ring by an id, and keeps it. A page may have several stages, so the rings of
+    /// this one have their ids only while its layer looks for them.
+    fn name_rings(&self, on: bool) {
+        let board = self.board.cast::<Element>();
+        let Some(Ok(rings)) = board.map(|board| board.query_selector_all("[data-ring]")) else {
+            return;
+        };
+        for ring in (0..rings.length()).filter_map(|at| rings.item(at)) {
+            let ring: Element = wasm_bindgen::JsCast::unchecked_into(ring);
+            let _ = match ring.get_attribute("data-ring").filter(|_| on) {
+                Some(node) => ring.set_attribute("id", &format!("ring-{node}")),
+                None => ring.remove_attribute("id"),
+            };
+        }
+    }
+
+    /// What lies below messages and nodes.
+    fn ground(&self, props: &StageProps, outside: &[u64], halves: Vec<membership::Half>) -> Html {
+        let (view, words, tools) = (&props.view, props.look.words, !props.large);
+        let selected = match props.selection {
+            Selection::Link(from, to) => Some((from, to)),
+            _ => None,
+        };
+        html! { <>
+            <Beliefs geometry={self.geometry.clone()} pairs={beliefs(props)} />
+            <Outlines geometry={self.geometry.clone()} groups={view.groups.clone()} {words} {tools} />
+            <Links geometry={self.geometry.clone()} cuts={view.cuts.clone()} used={links::used(view)}
+                clogs={view.clogs.clone()} settings={view.settings.clone()} {selected}
+                outside={outside.to_vec()} {words} />
+            // Above the links, which lead from one half to the other.
+            <Outlines geometry={self.geometry.clone()} {halves} {words} {tools} />
+        </> }
+    }
+
     /// A place of the drawing in CSS pixels.
     fn on_screen(&self, (x, y): (f64, f64)) -> (f64, f64) {
         (x * self.unit, y * self.unit)
@@ -342,14 +394,14 @@ impl Stage {
         let Some(at) = self.geometry.place(card.id) else {
             return html! {};
         };
-        let mut face = Face::of(card, props.mode == Mode::Live);
+        let mut face = Face::of(card, props.mode == Mode::Live, &props.look);
         face.outside = outside.contains(&card.id);
         if props.past && !face.old {
             // It was news then.
             face.age = None;
         }
         html! {
-            <NodeGlyph key={card.id} {face} {at}
+            <NodeGlyph key={card.id} {face} {at} words={props.look.words}
                 radius={self.geometry.node} side={self.geometry.side(card.id)}
                 selected={props.selection == Selection::Node(card.id)}
                 caught={self.caught.contains(&card.id)} />
@@ -365,6 +417,7 @@ impl Stage {
         let Some(content) = offers::card(&props.view, target, props.mode, lock) else {
             return html! {};
         };
+        let content = content.said(props.look.words);
         let close = ctx.link().callback(|()| Msg::CloseCard);
         html! { <Card key={format!("{target:?}")} at={self.on_screen(at)} stage={self.size} {content}
         act={props.act.clone()} {close} /> }
@@ -377,28 +430,15 @@ impl Stage {
     }
 }
 
-/// Each client with the node it believes to lead.
-fn beliefs(view: &ClusterView) -> Vec<(u64, u64)> {
+/// Each client with the node it believes to lead. The line is idle unless the client waits or is
+/// selected, and then left out.
+fn beliefs(props: &StageProps) -> Vec<(u64, u64)> {
+    let busy = |client: &&ClientView| {
+        client.current.is_some() || props.selection == Selection::Client(client.id)
+    };
     let pair = |client: &ClientView| client.leader.map(|leader| (client.id, leader));
-    view.clients.iter().filter_map(pair).collect()
-}
-
-/// Patterns and markers used by everything on the stage.
-fn defs() -> Html {
-    html! {
-        <defs>
-            <pattern id="diagonal" width="6" height="6" patternUnits="userSpaceOnUse"
-                patternTransform="rotate(45)">
-                <rect class="stripe" width="2" height="6" />
-            </pattern>
-            <pattern id="dead" width="7" height="7" patternUnits="userSpaceOnUse"
-                patternTransform="rotate(45)">
-                <path class="weave" d="M0 0H7M0 0V7" />
-            </pattern>
-            <marker id="arrow" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7"
-                markerHeight="7" orient="auto"><path class="tip" d="M0 0 8 4 0 8Z" /></marker>
-        </defs>
-    }
+    let clients = props.view.clients.iter().filter(|_| props.look.clients);
+    clients.filter(busy).filter_map(pair).collect()
 }
 
 impl From<(f64, f64)> for Point {

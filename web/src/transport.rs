@@ -109,7 +109,7 @@ pub fn Transport(props: &TransportProps) -> Html {
                     { "\u{00bb}" }</span>
                 <output class="mono clock" title={words.others.clock} ref={props.clock.clone()} />
                 <span id="position" class="mono soft" data-position={position.to_string()}
-                    data-end={end.to_string()}>{ format!("event {position}/{end}") }</span>
+                    data-end={end.to_string()}>{ format!("event {position} of {end}") }</span>
                 <span id="hash" class="mono soft" data-hash={props.hash.clone()}
                     title="Hash of the whole simulated state: equal states, equal hash">
                     { &props.hash }</span>

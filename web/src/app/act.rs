@@ -69,6 +69,7 @@ impl App {
             Action::Place { node, at } => Rc::make_mut(&mut self.layout).put(node, at),
             Action::Ring => self.layout = Rc::default(),
             Action::MoveTool(on) => self.move_tool = on,
+            Action::Values(on) => self.values = Some(on),
             Action::Theme(theme) => {
                 self.theme = theme;
                 media::set_theme(theme);

@@ -130,6 +130,7 @@ impl App {
             past: self.is_past(),
             calm: self.calm,
             large: false,
+            look: self.look(),
             lookup: Some(self.wires.lookup.clone()),
             names: self.names.clone(),
             act: self.wires.act.clone(),

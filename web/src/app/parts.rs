@@ -69,6 +69,7 @@ impl App {
         match shared.driver.lesson() {
             Some(lesson) if self.mode == Mode::Playground => html! {
                 <LessonStrip lesson={Rc::new(lesson)} playing={shared.driver.playing()}
+                    look={self.look()} view={Picture(self.slow.view.clone())}
                     act={self.wires.act.clone()} />
             },
             _ => html! {},
@@ -99,7 +100,7 @@ impl App {
 
     pub(super) fn stage(&self) -> Html {
         html! {
-            <Stage view={Picture(self.view.clone())} selection={self.selection}
+            <Stage view={Picture(self.view.clone())} look={self.look()} selection={self.selection}
                 mode={self.mode} armed={self.armed} past={self.is_past()} calm={self.calm} menu={self.menu}
                 layout={self.layout.clone()} move_tool={self.move_tool} pushed={self.pushed}
                 layer={self.shared.borrow().layer.clone()} large={self.is_large()}

@@ -5,6 +5,7 @@
 //! gets what was worked out for it.
 
 use super::logs::{self, Colours};
+use crate::stage::patterns;
 use raftwerk_wire::view::ClusterView;
 use std::fmt::Write;
 use wasm_bindgen::JsCast;
@@ -46,6 +47,9 @@ pub fn take(view: &ClusterView, caption: &str) -> Option<Picture> {
     let colours = colours(&window, &document)?;
     let mut body = String::new();
     let mut top = words(&mut body, caption, stage.width(), &colours.ink);
+    if let Some(patterns) = document.get_element_by_id(patterns::ID) {
+        inside(&mut body, &window, &patterns, false);
+    }
     let drawings = board.query_selector_all(":scope > svg").ok()?;
     for at in 0..drawings.length() {
         let Some(Ok(drawing)) = drawings.item(at).map(JsCast::dyn_into::<Element>) else {

@@ -3,6 +3,8 @@
 use super::words::{Words, words};
 use super::{after, finish};
 use crate::action::{Action, Course};
+use crate::look::Look;
+use crate::picture::Picture;
 use raftwerk_sim::scenario::{Deed, LessonView, Question, Standing};
 use raftwerk_wire::explain::section;
 use std::rc::Rc;
@@ -13,6 +15,10 @@ use yew::prelude::*;
 pub struct StripProps {
     /// The lesson.
     pub lesson: Rc<LessonView>,
+    /// How the picture beside it is drawn.
+    pub look: Look,
+    /// That picture.
+    pub view: Picture,
     /// Whether time runs.
     pub playing: bool,
     /// What to do.
@@ -42,7 +48,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
             </div>
             if lesson.here {
                 if !lesson.text.is_empty() {
-                    <p class="said" role="status">{ &lesson.text }</p>
+                    <p class="said" role="status">{ props.look.sentence(&lesson.text, &props.view) }</p>
                 }
                 if let Some(question) = &lesson.question { { ask(props, words, question) } }
                 if let Standing::Stuck(why) = &lesson.standing {
@@ -94,9 +100,9 @@ fn ask(props: &StripProps, words: &Words, question: &Question) -> Html {
     };
     html! {
         <div class="ask" role="group" aria-label={question.text.clone()}>
-            <b>{ &question.text }</b>
+            <b>{ props.look.sentence(&question.text, &props.view) }</b>
             { for question.choices.iter().enumerate().map(choice) }
-            if let Some(why) = &question.why { <p class="why">{ why }</p> }
+            if let Some(why) = &question.why { <p class="why">{ props.look.sentence(why, &props.view) }</p> }
         </div>
     }
 }
@@ -106,7 +112,7 @@ fn request(props: &StripProps, words: &Words, deed: &Deed) -> Html {
     let (label, how) = (words.deed)(&deed.what);
     html! {
         <div class="row">
-            <p class="deed" role="status">{ &deed.text }</p>
+            <p class="deed" role="status">{ props.look.sentence(&deed.text, &props.view) }</p>
             <button id="lesson-do" class="primary" onclick={course(props, || Course::On)}>
                 { label }</button>
             <span class="soft">{ how }</span>

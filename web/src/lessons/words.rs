@@ -5,6 +5,8 @@
 
 mod english;
 mod german;
+mod german_phrases;
+mod phrases;
 
 use crate::media::storage;
 use raftwerk_sim::Intervention;
@@ -74,6 +76,14 @@ pub struct Words {
     pub nodes: Nodes,
     /// The controls of time.
     pub time: Time,
+    /// The phrases of the picture, each after its English; see [`Words::say`].
+    pub phrases: &'static [(&'static str, &'static str)],
+}
+
+impl PartialEq for Words {
+    fn eq(&self, other: &Words) -> bool {
+        self.code == other.code
+    }
 }
 
 impl Words {

@@ -1,148 +1,33 @@
 //! The grid itself: ruler, names, cells in sight, and the marks between them.
 
+use super::extent::{COMMAND, Extent};
 use super::ghosts::Ghost;
 use super::leader;
 use crate::action::{Action, Mode, Selection};
+use crate::look::{Look, Name, command, cut, is_housekeeping};
 use crate::membership;
 use crate::palette::term_class;
 use crate::panel::{PanelProps, source};
+use crate::stage::node::CROWN;
 use raftwerk_core::trace::Role;
-use raftwerk_wire::view::{ClusterView, EntryView, NodeCard, NodeCondition, NodeView};
+use raftwerk_wire::view::{EntryView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
-/// Width of the column of names, and without notes.
-pub const NAME: f64 = 104.0;
-const SHORT_NAME: f64 = 46.0;
-/// From one index to the next.
-const PITCH: f64 = 26.0;
-/// Width of a cell.
-const CELL: f64 = 22.0;
-/// Height of a row and of the ruler, with what is around them.
-const ROW: f64 = 38.0;
-const RULER: f64 = 46.0;
 /// Width of the word in a snapshot, about.
 const SNAPSHOT: f64 = 64.0;
-/// Width of the label at the commit line, about.
-const COMMITTED: f64 = 90.0;
-/// An audience sees no smaller cells than this many times the usual ones, and no larger ones.
-const LARGE: (f64, f64) = (1.35, 2.4);
-/// In a low frame they shrink this far before the logs are scrolled.
-const SMALLEST: f64 = 0.8;
-/// Cells drawn beyond what is in sight.
-const MARGIN: u64 = 20;
-/// Most positions the grid spans; browsers have a longest element.
-const MOST_SPAN: u64 = 50_000;
-
-/// The positions that the grid spans, and how large they are drawn.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Extent {
-    /// First position with a place.
-    pub first: u64,
-    /// Last position in any log.
-    pub last: u64,
-    /// 1, or what fits for an audience.
-    pub unit: f64,
-    /// Width of the column of names, before it is enlarged.
-    name: f64,
-}
-
-impl Extent {
-    /// From the first entry that any node shows to the last.
-    #[must_use]
-    pub fn of(view: &ClusterView) -> Extent {
-        let logs = || {
-            view.nodes
-                .iter()
-                .filter_map(|card| card.view.as_ref())
-                .map(|v| &v.log)
-        };
-        let last = logs().map(|log| log.last).max().unwrap_or(0).max(1);
-        let begins = logs().filter(|log| !log.entries.is_empty());
-        let begins = begins.map(|log| log.first_shown);
-        // A snapshot needs one place to stand in.
-        let nodes = view.nodes.iter().filter_map(|card| card.view.as_ref());
-        let snapshots = nodes.filter_map(in_snapshot);
-        let first = begins
-            .chain(snapshots)
-            .min()
-            .unwrap_or(1)
-            .max(1)
-            .max(last.saturating_sub(MOST_SPAN));
-        Extent {
-            first,
-            last,
-            unit: 1.0,
-            name: NAME,
-        }
-    }
-
-    /// The same, as large as this many rows can be in a room of this width and height.
-    #[must_use]
-    pub fn enlarged(self, (width, height): (f64, f64), rows: usize) -> Extent {
-        let columns = (self.last - self.first + 3) as f64;
-        let wide = width / (SHORT_NAME + columns * PITCH);
-        let high = height / (rows as f64 * ROW + RULER);
-        let (least, most) = LARGE;
-        Extent {
-            unit: wide.max(least).min(high).clamp(SMALLEST, most),
-            name: SHORT_NAME,
-            ..self
-        }
-    }
-
-    /// Whether it is drawn for an audience.
-    fn is_large(self) -> bool {
-        self.name < NAME
-    }
-
-    /// From one index to the next.
-    #[must_use]
-    pub fn pitch(self) -> f64 {
-        self.unit * PITCH
-    }
-
-    /// Left edge of a position's cell.
-    #[must_use]
-    pub fn x(self, index: u64) -> f64 {
-        let before = index.saturating_sub(self.first) as f64;
-        self.unit * (self.name + before * PITCH + 4.0)
-    }
-
-    /// Right edge of a position's cell.
-    fn end(self, index: u64) -> f64 {
-        self.x(index) + self.unit * CELL
-    }
-
-    /// The positions to draw for what is in sight.
-    #[must_use]
-    pub fn window(self, (left, width): (f64, f64)) -> (u64, u64) {
-        let names = self.unit * self.name;
-        let at = |x: f64| ((x - names) / self.pitch()).max(0.0) as u64 + self.first;
-        let from = at(left + names).saturating_sub(MARGIN).max(self.first);
-        (from, (at(left + width) + MARGIN).min(self.last))
-    }
-
-    /// Width of all of it, with room on the right so that the newest can stand at 80%; without it,
-    /// where everything fits.
-    fn width(self, seen: f64) -> f64 {
-        let all = self.x(self.last) + self.pitch();
-        if self.is_large() && all <= seen {
-            return seen;
-        }
-        all + (0.2 * seen).max(2.0 * self.pitch())
-    }
-}
+/// Width of a letter of the ruler, about.
+const LETTER: f64 = 6.6;
 
 /// The last of the entries that are no longer in the log of a node but in its snapshot, if everything
 /// after it is shown.
-fn in_snapshot(view: &NodeView) -> Option<u64> {
+pub fn in_snapshot(view: &NodeView) -> Option<u64> {
     let last = view.first.checked_sub(1).filter(|last| *last > 0)?;
     let is_next = view.log.entries.is_empty() || view.log.first_shown == view.first;
     (view.snapshot.is_some() && is_next).then_some(last)
 }
 
 /// A capsule in place of the entries that are in a snapshot.
-fn snapshot(view: &NodeView, extent: Extent) -> Html {
+fn snapshot(view: &NodeView, extent: Extent, look: &Look) -> Html {
     let (Some(last), Some(snapshot)) = (in_snapshot(view), view.snapshot) else {
         return html! {};
     };
@@ -154,11 +39,12 @@ fn snapshot(view: &NodeView, extent: Extent) -> Html {
         "Entries 1\u{2013}{last} of S{} are in a snapshot up to {}, term {}",
         view.id, snapshot.last, snapshot.last_term
     );
+    let title = look.say(&title);
     let wide = right - left > extent.unit * SNAPSHOT;
     html! {
         <span key="snapshot" class={classes!("snapshot", term_class(snapshot.last_term))} {title}
             style={format!("left:{left:.0}px;width:{:.0}px", right - left)}>
-            if wide { { "snapshot" } }
+            if wide { { look.say("snapshot") } }
         </span>
     }
 }
@@ -166,21 +52,26 @@ fn snapshot(view: &NodeView, extent: Extent) -> Html {
 /// The grid.
 pub fn grid(props: &PanelProps, extent: Extent, sight: (f64, f64), ghosts: &[Ghost]) -> Html {
     let window = extent.window(sight);
-    let committed = props.view.committed;
-    let rows = props
-        .view
-        .nodes
-        .iter()
-        .map(|card| row(props, card, extent, window, ghosts));
-    let line = extent.end(committed) + 1.0;
+    let look = &props.look;
+    let committed = Some(props.view.committed).filter(|at| *at >= extent.first && look.commits);
+    let cards = props.view.nodes.iter();
+    let rows = cards.map(|card| row(props, card, extent, window, ghosts));
     let width = extent.width(sight.1);
-    let style = format!("width:{width:.0}px;--unit:{:.3}", extent.unit);
+    let (unit, row) = (extent.unit, extent.row);
+    let style = format!("width:{width:.0}px;--unit:{unit:.3};--row:{row}px");
+    let column = |name: &Name| match name {
+        Name::Index(index) if (extent.first..=extent.last).contains(index) => html! {
+            <div class="column tone-index" data-index={index.to_string()} style={extent.place(*index)} />
+        },
+        _ => html! {},
+    };
     html! {
         <div class={classes!("log-grid", extent.is_large().then_some("large"))} {style}>
-            { ruler(extent, window, committed, width) }
-            { for rows }
-            if committed >= extent.first {
-                <div class="commit-line" style={format!("left:{line:.0}px")}
+            { ruler(extent, sight, committed, look) }
+            <div>{ for look.lit.iter().map(column) }</div>
+            <div>{ for rows }</div>
+            if let Some(committed) = committed {
+                <div class="commit-line" style={format!("left:{:.0}px", extent.end(committed) + 1.0)}
                     data-committed={committed.to_string()} />
             }
         </div>
@@ -193,28 +84,44 @@ fn is_labelled(index: u64, last: u64) -> bool {
     index.is_multiple_of(5) || (index == last && index % 5 >= cells)
 }
 
-fn ruler(extent: Extent, (from, to): (u64, u64), committed: u64, width: f64) -> Html {
-    let line = extent.end(committed);
-    // At the right edge the label stands before its line.
-    let before = line + extent.unit * COMMITTED > width;
-    let marks = (from..=to).filter(|index| to < 100 || is_labelled(*index, extent.last));
+fn ruler(extent: Extent, sight: (f64, f64), committed: Option<u64>, look: &Look) -> Html {
+    let (from, to) = extent.window(sight);
+    let (left, right) = (sight.0 + extent.names(), sight.0 + sight.1);
+    let label = committed.map(|index| {
+        let text = look.say(&format!("committed {index}"));
+        let line = extent.end(index);
+        let wide = extent.unit * (LETTER * text.len() as f64 + 12.0);
+        // At the right edge the label stands before its line.
+        let before = line + wide > right && line - wide > left;
+        (text, line, before, wide)
+    });
+    // A number of which a part is covered would be read as another one.
+    let is_whole = |index: u64| {
+        let middle = (extent.x(index) + extent.end(index)) / 2.0;
+        let half = extent.unit * LETTER * f64::from(index.max(1).ilog10() + 1) / 2.0;
+        let beside = label.as_ref().filter(|_| !extent.is_large());
+        let covered = beside.is_some_and(|(_, line, before, wide)| {
+            let begins = if *before { line - wide } else { *line };
+            middle + half > begins && middle - half < begins + wide
+        });
+        !covered && middle - half >= left && middle + half <= right
+    };
+    let named = |index: u64| look.names(&Name::Index(index));
+    let labelled = |index: u64| to < 100 || is_labelled(index, extent.last);
+    let tick = |index: u64| {
+        html! {
+            <span key={index} class={classes!("tick", named(index).then_some("named"))}
+                style={extent.place(index)}>{ index }</span>
+        }
+    };
+    let ticks = (from..=to).filter(|index| labelled(*index) && is_whole(*index));
     html! {
         <div class="log-ruler">
-            <span class="log-name">
-                if extent.first > 1 {
-                    { format!("1\u{2013}{} not shown", extent.first - 1) }
-                } else {
-                    { "index" }
-                }
-            </span>
-            { for marks.map(|index| html! {
-                <span key={index} class="tick" style={format!("left:{:.0}px", extent.x(index))}>
-                    { index }</span>
-            }) }
-            if committed >= extent.first {
+            <span class="log-name">{ look.say("index") }</span>
+            <span>{ for ticks.map(tick) }</span>
+            if let Some((text, line, before, _)) = &label {
                 <span class={classes!("committed", before.then_some("before"))}
-                    style={format!("left:{line:.0}px")}>
-                    { format!("committed {committed}") }</span>
+                    style={format!("left:{line:.0}px")}>{ text }</span>
             }
         </div>
     }
@@ -227,7 +134,7 @@ fn row(
     window: (u64, u64),
     ghosts: &[Ghost],
 ) -> Html {
-    let id = card.id;
+    let (id, look) = (card.id, &props.look);
     let down = match card.condition {
         NodeCondition::Crashed => Some("crashed"),
         NodeCondition::Unknown => Some("unknown"),
@@ -241,20 +148,22 @@ fn row(
             data-row={id.to_string()}>
             { name(props, card) }
             if let Some(view) = &card.view {
-                { snapshot(view, extent) }
+                { snapshot(view, extent, look) }
                 { for view.log.entries.iter()
                     .filter(|entry| entry.index >= window.0 && entry.index <= window.1)
                     .map(|entry| cell(props, card, view, entry, extent)) }
-                { marks(props, card, view, extent) }
-                { values(view, extent) }
+                if look.details { { marks(props, card, view, extent) } }
+                if !look.values { { values(view, extent) } }
             } else {
-                <span class="nothing">{ "unknown" }</span>
+                <span class="nothing">{ look.say("unknown") }</span>
             }
             { for ghosts.map(|ghost| html! {
                 <span key={format!("g{}-{}", ghost.index, ghost.term)}
-                    class={classes!("cell", "ghost", term_class(ghost.term))}
-                    title={format!("removed: {} of term {}", ghost.index, ghost.term)}
-                    style={format!("left:{:.0}px", extent.x(ghost.index))}>{ ghost.term }</span>
+                    class={classes!("cell", "ghost",
+                        if look.values { "tone-value" } else { term_class(ghost.term) })}
+                    title={look.say(&format!("removed: {} of term {}", ghost.index, ghost.term))}
+                    style={extent.place(ghost.index)}>
+                    if !look.values { { ghost.term } }</span>
             }) }
         </div>
     }
@@ -287,23 +196,27 @@ fn name(props: &PanelProps, card: &NodeCard) -> Html {
         (Some(view), _) if view.role != Role::Follower => {
             ("candidate".to_string(), "asks for votes")
         }
-        (Some(view), _) => (
-            format!("{}/{}", view.commit, view.log.last),
-            "commit index of last",
-        ),
+        (Some(_), _) => (String::new(), "follower"),
     };
     let title = match props.mode {
         Mode::Live => source(card),
-        Mode::Playground => title.to_string(),
+        Mode::Playground => props.look.say(title),
     };
+    let leads = note == "leader";
+    let look = &props.look;
+    let named = look.names(&Name::Node(card.id)) || leads && look.names(&Name::Leader);
     let figure = usize::try_from(card.id - 1).ok();
     let figure = figure.and_then(|at| props.names.get(at));
     let figure = figure.filter(|name| !name.is_empty());
     html! {
         <button class="log-name" tabindex="-1" {title}
             onclick={props.does(Action::Select(Selection::Node(card.id)))}>
-            <b>{ format!("S{}", card.id) }
-                if let Some(name) = figure { { format!(" ({name})") } }</b><small>{ note }</small>
+            <b class={named.then(|| classes!("thing", look.tone(card)))}>{ format!("S{}", card.id) }
+                if let Some(name) = figure { { format!(" ({name})") } }</b>
+            if leads {
+                <svg viewBox="-14 -11 28 18" aria-hidden="true"><path class="crown" d={CROWN} /></svg>
+            }
+            <small>{ look.say(&note) }</small>
         </button>
     }
 }
@@ -322,31 +235,56 @@ fn cell(
         node: card.id,
         index,
     };
+    let look = &props.look;
+    let text = command(entry).filter(|_| look.values);
+    let is_value = text.is_some_and(|text| look.names_value(text));
+    let terms = look.terms || !look.values;
+    let named = is_value || terms && look.names(&Name::Term(entry.term));
     let class = classes!(
         "cell",
-        term_class(entry.term),
+        match text {
+            Some(text) => look.value_tone(text),
+            None if terms => term_class(entry.term),
+            None => "t0",
+        },
         if known { "known" } else { "open" },
         unsynced.then_some("unsynced"),
-        (entry.kind != "command").then_some("plain"),
-        (entry.kind == "members").then_some("members"),
+        (look.faint && is_housekeeping(entry)).then_some("faint"),
+        (entry.kind == "members" && look.details).then_some("members"),
+        text.map(|_| "command"),
+        named.then_some("named"),
         (props.selection == here).then_some("selected"),
     );
     let state = match (known, unsynced) {
-        (_, true) => ", not on disk yet",
-        (true, _) => ", known committed here",
-        (false, _) => ", not known committed here",
+        (_, true) => "not on disk yet",
+        (true, _) => "known committed here",
+        (false, _) => "not known committed here",
     };
-    let title = format!("{index}, term {}: {}{state}", entry.term, entry.text);
+    let what = match command(entry) {
+        Some(_) => entry.text.clone(),
+        None if is_housekeeping(entry) => look.say(&format!("housekeeping: {}", entry.text)),
+        None => look.say(&entry.text),
+    };
+    let place = look.say(&format!("index {index}, term {}", entry.term));
+    let title = format!("{place}: {what}, {}", look.say(state));
     html! {
         <span key={index} {class} {title} data-entry={index.to_string()}
             data-log={card.id.to_string()} data-term={entry.term.to_string()}
-            style={format!("left:{:.0}px", extent.x(index))}>{ entry.term }</span>
+            style={extent.place(index)}>
+            if let Some(text) = text {
+                if terms { <small class={term_class(entry.term)}>{ entry.term }</small> }
+                <span>{ cut(text, COMMAND) }</span>
+            } else if terms {
+                { entry.term }
+            }
+        </span>
     }
 }
 
 /// Below the cells: what is applied, and where the leader believes this node to be.
 fn marks(props: &PanelProps, card: &NodeCard, view: &NodeView, extent: Extent) -> Html {
     let at = |index: u64| format!("left:{:.0}px", extent.x(index));
+    let say = |english: String| props.look.say(&english);
     let shown = |index: u64| index >= extent.first;
     let runs = card.condition != NodeCondition::Crashed;
     let leader = leader(props).filter(|leader| leader.id != card.id);
@@ -354,16 +292,16 @@ fn marks(props: &PanelProps, card: &NodeCard, view: &NodeView, extent: Extent) -
     html! { <>
         if runs && view.applied > 0 && shown(view.applied) {
             <i key="applied" class="applied" style={at(view.applied)}
-                title={format!("S{} has applied up to {}", card.id, view.applied)} />
+                title={say(format!("S{} has applied up to {}", card.id, view.applied))} />
         }
         if let Some(peer) = peer {
             if peer.matched > 0 && shown(peer.matched) {
                 <i key="match" class="match" style={at(peer.matched)}
-                    title={format!("match: on the disk of S{} up to {}", card.id, peer.matched)} />
+                    title={say(format!("match: on the disk of S{} up to {}", card.id, peer.matched))} />
             }
             if shown(peer.next) {
                 <i key="next" class="next" style={at(peer.next)}
-                    title={format!("next: S{} gets {} next", card.id, peer.next)} />
+                    title={say(format!("next: S{} gets {} next", card.id, peer.next))} />
             }
         }
     </> }
@@ -377,61 +315,5 @@ mod tests {
     fn long_labels_keep_their_distance() {
         assert!(is_labelled(101, 101) && is_labelled(12_345, 12_346));
         assert!(!is_labelled(12_346, 12_346) && is_labelled(12_347, 12_347));
-    }
-
-    #[test]
-    fn only_what_is_in_sight_is_drawn() {
-        let extent = |last| Extent {
-            first: 1,
-            last,
-            unit: 1.0,
-            name: NAME,
-        };
-        let short = extent(3);
-        let extent = extent(10_000);
-        let (from, to) = extent.window((26_000.0, 900.0));
-        assert!(to - from < 90, "{from} to {to}");
-        assert!(from <= 1_000 && to >= 1_030, "{from} to {to}");
-        assert_eq!(short.window((0.0, 900.0)), (1, 3));
-    }
-
-    #[test]
-    fn a_room_sees_as_large_cells_as_fit() {
-        let small = Extent {
-            first: 1,
-            last: 13,
-            unit: 1.0,
-            name: NAME,
-        };
-        let (width, height) = (680.0, 560.0);
-        let large = small.enlarged((width, height), 7);
-        assert!(large.unit > 1.5, "{}", large.unit);
-        assert!(large.end(13) < width && large.width(width) <= width);
-        assert!(large.unit * (7.0 * ROW + RULER) <= height);
-        // A long log is scrolled, not shrunk.
-        let long = Extent { last: 400, ..small };
-        assert_eq!(long.enlarged((width, height), 7).unit, LARGE.0);
-    }
-
-    #[test]
-    fn a_long_log_keeps_a_drawable_width() {
-        let mut view = ClusterView::default();
-        let mut node = NodeView::default();
-        node.log.last = 9_000_000;
-        node.log.first_shown = 1;
-        node.log.entries = vec![EntryView {
-            index: 9_000_000,
-            term: 1,
-            kind: "noop".into(),
-            text: String::new(),
-        }];
-        view.nodes.push(NodeCard {
-            id: 1,
-            condition: NodeCondition::Up,
-            view: Some(node),
-            age: 0,
-            last_event: None,
-        });
-        assert!(Extent::of(&view).width(900.0) < 1_400_000.0);
     }
 }

@@ -69,7 +69,7 @@ fn reveal(scroller: &web_sys::Element, node: u64, index: u64) {
         cell.get_bounding_client_rect(),
         scroller.get_bounding_client_rect(),
     );
-    let left = frame.left() + super::cells::NAME + 8.0;
+    let left = frame.left() + super::extent::NAME + 8.0;
     let by = if cell.left() < left {
         cell.left() - left
     } else if cell.right() > frame.right() - 8.0 {

@@ -1,34 +1,40 @@
 //! The logs in words, for screen readers: one row per node.
 
+use crate::look::Look;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition};
 use yew::prelude::*;
 
 /// The table.
-pub fn table(view: &ClusterView) -> Html {
+pub fn table(view: &ClusterView, look: &Look) -> Html {
+    let columns = [
+        "node",
+        "last entry",
+        "its term",
+        "known committed",
+        "applied",
+        "on disk",
+    ];
+    let caption = format!("Logs. Highest known commit index: {}.", view.committed);
     html! {
-        <table class="visually-hidden">
-            <caption>
-                { format!("Logs. Highest known commit index: {}.", view.committed) }
-            </caption>
+        <div class="visually-hidden"><table>
+            <caption>{ look.say(&caption) }</caption>
             <thead><tr>
-                <th scope="col">{ "node" }</th><th scope="col">{ "last entry" }</th>
-                <th scope="col">{ "its term" }</th><th scope="col">{ "known committed" }</th>
-                <th scope="col">{ "applied" }</th><th scope="col">{ "on disk" }</th>
+                { for columns.iter().map(|name| html! { <th scope="col">{ look.say(name) }</th> }) }
             </tr></thead>
-            <tbody>{ for view.nodes.iter().map(row) }</tbody>
-        </table>
+            <tbody>{ for view.nodes.iter().map(|card| row(card, look)) }</tbody>
+        </table></div>
     }
 }
 
-fn row(card: &NodeCard) -> Html {
+fn row(card: &NodeCard, look: &Look) -> Html {
     let Some(view) = &card.view else {
         return html! {
             <tr key={card.id}><th scope="row">{ format!("S{}", card.id) }</th>
-                <td colspan="5">{ "unknown" }</td></tr>
+                <td colspan="5">{ look.say("unknown") }</td></tr>
         };
     };
     let memory = |index: u64| match card.condition {
-        NodeCondition::Crashed => "crashed".to_string(),
+        NodeCondition::Crashed => look.say("crashed"),
         _ => index.to_string(),
     };
     html! {

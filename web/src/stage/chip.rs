@@ -1,6 +1,7 @@
 //! The question after a lasso: what to do with the nodes it holds.
 
 use crate::action::Action;
+use crate::lessons::words::Words;
 use raftwerk_sim::Intervention;
 use yew::prelude::*;
 
@@ -18,6 +19,8 @@ pub struct ChipProps {
     pub members: Vec<u64>,
     /// Nodes in the lasso.
     pub caught: Vec<u64>,
+    /// The language.
+    pub words: &'static Words,
     /// The answer: what to do, or nothing.
     pub answer: Callback<Option<Vec<Action>>>,
 }
@@ -49,15 +52,16 @@ pub fn Chip(props: &ChipProps) -> Html {
         (x - 110.0).min(width - SIZE.0 - 8.0).max(8.0),
         (y + 8.0).min(height - SIZE.1).max(8.0)
     );
+    let say = |english: &str| props.words.say(english);
     html! {
-        <div class="chip" {style} role="group" aria-label="Selected nodes">
+        <div class="chip" {style} role="group" aria-label={say("Selected nodes")}>
             if many > 0 {
                 <button id="lasso-partition" onclick={answer(Some(partition))}>
-                    { format!("Partition {} from {many}", these(few)) }</button>
+                    { say(&format!("Partition {} from {many}", these(few))) }</button>
             }
             <button id="lasso-crash" onclick={answer(Some(crash))}>
-                { format!("Crash {}", these(few)) }</button>
-            <button class="quiet" aria-label="Cancel" onclick={answer(None)}>{ "\u{00d7}" }</button>
+                { say(&format!("Crash {}", these(few))) }</button>
+            <button class="quiet" aria-label={say("Cancel")} onclick={answer(None)}>{ "\u{00d7}" }</button>
         </div>
     }
 }

@@ -1,7 +1,9 @@
 //! The clients below the ring: which node each one asks, what it waits for, how the last one ended.
 
 use crate::action::{Action, Selection};
+use crate::lessons::words::Words;
 use crate::long::shortened;
+use crate::look::{Look, Name};
 use raftwerk_wire::view::{ClientView, ClusterView, OperationView};
 use yew::prelude::*;
 
@@ -20,19 +22,25 @@ pub struct Face {
     text: String,
     /// All of it.
     whole: String,
+    /// Whether the sentence names it.
+    named: bool,
 }
 
 /// What to draw of the clients in a picture.
 #[must_use]
-pub fn faces(view: &ClusterView) -> Vec<Face> {
+pub fn faces(view: &ClusterView, look: &Look) -> Vec<Face> {
     let face = |client: &ClientView| {
         let (outcome, text, whole) = match (&client.current, client.done.last()) {
-            (Some(waiting), _) => ("waits", waits(waiting, view.now), waiting.text.clone()),
+            (Some(waiting), _) => (
+                "waits",
+                waits(waiting, view.now, look),
+                asked(waiting, look),
+            ),
             (None, Some(last)) => {
                 let outcome = last.outcome.as_deref().unwrap_or("ok");
-                (outcome, ended(last, outcome), whole(last))
+                (outcome, ended(last, outcome, look), whole(last, look))
             }
-            (None, None) => ("idle", "idle".to_string(), "idle".to_string()),
+            (None, None) => ("idle", look.say("idle"), look.say("idle")),
         };
         Face {
             id: client.id,
@@ -40,6 +48,7 @@ pub fn faces(view: &ClusterView) -> Vec<Face> {
             outcome: outcome.to_string(),
             text,
             whole,
+            named: look.names(&Name::Client(client.id)),
         }
     };
     view.clients.iter().map(face).collect()
@@ -54,6 +63,8 @@ pub struct ClientsProps {
     pub width: f64,
     /// What is selected.
     pub selection: Selection,
+    /// The language.
+    pub words: &'static Words,
     /// What to do with a click.
     pub act: Callback<Action>,
 }
@@ -77,8 +88,10 @@ fn one(props: &ClientsProps, client: &Face) -> Html {
         Some(leader) => format!("C{id} believes S{leader} leads"),
         None => format!("C{id} knows no leader"),
     };
+    let belief = props.words.say(&belief);
+    let named = client.named.then_some("named");
     html! {
-        <button key={id} class={classes!("client", selected.then_some("selected"))}
+        <button key={id} class={classes!("client", selected.then_some("selected"), named)}
             data-client={id.to_string()} data-outcome={client.outcome.clone()} {onclick}
             aria-pressed={selected.to_string()} title={format!("{}. {belief}.", client.whole)}>
             <b>{ format!("C{id}") }</b>
@@ -88,24 +101,44 @@ fn one(props: &ClientsProps, client: &Face) -> Html {
     }
 }
 
+/// What was asked; beside values, a write is spelled as in the logs.
+fn asked(operation: &OperationView, look: &Look) -> String {
+    let short = operation.text.strip_prefix("put ").filter(|_| look.values);
+    short.unwrap_or(&operation.text).to_string()
+}
+
 /// What it waits for; in steps of 10 ms, because faster changes cannot be read.
-fn waits(operation: &OperationView, now: u64) -> String {
+fn waits(operation: &OperationView, now: u64, look: &Look) -> String {
+    let (asked, node) = (asked(operation, look), operation.node);
+    if !look.details {
+        return format!("{asked}: {}", look.say(&format!("waits for S{node}")));
+    }
     let ms = now.saturating_sub(operation.started) / 10_000 * 10;
-    format!("{} \u{2192} S{}, {ms} ms", operation.text, operation.node)
+    format!("{asked} \u{2192} S{node}, {ms} ms")
 }
 
 /// What was written, or what a read found; how it went, if not well.
-fn ended(operation: &OperationView, outcome: &str) -> String {
+fn ended(operation: &OperationView, outcome: &str, look: &Look) -> String {
     match (outcome, &operation.mode, &operation.answer) {
-        ("ok", Some(_), Some(found)) => shortened(found).unwrap_or_else(|| found.clone()),
-        ("ok", ..) => format!("{} \u{2713}", operation.text),
-        _ => format!("{outcome}: {}", operation.text),
+        ("ok", Some(_), Some(found)) => {
+            let found = answer(found, look);
+            shortened(&found).unwrap_or(found)
+        }
+        ("ok", ..) => format!("{} \u{2713}", asked(operation, look)),
+        _ => format!("{}: {}", look.say(outcome), asked(operation, look)),
     }
 }
 
-fn whole(operation: &OperationView) -> String {
+fn whole(operation: &OperationView, look: &Look) -> String {
     match &operation.answer {
-        Some(answer) => format!("{}: {answer}", operation.text),
+        Some(text) => format!("{}: {}", operation.text, answer(text, look)),
         None => operation.text.clone(),
     }
+}
+
+/// An answer in the reader's language. That of a read begins with a user's text, which stays.
+fn answer(text: &str, look: &Look) -> String {
+    let ours = text.rfind("at revision ").or(text.rfind("is not set"));
+    let (theirs, ours) = text.split_at(ours.unwrap_or(0));
+    theirs.to_string() + &look.say(ours)
 }

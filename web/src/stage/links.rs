@@ -2,7 +2,9 @@
 
 use super::geometry::Geometry;
 use super::lane::{Lane, PLUG};
-use raftwerk_wire::view::{Clog, LinkQuality, RunSettings};
+use crate::lessons::words::Words;
+use raftwerk_core::trace::Role;
+use raftwerk_wire::view::{Clog, ClusterView, LinkQuality, NodeCondition, RunSettings};
 use yew::prelude::*;
 
 /// Props of [`Links`].
@@ -20,6 +22,25 @@ pub struct LinksProps {
     pub selected: Option<(u64, u64)>,
     /// Nodes that are not members.
     pub outside: Vec<u64>,
+    /// Pairs of nodes that have something to say to each other.
+    pub used: Vec<(u64, u64)>,
+    /// The language.
+    pub words: &'static Words,
+}
+
+/// Each leader or candidate with every other node that runs: followers do not talk to each other.
+/// This changes rarely, so that links do not flicker with every message.
+#[must_use]
+pub fn used(view: &ClusterView) -> Vec<(u64, u64)> {
+    let running = || {
+        let cards = view.nodes.iter();
+        cards.filter(|card| card.condition == NodeCondition::Up)
+    };
+    let nodes = running().filter_map(|card| card.view.as_ref());
+    let askers = nodes.filter(|node| node.role != Role::Follower);
+    askers
+        .flat_map(|node| running().map(|card| (node.id, card.id)))
+        .collect()
 }
 
 /// One lane per direction. A lane is a hit area of 12 px around a thin line; none is seen to a node
@@ -53,8 +74,10 @@ fn link(props: &LinksProps, from: u64, to: u64) -> Html {
         let others = settings.map_or(0, |settings| settings.links.delay_max);
         quality.delay_max > others
     };
+    let used = props.used.contains(&(from, to)) || props.used.contains(&(to, from));
     let class = classes!(
         "link",
+        (!used).then_some("idle"),
         quality.is_some_and(is_slow).then_some("slow"),
         quality
             .is_some_and(|quality| quality.loss_per_million > 0)
@@ -75,7 +98,7 @@ fn link(props: &LinksProps, from: u64, to: u64) -> Html {
             <path class="line" d={d.clone()} pathLength="100" />
             if let Some(quality) = quality.filter(|_| props.selected == Some((from, to))) {
                 <text class="quality" x={format!("{:.1}", middle.x)} y={format!("{:.1}", middle.y - 8.0)}>
-                    { quality.to_string() }</text>
+                    { props.words.say(&quality.to_string()) }</text>
             }
             if cut {
                 <path class="scissors" d="M-3.5-6 1.5 6M-1.5-6 3.5 6" transform={format!(
@@ -83,7 +106,7 @@ fn link(props: &LinksProps, from: u64, to: u64) -> Html {
             }
             if let Some(clog) = clog { { plug(&lane, clog.held) } }
             <path class="grip" {d}>
-                <title>{ title(from, to, cut, clog, quality) }</title>
+                <title>{ props.words.say(&title(from, to, cut, clog, quality)) }</title>
             </path>
         </g>
     }

@@ -1,9 +1,11 @@
-//! One node: role as shape, term as hue and number, votes as dots, its own state below.
+//! One node: role as shape, its term or its value inside, votes as dots, its own state below.
 //!
 //! Draws only what the node's card says. The deadline ring is an empty track here; the layer
 //! of moving things fills it from the timer the core reports.
 
 use super::geometry::Point;
+use crate::lessons::words::Words;
+use crate::look::{Look, Name, cut};
 use crate::palette;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
@@ -13,8 +15,25 @@ use yew::prelude::*;
 /// From this age on a live card is drawn as old news (microseconds).
 const OLD_NEWS: u64 = 1_000_000;
 
+/// The crown of a leader, around its middle.
+pub const CROWN: &str = "M-11 5-12.5-6.5-5.5-1.5 0-9.5 5.5-1.5 12.5-6.5 11 5Z";
+/// Most characters of a value in a node.
+const VALUE: usize = 9;
+
+/// What stands in the middle of a node.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum Middle {
+    /// Its term.
+    #[default]
+    Term,
+    /// Its value, such as `x=1`.
+    Value(String),
+    /// Only its name: it has no value.
+    Name,
+}
+
 /// Exactly what is drawn of a node, so that nothing else causes a redraw.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Face {
     /// Which node.
     pub id: u64,
@@ -32,10 +51,20 @@ pub struct Face {
     pub learner: bool,
     /// It is not a member: small, grey, outside of everything.
     pub outside: bool,
-    /// Votes of a running election, and how many are needed.
+    /// Votes of a running election.
     pub votes: Vec<VoteView>,
-    /// Votes needed.
-    pub needed: usize,
+    /// The class that colours it.
+    pub tone: &'static str,
+    /// What stands in its middle.
+    pub middle: Middle,
+    /// Whether its term is shown.
+    pub terms: bool,
+    /// Whether its commit index is shown.
+    pub details: bool,
+    /// Whether the sentence names it.
+    pub named: bool,
+    /// Whether the sentence names its term.
+    pub term_named: bool,
     /// Whether a timer runs.
     pub timed: bool,
     /// Short words below.
@@ -49,18 +78,20 @@ pub struct Face {
 impl Face {
     /// What to draw of a card.
     #[must_use]
-    pub fn of(card: &NodeCard, live: bool) -> Face {
+    pub fn of(card: &NodeCard, live: bool, look: &Look) -> Face {
         let view = card.view.as_ref();
         let role = view
             .map(|view| view.role)
             .filter(|_| card.condition != NodeCondition::Crashed);
         let campaign = matches!(role, Some(Role::Candidate | Role::PreCandidate));
         let up = matches!(card.condition, NodeCondition::Up | NodeCondition::Frozen);
+        let term = view.map_or(0, |view| view.term);
+        let leads = role == Some(Role::Leader);
         Face {
             id: card.id,
             condition: card.condition,
             role,
-            term: view.map_or(0, |view| view.term),
+            term,
             leader: view.and_then(|view| view.leader),
             progress: view.map_or((0, 0), |view| (view.commit, view.log.last)),
             learner: view.is_some_and(|view| view.learners.contains(&card.id)),
@@ -69,10 +100,25 @@ impl Face {
                 .filter(|_| campaign)
                 .map(|view| view.votes.clone())
                 .unwrap_or_default(),
-            needed: view.map_or(0, |view| view.votes_needed),
+            tone: look.tone(card),
+            middle: match look.value(card) {
+                Some(value) => Middle::Value(value),
+                None if look.values => Middle::Name,
+                None => Middle::Term,
+            },
+            terms: look.terms || !look.values,
+            details: look.details,
+            named: look.names(&Name::Node(card.id)) || leads && look.names(&Name::Leader),
+            term_named: look.names(&Name::Term(term)),
+            // A beginner is told of election timers only.
             timed: up
+                && look.timers
+                && (look.details || !leads)
                 && view.is_some_and(|view| view.heartbeat.is_some() || view.election.is_some()),
-            badges: view.filter(|_| up).map(badges).unwrap_or_default(),
+            badges: view
+                .filter(|_| up && look.details)
+                .map(badges)
+                .unwrap_or_default(),
             age: live.then(|| age_text(card.age)),
             old: live && card.age > OLD_NEWS,
         }
@@ -84,29 +130,48 @@ impl Face {
     }
 
     /// The name a screen reader says.
-    #[must_use]
-    pub fn label(&self) -> String {
-        let state = match self.condition {
-            NodeCondition::Crashed => return format!("S{}, {}", self.id, self.down()),
-            NodeCondition::Unknown => return format!("S{}, no contact", self.id),
+    fn label(&self, words: &Words) -> String {
+        let label = words.say(&self.state());
+        match &self.middle {
+            Middle::Value(value) => format!("{label}, {value}"),
+            _ => label,
+        }
+    }
+
+    fn state(&self) -> String {
+        let (id, (commit, last)) = (self.id, self.progress);
+        let frozen = match self.condition {
+            NodeCondition::Crashed => return format!("S{id}, {}", self.down()),
+            NodeCondition::Unknown => return format!("S{id}, no contact"),
             NodeCondition::Frozen => ", frozen",
             NodeCondition::Up => "",
         };
+        let only = |shown: bool, text: String| if shown { text } else { String::new() };
+        let term = only(self.terms, format!(", term {}", self.term));
         if self.outside && self.role != Some(Role::Leader) {
-            return format!("S{}, not a member{state}, term {}", self.id, self.term);
+            return format!("S{id}, not a member{frozen}{term}");
         }
         let role = match self.role {
             Some(Role::Follower) if self.learner => "learner",
             role => role.map_or("unknown role", role_name),
         };
         let leader = match self.leader {
-            Some(leader) if leader == self.id => String::new(),
+            Some(leader) if leader == id => String::new(),
             Some(leader) => format!(", leader S{leader}"),
             None => ", knows no leader".to_string(),
         };
-        let (commit, last) = self.progress;
-        let (id, term) = (self.id, self.term);
-        format!("S{id}, {role}{state}, term {term}, {commit} of {last} committed{leader}")
+        let votes = only(!self.votes.is_empty(), format!(", {}", self.tally()));
+        let log = only(self.details, format!(", {commit} of {last} committed"));
+        format!("S{id}, {role}{frozen}{votes}{term}{log}{leader}")
+    }
+
+    /// How many have voted for it.
+    fn tally(&self) -> String {
+        let yes = self.votes.iter().filter(|vote| vote.granted == Some(true));
+        match yes.count() {
+            1 => "1 vote".to_string(),
+            count => format!("{count} votes"),
+        }
     }
 }
 
@@ -172,6 +237,8 @@ pub struct NodeProps {
     pub selected: bool,
     /// Whether a lasso holds it.
     pub caught: bool,
+    /// The language.
+    pub words: &'static Words,
 }
 
 /// A node on the stage.
@@ -184,6 +251,7 @@ pub fn NodeGlyph(props: &NodeProps) -> Html {
         side,
         selected,
         caught,
+        words,
     } = props;
     let leads = face.role == Some(Role::Leader);
     let outside = face.outside && !leads;
@@ -194,7 +262,9 @@ pub fn NodeGlyph(props: &NodeProps) -> Html {
     };
     let class = classes!(
         "node",
-        palette::term_class(face.term),
+        face.tone,
+        face.named.then_some("named"),
+        face.term_named.then_some("term-named"),
         condition_name(face.condition),
         role_attribute(face),
         selected.then_some("selected"),
@@ -203,28 +273,31 @@ pub fn NodeGlyph(props: &NodeProps) -> Html {
         outside.then_some("outside"),
     );
     // Outside the second edge of a leader.
-    let dial = if leads { r + 10.0 } else { r + 7.0 };
+    let dial = if leads { r + 10.5 } else { r + 7.0 };
     let pulse = format!("{}{}", role_attribute(face), condition_name(face.condition));
     html! {
         <g {class} tabindex="0" role="button"
             aria-pressed={selected.to_string()}
             transform={format!("translate({:.1} {:.1})", at.x, at.y)}
             data-node={face.id.to_string()} data-role={role_attribute(face)}
+            data-commit={face.progress.0.to_string()}
             data-term={face.term.to_string()} data-condition={condition_name(face.condition)}>
             // Its accessible name and its tooltip: everything that is drawn, in words.
-            <title>{ face.label() }</title>
+            <title>{ face.label(words) }</title>
             <g aria-hidden="true">
+                if face.named { <circle class="glow" r={px(r + 16.0)} /> }
                 <circle class="halo" r={px(r + 15.0)} />
                 if face.timed {
                     <circle class="track" r={px(dial)} />
                     <circle class={if leads { "ring beat" } else { "ring" }} r={px(dial)}
-                        id={format!("ring-{}", face.id)} pathLength="1" stroke-dasharray="1 1"
+                        data-ring={face.id.to_string()} pathLength="1" stroke-dasharray="1 1"
                         stroke-dashoffset="1" transform="rotate(-90)" />
                 }
                 <circle key={pulse} class="pulse" r={px(r + 2.0)} />
                 { body(face, r) }
-                { inside(face, r, *radius) }
-                { caption(face, r, *side) }
+                { inside(face, r, *radius, words) }
+                { marks(face, r, *radius, words) }
+                { caption(face, r, *side, words) }
             </g>
         </g>
     }
@@ -236,55 +309,94 @@ fn px(value: f64) -> String {
 
 /// The filled shape with its outline.
 fn body(face: &Face, r: f64) -> Html {
-    let shape = |class: &'static str, fill: Option<&'static str>| {
+    let shape = |class: &'static str| {
         if face.learner {
             let side = px(2.0 * r);
-            html! { <rect {class} {fill} x={px(-r)} y={px(-r)} width={side.clone()} height={side}
+            html! { <rect {class} x={px(-r)} y={px(-r)} width={side.clone()} height={side}
             rx={px(0.35 * r)} /> }
         } else {
-            html! { <circle {class} {fill} r={px(r)} /> }
+            html! { <circle {class} r={px(r)} /> }
         }
     };
     let crashed = face.condition == NodeCondition::Crashed;
-    let d = 0.52 * r;
-    let cross = format!("M-{d:.1}-{d:.1} {d:.1} {d:.1}M{d:.1}-{d:.1}-{d:.1} {d:.1}");
+    let (d, top, bottom) = (0.28 * r, -0.06 * r, 0.5 * r);
+    let cross = format!("M-{d:.1} {top:.1} {d:.1} {bottom:.1}M{d:.1} {top:.1}-{d:.1} {bottom:.1}");
     html! { <>
         if face.role == Some(Role::Leader) {
             <circle class="double" r={px(r + 3.5)} />
         }
-        { shape("body", None) }
+        { shape("body") }
         if crashed {
-            { shape("hatch", Some("url(#dead)")) }
             <path class="x" d={cross} />
-        } else if palette::is_hatched(face.term) {
-            { shape("hatch", None) }
+        } else if face.middle == Middle::Term && palette::is_hatched(face.term) {
+            { shape("hatch") }
         }
     </> }
 }
 
-/// Id above, term in the middle, marks of role and condition.
-fn inside(face: &Face, r: f64, radius: f64) -> Html {
-    let known = face.role.is_some();
-    let small = radius < 30.0;
-    let name = format!("S{}", face.id);
-    let (name_size, term_size) = (0.30 * radius, if small { 0.74 } else { 0.64 } * radius);
-    let style = |size: f64| format!("font-size:{size:.1}px");
-    html! { <>
-        <text class="name" y={px(-0.46 * r)} style={style(name_size.max(9.5))}>{ name }</text>
-        if known {
-            <text class="term" y={px(if small { 0.42 } else { 0.28 } * r)} style={style(term_size)}>
-                { face.term }</text>
-            if !small {
-                <text class="unit" y={px(0.6 * r)} style={style((0.23 * radius).max(8.5))}>
-                    { "term" }</text>
-            }
-        } else if face.condition == NodeCondition::Unknown {
-            <text class="term" y={px(0.32 * r)} style={style(0.8 * radius)}>{ "?" }</text>
+/// Its name, and its term or value.
+fn inside(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
+    let text = |class: &'static str, y: f64, size: f64, text: String| {
+        html! { <text {class} y={px(y)} style={format!("font-size:{size:.1}px")}>{ text }</text> }
+    };
+    let name = |y: f64, size: f64| text("name", y, size.max(10.0), format!("S{}", face.id));
+    let above = name(-0.3 * r, 0.38 * radius);
+    match &face.middle {
+        _ if face.condition == NodeCondition::Crashed => above,
+        _ if face.role.is_none() => {
+            html! { <>{ above }{ text("term", 0.52 * r, 0.7 * radius, "?".to_string()) }</> }
         }
+        Middle::Name => name(0.21 * radius, 0.6 * radius),
+        Middle::Value(value) => {
+            let value = cut(value, VALUE);
+            let size = (0.56 * radius).min(2.9 * r / value.chars().count() as f64);
+            html! { <>{ above }{ text("value", 0.16 * r + 0.36 * size, size, value) }</> }
+        }
+        // The word goes with the number wherever it can be read.
+        Middle::Term if radius < 26.0 => html! { <>
+            { above }{ text("term", 0.46 * r, 0.66 * radius, face.term.to_string()) }
+        </> },
+        Middle::Term => {
+            let digits = f64::from(face.term.max(1).ilog10());
+            let size = radius * (0.58 - 0.1 * digits).max(0.25);
+            let term = words.say(&format!("term {}", face.term));
+            let (word, number) = term.split_once(' ').unwrap_or_default();
+            html! { <>
+                { above }
+                <g class="level" transform={format!("translate({:.1} 0)", (0.18 - 0.14 * digits.min(2.0)) * radius)}>
+                    { text("unit", 0.36 * r, 0.33 * radius, format!("{word}\u{a0}")) }
+                    { text("term", 0.36 * r, size, number.to_string()) }
+                </g>
+            </> }
+        }
+    }
+}
+
+/// A word in a pill, around its middle.
+fn tag(class: Classes, (x, y): (f64, f64), word: String) -> Html {
+    let width = tag_width(&word);
+    html! {
+        <g class={classes!("tag", class)} transform={format!("translate({x:.1} {y:.1})")}>
+            <rect x={px(-width / 2.0)} y="-8" width={px(width)} height="16" rx="8" />
+            <text y="3.9">{ word }</text>
+        </g>
+    }
+}
+
+fn tag_width(word: &str) -> f64 {
+    6.2 * word.chars().count() as f64 + 12.0
+}
+
+/// Marks of role and condition, on its edge.
+fn marks(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
+    let below = (0.0, r + 4.0);
+    html! { <>
         if face.role == Some(Role::Leader) {
-            <path class="crown" transform={format!("translate(0 {:.1}) scale({:.2})", -r - 7.0,
-                (radius / 40.0).clamp(0.7, 1.1))}
-                d="M-11 5-12.5-6.5-5.5-1.5 0-9.5 5.5-1.5 12.5-6.5 11 5Z" />
+            <path class="crown" d={CROWN} transform={format!("translate(0 {:.1}) scale({:.2})",
+                -r - 7.0, (radius / 26.0).clamp(0.9, 1.35))} />
+            { tag(classes!("tone-leader"), below, words.say("leader")) }
+        } else if !face.votes.is_empty() {
+            { tag(classes!("tone-empty"), below, words.say(&face.tally())) }
         }
         if face.condition == NodeCondition::Frozen {
             <g class="bars" transform={format!("translate({0:.1} {1:.1})", 0.74 * r, -0.74 * r)}>
@@ -294,63 +406,65 @@ fn inside(face: &Face, r: f64, radius: f64) -> Html {
     </> }
 }
 
-/// Committed of last, votes or badges, age.
-fn caption(face: &Face, r: f64, side: i8) -> Html {
-    let (commit, last) = face.progress;
+/// Its condition, else its term beside a value or its commit index; then votes or badges, and age.
+fn caption(face: &Face, r: f64, side: i8, words: &Words) -> Html {
     let (class, x) = match side {
         0 => ("words", 0.0),
         left if left < 0 => ("words end", -r - 18.0),
         _ => ("words start", r + 18.0),
     };
-    let line = |row: f64| px(if side == 0 { r + 29.0 } else { 4.0 } + 15.0 * row);
+    let line = |row: f64| if side == 0 { r + 29.0 } else { 4.0 } + 15.0 * row;
+    let text = |class: &'static str, row: f64, text: &str| {
+        html! { <text {class} x={px(x)} y={px(line(row))}>{ words.say(text) }</text> }
+    };
     let first = match face.condition {
-        NodeCondition::Crashed => face.down().to_string(),
-        NodeCondition::Unknown => "no contact".to_string(),
-        _ if face.outside && face.role != Some(Role::Leader) => "not a member".to_string(),
-        _ => format!("{commit}/{last}"),
+        NodeCondition::Crashed => text("progress", 0.0, face.down()),
+        NodeCondition::Unknown => text("progress", 0.0, "no contact"),
+        _ if face.outside && face.role != Some(Role::Leader) => {
+            text("progress", 0.0, "not a member")
+        }
+        _ if face.middle != Middle::Term && face.terms => {
+            let word = words.say(&format!("term {}", face.term));
+            let x = x + f64::from(side) * tag_width(&word) / 2.0;
+            let class = classes!("of-term", palette::term_class(face.term));
+            tag(class, (x, line(0.0) - 4.0), word)
+        }
+        _ if face.details => text("progress", 0.0, &format!("commit {}", face.progress.0)),
+        _ => html! {},
     };
-    let second = if !face.badges.is_empty() {
-        // What a node says never stands without its age, where it has one.
-        let words = face.badges.iter().chain(&face.age);
-        let words: Vec<&str> = words.map(String::as_str).collect();
-        html! { <text class="badge" x={px(x)} y={line(1.0)}>{ words.join(" \u{b7} ") }</text> }
-    } else if let Some(age) = &face.age {
-        html! { <text class="age" x={px(x)} y={line(1.0)}>{ age }</text> }
+    // What a node says never stands without its age, where it has one.
+    let notes = face.badges.iter().chain(&face.age);
+    let notes = notes.map(String::as_str).collect::<Vec<&str>>();
+    let kind = if face.badges.is_empty() {
+        "age"
     } else {
-        html! {}
+        "badge"
     };
-    let title = format!("S{} knows {commit} of {last} entries committed", face.id);
     html! {
         <g {class}>
-            <text class="progress" x={px(x)} y={line(0.0)}>
-                <title>{ title }</title>
-                { first }
-            </text>
-            if face.votes.is_empty() {
-                { second }
-            } else {
-                { dots(face, r, side) }
+            { first }
+            if !face.votes.is_empty() {
+                { dots(face, r, side, words) }
+            } else if !notes.is_empty() {
+                { text(kind, 1.0, &notes.join(" \u{b7} ")) }
             }
         </g>
     }
 }
 
-/// Width of the count behind the dots.
-const TALLY: f64 = 22.0;
-
-/// One dot per voter: filled yes, barred no, hollow not heard. They are the second line of the
+/// One dot per voter: filled yes, barred no, hollow not heard. They are the last line of the
 /// caption, and keep to its room.
-fn dots(face: &Face, r: f64, side: i8) -> Html {
-    let yes = face
-        .votes
-        .iter()
-        .filter(|vote| vote.granted == Some(true))
-        .count();
+fn dots(face: &Face, r: f64, side: i8, words: &Words) -> Html {
     let count = face.votes.len() as f64;
-    let step = ((super::captions::SIZE.0 - TALLY) / count).min(11.0);
-    let half = (count * step + TALLY) / 2.0;
+    let step = (super::captions::SIZE.0 / count).min(12.0);
+    let half = count * step / 2.0;
     let left = f64::from(side) * (r + 16.0 + half) - half + step / 2.0;
-    let y = if side == 0 { r + 41.0 } else { 16.0 };
+    let above = if face.terms || face.details {
+        17.0
+    } else {
+        0.0
+    };
+    let y = above + if side == 0 { r + 24.0 } else { 0.0 };
     let dot = |(i, vote): (usize, &VoteView)| {
         let x = px(left + i as f64 * step);
         let (class, word) = match vote.granted {
@@ -360,17 +474,11 @@ fn dots(face: &Face, r: f64, side: i8) -> Html {
         };
         html! {
             <g key={vote.node} transform={format!("translate({x} {y:.1})")}>
-                <title>{ format!("S{}: {word}", vote.node) }</title>
+                <title>{ words.say(&format!("S{}: {word}", vote.node)) }</title>
                 <circle {class} r={px(0.36 * step)} />
                 if vote.granted == Some(false) { <path class="bar" d="M-2.4 0H2.4" /> }
             </g>
         }
     };
-    html! {
-        <g class="votes">
-            { for face.votes.iter().enumerate().map(dot) }
-            <text x={px(left + count * step - 3.0)} y={px(y + 4.0)}>
-                { format!("{yes}/{}", face.needed) }</text>
-        </g>
-    }
+    html! { <g class="votes">{ for face.votes.iter().enumerate().map(dot) }</g> }
 }

@@ -4,12 +4,16 @@
 use super::captions::Area;
 use super::geometry::{Geometry, Point};
 use super::hull;
+use crate::lessons::words::Words;
 use crate::membership::Half;
 use raftwerk_wire::view::Group;
 use yew::prelude::*;
 
-/// Width and height of the pill with the arithmetic, in CSS pixels.
-const PILL: (f64, f64) = (124.0, 22.0);
+/// Height of the pill with the arithmetic, and its width for each letter, in CSS pixels.
+const PILL: f64 = 22.0;
+const LETTER: f64 = 6.4;
+/// A sum that would be taken for that of another group is worse than any that covers something.
+const ASTRAY: f64 = 20_000.0;
 /// How much farther out than usual it may stand.
 const FARTHER: [f64; 3] = [0.0, 14.0, 28.0];
 /// So far inside the outline of the old members lies that of the new ones.
@@ -26,6 +30,10 @@ pub struct OutlinesProps {
     /// The majorities that the newest change of members needs.
     #[prop_or_default]
     pub halves: Vec<Half>,
+    /// Whether buttons lie on the stage.
+    pub tools: bool,
+    /// The language.
+    pub words: &'static Words,
 }
 
 /// One of them.
@@ -45,7 +53,11 @@ pub fn Outlines(props: &OutlinesProps) -> Html {
     let margin = margin(&props.geometry);
     let groups = props.groups.iter().filter(|_| props.groups.len() > 1);
     let groups = groups.map(|group| {
-        let word = if group.quorum { "quorum" } else { "no quorum" };
+        let word = if group.quorum {
+            "majority"
+        } else {
+            "no majority"
+        };
         Outline {
             nodes: group.nodes.clone(),
             sum: format!("{} of {} \u{2013} {word}", group.voters, group.of),
@@ -61,10 +73,11 @@ pub fn Outlines(props: &OutlinesProps) -> Html {
         margin: margin - INSIDE * at as f64,
         half: Some(half.name),
     });
-    let mut all = groups.chain(halves).peekable();
+    let all: Vec<Outline> = groups.chain(halves).collect();
     // Asking for the buttons costs a layout, so only when there is a sum to place.
-    let mut sums = all.peek().and_then(|_| buttons()).unwrap_or_default();
-    let all = all.map(|outline| one(&props.geometry, &outline, &mut sums));
+    let asks = props.tools && !all.is_empty();
+    let mut sums = asks.then(buttons).flatten().unwrap_or_default();
+    let all = all.iter().map(|outline| one(props, outline, &mut sums));
     html! { <g class="hulls">{ for all }</g> }
 }
 
@@ -91,19 +104,23 @@ fn buttons() -> Option<Vec<Area>> {
 }
 
 /// An outline with its sum, which lies on none of the others.
-fn one(geometry: &Geometry, outline: &Outline, sums: &mut Vec<Area>) -> Html {
-    let points: Vec<Point> = geometry
-        .places()
-        .iter()
-        .filter(|(id, _)| outline.nodes.contains(id))
-        .map(|p| p.1)
-        .collect();
-    let points = hull::corners(&points);
+fn one(props: &OutlinesProps, outline: &Outline, sums: &mut Vec<Area>) -> Html {
+    let geometry = &props.geometry;
+    let points = corners(geometry, &outline.nodes);
     if points.is_empty() {
         return html! {};
     }
-    let at = label_place(geometry, &points, outline.margin, sums);
-    sums.push(sum_area(at));
+    let others = props
+        .groups
+        .iter()
+        .filter(|other| other.nodes != outline.nodes);
+    let others: Vec<Vec<Point>> = others
+        .map(|other| corners(geometry, &other.nodes))
+        .collect();
+    let sum = props.words.say(&outline.sum);
+    let (width, height) = (pill_width(&sum), PILL);
+    let at = label_place(geometry, (&points, &others), outline.margin, width, sums);
+    sums.push(sum_area(at, width));
     let class = classes!(
         "hull",
         outline.quorum.then_some("quorum"),
@@ -111,7 +128,6 @@ fn one(geometry: &Geometry, outline: &Outline, sums: &mut Vec<Area>) -> Html {
     );
     let names: Vec<String> = outline.nodes.iter().map(ToString::to_string).collect();
     let group = outline.half.is_none().then(|| names.join(""));
-    let (width, height) = PILL;
     html! {
         <g key={format!("{}{}", outline.half.unwrap_or_default(), names.join("-"))} {class}
             data-group={group} data-half={outline.half}
@@ -120,7 +136,7 @@ fn one(geometry: &Geometry, outline: &Outline, sums: &mut Vec<Area>) -> Html {
             <g class="sum" transform={format!("translate({:.0} {:.0})", at.x, at.y)}>
                 <rect x={(-width / 2.0).to_string()} y={(-height / 2.0).to_string()}
                     width={width.to_string()} height={height.to_string()} rx="11" />
-                <text y="4.5">{ &outline.sum }</text>
+                <text y="4.5">{ sum }</text>
             </g>
         </g>
     }
@@ -136,14 +152,42 @@ fn margin(geometry: &Geometry) -> f64 {
         .max(geometry.node + 14.0)
 }
 
-/// The room that a sum takes.
-fn sum_area(at: Point) -> Area {
-    Area::around(at, PILL.0 / 2.0 + 2.0, PILL.1 / 2.0 + 2.0)
+/// The corners of the outline around some nodes.
+fn corners(geometry: &Geometry, nodes: &[u64]) -> Vec<Point> {
+    let places: Vec<Point> = nodes.iter().filter_map(|id| geometry.place(*id)).collect();
+    hull::corners(&places)
 }
 
-/// Near the outline, where it covers nothing and is farthest from every node.
-fn label_place(geometry: &Geometry, corners: &[Point], margin: f64, sums: &[Area]) -> Point {
-    let (half, high) = (PILL.0 / 2.0 + 4.0, PILL.1 / 2.0 + 3.0);
+fn pill_width(sum: &str) -> f64 {
+    (LETTER * sum.chars().count() as f64 + 16.0).round()
+}
+
+/// The room that a sum takes.
+fn sum_area(at: Point, width: f64) -> Area {
+    Area::around(at, width / 2.0 + 2.0, PILL / 2.0 + 2.0)
+}
+
+/// How far a place is from the polygon of these corners; 0 inside of it.
+fn away(corners: &[Point], at: Point) -> f64 {
+    let (mut nearest, mut inside) = (f64::MAX, corners.len() > 2);
+    for (a, b) in corners.iter().zip(corners.iter().cycle().skip(1)) {
+        let (along, x, y) = (a.direction(*b), at.x - a.x, at.y - a.y);
+        let foot = (x * along.x + y * along.y).clamp(0.0, a.distance(*b));
+        nearest = nearest.min(a.toward(along, foot).distance(at));
+        inside &= x * along.y <= y * along.x;
+    }
+    if inside { 0.0 } else { nearest }
+}
+
+/// Near its own outline and in no other, where it covers nothing and is farthest from every node.
+fn label_place(
+    geometry: &Geometry,
+    (corners, others): (&[Point], &[Vec<Point>]),
+    margin: f64,
+    width: f64,
+    sums: &[Area],
+) -> Point {
+    let (half, high) = (width / 2.0 + 4.0, PILL / 2.0 + 3.0);
     let on_stage = |at: Point| Point {
         x: at.x.clamp(half, (geometry.width - half).max(half)),
         y: at.y.clamp(high, (geometry.height - high).max(high)),
@@ -161,9 +205,14 @@ fn label_place(geometry: &Geometry, corners: &[Point], margin: f64, sums: &[Area
         let discs = geometry.places().iter();
         let discs = discs.map(|(_, node)| Area::around(*node, geometry.node, geometry.node));
         let others = words.chain(discs);
-        let covered: f64 = others.map(|area| area.shared(sum_area(at))).sum();
+        let covered: f64 = others.map(|area| area.shared(sum_area(at, width))).sum();
         nearest.min(2.0 * geometry.node) - covered
     };
+    let astray = |at: Point| {
+        let own = away(corners, at).max(margin);
+        others.iter().any(|other| away(other, at) < own)
+    };
+    let room = |at: Point| room(at) - if astray(at) { ASTRAY } else { 0.0 };
     // Where it is crowded, there may be room a little farther out, at a corner, or in the middle.
     let at_sides = sides(corners).into_iter().map(|side| (side, 0.0));
     let at_corners = corners.chunks(1).flat_map(sides);
@@ -219,6 +268,8 @@ pub struct TicksProps {
     pub geometry: Geometry,
     /// The nodes that have the newest change of members on disk.
     pub confirmed: Vec<u64>,
+    /// The language.
+    pub words: &'static Words,
 }
 
 /// A tick at every node that has confirmed a change of members.
@@ -232,7 +283,7 @@ pub fn Ticks(props: &TicksProps) -> Html {
         html! {
             <g key={*id} class="confirms" data-confirms={id.to_string()}
                 transform={format!("translate({:.1} {:.1})", at.x - side, at.y - side)}>
-                <title>{ format!("S{id} has the change of members on its disk") }</title>
+                <title>{ props.words.say(&format!("S{id} has the change of members on its disk")) }</title>
                 <circle r="9" /><path d="M-4 .4-1.2 3.4 4.2-3" />
             </g>
         }
@@ -246,15 +297,17 @@ mod tests {
     use crate::stage::captions::SLIGHT;
     use crate::stage::layout::Layout;
 
-    /// However five nodes are parted, the sums of both groups can be read.
+    /// However five nodes are parted, the sums of both groups can be read, each at its own outline.
     #[test]
-    fn a_sum_lies_on_no_node() {
+    fn a_sum_lies_on_no_node_and_in_no_other_outline() {
         let members = [1, 2, 3, 4, 5];
         let mut found = Vec::new();
         for size in [
             (390.0, 350.0),
             (464.0, 330.0),
             (608.0, 260.0),
+            (416.0, 330.0),
+            (374.0, 290.0),
             (768.0, 420.0),
         ] {
             let geometry = Geometry::new(size, &members, &[1], &Layout::default());
@@ -262,22 +315,23 @@ mod tests {
                 let is_in = |id: &u64| parted >> (id - 1) & 1 == 1;
                 let (one, other): (Vec<u64>, Vec<u64>) = members.iter().partition(|id| is_in(id));
                 let mut sums = Vec::new();
-                for group in [one, other] {
-                    let at = group
-                        .iter()
-                        .filter_map(|id| geometry.place(*id))
-                        .collect::<Vec<Point>>();
-                    let at = label_place(&geometry, &hull::corners(&at), margin(&geometry), &sums);
+                let width = pill_width("2 of 5 - no majority");
+                for (group, rest) in [(&one, &other), (&other, &one)] {
+                    let (own, rest) = (corners(&geometry, group), [corners(&geometry, rest)]);
+                    let at = label_place(&geometry, (&own, &rest), margin(&geometry), width, &sums);
+                    if away(&rest[0], at) < margin(&geometry) {
+                        found.push(format!("{size:?}: {group:?} in the other outline"));
+                    }
                     let discs = geometry.places().iter();
                     let discs =
                         discs.map(|(_, node)| Area::around(*node, geometry.node, geometry.node));
                     let covered = discs
-                        .map(|disc| disc.shared(sum_area(at)))
+                        .map(|disc| disc.shared(sum_area(at, width)))
                         .fold(0.0, f64::max);
                     if covered > 6.0 * SLIGHT {
                         found.push(format!("{size:?}: {group:?}, {covered:.0}"));
                     }
-                    sums.push(sum_area(at));
+                    sums.push(sum_area(at, width));
                 }
             }
         }

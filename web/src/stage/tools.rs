@@ -2,6 +2,7 @@
 
 use crate::action::Action;
 use crate::keys::{self, Does};
+use crate::lessons::words::Words;
 use yew::prelude::*;
 
 /// Props of [`Tools`].
@@ -11,6 +12,8 @@ pub struct ToolsProps {
     pub move_tool: bool,
     /// Whether any node stands elsewhere than on the ring.
     pub moved: bool,
+    /// The language.
+    pub words: &'static Words,
     /// What to do.
     pub act: Callback<Action>,
 }
@@ -35,19 +38,20 @@ pub fn Tools(props: &ToolsProps) -> Html {
         .reform(|_: MouseEvent| Action::ShowPartition(true));
     let picture =
         |d: &'static str| html! { <svg viewBox="0 0 24 24" aria-hidden="true"><path {d} /></svg> };
+    let say = |english: &str| props.words.say(english);
     html! {
-        <div class="tools" role="group" aria-label="Tools">
+        <div class="tools" role="group" aria-label={say("Tools")}>
             <button id="move-tool" class="icon" aria-pressed={on.to_string()} onclick={toggle}
-                title={keys::tip("Move nodes; or drag them with Alt", Does::Arrange)}
-                aria-label="Move nodes" aria-keyshortcuts={keys::name(Does::Arrange)}>{ picture(MOVE) }</button>
+                title={keys::tip(&say("Move nodes; or drag them with Alt"), Does::Arrange)}
+                aria-label={say("Move nodes")} aria-keyshortcuts={keys::name(Does::Arrange)}>{ picture(MOVE) }</button>
             <button id="part-tool" class="icon" onclick={part}
-                title={keys::tip("Part the network; or draw a line around nodes", Does::Partition)}
-                aria-label="Part the network" aria-keyshortcuts={keys::name(Does::Partition)}>{ picture(PART) }</button>
+                title={keys::tip(&say("Partition the network; or draw a line around nodes"), Does::Partition)}
+                aria-label={say("Partition the network")} aria-keyshortcuts={keys::name(Does::Partition)}>{ picture(PART) }</button>
             <button id="ranges-tool" class="icon" onclick={ranges} title="Ranges" aria-label="Ranges">
                 { picture(ARCS) }</button>
             if props.moved {
-                <button id="ring" class="icon" onclick={ring} title={keys::tip("Nodes back on the ring", Does::Ring)}
-                    aria-label="Nodes back on the ring" aria-keyshortcuts={keys::name(Does::Ring)}>
+                <button id="ring" class="icon" onclick={ring} title={keys::tip(&say("Nodes back on the ring"), Does::Ring)}
+                    aria-label={say("Nodes back on the ring")} aria-keyshortcuts={keys::name(Does::Ring)}>
                     { picture(RING) }</button>
             }
         </div>

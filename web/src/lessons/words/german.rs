@@ -74,6 +74,7 @@ pub const WORDS: Words = Words {
         unsupported: "Unter Windows brauchen echte Knoten WSL. Spielwiese und Lektionen gehen auch ohne sie.",
         ended: "Der Start endete, bevor die echten Knoten liefen. Starte cargo xtask play noch einmal.",
     },
+    phrases: super::german_phrases::PHRASES,
     time: Time {
         name: "Zeit",
         start: "Zum Anfang",

@@ -1,0 +1,134 @@
+//! How stage and logs draw a cluster, so that they show what a sentence speaks of: values or terms,
+//! only what has been explained, the named things lit, and all words in the reader's language.
+//!
+//! `names` finds what a sentence names, `lesson` derives the look of a lesson from its texts, and
+//! `sentence` draws a sentence with each name in the colour of its thing.
+
+mod lesson;
+mod names;
+mod sentence;
+
+pub use names::Name;
+
+use crate::lessons::words::{Words, english};
+use crate::palette::term_class;
+use raftwerk_wire::view::{EntryView, ItemView, NodeCard, NodeCondition};
+use std::rc::Rc;
+
+/// How a cluster is drawn. The default is the workbench: terms, every detail, in English.
+#[derive(Clone, PartialEq)]
+pub struct Look {
+    /// Nodes show their value and log cells their command; otherwise both show their term.
+    pub values: bool,
+    /// Terms have been explained, so they stand beside the values.
+    pub terms: bool,
+    /// Timers have been explained, so nodes have their rings.
+    pub timers: bool,
+    /// Committing has been explained, so the logs have their line.
+    pub commits: bool,
+    /// What no first lesson explains is drawn: applied, next and match, what a node is busy with.
+    pub details: bool,
+    /// Entries for housekeeping are faint. A lesson about terms needs them: they may be all it has.
+    pub faint: bool,
+    /// The clients are drawn.
+    pub clients: bool,
+    /// The key whose value the nodes show; `None`: the one that each has changed last.
+    pub key: Option<Rc<str>>,
+    /// What lights up.
+    pub lit: Rc<Vec<Name>>,
+    /// The language.
+    pub words: &'static Words,
+}
+
+impl Default for Look {
+    fn default() -> Look {
+        Look {
+            values: false,
+            terms: true,
+            timers: true,
+            commits: true,
+            details: true,
+            faint: true,
+            clients: true,
+            key: None,
+            lit: Rc::default(),
+            words: english(),
+        }
+    }
+}
+
+impl Look {
+    /// One of our own English phrases in the language of this look.
+    #[must_use]
+    pub fn say(&self, english: &str) -> String {
+        self.words.say(english)
+    }
+
+    /// Whether this lights up.
+    #[must_use]
+    pub fn names(&self, name: &Name) -> bool {
+        self.lit.contains(name)
+    }
+
+    /// Whether this key with this value lights up.
+    #[must_use]
+    pub fn names_value(&self, pair: &str) -> bool {
+        let is = |name: &Name| matches!(name, Name::Value(named) if named == pair);
+        self.lit.iter().any(is)
+    }
+
+    /// What a node shows as its value, such as `x=1`.
+    #[must_use]
+    pub fn value(&self, card: &NodeCard) -> Option<String> {
+        let runs = self.values && card.condition != NodeCondition::Crashed;
+        let items = card.view.as_ref().filter(|_| runs)?.store.items.iter();
+        let wanted = |item: &&ItemView| self.key.as_ref().is_none_or(|key| **key == item.key);
+        let item = items.filter(wanted).max_by_key(|item| item.mod_revision)?;
+        Some(format!("{}={}", item.key, item.value))
+    }
+
+    /// The class that colours a node, and its name in a sentence.
+    #[must_use]
+    pub fn tone(&self, card: &NodeCard) -> &'static str {
+        match (card.condition, self.value(card)) {
+            (NodeCondition::Crashed, _) => "tone-dead",
+            _ if !self.values => term_class(card.view.as_ref().map_or(0, |view| view.term)),
+            (_, Some(pair)) => self.value_tone(&pair),
+            (_, None) => "tone-empty",
+        }
+    }
+
+    /// The class that colours a value: strong if it is named.
+    #[must_use]
+    pub fn value_tone(&self, pair: &str) -> &'static str {
+        if self.names_value(pair) {
+            "tone-named"
+        } else {
+            "tone-value"
+        }
+    }
+}
+
+/// What a client asked for in this entry, such as `x=1`; `None`: Raft or the store wrote it for
+/// itself.
+#[must_use]
+pub fn command(entry: &EntryView) -> Option<&str> {
+    let session = entry.text == "open session" || entry.text.starts_with("close session");
+    let text = entry.text.strip_prefix("put ").unwrap_or(&entry.text);
+    (entry.kind == "command" && !session).then_some(text)
+}
+
+/// Whether an entry is only housekeeping: a no-op, a session, or the first list of members.
+#[must_use]
+pub fn is_housekeeping(entry: &EntryView) -> bool {
+    command(entry).is_none() && (entry.kind != "members" || entry.term == 0)
+}
+
+/// A text of at most so many characters.
+#[must_use]
+pub fn cut(text: &str, most: usize) -> String {
+    if text.chars().count() <= most {
+        return text.to_string();
+    }
+    text.chars().take(most - 1).chain(['\u{2026}']).collect()
+}

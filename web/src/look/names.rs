@@ -1,0 +1,174 @@
+//! What a sentence names, found in its plain English or German text, so that lessons need no markup.
+
+use std::ops::Range;
+
+/// Something in the picture that a sentence can name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Name {
+    /// `S3`.
+    Node(u64),
+    /// `C1`.
+    Client(u64),
+    /// `x = 2`, `x is 2`; held as `x=2`.
+    Value(String),
+    /// `leader`, `S3 leads`.
+    Leader,
+    /// `term 3`, `terms 2 and 3`.
+    Term(u64),
+    /// `index 5`, `entry 5`.
+    Index(u64),
+    /// `majority`.
+    Majority,
+    /// `timer`.
+    Timer,
+}
+
+/// The words of a text, by their place in it.
+struct Words<'a> {
+    text: &'a str,
+    places: Vec<Range<usize>>,
+}
+
+impl<'a> Words<'a> {
+    fn of(text: &'a str) -> Words<'a> {
+        let mut places: Vec<Range<usize>> = Vec::new();
+        for (at, letter) in text.char_indices().filter(|(_, c)| c.is_alphanumeric()) {
+            let end = at + letter.len_utf8();
+            match places.last_mut() {
+                Some(word) if word.end == at => word.end = end,
+                _ => places.push(at..end),
+            }
+        }
+        Words { text, places }
+    }
+
+    /// A word, and what stands between it and the one before, without spaces.
+    fn at(&self, at: usize) -> (&'a str, &'a str) {
+        let Some(place) = self.places.get(at) else {
+            return ("", "");
+        };
+        let from = at.checked_sub(1).map_or(0, |at| self.places[at].end);
+        (
+            self.text[from..place.start].trim(),
+            &self.text[place.clone()],
+        )
+    }
+
+    /// A number that follows the word before without punctuation.
+    fn number(&self, at: usize) -> Option<u64> {
+        let (gap, word) = self.at(at);
+        word.parse().ok().filter(|_| gap.is_empty())
+    }
+
+    /// The name that begins with this word, and its last word. `before` ends at the previous word.
+    fn name(&self, at: usize, before: Option<&Name>) -> Option<(Name, usize)> {
+        let (gap, word) = self.at(at);
+        let after = |letter| word.strip_prefix(letter)?.parse().ok();
+        let numbered = |name: fn(u64) -> Name| Some((name(self.number(at + 1)?), at + 1));
+        let one = |name| Some((name, at));
+        match word.to_ascii_lowercase().as_str() {
+            "leader" | "leaders" => one(Name::Leader),
+            // Others may lead, too, or keep (führen) a log.
+            "leads" | "führt" if gap.is_empty() && matches!(before, Some(Name::Node(_))) => {
+                one(Name::Leader)
+            }
+            "majority" | "majorities" | "mehrheit" | "mehrheiten" => one(Name::Majority),
+            "timer" | "timers" => one(Name::Timer),
+            "term" | "terms" => numbered(Name::Term),
+            "index" | "entry" | "eintrag" => numbered(Name::Index),
+            _ => match (after('S'), after('C')) {
+                (Some(id), _) => one(Name::Node(id)),
+                (_, Some(id)) => one(Name::Client(id)),
+                _ => self.second_term(at).or_else(|| self.value(at)),
+            },
+        }
+    }
+
+    /// The 3 of `terms 2 and 3`.
+    fn second_term(&self, at: usize) -> Option<(Name, usize)> {
+        let first = at.checked_sub(3)?;
+        self.number(first + 1)?;
+        let listed = self.at(first).1.eq_ignore_ascii_case("terms")
+            && matches!(self.at(first + 2), ("", "and" | "und"));
+        Some((Name::Term(self.number(at).filter(|_| listed)?), at))
+    }
+
+    /// `x = 2` with any key; `x is 2` and `x is now 'old'` only with a key of one letter.
+    fn value(&self, at: usize) -> Option<(Name, usize)> {
+        let key = self.at(at).1;
+        let last = match self.at(at + 1) {
+            (gap, _) if gap.starts_with('=') => at + 1,
+            ("", "is" | "ist") if key.len() == 1 && key.parse::<u64>().is_err() => {
+                let filler = matches!(self.at(at + 2).1, "now" | "still" | "jetzt" | "noch");
+                let last = at + 2 + usize::from(filler);
+                (self.number(last).is_some() || self.at(last).0 == "'").then_some(last)?
+            }
+            _ => return None,
+        };
+        Some((Name::Value(format!("{key}={}", self.at(last).1)), last))
+    }
+}
+
+/// Every name in a text, in order, with its place.
+#[must_use]
+pub fn find(text: &str) -> Vec<(Range<usize>, Name)> {
+    let words = Words::of(text);
+    let mut found: Vec<(Range<usize>, Name)> = Vec::new();
+    let (mut at, mut adjoins) = (0, false);
+    while at < words.places.len() {
+        let before = found.last().filter(|_| adjoins).map(|(_, name)| name);
+        let name = words.name(at, before);
+        adjoins = name.is_some();
+        if let Some((name, last)) = name {
+            let end = words.places[last].end;
+            let quoted = words.at(last).0.ends_with('\'') && text[end..].starts_with('\'');
+            found.push((words.places[at].start..end + usize::from(quoted), name));
+            at = last;
+        }
+        at += 1;
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn spelled(text: &str) -> Vec<&str> {
+        let found = find(text).into_iter();
+        found.map(|(place, _)| &text[place]).collect()
+    }
+
+    #[test]
+    fn names_are_found_in_english_and_german() {
+        assert_eq!(
+            spelled("S1 leads term 3, and C2 has put x = left at index 5."),
+            ["S1", "leads", "term 3", "C2", "x = left", "index 5"]
+        );
+        assert_eq!(
+            spelled("Für S12 führt die Mehrheit den Leader über Eintrag 4; x ist 'old'."),
+            [
+                "S12",
+                "führt",
+                "Mehrheit",
+                "Leader",
+                "Eintrag 4",
+                "x ist 'old'"
+            ]
+        );
+        assert_eq!(spelled("It led terms 2 and 3."), ["terms 2", "3"]);
+        assert_eq!(find("x is now 2")[0].1, Name::Value("x=2".to_string()));
+    }
+
+    #[test]
+    fn other_words_name_nothing() {
+        for text in [
+            "",
+            "Jeder Knoten führt ein Log.",
+            "A new term. 3 nodes vote, and 2 is 1 more than 1.",
+            "So x is gone, Sx is = ",
+        ] {
+            assert!(find(text).is_empty(), "{text}");
+        }
+    }
+}
