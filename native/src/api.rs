@@ -15,6 +15,7 @@
 //! | `/poll`                             | `crate::poll` |
 //! | `/v1/observe`                       | `observe`  |
 //! | `/v1/past`                          | `past`     |
+//! | `/v1/figures`                       | `figures`  |
 //! | `/v1/chaos`                         | `chaos`    |
 //! | `/v1/peer`                          | here, then `peers::accept` |
 //! | `/v1/openapi.json`                  | `openapi`  |
@@ -39,6 +40,7 @@ mod dns;
 pub(crate) mod door;
 mod errands;
 pub(crate) mod etcd;
+mod figures;
 pub(crate) mod forward;
 mod forwarded;
 mod hangup;
@@ -124,6 +126,7 @@ pub struct Server {
     range: Option<ranges::RangeScope>,
     servers: Arc<ranges::Servers>,
     placer: Arc<ranges::Placer>,
+    sampler: Arc<figures::Sampler>,
     id: u64,
     cluster: String,
     /// The id of the cluster in the 64 bits of the etcd API.
@@ -192,6 +195,7 @@ fn table() -> Vec<(&'static str, MethodRouter<Arc<Server>>)> {
         ("/v1/ranges", get(ranges::list).post(ranges::change)),
         ("/v1/observe", get(observe::observe)),
         ("/v1/past", get(past::past)),
+        ("/v1/figures", get(figures::figures)),
         ("/v1/chaos", post(chaos::chaos)),
         ("/v1/peer", get(peer)),
         ("/v1/openapi.json", get(openapi::get)),
@@ -238,6 +242,7 @@ impl Server {
             range: None,
             servers: Arc::default(),
             placer: Arc::new(ranges::Placer::new(options, checked)),
+            sampler: Arc::new(figures::Sampler::new(options.data.clone())),
             acknowledged: Arc::new(AtomicU64::new(0)),
             profile: Arc::new(etcd::Profile::new(options, &own_url)),
             etcd_version: options.etcd_version.clone().unwrap_or(etcd::VERSION.into()),
@@ -280,6 +285,7 @@ impl Server {
             () = listener::serve(listeners, routes, Some(Arc::clone(&server)), stages) => {}
             () = server.keep_member_list(&log) => {}
             () = server.keep_placement(&log) => {}
+            () = server.keep_figures() => {}
             () = dns::serve(&server, dns, &log) => {}
         }
         server.finish_lock_cleanups().await;
@@ -292,6 +298,10 @@ impl Server {
         }
         routes
             .route("/v1/cluster/ids", post(members::ids::reserve))
+            .route(
+                figures::BETWEEN_NODES,
+                get(figures::part).post(figures::keep_copy),
+            )
             .route("/v3/{*method}", any(etcd::gateway::serve))
             .route("/v3beta/{*method}", any(etcd::gateway::serve))
             .route("/ranges/{range}/v3/{*method}", any(etcd::gateway::serve))

@@ -21,6 +21,7 @@ pub mod budget;
 pub mod clock;
 pub mod entries;
 pub mod error;
+pub mod figures;
 pub mod grpc;
 pub mod guard;
 pub mod intake;
@@ -35,6 +36,7 @@ pub mod problem;
 pub mod settings;
 pub mod signals;
 pub mod stage;
+pub mod watches;
 
 // The disk.
 pub mod backup;
@@ -57,7 +59,6 @@ pub mod past;
 pub mod peers;
 pub mod tls;
 pub mod ui;
-pub mod watches;
 
 // Clients, the node as a whole, and the commands.
 pub mod api;

@@ -141,6 +141,12 @@ pub const LAST_LINES: Duration = Duration::from_millis(500);
 /// may be on its way on it.
 pub const LAST_REQUEST: Duration = Duration::from_millis(25);
 
+/// Another node sends its figures within this time, or it is left out.
+pub const FIGURES_WAIT: Duration = Duration::from_secs(1);
+
+/// Longest answer with the figures of one node.
+pub const FIGURES_BYTES: usize = 16 << 20;
+
 /// `/healthz` waits this long for the loop.
 pub const HEALTH: Duration = Duration::from_secs(1);
 

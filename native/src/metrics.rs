@@ -5,11 +5,13 @@
 
 mod etcd;
 
+use crate::figures::Timer;
+use crate::watches::Watches;
 use raftwerk_core::Body;
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 /// Upper bounds of the sync histogram, in microseconds.
@@ -163,6 +165,16 @@ pub struct Metrics {
     pub members: AtomicU64,
     /// Alarms that are not disarmed.
     pub alarms: AtomicU64,
+    /// Requests of clients that were answered since the last sample for a console.
+    pub requests: Timer,
+    /// Those that failed.
+    pub failed: AtomicU64,
+    /// Syncs of the log since that sample.
+    pub syncs: Timer,
+    /// Reads that a console has caused, and does not want to see.
+    pub console_reads: AtomicU64,
+    /// The watches that `watches` counts.
+    pub open_watches: OnceLock<Watches>,
     leaders: AtomicU64,
     leader_term: AtomicU64,
     puts: AtomicU64,
@@ -181,6 +193,16 @@ impl Metrics {
         self.sync_counts[bucket.unwrap_or(SYNC_BOUNDS.len())].fetch_add(1, Relaxed);
         self.sync_micros.fetch_add(micros, Relaxed);
         self.writes.fetch_add(writes as u64, Relaxed);
+        self.syncs.add(took);
+    }
+
+    /// Counts one request of a client about keys or leases.
+    pub fn served(&self, took: Duration, failed: bool) {
+        if failed {
+            self.failed.fetch_add(1, Relaxed);
+        } else {
+            self.requests.add(took);
+        }
     }
 
     /// Counts the leader of a term once, however often contact with it is lost.

@@ -11,7 +11,7 @@
 mod uncompacted;
 
 use crate::limits::WATCH_UPDATE_BYTES;
-use raftwerk_kv::{Compacted, Store, Update, Watch, Watchers};
+use raftwerk_kv::{Compacted, Keys, Store, Update, Watch, Watchers};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
@@ -30,7 +30,7 @@ struct Shared {
     store: Arc<Store>,
     uncompacted: StoreCopies,
     waiting: Watchers,
-    readers: BTreeMap<u64, Arc<Notify>>,
+    readers: BTreeMap<u64, (Arc<Notify>, Keys)>,
     last_id: u64,
 }
 
@@ -66,6 +66,14 @@ impl Watches {
         self.lock().readers.len()
     }
 
+    /// What the oldest of them watch.
+    #[must_use]
+    pub fn keys(&self, most: usize) -> Vec<Keys> {
+        let shared = self.lock();
+        let readers = shared.readers.values().take(most);
+        readers.map(|(_, keys)| keys.clone()).collect()
+    }
+
     /// For the loop: opens a watch of its store.
     ///
     /// # Errors
@@ -79,7 +87,9 @@ impl Watches {
         }
         shared.last_id += 1;
         let (id, wake) = (shared.last_id, Arc::default());
-        shared.readers.insert(id, Arc::clone(&wake));
+        shared
+            .readers
+            .insert(id, (Arc::clone(&wake), watch.keys.clone()));
         drop(shared);
         self.publish(store);
         let all = self.clone();
@@ -118,8 +128,8 @@ impl Watches {
         };
         let _old = copy.map(|copy| std::mem::replace(&mut shared.store, Arc::new(copy)));
         let due = shared.waiting.take_due();
-        let due = due.iter().filter_map(|id| shared.readers.get(id).cloned());
-        let due: Vec<Arc<Notify>> = due.collect();
+        let due = due.iter().filter_map(|id| shared.readers.get(id));
+        let due: Vec<Arc<Notify>> = due.map(|(wake, _)| Arc::clone(wake)).collect();
         // Each reader needs the lock first, and freeing the old copy may take long.
         drop(shared);
         due.iter().for_each(|reader| reader.notify_one());
@@ -177,7 +187,7 @@ impl Watcher {
 
     /// The keys that it watches.
     #[must_use]
-    pub fn keys(&self) -> &raftwerk_kv::Keys {
+    pub fn keys(&self) -> &Keys {
         &self.watch.keys
     }
 

@@ -8,6 +8,7 @@
 //! | `groups`   | cut links and a screen                               |
 //! | `observe`  | a live node, its supervisor, and the screen          |
 //! | `past`     | the nodes and a page that is opened later            |
+//! | `figures`  | the nodes and a console                              |
 //! | `client`   | a client and any node, over HTTP                     |
 //! | `lease`    | a client and any node: bodies of leases              |
 //! | `frame`    | two nodes, over WebSocket                            |
@@ -20,6 +21,7 @@
 
 pub mod client;
 pub mod explain;
+pub mod figures;
 pub mod frame;
 pub mod groups;
 pub mod lease;

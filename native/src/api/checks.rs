@@ -39,8 +39,10 @@ fn need(path: &str, remote: Option<&Remote>) -> Need {
     match route.split_once('/').unwrap_or((route, "")) {
         // `connection` keeps all but nodes away from `peer`.
         ("tokens" | "openapi.json" | "peer", "") => Need::Anybody,
-        // Nodes find each other by it, and new ones get their ids.
-        ("cluster", "" | "ids") if remote.is_some_and(|remote| remote.node_routes) => Need::Anybody,
+        // Nodes find each other by it, and new ones get their ids. `figures` checks its caller itself.
+        ("cluster", "" | "figures" | "ids") if remote.is_some_and(|remote| remote.node_routes) => {
+            Need::Anybody
+        }
         ("cluster", "") | ("kv" | "txn" | "watch" | "leases" | "sessions", _) => Need::User,
         _ => Need::Root,
     }
@@ -51,7 +53,7 @@ fn works_without_leader(request: &Parts) -> bool {
     match request.uri.path() {
         "/" | "/index.html" | "/v1/chaos" | "/v1/cluster" | "/v1/observe" | "/v1/past" => true,
         _ if !request.method.is_safe() => false,
-        "/v1/cluster/members" | "/v1/ranges" => true,
+        "/v1/cluster/members" | "/v1/figures" | "/v1/ranges" => true,
         _ => parameters.any(|one| matches!(one, "read=stale" | "read=quorum")),
     }
 }

@@ -7,7 +7,7 @@ use super::door::Door;
 use super::hangup::Hangup;
 use super::places::{Place, Places, Seat};
 use super::unread::{ExplainErrors, Phase};
-use super::{Server, etcd, forwarded};
+use super::{Server, etcd, figures, forwarded};
 use crate::client::line;
 use crate::limits::{FIRST_WORD, LAST_REQUEST, PLACE_WAIT, REQUEST_HEAD, REQUEST_HEAD_BYTES};
 use crate::problem::Trouble;
@@ -38,7 +38,7 @@ use tokio_util::either::Either;
 const LEAVE: Duration = Duration::from_millis(100);
 
 /// Paths of the cluster itself, of probes and of operators.
-const RESERVED: [&str; 11] = [
+const RESERVED: [&str; 12] = [
     "/health",
     "/healthz",
     "/livez",
@@ -46,6 +46,7 @@ const RESERVED: [&str; 11] = [
     "/readyz",
     "/v1/chaos",
     "/v1/cluster",
+    "/v1/figures",
     "/v1/forward",
     "/v1/peer",
     "/v1/propose",
@@ -72,7 +73,7 @@ pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
 fn is_for_nodes<T>(request: &Request<T>) -> bool {
     matches!(
         request.uri().path(),
-        "/v1/cluster/ids" | "/v1/forward" | "/v1/peer" | "/v1/propose"
+        figures::BETWEEN_NODES | "/v1/cluster/ids" | "/v1/forward" | "/v1/peer" | "/v1/propose"
     ) || request.headers().contains_key(HEADER_FORWARDED)
 }
 

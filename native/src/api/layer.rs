@@ -1,7 +1,7 @@
 //! The one layer around all routes: checks every request, limits how many are in progress, and adds
 //! the headers that every answer has.
 
-use super::{Server, accepted, chosen, connection::is_reserved_for, cors};
+use super::{Server, accepted, chosen, connection::is_reserved_for, cors, figures};
 use crate::access::supervisor;
 use crate::problem::Trouble;
 use axum::body::Body;
@@ -11,6 +11,7 @@ use axum::middleware::Next;
 use axum::response::IntoResponse;
 use raftwerk_wire::client::HEADER_NODE;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::Semaphore;
 
 /// Makes a browser ask for a password.
@@ -23,6 +24,7 @@ pub async fn layer(
     next: Next,
 ) -> Response<Body> {
     let api = request.uri().path().starts_with("/v1/");
+    let began = figures::is_request_of_client(&server, &request).then(Instant::now);
     let sibling = server.take_sibling_origin(&mut request);
     // A program in a page that brings a token does not want the browser to ask for a password.
     let shown = request.headers().get(header::AUTHORIZATION);
@@ -71,6 +73,10 @@ pub async fn layer(
         );
     }
     server.metrics.answered(response.status().as_u16());
+    if let Some(began) = began {
+        let failed = response.status().is_server_error();
+        server.metrics.served(began.elapsed(), failed);
+    }
     response
 }
 

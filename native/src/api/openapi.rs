@@ -21,6 +21,7 @@ use raftwerk_wire::client::{
     ListPage, MemberChange, MemberList, Problem, ReadMode, SessionOpened, Status, TransferTo,
     Transferred, WriteResult,
 };
+use raftwerk_wire::figures::Figures;
 use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::past::ClusterPast;
@@ -52,6 +53,7 @@ const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
     AccessChange,
     AccessList,
     Chaos,
+    Figures,
     LeaseDetails,
     LeaseList,
     LeaseTime,
@@ -259,6 +261,13 @@ const LEASES: &[Parameter] = &[("after", "query", Signed, "Only leases with a gr
 
 const PAST: &[Parameter] = &[("own", "query", Flag, "Only what the node asked kept itself")];
 
+const FIGURES: &[Parameter] = &[(
+    "seconds",
+    "query",
+    Number,
+    "Only the last seconds, up to 600",
+)];
+
 /// Method, path, what it does, parameters, body; status and body of the answer.
 type Operation = (
     &'static str,
@@ -297,6 +306,7 @@ const OPERATIONS: &[Operation] = &[
     ("get", "/v1/ranges", "Show the ranges, their leaders, and the last decisions", &[], None, 200, Some(Type("RangesView"))),
     ("post", "/v1/ranges", "Add or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
     ("get", "/v1/past", "The last minutes of the cluster", PAST, None, 200, Some(Type("ClusterPast"))),
+    ("get", "/v1/figures", "Curves, nodes, ranges, leases, watchers, users and alarms", FIGURES, None, 200, Some(Type("Figures"))),
     ("post", "/v1/chaos", "Inject a fault; needs --enable-chaos", &[EVERYWHERE], Some(Type("Chaos")), 204, None),
     ("get", "/v1/openapi.json", "This description", &[], None, 200, Some(Any)),
     ("get", "/metrics", "Numbers for Prometheus", &[], None, 200, Some(Text)),

@@ -135,6 +135,8 @@ impl EventLoop {
         if parts.group == 0 {
             parts.peers.note_store(&store);
         }
+        let new = || Watches::new(Shares::now().watches());
+        let watches = parts.metrics.open_watches.get_or_init(new).clone();
         EventLoop {
             parts,
             store,
@@ -152,7 +154,7 @@ impl EventLoop {
             broken: Vec::new(),
             deadlines: Deadlines::default(),
             late_renewals: Vec::new(),
-            watches: Watches::new(Shares::now().watches()),
+            watches,
             disk_error: None,
             ended: None,
         }

@@ -46,7 +46,8 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
         .route("/v1/leases", any(forward))
         .route("/v1/kv/", any(forward))
         .route("/v1/openapi.json", any(forward))
-        .route("/v1/ranges", get(ranges).post(forward))
+        .route("/v1/ranges", get(signed).post(forward))
+        .route("/v1/figures", get(signed))
         .route("/readyz", get(forward))
         .route("/v1/backup", get(forward_long));
     for path in ["/v1/kv", "/v1/leases", "/v1/sessions", "/v1/cluster"] {
@@ -135,8 +136,8 @@ async fn enter(
     }
 }
 
-/// The page shows the map without a password, as it shows the nodes.
-async fn ranges(to: State<Forwarder>, mut request: Request) -> Response {
+/// The page shows the map and the figures without a password, as it shows the nodes.
+async fn signed(to: State<Forwarder>, mut request: Request) -> Response {
     crate::access::supervisor::sign(request.headers_mut());
     forward(to, request).await
 }

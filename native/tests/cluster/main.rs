@@ -5,6 +5,7 @@ mod api;
 mod copied;
 mod damage;
 mod faults;
+mod figures;
 mod founding;
 mod full;
 mod inspect;

@@ -15,6 +15,7 @@ use futures_util::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
 use std::sync::Arc;
 use std::task::{Poll, ready};
+use std::time::Instant;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -97,6 +98,15 @@ methods! {
 /// What a learner serves; of ranges only the serializable ones.
 const AT_LEARNERS: [&str; 5] = ["/Range", "/Status", "/Snapshot", "/Authenticate", "/Check"];
 
+/// The codes for which the cluster is to blame.
+const FAILURES: [Code; 5] = [
+    Code::DataLoss,
+    Code::DeadlineExceeded,
+    Code::Internal,
+    Code::ResourceExhausted,
+    Code::Unavailable,
+];
+
 static CALLS: Semaphore = Semaphore::const_new(ETCD_CALLS);
 
 /// Counts a call when it is dropped, since a call that its client cancels never reaches its end.
@@ -104,12 +114,18 @@ struct RunningCall {
     metrics: Arc<Metrics>,
     path: &'static str,
     code: Option<Code>,
+    /// When it began, if it counts in the curves of a console.
+    began: Option<Instant>,
     _permit: Option<SemaphorePermit<'static>>,
 }
 
 impl Drop for RunningCall {
     fn drop(&mut self) {
         self.metrics.calls.count(self.path, self.code);
+        if let Some(began) = self.began {
+            let failed = self.code.is_some_and(|code| FAILURES.contains(&code));
+            self.metrics.served(began.elapsed(), failed);
+        }
     }
 }
 
@@ -122,6 +138,9 @@ pub fn run(call: Call, requests: Messages) -> Messages {
     };
     let (metrics, permit) = (Arc::clone(&call.server.metrics), CALLS.try_acquire());
     let deadline = call.head.deadline;
+    let is_timed = method.gateway.starts_with("kv/")
+        || method.gateway.starts_with("lease/") && method.gateway != "lease/keepalive";
+    let began = (is_timed && !call.head.forwarded).then(Instant::now);
     let responses = if permit.is_err() {
         refuse(BUSY)
     } else if call.at_learner() && !AT_LEARNERS.iter().any(|name| method.path.ends_with(name)) {
@@ -147,6 +166,7 @@ pub fn run(call: Call, requests: Messages) -> Messages {
         metrics,
         path: method.path,
         code: Some(Code::Canceled),
+        began,
         _permit: permit.ok(),
     });
     let counted = stream::poll_fn(move |context| {

@@ -1,0 +1,233 @@
+//! `GET /v1/figures`: curves, nodes, ranges, leases, watchers, users and alarms, for a console.
+//!
+//! The node asked collects the part of every member (`part`) and adds them up. Every node takes a
+//! sample each second (`sampler`). Names of keys and users are only for a caller with the role `root`:
+//! `raftwerk play` asks for a page that may have no user, and its own key does not count for them.
+
+mod part;
+mod sampler;
+
+pub use part::part;
+pub use sampler::{Sampler, is_request_of_client, keep_copy};
+
+use super::checks::Need;
+use super::{Answer, ApiCall, Server, json};
+use crate::access::{Caller, Credentials, Logins};
+use crate::client::Limits;
+use crate::figures::{GroupSample, Sample, by_second, groups, seconds, total};
+use crate::limits::{FIGURES_BYTES, FIGURES_WAIT, JSON_BODY_BYTES};
+use crate::past::End;
+use crate::problem::Trouble;
+use crate::settings::{Alarm, Settings};
+use axum::body::{Body, Bytes};
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
+use futures_util::future::{join, join_all};
+use part::Part;
+use raftwerk_wire::client::Status;
+use raftwerk_wire::figures::{Figures, LISTED, NodeFigures, RangeFigures, SECONDS};
+use raftwerk_wire::ranges::MAIN;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::task::spawn_blocking;
+
+/// The route on which nodes exchange their parts.
+pub const BETWEEN_NODES: &str = "/v1/cluster/figures";
+
+/// The rate of a range is the mean of so many seconds.
+const RATE_SECONDS: usize = 3;
+/// A second is left out until all nodes have had this long to record it (milliseconds).
+const SETTLE: u64 = 300;
+
+/// `GET /v1/figures?seconds=`.
+pub async fn figures(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let (wanted, viewer) = (wanted_seconds(&call)?, server.viewer(&call).await);
+    let asked = wanted.max(RATE_SECONDS as u64) + 2;
+    let status = server.status().await?;
+    let settings = server.settings();
+    let token = viewer.as_ref();
+    let token = token.and_then(|viewer| Logins::proxy_token(&settings.access, viewer).ok());
+    let token = token.and_then(|token| HeaderValue::try_from(token).ok());
+    let headers = HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)));
+    let others = status.members.iter().filter(|one| one.id != server.id);
+    let others = others.map(|one| server.part_of(one.id, asked, headers.clone()));
+    let (own, mut parts) = join(server.part(asked, viewer.is_some()), join_all(others)).await;
+    parts.push(own?);
+    parts.sort_by_key(|part| part.node.id);
+
+    let mut figures = Figures {
+        taken: End::now().date,
+        hidden: viewer.is_none(),
+        ..from_settings(&settings, viewer.is_some())
+    };
+    let mut samples = Vec::new();
+    for part in parts {
+        add_lists(&mut figures, &part);
+        samples.extend(part.samples);
+        let url = server.url(part.node.id).unwrap_or_default();
+        figures.nodes.push(NodeFigures { url, ..part.node });
+    }
+    let end = figures.taken.saturating_sub(SETTLE) / 1_000;
+    samples.retain(|sample| sample.at < end);
+    let mut samples = by_second(samples);
+    figures.ranges = server.range_figures(&settings, &samples);
+    let samples = samples.split_off(&end.saturating_sub(wanted));
+    figures.seconds = seconds(&samples, figures.nodes.iter().any(|node| node.older));
+    Ok(json(StatusCode::OK, &figures))
+}
+
+fn wanted_seconds(call: &ApiCall) -> Result<u64, Trouble> {
+    let wanted = call.parameters()?.number("seconds")?;
+    Ok(wanted.map_or(SECONDS, |wanted| wanted.min(SECONDS)))
+}
+
+/// Alarms and users, which every node knows.
+fn from_settings(settings: &Settings, is_root: bool) -> Figures {
+    let raised = |kind| settings.alarms.iter().any(|(_, alarm)| *alarm == kind);
+    let alarms = [(Alarm::NoSpace, "NOSPACE"), (Alarm::Corrupt, "CORRUPT")];
+    let alarms = alarms.into_iter().filter(|(kind, _)| raised(*kind));
+    let users = settings.access.users.iter().filter(|_| is_root);
+    let listed = users.clone().take(LISTED).map(|(name, user)| {
+        let roles: Vec<&str> = user.roles.iter().map(String::as_str).collect();
+        (name.clone(), roles.join(", "))
+    });
+    Figures {
+        alarms: alarms.map(|(_, name)| name.to_string()).collect(),
+        users_enabled: settings.access.enabled,
+        users: listed.collect(),
+        user_count: users.count() as u64,
+        ..Figures::default()
+    }
+}
+
+/// Adds the leases and watchers of one node.
+fn add_lists(figures: &mut Figures, part: &Part) {
+    figures.lease_count = figures.lease_count.saturating_add(part.lease_count);
+    let room = LISTED - figures.leases.len();
+    figures
+        .leases
+        .extend(part.leases.iter().take(room).cloned());
+    for (keys, count) in &part.watched {
+        let has_room = figures.watched.len() < LISTED;
+        match figures.watched.iter_mut().find(|(known, _)| known == keys) {
+            Some((_, known)) => *known = known.saturating_add(*count),
+            None if has_room => figures.watched.push((keys.clone(), *count)),
+            None => {}
+        }
+    }
+}
+
+impl Server {
+    /// The caller, if it may see the names of keys and users.
+    async fn viewer(&self, call: &ApiCall) -> Option<Caller> {
+        if !self.peers.settings.may_need_users() {
+            return Some(Caller::Anonymous);
+        }
+        self.refresh_settings(false).await.ok()?;
+        let shown = call.headers.get(header::AUTHORIZATION);
+        let shown = Credentials::new(shown.map(HeaderValue::as_bytes), None);
+        self.identify(shown, Need::Root).await.ok()
+    }
+
+    /// The part of another node: only its id if it does not answer, and what its status and its metrics
+    /// say if its version has no figures.
+    async fn part_of(&self, id: u64, seconds: u64, headers: HeaderMap) -> Part {
+        let path = format!("{BETWEEN_NODES}?seconds={seconds}");
+        let mut part = match self.ask_member(id, Method::GET, &path, headers, "").await {
+            Some((StatusCode::OK, body)) => {
+                let read = spawn_blocking(move || serde_json::from_slice::<Part>(&body).ok());
+                read.await.ok().flatten().unwrap_or_default()
+            }
+            // With users, an older version asks for one before it looks for the route.
+            Some((StatusCode::NOT_FOUND | StatusCode::UNAUTHORIZED, _)) => {
+                self.part_of_older(id).await.unwrap_or_default()
+            }
+            _ => Part::default(),
+        };
+        part.node.id = id;
+        part.set_to_own_clock();
+        part
+    }
+
+    async fn part_of_older(&self, id: u64) -> Option<Part> {
+        let ask = |path| self.ask_member(id, Method::GET, path, HeaderMap::new(), "");
+        let (status, metrics) = join(ask("/v1/cluster"), ask("/metrics")).await;
+        let status: Status = serde_json::from_slice(&status?.1).ok()?;
+        let metrics = metrics?.1;
+        let mut lines = str::from_utf8(&metrics).ok()?.lines();
+        let watches = lines.find(|line| line.starts_with("raftwerk_watches{"));
+        let watches = watches.and_then(|line| line.rsplit(' ').next()?.parse().ok());
+        let node = NodeFigures {
+            older: true,
+            watches: watches.unwrap_or(0),
+            ..part::described(&status)
+        };
+        Some(Part {
+            node,
+            ..Part::default()
+        })
+    }
+
+    /// Status and body of the answer of another node, if it comes soon.
+    async fn ask_member(
+        &self,
+        id: u64,
+        method: Method,
+        path: &str,
+        headers: HeaderMap,
+        body: impl Into<Bytes>,
+    ) -> Option<(StatusCode, Bytes)> {
+        let limits = Limits {
+            connect: FIGURES_WAIT,
+            total: FIGURES_WAIT,
+            body: FIGURES_BYTES,
+        };
+        let url = self.url(id)? + path;
+        let answer = self
+            .client
+            .request(method, &url, headers, body.into(), limits);
+        answer.await.ok().map(|answer| (answer.status, answer.body))
+    }
+
+    fn range_figures(
+        &self,
+        settings: &Settings,
+        samples: &BTreeMap<u64, Vec<Sample>>,
+    ) -> Vec<RangeFigures> {
+        let recent = samples.values().rev().take(RATE_SECONDS);
+        let recent: Vec<GroupSample> = recent.flat_map(|second| groups(second)).collect();
+        let measured = |group: u32| {
+            let own = || recent.iter().filter(|one| one.group == group);
+            let mean = |of: fn(&GroupSample) -> u64| {
+                total(own().map(of)).div_ceil(own().count().max(1) as u64)
+            };
+            let newest = own().next().copied().unwrap_or_default();
+            RangeFigures {
+                keys: newest.keys,
+                bytes: newest.bytes,
+                writes: mean(|one| one.writes),
+                reads: mean(|one| one.reads),
+                ..RangeFigures::default()
+            }
+        };
+        let main = RangeFigures {
+            name: MAIN.to_string(),
+            leader: self.leader.borrow().leader.unwrap_or(0),
+            ..measured(0)
+        };
+        let silent = self.leaderless_ranges();
+        let ranges = settings.ranges.ranges.iter().map(|range| {
+            let leader = self.peers.group(range.group).leader.borrow().leader;
+            RangeFigures {
+                name: range.name.clone(),
+                interval: (range.from.clone(), range.to.clone()),
+                leader: leader
+                    .filter(|_| !silent.contains(&range.name))
+                    .unwrap_or(0),
+                ..measured(range.group)
+            }
+        });
+        [main].into_iter().chain(ranges).collect()
+    }
+}

@@ -1,0 +1,187 @@
+//! What one node contributes to the figures of its cluster. The work has limits that do not depend on
+//! the data.
+
+use super::wanted_seconds;
+use crate::api::query::bytes::key_text;
+use crate::api::{Answer, ApiCall, Server, json};
+use crate::figures::Sample;
+use crate::limits::{FIGURES_WAIT, JSON_BODY_BYTES};
+use crate::past::End;
+use crate::problem::Trouble;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_kv::{Keys, Store};
+use raftwerk_wire::client::Status;
+use raftwerk_wire::figures::{COUNTED, LEASE_KEYS, LISTED, LeaseFigures, NodeFigures};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use tokio::time::timeout;
+
+/// A smaller difference between two clocks may be the time that a message took (milliseconds).
+const SAME_TIME: u64 = 2_000;
+/// So many watchers of each store are looked at.
+const WATCHERS: usize = 1_000;
+
+/// What a node sends to another.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Part {
+    /// When it was sent, in milliseconds since 1970 by the clock of the sender.
+    pub sent: u64,
+    /// Its own samples, and the copies that it keeps.
+    pub samples: Vec<Sample>,
+    pub node: NodeFigures,
+    /// The leases of the groups that it leads.
+    pub lease_count: u64,
+    pub leases: Vec<LeaseFigures>,
+    pub watched: BTreeMap<String, u64>,
+}
+
+impl Part {
+    /// Dates the samples by the clock of this node, if that of the sender is set differently.
+    pub fn set_to_own_clock(&mut self) {
+        let now = End::now().date;
+        if now.abs_diff(self.sent) > SAME_TIME {
+            let ahead = (i128::from(now) - i128::from(self.sent) + 500).div_euclid(1_000) as i64;
+            for sample in &mut self.samples {
+                sample.at = sample.at.saturating_add_signed(ahead);
+            }
+        }
+    }
+
+    fn add_leases(&mut self, store: &Store, range: Option<&str>) {
+        self.lease_count += store.leases().take(COUNTED).count() as u64;
+        let range = range.map_or_else(String::new, |name| format!("{name}:"));
+        for lease in store.leases().take(LISTED - self.leases.len()) {
+            let keys = || store.keys_of_lease(lease.id);
+            self.leases.push(LeaseFigures {
+                name: format!("{range}{}", lease.id),
+                seconds: lease.seconds,
+                count: keys().take(COUNTED).count() as u64,
+                keys: Vec::from_iter(keys().take(LEASE_KEYS).map(|key| key_text(key).into())),
+            });
+        }
+    }
+}
+
+/// `GET /v1/cluster/figures?seconds=`, which only nodes send.
+pub async fn part(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let with_names = server.viewer(&call).await.is_some();
+    let part = server.part(wanted_seconds(&call)?, with_names).await?;
+    Ok(json(StatusCode::OK, &part))
+}
+
+/// What the status of a node says about it.
+pub fn described(status: &Status) -> NodeFigures {
+    let name = format!("S{}", status.node);
+    let (trouble, remedy) = if status.disk_gone {
+        (
+            format!("The data directory of {name} was removed or renamed."),
+            "Put it back before the node restarts, or replace the node.",
+        )
+    } else if status.disk_full {
+        (
+            format!("The disk of {name} is full."),
+            "Free some space on it: as leader, the node refuses writes.",
+        )
+    } else {
+        Default::default()
+    };
+    NodeFigures {
+        id: status.node,
+        version: status.version.clone(),
+        trouble,
+        remedy: remedy.to_string(),
+        ..NodeFigures::default()
+    }
+}
+
+impl Server {
+    /// The part of this node, with the samples of so many seconds.
+    pub(super) async fn part(&self, seconds: u64, with_names: bool) -> Result<Part, Trouble> {
+        let status = Status {
+            disk_full: self.metrics.low.load(Relaxed) != 0,
+            ..self.status().await?
+        };
+        let usage = self.sampler.usage();
+        let mut part = Part {
+            node: NodeFigures {
+                disk_used: usage.disk_used,
+                disk_free: usage.disk_free,
+                memory: usage.memory,
+                quota: self.quota_bytes.unwrap_or(0),
+                ..described(&status)
+            },
+            ..Part::default()
+        };
+        let settings = self.settings();
+        let ranges = settings.ranges.ranges.iter();
+        let replicas = Vec::from_iter(ranges.filter_map(|one| self.replica_server(one.group)));
+        for server in [self].into_iter().chain(replicas.iter().map(Arc::as_ref)) {
+            part.node.watches += server.metrics.watches.load(Relaxed);
+            if with_names {
+                server.add_names(&mut part).await;
+            }
+        }
+        part.sent = End::now().date;
+        let first = (part.sent / 1_000).saturating_sub(seconds);
+        part.samples = self.sampler.history().since(first);
+        Ok(part)
+    }
+
+    /// Adds what is watched in this store, and its leases if this node leads it.
+    async fn add_names(&self, part: &mut Part) {
+        let watches = self.metrics.open_watches.get();
+        for keys in watches.iter().flat_map(|all| all.keys(WATCHERS)) {
+            let label = label(&keys);
+            if part.watched.len() < LISTED || part.watched.contains_key(&label) {
+                *part.watched.entry(label).or_default() += 1;
+            }
+        }
+        if self.leader.borrow().leader != Some(self.id) {
+            return;
+        }
+        self.metrics.console_reads.fetch_add(1, Relaxed);
+        if let Ok(Ok(store)) = timeout(FIGURES_WAIT / 2, self.store(false)).await {
+            part.add_leases(&store, self.range.as_ref().map(|range| range.name.as_str()));
+        }
+    }
+}
+
+fn label(keys: &Keys) -> String {
+    match keys {
+        Keys::One(key) => key_text(key).into(),
+        Keys::Between(from, _) | Keys::From(from) if *keys == Keys::prefix(from) => {
+            format!("{}*", key_text(from))
+        }
+        // This is how etcd's clients ask for all keys.
+        Keys::From(from) if **from == [0] => "*".to_string(),
+        Keys::From(from) => format!("{} ..", key_text(from)),
+        Keys::Between(from, to) => format!("{} .. {}", key_text(from), key_text(to)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn samples_of_a_node_with_another_clock_are_dated_by_this_one() {
+        for (ahead, expected) in [(0, 5_000), (3_600_000, 1_400), (-60_000, 5_060)] {
+            let mut part = Part {
+                sent: End::now().date.saturating_add_signed(ahead),
+                ..Part::default()
+            };
+            part.samples.push(Sample {
+                at: 5_000,
+                ..Sample::default()
+            });
+            part.set_to_own_clock();
+            assert!(part.samples[0].at.abs_diff(expected) <= 1, "{part:?}");
+        }
+    }
+}
