@@ -7,8 +7,9 @@ use raftwerk_differential::twins::Twins;
 use raftwerk_lab::sabotage::{Target, plans};
 use std::panic::catch_unwind;
 
-/// Scripts for each rule, and acts of each between its beginning and its end.
-const SEEDS: u64 = 4;
+/// Scripts for each rule, and acts of each between its beginning and its end. Few scripts make the logs
+/// diverge in the way that the two rules below are about.
+const SEEDS: u64 = 20;
 const ACTS: usize = 60;
 
 /// Plays a script without a rule. It fails if the two differ.
