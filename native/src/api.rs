@@ -3,6 +3,7 @@
 //! | route                               | file       |
 //! |-------------------------------------|------------|
 //! | `/v1/kv`, `/v1/kv/{key}`            | `kv`       |
+//! | `/v1/browse`, `/v1/versions`        | `browse`   |
 //! | `/v1/txn`                           | `txn`      |
 //! | `/v1/leases`, `/v1/leases/{id}`     | `leases`   |
 //! | `/v1/watch`                         | `watch`    |
@@ -31,6 +32,7 @@ pub(crate) mod accepted;
 mod alarms;
 mod backup;
 mod body;
+mod browse;
 mod chaos;
 mod checks;
 mod chosen;
@@ -179,6 +181,8 @@ fn table() -> Vec<(&'static str, MethodRouter<Arc<Server>>)> {
         ("/v1/kv", get(kv::list)),
         ("/v1/kv/{*key}", key),
         ("/v1/kv/", any(kv::no_key)),
+        ("/v1/browse", get(browse::browse)),
+        ("/v1/versions", get(browse::versions)),
         ("/v1/txn", post(txn::txn)),
         ("/v1/leases", get(leases::list).post(leases::grant)),
         ("/v1/leases/{id}", lease),

@@ -127,6 +127,30 @@ impl Rights<'_> {
         Err(AccessError::Denied)
     }
 
+    /// The parts of an interval that may be read, in order and without overlaps.
+    #[must_use]
+    pub fn readable(&self, keys: &Keys) -> Vec<Keys> {
+        let Rights::Only(permissions) = self else {
+            return vec![keys.clone()];
+        };
+        // The first key that no part has reached yet.
+        let (mut parts, mut open) = (Vec::new(), Vec::new());
+        for one in permissions.iter().filter(|one| one.right != Right::Write) {
+            let first = Payload::from(&one.key.as_slice().max(&open)[..]);
+            let end = match one.end[..] {
+                [] => [&one.key[..], &[0]].concat(),
+                [0] => {
+                    parts.extend(Keys::From(first).overlap(keys));
+                    break;
+                }
+                _ => one.end.clone(),
+            };
+            parts.extend(Keys::Between(first, end[..].into()).overlap(keys));
+            open = open.max(end);
+        }
+        parts
+    }
+
     /// Checks a right for one key.
     pub fn key(&self, right: Right, key: &Payload) -> Checked {
         self.keys(right, &Keys::One(key.clone()))

@@ -43,7 +43,8 @@ fn need(path: &str, remote: Option<&Remote>) -> Need {
         ("cluster", "" | "figures" | "ids") if remote.is_some_and(|remote| remote.node_routes) => {
             Need::Anybody
         }
-        ("cluster", "") | ("kv" | "txn" | "watch" | "leases" | "sessions", _) => Need::User,
+        ("cluster" | "browse" | "versions", "") => Need::User,
+        ("kv" | "txn" | "watch" | "leases" | "sessions", _) => Need::User,
         _ => Need::Root,
     }
 }

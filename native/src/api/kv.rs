@@ -14,7 +14,7 @@ use super::{Answer, ApiCall, Server, json_in, room, stamped};
 use crate::access::Right;
 use crate::inbox;
 use crate::inbox::answer::{AppliedWrite, QueryResult};
-use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
@@ -342,6 +342,15 @@ fn path_of(query: &Query) -> Result<Option<ReadPath>, Trouble> {
     }
 }
 
+/// The parameter `limit` of a list.
+pub(super) fn limit_of(query: &Query) -> Result<usize, Trouble> {
+    match query.number("limit")? {
+        None => Ok(LIST_DEFAULT),
+        Some(0) => Err(Trouble::bad("bad_parameter", "limit must be at least 1")),
+        Some(limit) => Ok(usize::try_from(limit).unwrap_or(LIST_MAX).min(LIST_MAX)),
+    }
+}
+
 fn checked_key(call: &ApiCall) -> Result<Payload, Trouble> {
     let key = query::key(call.path())?;
     // Deleting has no other limits than those of the key.
@@ -447,7 +456,7 @@ fn stamp(node: u64, trouble: Trouble, term: u64) -> Response<Body> {
 }
 
 /// Adds the age of a stale read. A node that has just started may not know it.
-fn aged(mut response: Response<Body>, age: Option<u64>) -> Response<Body> {
+pub(super) fn aged(mut response: Response<Body>, age: Option<u64>) -> Response<Body> {
     if let Some(age) = age {
         let name = HeaderName::from_static(HEADER_AGE);
         response.headers_mut().insert(name, HeaderValue::from(age));

@@ -7,6 +7,7 @@
 //! The table is also what a node goes by: `accepted` refuses whatever it does not list for a route.
 
 use super::Server;
+use super::browse::{BrowsePage, VersionPage};
 use super::users::{AccessChange, AccessList, Login, Token};
 use crate::options::MAX_NODE_ID;
 use Form::{
@@ -52,6 +53,7 @@ const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
 #[openapi(components(schemas(
     AccessChange,
     AccessList,
+    BrowsePage,
     Chaos,
     Figures,
     LeaseDetails,
@@ -76,6 +78,7 @@ const OWN: Form = OneOf(&["follower", "quorum", "stale"]);
     Transferred,
     Txn,
     TxnResult,
+    VersionPage,
     WatchUpdate,
     WriteResult,
 )))]
@@ -192,7 +195,7 @@ const EVERYWHERE: Parameter = (
 
 /// The paths that begin like this are about one store, and take [`RANGE`].
 #[rustfmt::skip]
-const OF_A_STORE: [&str; 7] = ["/v1/kv", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/sessions", "/v1/tokens"];
+const OF_A_STORE: [&str; 9] = ["/v1/kv", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/sessions", "/v1/tokens"];
 
 #[rustfmt::skip]
 const GET: &[Parameter] = &[
@@ -235,6 +238,27 @@ const LIST: &[Parameter] = &[
     ("limit", "query", Positive, "The most keys to return, up to 1000"),
     ("next", "query", Cursor, "The value of next in the previous page"),
     ("after", "query", Text, "Only keys after this one"),
+];
+
+#[rustfmt::skip]
+const BROWSE: &[Parameter] = &[
+    ("read", "query", OWN, "How fresh the answer must be"),
+    ("prefix", "query", Text, "Only keys with this prefix"),
+    ("show", "query", OneOf(&["keys", "folders", "deleted"]), "Keys, keys gathered in folders by /, \
+                                                               or keys that were deleted"),
+    ("contains", "query", Text, "Only keys that contain this text, in any case; not with folders"),
+    ("values", "query", Flag, "Also keys whose value contains that text"),
+    ("limit", "query", Positive, "The most entries to return, up to 1000"),
+    ("next", "query", Cursor, "The value of next in the previous page"),
+];
+
+#[rustfmt::skip]
+const VERSIONS: &[Parameter] = &[
+    ("read", "query", OWN, "How fresh the answer must be"),
+    ("key", "query", Key, "The key; it is required"),
+    ("revision", "query", Number, "Begin with the version at this revision; 0: with the newest"),
+    ("limit", "query", Positive, "The most versions to return, up to 1000"),
+    ("whole", "query", Flag, "Return one version, with its whole value"),
 ];
 
 #[rustfmt::skip]
@@ -285,6 +309,8 @@ const OPERATIONS: &[Operation] = &[
     ("get", "/v1/kv/{key}", "Read a key", GET, None, 200, Some(Bytes)),
     ("put", "/v1/kv/{key}", "Write a key", WRITE, Some(Bytes), 200, Some(Type("Written"))),
     ("delete", "/v1/kv/{key}", "Delete a key", DELETE, None, 200, Some(Type("Written"))),
+    ("get", "/v1/browse", "List folders, search keys, or list deleted keys", BROWSE, None, 200, Some(Type("BrowsePage"))),
+    ("get", "/v1/versions", "List the versions of a key, newest first", VERSIONS, None, 200, Some(Type("VersionPage"))),
     ("post", "/v1/txn", "Read and change several keys at one revision, if conditions hold", IN_SESSION, Some(Type("Txn")), 200, Some(Type("TxnResult"))),
     ("post", "/v1/leases", "Grant a lease", &[], Some(Type("NewLease")), 201, Some(Type("LeaseTime"))),
     ("get", "/v1/leases", "List the leases, page by page", LEASES, None, 200, Some(Type("LeaseList"))),

@@ -45,6 +45,8 @@ pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
     let mut passed_on = for_poll()
         .route("/v1/leases", any(forward))
         .route("/v1/kv/", any(forward))
+        .route("/v1/browse", any(forward))
+        .route("/v1/versions", any(forward))
         .route("/v1/openapi.json", any(forward))
         .route("/v1/ranges", get(signed).post(forward))
         .route("/v1/figures", get(signed))

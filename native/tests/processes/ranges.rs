@@ -1,5 +1,6 @@
 //! Real processes whose keys are partitioned into ranges.
 
+mod browse;
 mod etcd;
 mod moving;
 mod routing;

@@ -1,6 +1,6 @@
 //! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
 
-use super::{aged, fitting, json_bound, merged, path_of};
+use super::{aged, fitting, json_bound, limit_of, merged, path_of};
 use crate::api::forward::ServedBy;
 use crate::api::query::{self, Query, bytes};
 use crate::api::ranges::across;
@@ -8,7 +8,7 @@ use crate::api::txn::refused;
 use crate::api::{Answer, ApiCall, Server, json_in, room, stamped};
 use crate::budget::Part;
 use crate::inbox::{self, answer::QueryResult};
-use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::problem::Trouble;
 use axum::body::Body;
 use axum::extract::State;
@@ -48,11 +48,7 @@ pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> 
     let mut call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
     let query = call.parameters()?;
     let path = path_of(&query)?;
-    let limit = match query.number("limit")? {
-        None => LIST_DEFAULT,
-        Some(0) => return Err(Trouble::bad("bad_parameter", "limit must be at least 1")),
-        Some(limit) => usize::try_from(limit).unwrap_or(LIST_MAX).min(LIST_MAX),
-    };
+    let limit = limit_of(&query)?;
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let after = after(&query)?;
     if let Some(after) = query.bytes("next").and(after.as_ref()) {
@@ -155,9 +151,5 @@ fn after(query: &Query) -> Result<Option<Payload>, Trouble> {
     let named = query
         .bytes("after")
         .map(|text| bytes::key_of(text).into_owned());
-    let cursor = query.bytes("next").map(|cursor| {
-        let why = "next must be the value of \"next\" in the previous page";
-        bytes::last_key(cursor).ok_or_else(|| Trouble::bad("bad_parameter", why))
-    });
-    Ok(named.max(cursor.transpose()?).map(Payload::from))
+    Ok(named.max(bytes::next(query)?).map(Payload::from))
 }

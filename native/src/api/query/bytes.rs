@@ -7,6 +7,8 @@
 //! the last one. So no two keys have the same text: a byte that is not part of UTF-8 is written
 //! as U+FFFD and two hexadecimal digits, and [`key_of`] finds the key again.
 
+use super::Query;
+use crate::problem::Trouble;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::borrow::Cow;
@@ -79,6 +81,16 @@ pub fn last_key(cursor: &[u8]) -> Option<Vec<u8>> {
         u8::try_from(byte).ok()
     });
     rest.is_empty().then(|| bytes.collect())?
+}
+
+/// The key in the parameter `next`.
+///
+/// # Errors
+/// It is not a cursor.
+pub fn next(query: &Query) -> Result<Option<Vec<u8>>, Trouble> {
+    let why = "next must be the value of \"next\" in the previous page";
+    let key = |cursor| last_key(cursor).ok_or_else(|| Trouble::bad("bad_parameter", why));
+    query.bytes("next").map(key).transpose()
 }
 
 fn escape(key: &[u8]) -> String {

@@ -1,0 +1,217 @@
+//! `GET /v1/browse` and `GET /v1/versions`: the store as people look through it.
+//!
+//! Guarantees: the event loop only hands out a clone of its store, which takes no time; the work is
+//! done on other threads, by at most [`SCANS`] at a time, and the work of one request has a limit
+//! (`scan`). A user gets the keys that it may read, and no trace of the others.
+
+mod bodies;
+mod scan;
+
+pub use bodies::{BrowsePage, VersionPage};
+
+use super::forward::ServedBy;
+use super::kv::{aged, limit_of};
+use super::query::bytes;
+use super::reads::own_path;
+use super::{Answer, ApiCall, Server, json_in, room, stamped};
+use crate::access::Right;
+use crate::inbox::Query;
+use crate::inbox::answer::QueryResult;
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
+use crate::problem::Trouble;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use futures_util::{StreamExt, stream};
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Command, Keys, MAX_KEY_BYTES, Store};
+use scan::{Listing, Show};
+use serde::Serialize;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+/// Stores that a process looks through at the same time.
+const SCANS: usize = 2;
+
+/// Longest wait of a request for its turn.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Ranges that are asked at the same time for one request.
+const RANGES: usize = 8;
+
+static TURNS: Semaphore = Semaphore::const_new(SCANS);
+
+/// `GET /v1/browse?prefix=&show=&contains=&values=&limit=&next=&read=`.
+pub async fn browse(State(main): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let query = call.parameters()?;
+    let path = own_path(&query, "browsing")?;
+    let bad = |why: &str| Trouble::bad("bad_parameter", why);
+    let contains = query.bytes("contains").unwrap_or_default();
+    if contains.len() > MAX_KEY_BYTES {
+        return Err(bad("contains must not be longer than a key: 1 KiB"));
+    }
+    let show = match query.text("show")? {
+        None | Some("keys") => Show::Keys,
+        Some("deleted") => Show::Deleted,
+        Some("folders") if contains.is_empty() => Show::Folders,
+        Some("folders") => return Err(bad("a search finds whole keys: leave out show=folders")),
+        Some(_) => return Err(bad("show must be keys, folders or deleted")),
+    };
+    let listing = Listing {
+        prefix: query.bytes("prefix").unwrap_or_default().to_vec(),
+        after: bytes::next(&query)?,
+        show,
+        contains: scan::folded(contains),
+        values: query.flag("values")?,
+        limit: limit_of(&query)?,
+    };
+    let answer = routed(&main, &call, path, &listing).await;
+    if main.has_newer_map(&call, answer.as_ref().err()).await {
+        return routed(&main, &call, path, &listing).await;
+    }
+    answer
+}
+
+async fn routed(
+    main: &Arc<Server>,
+    call: &ApiCall,
+    path: Option<ReadPath>,
+    listing: &Listing,
+) -> Answer {
+    let keys = Keys::prefix(&listing.prefix);
+    let names = main.parts(call, &keys, path.is_some()).await?;
+    if names.len() < 2 {
+        let server = main.route(call, || vec![keys]).await?;
+        return server.with_range(page(&server, call, path, listing).await);
+    }
+    // Unlike a list, this needs every range: each adds to the counts.
+    let part = |name: String| async move {
+        let server = main.named(name.as_bytes(), false).await?;
+        let response = page(&server, &call.part(&name), path, listing).await?;
+        Ok::<_, Trouble>((name, response))
+    };
+    let mut parts = stream::iter(names).map(part).buffered(RANGES);
+    let mut whole = BrowsePage::default();
+    while let Some(part) = parts.next().await {
+        let (name, response) = part?;
+        if !response.status().is_success() {
+            return Ok(response);
+        }
+        let text = axum::body::to_bytes(response.into_body(), usize::MAX).await;
+        let part = serde_json::from_slice(&text.unwrap_or_default());
+        whole.join(
+            name,
+            part.map_err(|_| Trouble::wrong_result())?,
+            listing.limit,
+        );
+    }
+    let part = room(bodies::json_bound(&whole.items)).await?;
+    Ok(json_in(part, StatusCode::OK, &whole))
+}
+
+/// The page of one group.
+async fn page(
+    server: &Server,
+    call: &ApiCall,
+    path: Option<ReadPath>,
+    listing: &Listing,
+) -> Answer {
+    let listing = listing.clone();
+    look(server, call, path, || {
+        let keys = Keys::prefix(&listing.prefix);
+        server.check_map(call, || Some(keys.clone()))?;
+        let keys = server.visible(call, keys);
+        let (mut readable, mut restricted) = (vec![keys.clone()], false);
+        server.authorize(&call.caller, |rights| {
+            restricted = rights.keys(Right::Read, &keys).is_err();
+            readable = rights.readable(&keys);
+            Ok(())
+        })?;
+        Ok(move |store: &Store| {
+            let mut page = scan::page(store, &readable, &listing);
+            page.restricted = restricted;
+            (bodies::json_bound(&page.items), page)
+        })
+    })
+    .await
+}
+
+/// `GET /v1/versions?key=&revision=&limit=&whole=&read=`.
+pub async fn versions(State(main): State<Arc<Server>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let query = call.parameters()?;
+    let path = own_path(&query, "versions")?;
+    let key = query.bytes("key").unwrap_or_default();
+    // Deleting has no other limits than those of the key.
+    let valid = Command::delete(key).validate();
+    valid.map_err(|error| super::kv::limit(&error))?;
+    let key: raftwerk_kv::Payload = key.into();
+    let from = query.number("revision")?.filter(|revision| *revision > 0);
+    let (limit, whole) = (limit_of(&query)?, query.flag("whole")?);
+    loop {
+        let keys = || Keys::One(key.clone());
+        let server = main.route(&call, || vec![keys()]).await?;
+        let answer = look(&server, &call, path, || {
+            server.check_map(&call, || Some(keys()))?;
+            server.authorize(&call.caller, |rights| rights.key(Right::Read, &key))?;
+            let key = key.clone();
+            Ok(move |store: &Store| {
+                let page = scan::versions(store, &key, from, limit, whole);
+                (bodies::json_bound(&page.items), page)
+            })
+        })
+        .await;
+        if !main.has_newer_map(&call, answer.as_ref().err()).await {
+            return server.with_range(answer);
+        }
+    }
+}
+
+/// Answers from a clone of the store. `prepare` runs after the read, when rights and ranges are at
+/// least as new as that store. The work that it returns makes the body, and a bound for its length.
+async fn look<T, W>(
+    server: &Server,
+    call: &ApiCall,
+    path: Option<ReadPath>,
+    prepare: impl FnOnce() -> Result<W, Trouble>,
+) -> Answer
+where
+    T: Serialize + Send + 'static,
+    W: FnOnce(&Store) -> (usize, T) + Send + 'static,
+{
+    let found = match server.read(call, path, Query::All).await? {
+        ServedBy::ThisNode(found) => found,
+        // These routes have no 404 of their own.
+        ServedBy::Leader(response) if response.status() == StatusCode::NOT_FOUND => {
+            let range = server.range.as_ref().map_or("main", |range| &range.name);
+            let why = format!(
+                "the leader of range {range} runs an older version, which has no folders, search \
+                 or versions: upgrade it, or list the keys with /v1/kv"
+            );
+            return Err(Trouble::new(StatusCode::CONFLICT, "too_old", why));
+        }
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    let QueryResult::All(store) = found.result else {
+        return Err(Trouble::wrong_result());
+    };
+    let work = prepare()?;
+    let turn = timeout(PATIENCE, TURNS.acquire()).await.map_err(|_| {
+        let why = "this node is busy with other searches; try again shortly, or ask another";
+        Trouble::later("overloaded", why)
+    })?;
+    let done = tokio::task::spawn_blocking(move || {
+        // Held here, since the work goes on when a client leaves.
+        let _turn = turn;
+        work(&store)
+    });
+    let (bytes, body) = done.await.map_err(|_| Trouble::stopping())?;
+    let part = room(bytes.min(LIST_BYTES)).await?;
+    let encode = tokio::task::spawn_blocking(move || json_in(part, StatusCode::OK, &body));
+    let response = encode.await.map_err(|_| Trouble::stopping())?;
+    let response = stamped(response, server.id, found.term, found.revision);
+    Ok(aged(response, found.age_ms.filter(|_| path.is_none())))
+}

@@ -1,0 +1,174 @@
+//! Pages and versions, compared with what a plain look at all keys gives.
+
+use super::*;
+use proptest::prelude::*;
+use raftwerk_kv::{Command, Request};
+
+fn apply(store: &mut Store, command: Command) {
+    let entry = Request::from(command).encode();
+    store.apply(store.applied() + 1, 0, &entry);
+}
+
+fn store_of<'a>(keys: impl IntoIterator<Item = &'a Vec<u8>>) -> Store {
+    let mut store = Store::new();
+    for key in keys {
+        apply(&mut store, Command::put(key, "v"));
+    }
+    store
+}
+
+fn listing(show: Show, contains: &str) -> Listing {
+    Listing {
+        prefix: Vec::new(),
+        after: None,
+        show,
+        contains: folded(contains.as_bytes()),
+        values: false,
+        limit: 100,
+    }
+}
+
+fn names(page: &BrowsePage) -> Vec<&str> {
+    page.items.iter().map(|entry| &*entry.key).collect()
+}
+
+fn key(length: std::ops::Range<usize>) -> impl Strategy<Value = Vec<u8>> {
+    prop::collection::vec(prop::sample::select(&b"\0./0a\xff"[..]), length)
+}
+
+proptest! {
+    #[test]
+    fn pages_of_two_ranges_have_every_readable_folder_once_with_its_count(
+        keys in prop::collection::btree_set(key(1..5), 0..40),
+        (prefix, border, hidden) in (key(0..2), key(1..4), key(1..3)),
+        limit in 1_usize..5,
+    ) {
+        // Everything may be read, except for the keys that begin with `hidden`.
+        let mut allowed = vec![Keys::Between(Payload::default(), hidden.clone().into())];
+        if let Keys::Between(_, end) = Keys::prefix(&hidden) {
+            allowed.push(Keys::From(end));
+        }
+        let within = allowed.iter().filter_map(|part| part.overlap(&Keys::prefix(&prefix)));
+        let readable = Vec::from_iter(within);
+        let mut wanted = BTreeMap::<Vec<u8>, Option<u64>>::new();
+        let seen = keys.iter().filter(|key| key.starts_with(&prefix) && !key.starts_with(&hidden));
+        for key in seen.clone() {
+            match (prefix.len()..key.len()).find(|at| key[*at] == b'/') {
+                Some(at) => *wanted.entry(key[..=at].to_vec()).or_default().get_or_insert(0) += 1,
+                None => drop(wanted.insert(key.clone(), None)),
+            }
+        }
+        let stores = [true, false].map(|low| store_of(keys.iter().filter(|key| (**key < border) == low)));
+        let mut listing = Listing { prefix: prefix.clone(), limit, ..listing(Show::Folders, "") };
+        let mut found = Vec::new();
+        loop {
+            let mut whole = BrowsePage::default();
+            for store in &stores {
+                whole.join(String::new(), page(store, &readable, &listing), limit);
+            }
+            prop_assert_eq!(whole.keys, seen.clone().count() as u64);
+            prop_assert!(whole.items.len() <= limit && (!whole.more || whole.items.len() == limit));
+            found.extend(whole.items.iter().map(|entry| (entry.name(), entry.keys)));
+            let Some(next) = whole.next else { break };
+            listing.after = bytes::last_key(next.as_bytes());
+        }
+        prop_assert_eq!(found, Vec::from_iter(wanted));
+    }
+}
+
+#[test]
+fn a_search_finds_any_part_of_a_key_or_of_its_value() {
+    let mut store = Store::new();
+    for (key, value) in [
+        (&b"a/Z\xc3\x9cRICH/1"[..], "x"),
+        (b"b\xff", "Zürich"),
+        (b"c", ""),
+    ] {
+        apply(&mut store, Command::put(key, value));
+    }
+    let mut search = listing(Show::Keys, "züri");
+    assert_eq!(
+        names(&page(&store, &[Keys::all()], &search)),
+        ["a/ZÜRICH/1"]
+    );
+    search.values = true;
+    assert_eq!(page(&store, &[Keys::all()], &search).items.len(), 2);
+    search.contains = folded(b"\xff");
+    assert_eq!(
+        page(&store, &[Keys::all()], &search).items[0].name(),
+        b"b\xff"
+    );
+}
+
+#[test]
+fn a_long_search_ends_early_and_goes_on_where_it_ended() {
+    let mut store = Store::new();
+    let value = vec![b'x'; 1 << 20];
+    for number in 10..44 {
+        apply(&mut store, Command::put(format!("k{number}"), &value));
+    }
+    apply(&mut store, Command::put("last", "needle"));
+    let mut search = listing(Show::Keys, "needle");
+    search.values = true;
+    let first = page(&store, &[Keys::all()], &search);
+    assert!(first.items.is_empty() && first.more);
+    search.after = first.next.and_then(|next| bytes::last_key(next.as_bytes()));
+    let second = page(&store, &[Keys::all()], &search);
+    assert_eq!((names(&second), second.more), (vec!["last"], false));
+}
+
+#[test]
+fn a_preview_is_text_unless_the_value_is_not() {
+    let mut store = Store::new();
+    apply(
+        &mut store,
+        Command::put("text", format!("x{}", "ü".repeat(100))),
+    );
+    apply(&mut store, Command::put("torn", b"x\xc3"));
+    let [text, torn] = &page(&store, &[Keys::all()], &listing(Show::Keys, "")).items[..] else {
+        panic!("two keys");
+    };
+    assert_eq!(
+        (text.value.as_ref().map(String::len), text.bytes),
+        (Some(159), Some(201))
+    );
+    assert_eq!(
+        (&torn.value, torn.value_base64.as_deref()),
+        (&None, Some("eMM="))
+    );
+}
+
+#[test]
+fn versions_reach_across_deletions_back_to_the_compaction() {
+    let mut store = Store::new();
+    let key = Payload::from(&b"k"[..]);
+    for value in ["a", "b", "", "c", ""] {
+        apply(&mut store, Command::put("other", value));
+        let command = match value {
+            "" => Command::delete("k"),
+            _ => Command::put("k", value),
+        };
+        apply(&mut store, command);
+    }
+    let words = |store: &Store, from, limit| {
+        let page = versions(store, &key, from, limit, false);
+        let word = |one: &Entry| match one.deleted {
+            Some(revision) => format!("-{revision} "),
+            None => format!("{} ", one.value.as_deref().unwrap_or("?")),
+        };
+        String::from_iter(page.items.iter().map(word)) + if page.more { "+" } else { "." }
+    };
+    assert_eq!(words(&store, None, 5), "-11 c -7 b a .");
+    assert_eq!(words(&store, None, 2), "-11 c +");
+    assert_eq!(words(&store, Some(8), 9), "-7 b a .");
+    let deleted = |store: &Store, keys| page(store, &[keys], &listing(Show::Deleted, "")).items;
+    let gone = &deleted(&store, Keys::all())[..];
+    assert!(matches!(gone, [one] if one.deleted == Some(11) && one.value.as_deref() == Some("c")));
+    assert_eq!(deleted(&store, Keys::prefix(b"o")), []);
+
+    apply(&mut store, Command::Compact { revision: 7 });
+    assert_eq!(words(&store, None, 9), "-11 c -7 .");
+    assert_eq!(versions(&store, &key, None, 9, false).compacted, 7);
+    apply(&mut store, Command::put("k", "again"));
+    assert_eq!(deleted(&store, Keys::all()), []);
+}
