@@ -184,6 +184,8 @@ pub enum Action {
     Ranges(bool),
     /// Go to a page of Live.
     Page(Page),
+    /// Show a folder or a key on the page Data.
+    Browse(crate::data::Spot),
     /// Put the Raft group of this name on the stage.
     Group(String),
     /// Draw for a room, or end that.

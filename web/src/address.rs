@@ -10,6 +10,7 @@ mod selection;
 pub use selection::is_known;
 
 use crate::action::{Mode, Selection};
+use crate::data::Spot;
 use crate::driver::real_now;
 use crate::host::Host;
 use crate::page::Page;
@@ -44,6 +45,8 @@ const PARAMETERS: &[&str] = &[
     "lesson",
     "ranges",
     "group",
+    "data",
+    "key",
 ];
 /// The address changes at most this often (milliseconds): browsers refuse more than 100 changes in
 /// half a minute.
@@ -68,6 +71,8 @@ pub struct Place {
     pub ranges: Option<String>,
     /// The range of a live cluster that is on the stage; `None`: `main`.
     pub group: Option<String>,
+    /// What the page Data of a live cluster shows, if that is open.
+    pub data: Option<Spot>,
 }
 
 /// How a run begins.
@@ -126,6 +131,7 @@ impl Place {
             run: (!live && page.has_run()).then_some(run),
             ranges,
             group: get("group"),
+            data: Spot::read(get("data"), get("key")).filter(|_| live),
             time: get("time").and_then(|time| time.parse().ok()),
             layout: Layout::parse(&get("at").unwrap_or_default()),
             selection: selection::read(&get("select").unwrap_or_default()),
@@ -165,6 +171,10 @@ impl Place {
                     params.set(name, value);
                 }
             }
+            if let Some(Spot { prefix, key }) = &self.data {
+                params.set("data", prefix);
+                key.iter().for_each(|key| params.set("key", key));
+            }
             if self.page.has_run() && !self.layout.is_ring() {
                 params.set("at", &self.layout.to_text());
             }
@@ -176,7 +186,7 @@ impl Place {
                 Some(word) => params.set(screen::PARAMETER, word),
                 None => params.delete(screen::PARAMETER),
             }
-            let query = String::from(params.to_string());
+            let query = String::from(params.to_string()).replace("%2F", "/");
             if !query.is_empty() {
                 // `?lessons=` and `?lessons` mean the same.
                 address += &format!("?{}", query.trim_end_matches('='));

@@ -202,6 +202,8 @@ pub struct App {
     sandbox: Sandbox,
     /// Whether Live shows its page Data.
     data: bool,
+    /// What that page shows, or showed last.
+    spot: crate::data::Spot,
     sheet: u8,
     menu: u32,
     ask: Option<(&'static str, &'static str)>,
@@ -386,6 +388,7 @@ impl App {
             ranges: false,
             sandbox: Sandbox::default(),
             data: false,
+            spot: Default::default(),
             sheet: 1,
             menu: 0,
             ask: None,

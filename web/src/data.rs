@@ -1,276 +1,307 @@
-//! The data of the live cluster: keys by prefix, page by page, each value whole, and changes to them.
+//! The page Data of Live: the keys of the cluster in folders, a search, and beside them one key (`item`).
 //!
-//! The list is asked for again when a node reports a newer revision, but never so often that it
-//! costs more than a tenth of the time. Every change has a condition: the key is as it was read. It
-//! changes only what was edited: the lease of the key stays, and so do its line ends (`lines`).
+//! The prefix and the key come from the address ([`Spot`]). The node finds folders, counts and matches,
+//! so the page never holds more than a page of them. It asks by the clock and not when the cluster
+//! reports a write, so its work does not grow with the rate of writes.
 
 mod ask;
+mod bytes;
+mod change;
+mod diff;
 mod item;
+mod json;
+mod lease;
 mod lines;
-mod page;
+mod list;
+mod value;
 
-use crate::driver::real_now;
-use crate::panel::PanelProps;
-use gloo_timers::callback::Timeout;
-use item::{DRAFT, Editor};
-use page::{Page, Wanted};
-use raftwerk_wire::client::Item;
-use std::rc::Rc;
-use web_sys::{HtmlInputElement, HtmlSelectElement};
+use crate::action::Action;
+use crate::live::requests::{encode, encode_bytes};
+use ask::{Answer, Failure, Following, Question};
+use item::Item;
+use list::{Listed, Show, Wanted};
+use wasm_bindgen::JsCast;
+use web_sys::{HtmlElement, HtmlInputElement};
 use yew::prelude::*;
 
-/// Shortest pause between two lists (milliseconds), and how many times longer than an answer took.
-const PAUSE: f64 = 500.0;
-const REST: f64 = 10.0;
-/// Pause after a letter of the prefix (milliseconds).
-const TYPING: u32 = 200;
-/// Most characters of a value in the list.
-const SHOWN: usize = 80;
+/// Pause after a letter of the search (milliseconds).
+const TYPING: f64 = 150.0;
 
-/// What happens to the panel.
-pub enum Msg {
-    /// Other keys are wanted.
-    Prefix(String),
-    /// The newest data, or what a node has.
-    Stale(bool),
-    /// To the next page, or to the one before.
-    Turn(bool),
-    /// It is time to ask.
-    Ask,
-    /// The answer to a request.
-    Answer(u64, Result<Box<Page>, String>),
-    /// Look at a key; `None`: make a new one.
-    Open(Option<Rc<Item>>),
-    /// Back to the keys; with what was done, if anything was.
-    Close(Option<String>),
+/// What Data shows, as the address holds it: texts in which odd bytes are written as `\xff`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Spot {
+    /// What the listed keys begin with.
+    pub prefix: String,
+    /// The key that is open; an empty one is a new key.
+    pub key: Option<String>,
 }
 
-/// The panel.
+impl Spot {
+    /// From the parameters `data` and `key`. A key alone is shown in its folder.
+    #[must_use]
+    pub fn read(prefix: Option<String>, key: Option<String>) -> Option<Spot> {
+        let folder = |key: &String| key[..key.rfind('/').map_or(0, |at| at + 1)].to_string();
+        let prefix = prefix.or_else(|| key.as_ref().map(folder))?;
+        Some(Spot { prefix, key })
+    }
+
+    /// A folder.
+    fn of(prefix: &[u8]) -> Spot {
+        let prefix = bytes::text(prefix);
+        Spot { prefix, key: None }
+    }
+
+    /// The same list, with a key open or with none.
+    fn with(&self, key: Option<&[u8]>) -> Spot {
+        let (prefix, key) = (self.prefix.clone(), key.map(bytes::text));
+        Spot { prefix, key }
+    }
+}
+
+/// Props of [`Data`], and of the key in it.
+#[derive(Clone, Properties)]
+pub struct DataProps {
+    pub spot: Spot,
+    /// Whether changes are unlocked.
+    pub armed: bool,
+    /// Whether a moment of the past is chosen on the page Cluster.
+    pub past: bool,
+    pub act: Callback<Action>,
+}
+
+impl PartialEq for DataProps {
+    fn eq(&self, other: &DataProps) -> bool {
+        (&self.spot, self.armed, self.past) == (&other.spot, other.armed, other.past)
+    }
+}
+
+impl DataProps {
+    /// A real link, so that it can be copied or opened in another tab. A plain click stays in the page.
+    fn link(&self, to: Spot, class: &'static str, inner: Html) -> Html {
+        let mut href = format!("?mode=live&data={}", encode(&to.prefix));
+        if let Some(key) = &to.key {
+            href += &format!("&key={}", encode(key));
+        }
+        let (act, key) = (self.act.clone(), to.key.clone());
+        let current = (to == self.spot).then_some("true");
+        let onclick = Callback::from(move |event: MouseEvent| {
+            if !(event.ctrl_key() || event.meta_key() || event.shift_key()) {
+                event.prevent_default();
+                act.emit(Action::Browse(to.clone()));
+            }
+        });
+        html! { <a {href} {class} data-key={key} aria-current={current} {onclick}>{ inner }</a> }
+    }
+}
+
+/// A button; one function for all of them is less code for the page.
+fn button(id: &'static str, text: &'static str, does: Option<Callback<MouseEvent>>) -> Html {
+    html! { <button {id} disabled={does.is_none()} onclick={does}>{ text }</button> }
+}
+
+/// One of several buttons, of which one is pressed.
+fn choice(text: &'static str, is_chosen: bool, onclick: Callback<MouseEvent>) -> Html {
+    let pressed = if is_chosen { "true" } else { "false" };
+    html! { <button class="toggle" data-choice={text} aria-pressed={pressed} {onclick}>{ text }</button> }
+}
+
+/// Says why something could not be read.
+fn failed(failure: &Failure) -> Html {
+    let next = match failure.status {
+        401 => "Reload the page to log in.",
+        _ if failure.is_final() => "",
+        _ => "The page keeps trying.",
+    };
+    let text = format!("This cannot be read: {}. {next}", failure.why);
+    html! { <p class="wrong" role="alert">{ text }</p> }
+}
+
+/// Moves the focus to the first of these that is on the page.
+fn focus(selectors: &[&str]) {
+    let document = web_sys::window().and_then(|window| window.document());
+    let find = |css: &&str| document.as_ref()?.query_selector(css).ok()?;
+    if let Some(element) = selectors.iter().find_map(find) {
+        let _ = element.unchecked_into::<HtmlElement>().focus();
+    }
+}
+
+/// What happens to the page.
+pub enum Msg {
+    Find(String),
+    /// Search values, too, or no longer.
+    Values,
+    Show(Show),
+    /// To the next page, or to the one before.
+    Turn(bool),
+    Answer(Answer),
+}
+
+/// The page.
+#[derive(Default)]
 pub struct Data {
-    prefix: String,
-    stale: bool,
-    /// Where this page begins, and before it where those before do.
-    cursors: Vec<String>,
-    page: Option<Page>,
-    /// What changed since the page before was read, or what was done.
-    news: String,
-    wrong: Option<String>,
-    /// Number of the last request: others are no longer of interest.
-    request: u64,
-    waits: bool,
-    asked: f64,
-    took: f64,
-    timer: Option<Timeout>,
-    open: Option<Option<Rc<Item>>>,
+    wanted: Wanted,
+    /// The last answer. It stays until the next one arrives, also if other keys are wanted by now.
+    listed: Option<Listed>,
+    failure: Option<Failure>,
+    following: Option<Following>,
+    /// What had the focus is about to leave the page: this gets it.
+    focus: Option<String>,
 }
 
 impl Component for Data {
     type Message = Msg;
-    type Properties = PanelProps;
+    type Properties = DataProps;
 
     fn create(ctx: &Context<Data>) -> Data {
-        ctx.link().send_message(Msg::Ask);
-        Data {
-            prefix: String::new(),
-            stale: false,
-            cursors: Vec::new(),
-            page: None,
-            news: String::new(),
-            wrong: None,
-            request: 0,
-            waits: false,
-            asked: 0.0,
-            took: 0.0,
-            timer: None,
-            open: DRAFT.with_borrow(|draft| Some(draft.as_ref()?.item.clone())),
-        }
+        let mut data = Data::default();
+        data.begin(ctx, 0.0);
+        data
     }
 
-    fn changed(&mut self, ctx: &Context<Data>, _: &PanelProps) -> bool {
-        let nodes = ctx.props().view.nodes.iter();
-        let newest = nodes.filter_map(|card| Some(card.view.as_ref()?.store.revision));
-        let known = self.page.as_ref().map_or(0, |page| page.list.revision);
-        let is_partitioned = self.page.as_ref().is_some_and(Page::is_partitioned);
-        if (is_partitioned || newest.max() > Some(known)) && !self.waits && self.timer.is_none() {
-            let pause = (REST * self.took).max(PAUSE);
-            self.later(ctx, (self.asked + pause - real_now()).max(0.0) as u32);
+    fn changed(&mut self, ctx: &Context<Data>, old: &DataProps) -> bool {
+        let spot = &ctx.props().spot;
+        if spot.prefix != old.spot.prefix {
+            self.begin(ctx, 0.0);
+        }
+        if spot.key.is_none() && *spot != old.spot {
+            let key = old.spot.key.as_deref().unwrap_or_default();
+            self.focus = Some(format!("#data-keys [href$='&key={}']", encode(key)));
         }
         true
     }
 
     fn update(&mut self, ctx: &Context<Data>, msg: Msg) -> bool {
-        if matches!(msg, Msg::Prefix(_) | Msg::Stale(_) | Msg::Turn(_)) {
-            // That news, and an answer that is on its way, are about other keys.
-            self.news.clear();
-            self.request += 1;
-        }
         match msg {
-            Msg::Prefix(prefix) => {
-                (self.prefix, self.cursors) = (prefix, Vec::new());
-                self.later(ctx, TYPING);
+            Msg::Find(text) => {
+                self.wanted.find = text;
+                self.begin(ctx, TYPING);
             }
-            Msg::Stale(stale) => {
-                self.stale = stale;
-                self.ask(ctx);
+            Msg::Values => {
+                self.wanted.values ^= true;
+                self.begin(ctx, 0.0);
+            }
+            Msg::Show(show) => {
+                self.wanted.show = show;
+                if show == Show::Folders {
+                    self.wanted.find.clear();
+                }
+                self.begin(ctx, 0.0);
             }
             Msg::Turn(on) => {
-                let next = self.page.as_ref().and_then(|page| page.list.next.clone());
-                match next.filter(|_| on) {
-                    Some(next) => self.cursors.push(next),
-                    None => drop(self.cursors.pop()),
+                let Some(listed) = self.listed.as_ref().filter(|_| !self.waits()) else {
+                    return false;
+                };
+                match listed.next().filter(|_| on) {
+                    Some(start) => self.wanted.starts.push(start),
+                    None => drop(self.wanted.starts.pop()),
                 }
-                self.page = None;
-                self.ask(ctx);
+                self.ask(ctx, 0.0);
             }
-            Msg::Ask => self.ask(ctx),
-            Msg::Answer(request, _) if request != self.request => return false,
-            Msg::Answer(_, answer) => {
-                self.waits = false;
-                self.took = real_now() - self.asked;
-                match answer {
-                    Ok(page) => {
-                        let before = self.page.as_ref();
-                        if let Some(news) = before.and_then(|before| page.news_since(before)) {
-                            self.news = news;
-                        }
-                        (self.page, self.wrong) = (Some(*page), None);
-                    }
-                    Err(why) => self.wrong = Some(why),
+            Msg::Answer(Ok(page)) => {
+                let before = self.listed.as_ref().filter(|_| !self.waits());
+                let before = before.map(|listed| listed.page.clone());
+                if self.failure.take().is_none() && before.as_ref() == Some(&page) {
+                    return false;
                 }
+                let wanted = self.wanted.clone();
+                self.listed = Some(Listed {
+                    wanted,
+                    page,
+                    before,
+                });
             }
-            Msg::Open(item) => (self.open, self.news) = (Some(item), String::new()),
-            Msg::Close(done) => {
-                self.open = None;
-                DRAFT.set(None);
-                if let Some(done) = done {
-                    (self.news, self.page) = (done, None);
-                    self.ask(ctx);
+            Msg::Answer(Err(failure)) => {
+                self.failure = Some(failure);
+                if self.waits() {
+                    self.listed = None;
                 }
             }
         }
         true
     }
 
-    fn view(&self, ctx: &Context<Data>) -> Html {
-        let props = ctx.props();
-        if let Some(item) = &self.open {
-            let close = ctx.link().callback(Msg::Close);
-            return html! {
-                <section class="data panel" aria-label="Data">
-                    <Editor item={item.clone()} lock={props.lock()} past={props.past} {close}
-                        act={props.act.clone()} />
-                </section>
-            };
+    fn rendered(&mut self, _: &Context<Data>, _: bool) {
+        if let Some(row) = self.focus.take() {
+            focus(&[&row, "#data-path"]);
         }
+    }
+
+    fn view(&self, ctx: &Context<Data>) -> Html {
+        let (props, link) = (ctx.props(), ctx.link());
+        let turn = link.callback(Msg::Turn);
+        let key = props.spot.key.clone();
+        let busy = (self.waits() && self.failure.is_none()).then_some("true");
         html! {
-            <section class="data panel" aria-label="Data">
-                { self.form(ctx) }
-                if props.past {
-                    <p class="soft">{ "These are the keys of now, not of the moment on the stage." }</p>
-                }
-                <p id="data-source" class="soft" role="status">{ self.source() }</p>
-                if let Some(why) = &self.wrong { <p class="wrong" role="alert">{ why }</p> }
-                { self.list(ctx) }
-            </section>
+            <div class={classes!("data", key.is_some().then_some("with-key"))}>
+                <section class="keys" aria-label="Keys" aria-busy={busy}>
+                    <div class="heading">
+                        { list::path(props) }
+                        { props.link(props.spot.with(Some(b"")), "new", "New key".into()) }
+                    </div>
+                    { self.search(ctx) }
+                    if props.past {
+                        <p class="note">{ "These are the keys of now, not of the moment chosen in Cluster." }</p>
+                    }
+                    { for self.failure.iter().map(failed) }
+                    { for self.listed.iter().map(|listed| listed.view(props, &turn)) }
+                </section>
+                { for key.map(|key| html! { <Item {key} ..props.clone() /> }) }
+            </div>
         }
     }
 }
 
 impl Data {
-    fn later(&mut self, ctx: &Context<Data>, pause: u32) {
-        let link = ctx.link().clone();
-        self.timer = Some(Timeout::new(pause, move || link.send_message(Msg::Ask)));
+    /// Whether the list is not the one that is wanted.
+    fn waits(&self) -> bool {
+        self.listed.as_ref().map(|listed| &listed.wanted) != Some(&self.wanted)
     }
 
-    fn ask(&mut self, ctx: &Context<Data>) {
-        self.timer = None;
-        self.request += 1;
-        (self.waits, self.asked) = (true, real_now());
-        let (link, request) = (ctx.link().clone(), self.request);
-        let wanted = Wanted {
-            prefix: self.prefix.clone(),
-            cursor: self.cursors.last().cloned(),
-            stale: self.stale,
-        };
-        wasm_bindgen_futures::spawn_local(async move {
-            let answer = ask::list(wanted).await.map(Box::new);
-            link.send_message(Msg::Answer(request, answer));
-        });
+    /// Asks for the first page.
+    fn begin(&mut self, ctx: &Context<Data>, delay: f64) {
+        self.wanted.prefix = bytes::key(&ctx.props().spot.prefix);
+        self.wanted.starts.clear();
+        self.ask(ctx, delay);
     }
 
-    fn form(&self, ctx: &Context<Data>) -> Html {
+    fn ask(&mut self, ctx: &Context<Data>, delay: f64) {
+        let wanted = &self.wanted;
+        let mut which = format!("&show={}", wanted.shown().parameter());
+        if !wanted.find.is_empty() {
+            let find = encode_bytes(&bytes::key(&wanted.find));
+            which += &format!("&contains={find}&values={}", wanted.values);
+        }
+        let cursor = wanted.starts.last().map(|start| start.0.clone());
+        let question = Question::list(&wanted.prefix, &which, cursor);
+        self.following = Some(question.follow(delay, ctx.link().callback(Msg::Answer)));
+    }
+
+    fn search(&self, ctx: &Context<Data>) -> Html {
         let link = ctx.link();
         let oninput = link.callback(|event: InputEvent| {
-            Msg::Prefix(event.target_unchecked_into::<HtmlInputElement>().value())
+            Msg::Find(event.target_unchecked_into::<HtmlInputElement>().value())
         });
-        let onchange = link.callback(|event: Event| {
-            let select = event.target_unchecked_into::<HtmlSelectElement>();
-            Msg::Stale(select.value() == "stale")
-        });
-        let new = link.callback(|_: MouseEvent| Msg::Open(None));
+        let hint = match &*ctx.props().spot.prefix {
+            "" => "Search by any part of a key".to_string(),
+            prefix => format!("Search in {prefix}"),
+        };
+        let show = |show: Show| {
+            let onclick = link.callback(move |_| Msg::Show(show));
+            choice(show.name(), show == self.wanted.shown(), onclick)
+        };
         html! {
-            <div class="row">
-                <input id="data-prefix" type="search" placeholder="Keys that begin with"
-                    aria-label="Keys that begin with" value={self.prefix.clone()} {oninput} />
-                <select id="data-read" aria-label="How fresh" {onchange}>
-                    <option value="leader" selected={!self.stale}>{ "newest" }</option>
-                    <option value="stale" selected={self.stale}>{ "without a leader" }</option>
-                </select>
-                <button id="data-new" onclick={new}>{ "New key" }</button>
+            <div class="row search">
+                <input id="data-find" type="search" spellcheck="false" autocapitalize="off"
+                    placeholder={hint.clone()} aria-label={hint} value={self.wanted.find.clone()} {oninput} />
+                <label class="check">
+                    <input id="data-values" type="checkbox" checked={self.wanted.values}
+                        onchange={link.callback(|_| Msg::Values)} />
+                    { "Also in values" }
+                </label>
+                <div class="choices" role="group" aria-label="What is listed">
+                    { for [Show::Folders, Show::Keys, Show::Deleted].map(show) }
+                </div>
             </div>
         }
-    }
-
-    /// Where the list is from, and what is new in it.
-    fn source(&self) -> String {
-        match &self.page {
-            Some(page) => format!("{} {}", page.source(), self.news),
-            None if self.waits => format!("Asking. {}", self.news),
-            None => String::new(),
-        }
-    }
-
-    fn list(&self, ctx: &Context<Data>) -> Html {
-        let Some(page) = &self.page else {
-            return html! {};
-        };
-        let (link, list) = (ctx.link(), &page.list);
-        if page.items.is_empty() && self.cursors.is_empty() {
-            let text = if self.prefix.is_empty() {
-                "No keys yet."
-            } else {
-                "No key begins with this."
-            };
-            return html! { <p class="empty">{ text }</p> };
-        }
-        let row = |item: &Rc<Item>| {
-            let onclick = {
-                let item = item.clone();
-                link.callback(move |_: MouseEvent| Msg::Open(Some(item.clone())))
-            };
-            let value: String = item.value.chars().take(SHOWN).collect();
-            html! {
-                <li key={item.key.clone()}>
-                    <button {onclick} data-key={item.key.clone()}>
-                        <b title={item.key.clone()}>{ &item.key }</b>
-                        <span class="mono">{ value }</span>
-                        <small title="Revision that last changed it">{ item.mod_revision }</small>
-                    </button>
-                </li>
-            }
-        };
-        let turn = |on: bool| link.callback(move |_: MouseEvent| Msg::Turn(on));
-        html! { <>
-            <ol id="data-keys">{ for page.items.iter().map(row) }</ol>
-            if list.more || !self.cursors.is_empty() {
-                <div class="row between">
-                    <button id="data-before" disabled={self.cursors.is_empty()} onclick={turn(false)}>
-                        { "Before" }</button>
-                    <span class="soft">{ format!("Page {}", self.cursors.len() + 1) }</span>
-                    <button id="data-next" disabled={!list.more} onclick={turn(true)}>
-                        { "Next" }</button>
-                </div>
-            }
-        </> }
     }
 }

@@ -5,7 +5,7 @@ mod events;
 mod logs;
 mod menu;
 mod picture;
-mod save;
+pub mod save;
 
 pub use logs::Colours;
 pub use menu::ExportMenu;

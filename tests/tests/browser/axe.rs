@@ -43,11 +43,16 @@ const BROKEN_RULE: [(&str, &str); 5] = [
     ("[data-rule='e5-no-check']", "#rule-step"),
     ("#rule-step", "#banner-violation"),
 ];
-const LIVE: [(&str, &str); 5] = [
+const LIVE: [(&str, &str); 10] = [
     ("#tab-data", "[data-key='city']"),
     ("[data-key='city']", "#data-arm"),
     ("#data-arm", "#data-delete:enabled"),
+    ("#data-versions li:first-child button", "#data-chosen ins"),
     ("#data-delete", "#data-delete-it"),
+    ("#data-keep", "#data-edit"),
+    ("#data-edit", "#data-value"),
+    ("[data-choice='Deleted']", ".data .nothing"),
+    ("#tab-cluster", "#live-strip"),
     ("#live-strip", "#live-moment[data-live='false']"),
 ];
 
@@ -170,6 +175,8 @@ async fn no_state_of_a_live_cluster_shuts_people_out() -> Result<()> {
     let mut put = Command::new(raftwerk_tests::binary()?);
     put.args(["put", "city", "Basel", "--endpoint", &url]);
     until_true("a write", async || Ok(put.output()?.status.success())).await?;
+    crate::late::cli(&url, &["put", "city", "Bern"])?;
+    crate::late::cli(&url, &["put", "user/1", "Ada"])?;
     let mut inspector = Inspector::new().await?;
     for theme in ["light", "dark"] {
         let prefer = [("prefers-color-scheme", theme)];

@@ -3,7 +3,7 @@
 use super::refresh::RIGHT;
 use super::{App, Room, Tab};
 use crate::action::{Action, Mode, Page};
-use crate::data::Data;
+use crate::data::{Data, Spot};
 use yew::prelude::*;
 
 /// What there is a tab for below the picture of a live cluster.
@@ -58,8 +58,18 @@ impl App {
     pub(super) fn turn_to(&mut self, ctx: &Context<Self>, page: Page) {
         if self.ranges != (page == Page::Ranges) {
             self.show_ranges(ctx, !self.ranges);
+        } else if self.data != (page == Page::Data) {
+            self.leave(ctx);
         }
         self.data = page == Page::Data;
+    }
+
+    /// Goes to a folder or a key.
+    pub(super) fn browse(&mut self, ctx: &Context<Self>, spot: Spot) {
+        if !self.data || self.spot != spot {
+            self.leave(ctx);
+        }
+        (self.data, self.spot) = (true, spot);
     }
 
     fn data_page(&self) -> Html {
@@ -70,7 +80,8 @@ impl App {
                         <p class="empty">{ "A recording has the first keys of every node: select one in Cluster." }</p>
                     </section>
                 } else {
-                    <Data ..self.props(&self.panes[RIGHT]) />
+                    <Data spot={self.spot.clone()} armed={self.armed} past={self.is_past()}
+                        act={self.wires.act.clone()} />
                 }
             </main>
         }

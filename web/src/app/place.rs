@@ -35,6 +35,7 @@ impl App {
             selection: self.selection,
             ranges: self.ranges.then(|| self.sandbox.lesson().to_string()),
             group: shared.live.as_ref().and_then(Live::range),
+            data: self.data.then(|| self.spot.clone()),
         }
     }
 
@@ -84,6 +85,7 @@ impl App {
         }
         self.set_mode(ctx, place.mode);
         self.observe(ctx, place.group);
+        self.data = place.data.map(|spot| self.spot = spot).is_some();
         self.ranges = place.ranges.is_some();
         if let Some(lesson) = place.ranges {
             self.shared.borrow_mut().driver.play(false);
@@ -154,6 +156,7 @@ impl App {
                     selection: Selection::Nothing,
                     ranges: None,
                     group: None,
+                    data: None,
                 };
                 self.go(ctx, place, None);
             }

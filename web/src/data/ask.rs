@@ -1,181 +1,274 @@
-//! What the data browser asks a cluster, and what the answers mean.
+//! What Data reads from a cluster, once or again and again.
+//!
+//! If no majority confirms a read, the node's own copy is shown, and marked. A node of an older version
+//! knows only the plain list of keys, which is shown instead.
 
-use super::page::{Page, Wanted};
-use crate::live::http::{send, send_to_range};
-use crate::live::requests::{Reply, Request, encode, encode_bytes, words};
-use raftwerk_wire::client::{Item, ListPage};
+use super::bytes::decode;
+use crate::driver::real_now;
+use crate::live::http::send_to_range;
+use crate::live::requests::{Reply, Request, encode_bytes, words};
+use serde::Deserialize;
 use std::rc::Rc;
+use std::time::Duration;
+use yew::Callback;
+use yew::platform::time::sleep;
 
-/// Keys on a page.
-const PAGE: usize = 50;
+/// Entries on a page.
+pub const PAGE: usize = 100;
+/// Most requests for one page of a search. A node ends each when it has done its share of work.
+const ROUNDS: usize = 8;
+/// Shortest pause between two readings (milliseconds), and how many times longer than an answer took.
+const PAUSE: f64 = 1_000.0;
+const REST: f64 = 10.0;
 
-/// A change of one key.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
-    pub key: Vec<u8>,
-    /// `None` deletes the key.
-    pub value: Option<String>,
-    /// Only if the key still has this revision; 0: if it does not exist.
-    pub revision: u64,
-    /// The lease that the key had when it was read. A key that is created again gets it back.
+/// A folder, a key, or a version of a key.
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(default)]
+pub struct Entry {
+    key: String,
+    key_base64: Option<String>,
+    value: String,
+    value_base64: Option<String>,
+    /// The bytes of the key, or the prefix of the folder.
+    #[serde(skip)]
+    pub name: Vec<u8>,
+    /// The value, or its beginning.
+    #[serde(skip)]
+    pub data: Vec<u8>,
+    /// The length of the whole value.
+    pub bytes: u64,
+    /// How many keys a folder holds; 0: this is no folder.
+    pub keys: u64,
+    pub create_revision: u64,
+    pub mod_revision: u64,
+    pub version: u64,
     pub lease: Option<i64>,
-    /// The range of the key, once it is known. A request that names a lease has to name that too.
+    /// The revision that deleted it, or 0.
+    pub deleted: u64,
+}
+
+impl Entry {
+    fn decoded(mut self) -> Rc<Entry> {
+        let exact = |text: &mut String, coded: Option<String>| {
+            let text = std::mem::take(text);
+            coded.map_or(text.into_bytes(), |coded| decode(&coded))
+        };
+        self.name = exact(&mut self.key, self.key_base64.take());
+        self.data = exact(&mut self.value, self.value_base64.take());
+        self.bytes = self.bytes.max(self.data.len() as u64);
+        Rc::new(self)
+    }
+
+    /// This version with all of its value.
+    pub async fn whole(self: Rc<Entry>) -> Result<Rc<Entry>, String> {
+        if self.bytes == self.data.len() as u64 {
+            return Ok(self);
+        }
+        let found = Question::whole(&self.name, self.mod_revision)
+            .first()
+            .await?;
+        found.ok_or_else(|| "This version has just been compacted.".to_string())
+    }
+}
+
+/// The answer to any [`Question`]: they share most fields, and one reader is less code than four.
+#[derive(Default, Deserialize, PartialEq)]
+#[serde(default)]
+pub struct Page {
+    items: Vec<Entry>,
+    #[serde(skip)]
+    pub entries: Vec<Rc<Entry>>,
+    pub keys: u64,
+    pub more: bool,
+    pub next: Option<String>,
+    pub restricted: bool,
+    pub compacted: u64,
+    /// What is left of a lease, and all of its time.
+    pub seconds: u64,
+    pub granted_seconds: u64,
+    #[serde(skip)]
     pub range: Option<String>,
+    /// The node whose own copy this is, if no majority has confirmed it.
+    #[serde(skip)]
+    pub stale: Option<String>,
+    /// It is the plain list of an older node.
+    #[serde(skip)]
+    pub is_plain: bool,
 }
 
-/// What has become of a key since it was read.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Conflict {
-    /// This is there now.
-    Changed(Rc<Item>),
-    /// It is gone from `main`, or from this range.
-    Deleted(Option<String>),
-    /// It is gone, and so is this lease, which it had.
-    LeaseEnded(i64),
+/// Why there is no page.
+#[derive(PartialEq)]
+pub struct Failure {
+    /// 0: nothing has answered.
+    pub status: u16,
+    pub why: String,
 }
 
-/// How a change ended.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Outcome {
-    /// It was done, at this revision.
-    Done(String),
-    /// The key is not as it was read.
-    Conflict(Conflict),
-    /// It was not done, or may have been, in words.
-    Failed(String),
-}
-
-/// Reads a page of keys.
-pub async fn list(wanted: Wanted) -> Result<Page, String> {
-    let read = if wanted.stale { "stale" } else { "leader" };
-    let prefix = encode(&wanted.prefix);
-    let mut path = format!("v1/kv?read={read}&limit={PAGE}&prefix={prefix}");
-    if let Some(cursor) = &wanted.cursor {
-        path += &format!("&next={cursor}");
-    }
-    let (reply, list) = read_list(path).await?;
-    Ok(Page::new(wanted, reply, list))
-}
-
-async fn read_list(path: String) -> Result<(Reply, ListPage), String> {
-    let reply = send(&request("GET", path, None)).await?;
-    if reply.status != 200 {
-        return Err(words(&reply));
-    }
-    let list = serde_json::from_str(&reply.body);
-    let list = list.map_err(|_| "The answer cannot be read. Reload the page.".to_string())?;
-    Ok((reply, list))
-}
-
-fn request(method: &'static str, path: String, body: Option<String>) -> Request {
-    Request { method, path, body }
-}
-
-/// The bytes of a key.
-#[must_use]
-pub fn key(item: &Item) -> Vec<u8> {
-    match &item.key_base64 {
-        Some(coded) => decode(coded),
-        None => item.key.clone().into_bytes(),
+impl Failure {
+    /// Whether asking again would only make the browser ask for a password, or be refused again.
+    #[must_use]
+    pub fn is_final(&self) -> bool {
+        (400..=404).contains(&self.status)
     }
 }
 
-/// Bytes in base64.
-#[must_use]
-pub fn decode(coded: &str) -> Vec<u8> {
-    let text = web_sys::window().and_then(|window| window.atob(coded).ok());
-    // Every letter of what the browser returns is a byte.
-    let letters = text.unwrap_or_default();
-    letters.chars().map(|letter| letter as u8).collect()
+/// How a reading ended.
+pub type Answer = Result<Rc<Page>, Failure>;
+
+/// Something to read.
+#[derive(Default)]
+pub struct Question {
+    path: String,
+    /// What an older node is asked instead. A question without it is for the leader alone.
+    plain: Option<String>,
+    /// The only key that it is about.
+    key: Option<Vec<u8>>,
+    cursor: Option<String>,
+    range: Option<String>,
 }
 
-impl Change {
-    fn request(&self) -> Request {
-        let (key, revision) = (encode_bytes(&self.key), self.revision);
-        let path = format!("v1/kv/{key}?if_revision={revision}");
-        let lease = match (&self.value, self.lease) {
-            (None, _) => return request("DELETE", path, None),
-            // Also if no lease is known: an older node does not report it.
-            _ if revision > 0 => "&lease=keep".to_string(),
-            (_, Some(lease)) => format!("&lease={lease}"),
-            (_, None) => String::new(),
-        };
-        request("PUT", path + &lease, self.value.clone())
+impl Question {
+    /// A page of entries; `which` has further parameters.
+    #[must_use]
+    pub fn list(prefix: &[u8], which: &str, cursor: Option<String>) -> Question {
+        let query = format!("limit={PAGE}&prefix={}", encode_bytes(prefix));
+        Question {
+            path: format!("v1/browse?{query}{which}"),
+            plain: Some(format!("v1/kv?{query}")),
+            cursor,
+            ..Question::default()
+        }
     }
 
-    /// Asks the cluster for it.
-    pub async fn send(&self) -> Outcome {
-        let reply = match send_to_range(&self.request(), self.range.as_deref()).await {
-            Ok(reply) => reply,
-            Err(why) => return Outcome::Failed(open(&why)),
-        };
-        match reply.status {
-            200..=299 => Outcome::Done(reply.revision.unwrap_or_default()),
-            412 => match find(&self.key).await {
-                Ok(Some(there)) => Outcome::Conflict(Conflict::Changed(there)),
-                Ok(None) => {
-                    let ended = self.ended_lease(reply.range.as_deref()).await;
-                    Outcome::Conflict(ended.unwrap_or(Conflict::Deleted(reply.range)))
+    /// The last versions of a key.
+    #[must_use]
+    pub fn versions(key: &[u8], limit: usize) -> Question {
+        Question::about(key, 0, &format!("limit={limit}"))
+    }
+
+    /// A key with all of its value, at a revision; 0: now.
+    #[must_use]
+    pub fn whole(key: &[u8], revision: u64) -> Question {
+        Question::about(key, revision, "whole=true")
+    }
+
+    fn about(key: &[u8], revision: u64, which: &str) -> Question {
+        let name = encode_bytes(key);
+        Question {
+            path: format!("v1/versions?key={name}&revision={revision}&{which}"),
+            // The first key with this prefix is the key itself, if it exists.
+            plain: Some(format!("v1/kv?limit=1&prefix={name}&revision={revision}")),
+            key: Some(key.to_vec()),
+            ..Question::default()
+        }
+    }
+
+    /// The time and the keys of a lease.
+    #[must_use]
+    pub fn lease(id: i64, range: Option<String>) -> Question {
+        Question {
+            path: format!("v1/leases/{id}"),
+            range,
+            ..Question::default()
+        }
+    }
+
+    /// The version that was asked for, unless the key did not exist.
+    pub async fn first(self) -> Result<Option<Rc<Entry>>, String> {
+        let page = self.ask().await.map_err(|failure| failure.why)?;
+        let first = page.entries.first().cloned();
+        Ok(first.filter(|entry| entry.deleted == 0))
+    }
+
+    /// Reads it once.
+    pub async fn ask(&self) -> Answer {
+        let mut page = self.read(self.cursor.as_deref()).await?;
+        for _ in 1..ROUNDS {
+            if page.next.is_none() || page.is_plain || page.entries.len() >= PAGE {
+                break;
+            }
+            let mut rest = self.read(page.next.as_deref()).await?;
+            page.entries.append(&mut rest.entries);
+            (page.more, page.next) = (rest.more, rest.next);
+        }
+        Ok(Rc::new(page))
+    }
+
+    async fn read(&self, cursor: Option<&str>) -> Result<Page, Failure> {
+        let (mut path, mut is_plain, mut is_stale) = (&self.path, false, false);
+        let cursor = cursor.map_or(String::new(), |cursor| format!("&next={cursor}"));
+        let reply = loop {
+            let read = if is_stale { "&read=stale" } else { "" };
+            let reply = self.get(format!("{path}{cursor}{read}")).await?;
+            match (reply.status, &self.plain) {
+                (200, _) => break reply,
+                (404 | 409, Some(plain)) if !is_plain => (path, is_plain) = (plain, true),
+                (503 | 504, Some(_)) if !is_stale => is_stale = true,
+                (status, _) => {
+                    let why = words(&reply);
+                    return Err(Failure { status, why });
                 }
-                Err(why) => Outcome::Failed(format!("The key has changed since. {why}")),
-            },
-            // The lease may have ended while the page offered to create the key again.
-            409 if self.revision == 0 => match self.ended_lease(self.range.as_deref()).await {
-                Some(ended) => Outcome::Conflict(ended),
-                None => Outcome::Failed(words(&reply)),
-            },
-            500 | 504 => Outcome::Failed(open(&words(&reply))),
-            _ => Outcome::Failed(words(&reply)),
+            }
+        };
+        let mut page: Page = serde_json::from_str(&reply.body).map_err(|_| Failure {
+            status: reply.status,
+            why: "the answer cannot be read; reload the page".to_string(),
+        })?;
+        let items = std::mem::take(&mut page.items).into_iter();
+        page.entries = items.map(Entry::decoded).collect();
+        if let Some(key) = self.key.as_ref().filter(|_| is_plain) {
+            page.entries.retain(|entry| entry.name == *key);
+            page.more = false;
         }
+        page.stale = is_stale.then(|| reply.node.unwrap_or_default());
+        (page.range, page.is_plain) = (reply.range, is_plain);
+        Ok(page)
     }
 
-    /// Asks whether the lease of the key has ended.
-    async fn ended_lease(&self, range: Option<&str>) -> Option<Conflict> {
-        let lease = self.lease?;
-        let question = request("GET", format!("v1/leases/{lease}"), None);
-        let reply = send_to_range(&question, range).await;
-        (reply.ok()?.status == 404).then_some(Conflict::LeaseEnded(lease))
+    async fn get(&self, path: String) -> Result<Reply, Failure> {
+        let (method, body) = ("GET", None);
+        let reply = send_to_range(&Request { method, path, body }, self.range.as_deref()).await;
+        reply.map_err(|why| Failure { status: 0, why })
+    }
+
+    /// Reads it after so many milliseconds, and then again and again, but never so often that this
+    /// takes more than a tenth of the time.
+    #[must_use]
+    pub fn follow(self, delay: f64, tell: Callback<Answer>) -> Following {
+        let following = Following(Rc::new(()));
+        let wanted = Rc::downgrade(&following.0);
+        wasm_bindgen_futures::spawn_local(async move {
+            let (mut pause, mut is_first) = (delay, true);
+            loop {
+                sleep(Duration::from_millis(pause as u64)).await;
+                if wanted.strong_count() == 0 {
+                    return;
+                }
+                let document = web_sys::window().and_then(|window| window.document());
+                if !is_first && document.is_some_and(|document| document.hidden()) {
+                    continue;
+                }
+                let asked = real_now();
+                let answer = self.ask().await;
+                if wanted.strong_count() == 0 {
+                    return;
+                }
+                let ends = answer.as_ref().is_err_and(Failure::is_final);
+                (pause, is_first) = match &answer {
+                    Ok(page) if page.stale.is_none() => (REST * (real_now() - asked), false),
+                    // That time was spent waiting, not working.
+                    _ => (0.0, false),
+                };
+                pause = pause.max(PAUSE);
+                tell.emit(answer);
+                if ends {
+                    return;
+                }
+            }
+        });
+        following
     }
 }
 
-fn open(why: &str) -> String {
-    format!("{why}. It may have been done: look at the key before you try again.")
-}
-
-/// A key as it is now.
-async fn find(key: &[u8]) -> Result<Option<Rc<Item>>, String> {
-    let path = format!("v1/kv?limit=1&prefix={}", encode_bytes(key));
-    let (_, list) = read_list(path).await?;
-    let mut items = list.items.into_iter();
-    // The first key with this prefix is the key itself, if it exists.
-    Ok(items.find(|item| self::key(item) == key).map(Rc::new))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_key_keeps_its_lease_and_gets_it_back_when_it_is_created_again() {
-        for (value, revision, lease, wanted) in [
-            (Some("v"), 5, Some(7), "PUT if_revision=5&lease=keep"),
-            (Some("v"), 5, None, "PUT if_revision=5&lease=keep"),
-            (Some("v"), 0, Some(7), "PUT if_revision=0&lease=7"),
-            (Some("v"), 0, None, "PUT if_revision=0"),
-            (None, 5, Some(7), "DELETE if_revision=5"),
-        ] {
-            let change = Change {
-                key: b"a/../\xff?".to_vec(),
-                value: value.map(String::from),
-                revision,
-                lease,
-                range: None,
-            };
-            let Request { method, path, .. } = change.request();
-            let query = path
-                .strip_prefix("v1/kv/a%2F..%2F%FF%3F?")
-                .expect("the key");
-            assert_eq!(format!("{method} {query}"), wanted);
-        }
-    }
-}
+/// A question is asked as long as this lives. No answer arrives after it is dropped.
+pub struct Following(Rc<()>);

@@ -1,48 +1,52 @@
-//! One key: its value whole, and changing, creating or deleting it.
+//! One key: its value as it is now, its lease and its versions, and changing, creating or deleting it.
+//!
+//! Saving changes only what was edited. The editor holds the stored text and not the formatted one, the
+//! lease of the key stays, and so do its line ends (`lines`).
 
-use super::ask::{Change, Conflict, Outcome, decode, key};
-use super::lines;
+mod editor;
+mod versions;
+
+use super::ask::{Answer, Entry, Failure, Following, Page, Question};
+use super::bytes::{self, counted};
+use super::change::{Change, Conflict, Outcome};
+use super::value::{self, Form};
+use super::{DataProps, choice, failed, focus, json, lease, lines, list};
 use crate::action::Action;
-use crate::share::can_copy;
-use js_sys::encode_uri_component;
-use raftwerk_wire::client::Item;
-use std::cell::RefCell;
+use editor::Draft;
 use std::rc::Rc;
-use web_sys::{HtmlElement, HtmlInputElement, HtmlTextAreaElement};
+use versions::{Chosen, Compare};
+use wasm_bindgen_futures::spawn_local;
 use yew::prelude::*;
 
-/// Bytes of a value that is not text, as they are printed.
-const HEX: usize = 512;
-/// Bytes on a line of them.
-const LINE: usize = 16;
-
-/// Props of [`Editor`].
-#[derive(Properties, PartialEq)]
-pub struct EditorProps {
-    /// The key as it was read; `None`: a new one.
-    pub item: Option<Rc<Item>>,
-    /// Why nothing can be changed now, if so.
-    pub lock: Option<&'static str>,
-    /// Whether the past is on the stage.
-    pub past: bool,
-    /// Goes back to the keys, with what was done.
-    pub close: Callback<Option<String>>,
-    /// What to do.
-    pub act: Callback<Action>,
-}
-
-/// What happens to the editor.
+/// What happens to the key.
+#[derive(Clone)]
 pub enum Msg {
+    History(Rc<Answer>),
+    Lease(Rc<Answer>),
+    /// The newest version has arrived with all of its value.
+    Now(Rc<Entry>),
+    Form(Form),
+    /// Show long values to their end.
+    All,
+    /// List more versions.
+    Earlier,
+    /// Open the version at this place of the list, or close it.
+    Choose(usize),
+    Chosen(Rc<Chosen>),
+    Compare(Compare),
+    /// Begin to edit, from this version if the key exists.
+    Edit(Option<Rc<Entry>>),
     Name(String),
     /// The text field has changed.
     Text(String),
-    /// Asks whether the key shall really be deleted, or no longer.
-    Sure(bool),
-    /// Writes the value or deletes the key, if it has this revision.
+    Indent,
+    /// Ask whether the key shall really be deleted.
+    Delete,
+    /// Neither edit nor delete.
+    Cancel,
+    /// Do it if the key has this revision.
     Send(Deed, u64),
-    Ended(Deed, Outcome),
-    /// Goes on with what is there now.
-    Take(Rc<Item>),
+    Ended(Deed, Rc<Outcome>),
 }
 
 /// What is done to the key.
@@ -50,341 +54,339 @@ pub enum Msg {
 pub enum Deed {
     Save,
     Delete,
+    PutBack,
 }
 
-/// The value and what can be done with it.
-pub struct Editor {
-    /// The key as it was read last.
-    item: Option<Rc<Item>>,
-    name: String,
-    /// The value with its own line ends, which the text field does not have.
-    text: String,
-    sure: bool,
-    sent: bool,
-    wrong: Option<String>,
-    /// Why a change was not done, and which.
-    conflict: Option<(Conflict, Deed)>,
-    back: NodeRef,
+/// The key, and what is being done with it.
+#[derive(Default)]
+pub struct Item {
+    /// Empty for a new key.
+    key: Vec<u8>,
+    history: Option<Rc<Page>>,
+    failure: Option<Rc<Answer>>,
+    /// How often more versions were asked for.
+    depth: usize,
+    following: Option<Following>,
+    /// The newest version, if the key exists.
+    now: Option<Rc<Entry>>,
+    form: Option<Form>,
+    shows_all: bool,
+    lease: Option<(i64, Following, Option<Rc<Answer>>)>,
+    chosen: Option<Rc<Chosen>>,
+    compare: Option<Compare>,
+    draft: Option<Draft>,
+    /// The revision that the key had when its deletion was asked for.
+    doomed: Option<u64>,
+    /// A change is under way, or its result has not been read yet.
+    busy: bool,
+    /// The last change was not done, or may not have been.
+    refused: Option<(Deed, Rc<Outcome>)>,
+    /// The value and the chosen version as they are drawn. A lease has the rest drawn every second,
+    /// which a megabyte is too slow for.
+    drawn: (Html, Html),
+    /// What had the focus is about to leave the page: this gets it.
+    focus: Option<&'static str>,
 }
 
-/// What was typed and not saved yet.
-#[derive(Clone)]
-pub struct Draft {
-    /// The key as it was read; `None`: a new one.
-    pub item: Option<Rc<Item>>,
-    name: String,
-    text: String,
-}
-
-thread_local! {
-    /// Outlives the editor, which ends with every change of tab or layout.
-    pub static DRAFT: RefCell<Option<Draft>> = const { RefCell::new(None) };
-}
-
-impl Component for Editor {
+impl Component for Item {
     type Message = Msg;
-    type Properties = EditorProps;
+    type Properties = DataProps;
 
-    fn create(ctx: &Context<Editor>) -> Editor {
-        let item = ctx.props().item.clone();
-        let draft = DRAFT.with_borrow(Clone::clone);
-        let Draft { item, name, text } = draft.unwrap_or_else(|| Draft {
-            name: String::new(),
-            text: item
-                .as_ref()
-                .map_or(String::new(), |item| item.value.clone()),
-            item,
-        });
-        Editor {
-            item,
-            name,
-            text,
-            sure: false,
-            sent: false,
-            wrong: None,
-            conflict: None,
-            back: NodeRef::default(),
+    fn create(ctx: &Context<Item>) -> Item {
+        let spot = &ctx.props().spot;
+        let key = bytes::key(spot.key.as_deref().unwrap_or_default());
+        let mut item = Item {
+            draft: Draft::resume(&key, &spot.prefix),
+            focus: Some("#data-name"),
+            key,
+            ..Item::default()
+        };
+        item.follow(ctx);
+        item
+    }
+
+    fn destroy(&mut self, _: &Context<Item>) {
+        if let Some(draft) = self.draft.take() {
+            draft.keep(&self.key);
         }
     }
 
-    fn rendered(&mut self, _: &Context<Editor>, first: bool) {
-        if let Some(back) = self.back.cast::<HtmlElement>().filter(|_| first) {
-            let _ = back.focus();
+    fn rendered(&mut self, _: &Context<Item>, _: bool) {
+        if let Some(wanted) = self.focus.take() {
+            focus(&[wanted, "#data-title"]);
         }
     }
 
-    fn update(&mut self, ctx: &Context<Editor>, msg: Msg) -> bool {
-        let edits = matches!(msg, Msg::Name(_) | Msg::Text(_) | Msg::Take(_));
+    fn update(&mut self, ctx: &Context<Item>, msg: Msg) -> bool {
+        let redraws = matches!(
+            msg,
+            Msg::Now(_) | Msg::Form(_) | Msg::All | Msg::Chosen(_) | Msg::Compare(_)
+        );
         match msg {
-            // A conflict was about the key with the former name.
-            Msg::Name(name) => (self.name, self.conflict) = (name, None),
-            Msg::Text(field) => {
-                let read = self.item.as_ref().map(|item| &item.value);
-                self.text = match read.filter(|read| lines::shown(read) == field) {
-                    // All edits were undone, also those that removed a line with its end.
-                    Some(read) => read.clone(),
-                    None => lines::edited(&self.text, &field),
-                };
+            Msg::History(answer) => return self.read(ctx, answer),
+            Msg::Lease(answer) => self
+                .lease
+                .iter_mut()
+                .for_each(|lease| lease.2 = Some(answer.clone())),
+            Msg::Now(now) => self.take(ctx, now),
+            Msg::Form(form) => self.form = Some(form),
+            Msg::All => self.shows_all = true,
+            Msg::Earlier => {
+                (self.depth, self.chosen) = (self.depth + 1, None);
+                self.follow(ctx);
             }
-            Msg::Sure(sure) => self.sure = sure,
-            Msg::Send(deed, revision) => {
-                let (link, change) = (ctx.link().clone(), self.change(deed, revision));
-                (self.sent, self.sure, self.wrong, self.conflict) = (true, false, None, None);
-                wasm_bindgen_futures::spawn_local(async move {
-                    link.send_message(Msg::Ended(deed, change.send().await));
-                });
+            Msg::Choose(at) => self.choose(ctx, at),
+            Msg::Chosen(chosen) => (self.chosen, self.compare) = (Some(chosen), None),
+            Msg::Compare(compare) => self.compare = Some(compare),
+            Msg::Edit(read) => {
+                let name = self.draft.take().map(|draft| draft.name);
+                self.draft = Some(Draft::of(read, name.unwrap_or_default()));
+                (self.refused, self.doomed, self.focus) = (None, None, Some("#data-value"));
             }
-            Msg::Ended(deed, outcome) => {
-                self.sent = false;
-                match outcome {
-                    Outcome::Done(at) => {
-                        let did = match deed {
-                            Deed::Save => "Written",
-                            Deed::Delete => "Deleted",
-                        };
-                        ctx.props()
-                            .close
-                            .emit(Some(format!("{did} as revision {at}.")));
-                    }
-                    Outcome::Conflict(why) => self.conflict = Some((why, deed)),
-                    Outcome::Failed(why) => self.wrong = Some(why),
+            Msg::Name(name) => {
+                // A conflict was about the key with the former name.
+                self.refused = None;
+                self.draft
+                    .iter_mut()
+                    .for_each(|draft| draft.name.clone_from(&name));
+            }
+            Msg::Text(field) => self.draft.iter_mut().for_each(|draft| draft.edit(&field)),
+            Msg::Indent => {
+                if let Some(draft) = &mut self.draft {
+                    draft.edit(&json::indented(&lines::shown(&draft.text)));
                 }
             }
-            Msg::Take(there) => {
-                (self.text, self.conflict) = (there.value.clone(), None);
-                self.item = Some(there);
+            Msg::Delete => (self.doomed, self.focus) = (Some(self.revision()), Some("#data-keep")),
+            Msg::Cancel => {
+                (self.draft, self.doomed, self.refused) = (None, None, None);
+                self.focus = Some("#data-edit");
+                if self.key.is_empty() {
+                    let props = ctx.props();
+                    props.act.emit(Action::Browse(props.spot.with(None)));
+                }
             }
+            Msg::Send(deed, revision) => {
+                let Some(change) = self.change(deed, revision) else {
+                    return false;
+                };
+                (self.busy, self.doomed, self.refused) = (true, None, None);
+                // An answer from before the change would end `busy`.
+                self.following = None;
+                let link = ctx.link().clone();
+                spawn_local(async move {
+                    link.send_message(Msg::Ended(deed, Rc::new(change.send().await)));
+                });
+            }
+            Msg::Ended(deed, outcome) => self.end(ctx, deed, outcome),
         }
-        if edits {
-            DRAFT.set(Some(Draft {
-                item: self.item.clone(),
-                name: self.name.clone(),
-                text: self.text.clone(),
-            }));
+        if redraws {
+            self.drawn = (self.draw_value(ctx), self.draw_chosen(ctx));
         }
         true
     }
 
-    fn view(&self, ctx: &Context<Editor>) -> Html {
-        let close = ctx.props().close.reform(|_: MouseEvent| None);
-        let title = self.item.as_ref().map_or("New key", |item| &item.key);
-        html! { <>
-            <div class="head">
-                <button id="data-back" ref={self.back.clone()} onclick={close}>{ "\u{2190} Keys" }</button>
-                <h3>{ title }</h3>
-            </div>
-            if let Some(item) = &self.item {
-                <p class="soft">{ facts(item) }</p>
-                if let Some(lease) = item.lease {
-                    <p id="data-lease">{ format!(
-                        "It belongs to lease {lease}, and is removed when that ends. Saving keeps the lease."
-                    ) }</p>
-                }
-            }
-            { self.value(ctx) }
-            { self.buttons(ctx) }
-            if self.sure { { self.question(ctx) } }
-            if let Some(why) = &self.wrong { <p class="wrong" role="alert">{ why }</p> }
-            if let Some((why, deed)) = &self.conflict { { conflict(ctx, why, *deed) } }
-        </> }
+    fn view(&self, ctx: &Context<Item>) -> Html {
+        let props = ctx.props();
+        let title = match &self.key[..] {
+            [] => "New key".to_string(),
+            key => bytes::text(key),
+        };
+        let failure: Option<&Failure> = self.failure.as_deref().and_then(|one| one.as_ref().err());
+        let lease = self.lease.as_ref();
+        let lease =
+            lease.map(|(id, _, answer)| lease::view(props, *id, &self.key, answer.as_deref()));
+        html! {
+            <section class="item" aria-labelledby="data-title">
+                <div class="heading">
+                    <h2 id="data-title" class={(!self.key.is_empty()).then_some("mono")} tabindex="-1">{ title }</h2>
+                    { props.link(props.spot.with(None), "close", "Close".into()) }
+                </div>
+                <p id="data-facts" class="soft">{ self.facts() }</p>
+                { for failure.map(failed) }
+                { for self.history.as_deref().map(list::staleness) }
+                <div id="data-now">
+                    if let Some(draft) = &self.draft {
+                        { self.editor(ctx, draft) }
+                    } else {
+                        { self.drawn.0.clone() }
+                        { self.buttons(ctx) }
+                    }
+                    { self.refusal(ctx, false) }
+                </div>
+                { for lease }
+                { self.versions(ctx) }
+            </section>
+        }
     }
 }
 
-impl Editor {
+/// A callback that sends a message.
+fn does(ctx: &Context<Item>, msg: Msg) -> Callback<MouseEvent> {
+    ctx.link().callback(move |_| msg.clone())
+}
+
+impl Item {
+    /// The revision of the key as it is shown; 0: it does not exist.
     fn revision(&self) -> u64 {
-        self.item.as_ref().map_or(0, |item| item.mod_revision)
+        self.now.as_ref().map_or(0, |now| now.mod_revision)
     }
 
-    fn change(&self, deed: Deed, revision: u64) -> Change {
-        let item = self.item.as_deref();
-        let lease = item.and_then(|item| item.lease);
-        let (lease, range) = match &self.conflict {
-            Some((Conflict::LeaseEnded(_), _)) if revision == 0 => (None, None),
-            Some((Conflict::Deleted(range), _)) => (lease, range.clone()),
-            _ => (lease, None),
+    fn range(&self) -> Option<String> {
+        self.history.as_ref()?.range.clone()
+    }
+
+    fn follow(&mut self, ctx: &Context<Item>) {
+        if !self.key.is_empty() {
+            // The version before the last one that is listed is needed for its differences.
+            let question = Question::versions(&self.key, self.listed() + 1);
+            let tell = ctx.link().callback(|answer| Msg::History(Rc::new(answer)));
+            self.following = Some(question.follow(0.0, tell));
+        }
+    }
+
+    /// Takes in the versions. Returns whether anything is new.
+    fn read(&mut self, ctx: &Context<Item>, answer: Rc<Answer>) -> bool {
+        let was_busy = std::mem::take(&mut self.busy);
+        let Ok(page) = &*answer else {
+            self.failure = Some(answer);
+            return true;
         };
-        Change {
-            key: item.map_or_else(|| self.name.clone().into_bytes(), key),
-            value: (deed == Deed::Save).then(|| self.text.clone()),
+        let is_news = self.failure.take().is_some() || self.history.as_ref() != Some(page);
+        let is_first = self.history.replace(page.clone()).is_none();
+        match page.entries.first().filter(|newest| newest.deleted == 0) {
+            Some(newest) if newest.mod_revision != self.revision() => {
+                let (link, newest) = (ctx.link().clone(), newest.clone());
+                spawn_local(async move {
+                    link.send_message(match newest.whole().await {
+                        Ok(now) => Msg::Now(now),
+                        Err(why) => Msg::History(Rc::new(Err(Failure { status: 0, why }))),
+                    });
+                });
+                self.busy = was_busy;
+            }
+            Some(_) => {}
+            None if self.now.take().is_some() || is_first => {
+                (self.lease, self.chosen, self.doomed) = (None, None, None);
+                self.drawn = Default::default();
+                // Who looks at a deleted key wants to see what it was.
+                self.choose(ctx, 1);
+            }
+            None => {}
+        }
+        is_news || was_busy
+    }
+
+    /// Shows a newest version, unless the key has been deleted or a later one has arrived meanwhile.
+    fn take(&mut self, ctx: &Context<Item>, now: Rc<Entry>) {
+        let newest = self.history.as_ref().and_then(|page| page.entries.first());
+        if newest.is_none_or(|newest| newest.deleted > 0) || now.mod_revision < self.revision() {
+            return;
+        }
+        if now.lease != self.lease.as_ref().map(|lease| lease.0) {
+            self.lease = now.lease.map(|id| {
+                let tell = ctx.link().callback(|answer| Msg::Lease(Rc::new(answer)));
+                (
+                    id,
+                    Question::lease(id, self.range()).follow(0.0, tell),
+                    None,
+                )
+            });
+        }
+        self.busy &= self.following.is_none();
+        self.now = Some(now);
+    }
+
+    fn change(&self, deed: Deed, revision: u64) -> Option<Change> {
+        let (mut key, mut range) = (self.key.clone(), self.range());
+        let (value, read) = match deed {
+            Deed::Delete => (None, None),
+            Deed::PutBack => {
+                let (version, _) = self.chosen.as_ref()?.values.as_ref().ok()?;
+                (Some(version.data.clone()), Some(version))
+            }
+            Deed::Save => {
+                let draft = self.draft.as_ref()?;
+                if key.is_empty() {
+                    key = bytes::key(&draft.name);
+                }
+                (Some(draft.text.clone().into_bytes()), draft.read.as_ref())
+            }
+        };
+        let mut lease = read.and_then(|read| read.lease);
+        match self.refused.as_ref().map(|(_, outcome)| &**outcome) {
+            Some(Outcome::Conflict(Conflict::LeaseEnded(_))) if revision == 0 => lease = None,
+            Some(Outcome::Conflict(Conflict::Deleted(known))) => range.clone_from(known),
+            _ => {}
+        }
+        Some(Change {
+            key,
+            value,
             revision,
             lease,
             range,
+        })
+    }
+
+    fn end(&mut self, ctx: &Context<Item>, deed: Deed, outcome: Rc<Outcome>) {
+        let props = ctx.props();
+        self.follow(ctx);
+        let Outcome::Done(at) = &*outcome else {
+            (self.busy, self.refused) = (false, Some((deed, outcome)));
+            self.focus = Some("#data-conflict");
+            return;
+        };
+        let did = ["Written", "Deleted", "Put back"][deed as usize];
+        let done = format!("{did} as revision {at}.");
+        props.act.emit(Action::Toast(done));
+        (self.chosen, self.focus) = (None, Some("#data-title"));
+        let draft = self.draft.take_if(|_| deed == Deed::Save);
+        if let Some(draft) = draft.filter(|_| self.key.is_empty()) {
+            let created = props.spot.with(Some(&bytes::key(&draft.name)));
+            props.act.emit(Action::Browse(created));
         }
     }
 
-    /// The value in base64, if it is not text.
-    fn coded(&self) -> Option<&String> {
-        self.item.as_ref()?.value_base64.as_ref()
+    fn facts(&self) -> String {
+        let Some(history) = &self.history else {
+            return String::new();
+        };
+        let range = self.range();
+        let range = range.map_or(String::new(), |range| format!(" \u{b7} range {range}"));
+        match (&self.now, history.entries.first()) {
+            (Some(now), _) => format!(
+                "Version {} \u{b7} revision {} \u{b7} created at revision {} \u{b7} {}{range}",
+                now.version,
+                now.mod_revision,
+                now.create_revision,
+                counted(now.bytes, "byte")
+            ),
+            (None, Some(last)) if last.deleted == 0 => "Reading\u{2026}".to_string(),
+            (None, Some(last)) => format!("This key was deleted at revision {}.", last.deleted),
+            (None, None) => "There is no such key.".to_string(),
+        }
     }
 
-    fn value(&self, ctx: &Context<Editor>) -> Html {
-        let link = ctx.link();
-        let onname = link.callback(|event: InputEvent| {
-            Msg::Name(event.target_unchecked_into::<HtmlInputElement>().value())
-        });
-        let oninput = link.callback(|event: InputEvent| {
-            Msg::Text(event.target_unchecked_into::<HtmlTextAreaElement>().value())
-        });
-        if let Some(coded) = self.coded() {
-            return html! {
-                <pre id="data-bytes" tabindex="0" aria-label="Value, in hexadecimal">
-                    { hex(&decode(coded)) }</pre>
-            };
-        }
+    /// The button that shows long values to their end, until it is used.
+    fn more(&self, ctx: &Context<Item>) -> Option<Callback<MouseEvent>> {
+        (!self.shows_all).then(|| does(ctx, Msg::All))
+    }
+
+    fn draw_value(&self, ctx: &Context<Item>) -> Html {
+        let Some(now) = &self.now else {
+            return html! {};
+        };
+        let forms = Form::all_of(&now.data);
+        let shown = self.form.filter(|form| forms.contains(form));
+        let shown = shown.unwrap_or(forms[0]);
+        let one = |form: &Form| choice(form.name(), *form == shown, does(ctx, Msg::Form(*form)));
         html! { <>
-            if self.item.is_none() {
-                <input id="data-name" aria-label="Key" placeholder="Key" value={self.name.clone()}
-                    oninput={onname} />
-            }
-            <textarea id="data-value" aria-label="Value" rows="8" spellcheck="false"
-                readonly={self.sent || ctx.props().lock.is_some()} value={lines::shown(&self.text)} {oninput} />
+            <div class="row between">
+                <div class="choices" role="group" aria-label="How the value is shown">
+                    { for forms.iter().map(one) }
+                </div>
+                { editor::out(now, &ctx.props().act) }
+            </div>
+            { value::view(&now.data, Some(shown), self.more(ctx)) }
         </> }
     }
-
-    fn buttons(&self, ctx: &Context<Editor>) -> Html {
-        let (link, props) = (ctx.link(), ctx.props());
-        let revision = self.revision();
-        let save = link.callback(move |_: MouseEvent| Msg::Send(Deed::Save, revision));
-        let ask = link.callback(|_: MouseEvent| Msg::Sure(true));
-        let arm = props.act.reform(|_: MouseEvent| Action::Arm(true));
-        let is_new = self.item.is_none();
-        html! {
-            <div class="row">
-                if props.lock.is_none() {
-                    if self.coded().is_none() {
-                        <button id="data-save" class="primary" onclick={save}
-                            disabled={self.sent || is_new && self.name.is_empty()}>{ "Save" }</button>
-                    }
-                    if !is_new {
-                        <button id="data-delete" disabled={self.sent} onclick={ask}>{ "Delete" }</button>
-                    }
-                } else if props.past {
-                    <span class="soft">{ "Nothing can be changed while the past is on the stage." }</span>
-                } else {
-                    <button id="data-arm" onclick={arm}>{ "Arm controls" }</button>
-                    <span class="soft">{ "to change the data." }</span>
-                }
-                if let Some(item) = &self.item { { out(item, &props.act) } }
-            </div>
-        }
-    }
-
-    fn question(&self, ctx: &Context<Editor>) -> Html {
-        let revision = self.revision();
-        let delete = ctx
-            .link()
-            .callback(move |_: MouseEvent| Msg::Send(Deed::Delete, revision));
-        let keep = ctx.link().callback(|_: MouseEvent| Msg::Sure(false));
-        html! {
-            <div id="data-sure" class="row" role="alert">
-                <b>{ "Delete this key from the cluster?" }</b>
-                <button id="data-delete-it" onclick={delete}>{ "Delete it" }</button>
-                <button onclick={keep}>{ "Keep it" }</button>
-            </div>
-        }
-    }
-}
-
-/// What has become of the key, and what can be done now.
-fn conflict(ctx: &Context<Editor>, why: &Conflict, deed: Deed) -> Html {
-    let link = ctx.link();
-    let again = |revision: u64, does: &'static str| {
-        let onclick = link.callback(move |_: MouseEvent| Msg::Send(deed, revision));
-        let disabled = ctx.props().lock.is_some();
-        html! { <button id="data-mine" {onclick} {disabled}>{ does }</button> }
-    };
-    let gone = |what: String, does: &'static str| {
-        html! {
-            <div id="data-conflict" role="alert">
-                <p><b>{ what }</b></p>
-                if deed == Deed::Save { { again(0, does) } }
-            </div>
-        }
-    };
-    let there = match why {
-        Conflict::Changed(there) => there,
-        Conflict::Deleted(_) => {
-            let what = "Not done: somebody has deleted this key since.";
-            return gone(what.to_string(), "Create it again");
-        }
-        Conflict::LeaseEnded(lease) => {
-            let what = format!("Not done: lease {lease} has ended since, and the key is gone.");
-            return gone(what, "Create it again, without a lease");
-        }
-    };
-    let does = match deed {
-        Deed::Save => "Save mine instead",
-        Deed::Delete => "Delete it all the same",
-    };
-    let take = {
-        let there = there.clone();
-        link.callback(move |_: MouseEvent| Msg::Take(there.clone()))
-    };
-    let revision = there.mod_revision;
-    let lease = there
-        .lease
-        .map(|lease| format!(" belongs to lease {lease}, and"));
-    let lease = lease.unwrap_or_default();
-    let bytes = there.value_base64.as_ref().map(|coded| hex(&decode(coded)));
-    html! {
-        <div id="data-conflict" role="alert">
-            <p><b>{ format!("Not done: the key has changed since. Revision {revision}{lease} is:") }</b></p>
-            <pre tabindex="0">{ bytes.unwrap_or_else(|| lines::shown(&there.value)) }</pre>
-            <div class="row">
-                { again(revision, does) }
-                <button id="data-theirs" onclick={take}>{ "Take this one" }</button>
-            </div>
-        </div>
-    }
-}
-
-fn facts(item: &Item) -> String {
-    let coded = item.value_base64.as_ref();
-    let bytes = coded.map_or(item.value.len(), |coded| decode(coded).len());
-    let (now, first) = (item.mod_revision, item.create_revision);
-    format!(
-        "Revision {now}, version {} since revision {first}, {bytes} bytes.",
-        item.version
-    )
-}
-
-/// The first bytes, as they are printed for people who read such things.
-fn hex(bytes: &[u8]) -> String {
-    let line = |line: &[u8]| -> String {
-        let codes = line.iter().map(|byte| format!("{byte:02x} "));
-        codes.collect::<String>() + "\n"
-    };
-    let shown = &bytes[..bytes.len().min(HEX)];
-    let mut text: String = shown.chunks(LINE).map(line).collect();
-    if bytes.len() > HEX {
-        text += "\u{2026}";
-    }
-    text
-}
-
-/// Copies the value, or saves it as a file.
-fn out(item: &Rc<Item>, act: &Callback<Action>) -> Html {
-    let address = match &item.value_base64 {
-        Some(coded) => format!("data:application/octet-stream;base64,{coded}"),
-        None => {
-            let text = String::from(encode_uri_component(&item.value));
-            format!("data:text/plain;charset=utf-8,{text}")
-        }
-    };
-    let copy = {
-        let item = item.clone();
-        act.reform(move |_: MouseEvent| {
-            if let Some(window) = web_sys::window() {
-                let _ = window.navigator().clipboard().write_text(&item.value);
-            }
-            Action::Toast("Copied.".to_string())
-        })
-    };
-    let name = item.key.replace('/', "-");
-    html! { <>
-        if can_copy() && item.value_base64.is_none() {
-            <button id="data-copy" onclick={copy}>{ "Copy" }</button>
-        }
-        <a id="data-file" href={address} download={name}>{ "Save as a file" }</a>
-    </> }
 }

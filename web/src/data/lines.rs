@@ -68,7 +68,8 @@ fn origins(old: &[&str], new: &[&str]) -> Vec<Option<usize>> {
 }
 
 /// The places of the lines that are in both, in order.
-fn unchanged(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
+#[must_use]
+pub fn unchanged(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     let same = |(a, b): &(&&str, &&str)| a == b;
     let head = old.iter().zip(new).take_while(same).count();
     let (old, new) = (&old[head..], &new[head..]);
@@ -81,10 +82,33 @@ fn unchanged(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     (0..head).map(|at| (at, at)).chain(later).collect()
 }
 
-/// A longest common subsequence, or nothing if that would take too long.
+/// A common subsequence of long texts: after each change, the nearest lines that are equal.
+fn nearest(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
+    let (mut pairs, mut from, mut to) = (Vec::new(), 0, 0);
+    let (mut distance, mut skipped) = (0, 0);
+    for _ in 0..PAIRS {
+        let pair = (from + skipped, to + distance - skipped);
+        if old
+            .get(pair.0)
+            .is_some_and(|line| new.get(pair.1) == Some(line))
+        {
+            pairs.push(pair);
+            (from, to, distance, skipped) = (pair.0 + 1, pair.1 + 1, 0, 0);
+        } else if skipped < distance {
+            skipped += 1;
+        } else if from + to + distance < old.len() + new.len() {
+            (distance, skipped) = (distance + 1, 0);
+        } else {
+            break;
+        }
+    }
+    pairs
+}
+
+/// A longest common subsequence, or a good one if that would take too long.
 fn common(old: &[&str], new: &[&str]) -> Vec<(usize, usize)> {
     if old.len().saturating_mul(new.len()) > PAIRS {
-        return Vec::new();
+        return nearest(old, new);
     }
     // How many lines `old[from..]` and `new[to..]` have in common.
     let mut longest = vec![0_u16; (old.len() + 1) * (new.len() + 1)];

@@ -1,7 +1,7 @@
 //! Files that the browser saves.
 
 use super::picture::Picture;
-use js_sys::{Array, encode_uri_component};
+use js_sys::{Array, Uint8Array, encode_uri_component};
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use web_sys::{
@@ -17,11 +17,19 @@ const SHARP: f64 = 2.0;
 /// # Errors
 /// That the browser refuses.
 pub fn text(name: &str, kind: &str, text: &str) -> Result<(), String> {
+    bytes(name, &format!("{kind};charset=utf-8"), text.as_bytes())
+}
+
+/// Saves bytes.
+///
+/// # Errors
+/// That the browser refuses.
+pub fn bytes(name: &str, kind: &str, bytes: &[u8]) -> Result<(), String> {
     let save = || {
         let about = BlobPropertyBag::new();
-        about.set_type(&format!("{kind};charset=utf-8"));
-        let parts = Array::of1(&JsValue::from_str(text));
-        let blob = Blob::new_with_str_sequence_and_options(&parts, &about)?;
+        about.set_type(kind);
+        let parts = Array::of1(&Uint8Array::from(bytes));
+        let blob = Blob::new_with_u8_array_sequence_and_options(&parts, &about)?;
         let address = Url::create_object_url_with_blob(&blob)?;
         follow(name, &address)?;
         Url::revoke_object_url(&address)

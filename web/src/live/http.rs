@@ -93,6 +93,15 @@ pub async fn send(request: &Request) -> Result<Reply, String> {
 
 /// The same for a request that names its range, if there are ranges.
 pub async fn send_to_range(request: &Request, range: Option<&str>) -> Result<Reply, String> {
+    send_bytes(request, range, request.body.as_deref().map(str::as_bytes)).await
+}
+
+/// The same with this body, which need not be text.
+pub async fn send_bytes(
+    request: &Request,
+    range: Option<&str>,
+    body: Option<&[u8]>,
+) -> Result<Reply, String> {
     if let Some(refusal) = request.refusal() {
         return Ok(refusal);
     }
@@ -100,7 +109,7 @@ pub async fn send_to_range(request: &Request, range: Option<&str>) -> Result<Rep
     let timer = abort
         .clone()
         .map(|abort| gloo_timers::callback::Timeout::new(LIMIT, move || abort.abort()));
-    let result = transfer(request, range, abort.as_ref()).await;
+    let result = transfer(request, range, body, abort.as_ref()).await;
     drop(timer);
     result.map_err(|error| {
         if abort.is_some_and(|abort| abort.signal().aborted()) {
@@ -116,6 +125,7 @@ pub async fn send_to_range(request: &Request, range: Option<&str>) -> Result<Rep
 async fn transfer(
     request: &Request,
     range: Option<&str>,
+    body: Option<&[u8]>,
     abort: Option<&AbortController>,
 ) -> Result<Reply, JsValue> {
     let init = RequestInit::new();
@@ -127,14 +137,14 @@ async fn transfer(
     if let Some(range) = range {
         headers.set(HEADER_RANGE, range)?;
     }
-    if let Some(body) = &request.body {
+    if let Some(body) = body {
         let kind = if request.path == CHAOS || request.path == RANGES {
             "application/json"
         } else {
             "application/octet-stream"
         };
         headers.set("content-type", kind)?;
-        init.set_body(&JsValue::from_str(body));
+        init.set_body(&js_sys::Uint8Array::from(body));
     }
     init.set_headers(&headers);
     let window = web_sys::window().ok_or(JsValue::NULL)?;

@@ -1,0 +1,178 @@
+//! Changing keys on the page Data, their versions, and their leases.
+
+use super::{enter, fill, is_at, lists, opened, send, shows};
+use crate::late::cli;
+use anyhow::{Result, ensure};
+use raftwerk_tests::{Browser, Viewport, artifact};
+
+/// Clicks a button as soon as it can be used.
+async fn press(browser: &Browser, id: &str) -> Result<()> {
+    browser.click(&format!("#data-{id}:enabled")).await
+}
+
+#[tokio::test]
+async fn keys_are_created_changed_and_deleted_and_nobody_is_overwritten() -> Result<()> {
+    let (_play, url, browser) = opened().await?;
+    // Changes come by themselves.
+    cli(&url, &["put", "city", "Bern"])?;
+    browser.wait_for_text("#data-keys", "Bern").await?;
+    enter(&browser, "city").await?;
+    browser.find("#data-arm").await?;
+    shows(&browser, "#data-edit, #data-delete", &[]).await?;
+    press(&browser, "arm").await?;
+    press(&browser, "edit").await?;
+    fill(&browser, "data-value", "Biel").await?;
+    browser.click("#tab-cluster").await?;
+    browser.click("#tab-data").await?;
+    cli(&url, &["put", "city", "Chur"])?;
+    // The page has seen that write, and still does not take it for the one that was edited.
+    browser.wait_for_text("#data-versions", "Chur").await?;
+    press(&browser, "save").await?;
+    browser
+        .wait_for_text("#data-conflict", "Not done: the key has changed since")
+        .await?;
+    shows(&browser, "#data-conflict pre", &["Chur"]).await?;
+    browser.screenshot(&artifact("data-conflict.png")).await?;
+    press(&browser, "mine").await?;
+    browser.wait_for_text(".toast", "Written").await?;
+    ensure!(cli(&url, &["get", "city"])? == "Biel");
+
+    browser.click(".data .new").await?;
+    fill(&browser, "data-name", "city").await?;
+    fill(&browser, "data-value", "Thun").await?;
+    press(&browser, "save").await?;
+    browser
+        .wait_for_text("#data-conflict", "exists already")
+        .await?;
+    fill(&browser, "data-name", "town").await?;
+    press(&browser, "save").await?;
+    is_at(&browser, "data=&key=town").await?;
+    ensure!(cli(&url, &["get", "town"])? == "Thun");
+
+    browser.resize(Viewport::PHONE).await?;
+    press(&browser, "delete").await?;
+    browser.screenshot(&artifact("data-phone.png")).await?;
+    press(&browser, "delete-it").await?;
+    browser.wait_for_text("#data-facts", "was deleted").await?;
+    ensure!(cli(&url, &["get", "town"]).is_err());
+    Ok(())
+}
+
+#[tokio::test]
+async fn versions_show_their_differences_and_are_put_back() -> Result<()> {
+    let (_play, url, mut browser) = opened().await?;
+    let config = |port: u16| format!(r#"{{"host":"db","port":{port}}}"#);
+    for port in [1111, 2222, 3333] {
+        cli(&url, &["put", "config", &config(port)])?;
+    }
+    enter(&browser, "config").await?;
+    browser.click("[data-version='2']").await?;
+    shows(&browser, "#data-chosen mark", &["1111", "2222"]).await?;
+    browser.click("[data-choice='Changed since']").await?;
+    shows(
+        &browser,
+        "#data-chosen :is(del, ins)",
+        &["  \"port\": 2222", "  \"port\": 3333"],
+    )
+    .await?;
+    browser.screenshot(&artifact("data-versions.png")).await?;
+    press(&browser, "arm-back").await?;
+    press(&browser, "put-back").await?;
+    browser.wait_for_text("#data-facts", "Version 4").await?;
+    ensure!(cli(&url, &["get", "config"])? == config(2222));
+
+    // A deleted key comes back with all of its bytes, also those that no list shows.
+    send(
+        &browser,
+        "PUT",
+        "v1/kv/blob",
+        "new Uint8Array(500).fill(255)",
+    )
+    .await?;
+    cli(&url, &["del", "blob"])?;
+    browser.click("[data-choice='Deleted']").await?;
+    lists(&browser, &["blob"]).await?;
+    enter(&browser, "blob").await?;
+    press(&browser, "put-back").await?;
+    browser.wait_for_text("#data-facts", "500 bytes").await?;
+    let same = "return fetch('v1/kv/blob').then(one => one.arrayBuffer()) \
+        .then(all => new Uint8Array(all).every(byte => byte === 255))";
+    ensure!(browser.script(same).await? == true);
+
+    browser.click("[data-choice='Keys']").await?;
+    enter(&browser, "config").await?;
+    browser.find("[data-version='4']").await?;
+    browser.must_be_quiet().await?;
+    send(&browser, "POST", "v3/kv/compaction", r#"'{"revision":5}'"#).await?;
+    browser
+        .wait_for_text("#data-versions", "Versions 1 to 2 are no longer kept")
+        .await
+}
+
+#[tokio::test]
+async fn saving_changes_only_what_was_edited() -> Result<()> {
+    let (_play, url, browser) = opened().await?;
+    cli(&url, &["range", "add", "users", "u..v"])?;
+    let users = |args: &[&str]| cli(&url, &[args, &["--range", "users"]].concat());
+    let lease = users(&["lease", "grant", "600"])?;
+    let key = "u/../a b?#%";
+    let put = |value: &str| users(&["put", key, value, "--lease", &lease]);
+    let holds = |value: &str, is_leased: bool| -> Result<()> {
+        let page: serde_json::Value = serde_json::from_str(&users(&["list", "u", "--json"])?)?;
+        let item = &page["items"][0];
+        ensure!(item["key"] == key && item["value"] == value, "{page}");
+        ensure!(item["lease"].as_i64() == lease.parse().ok().filter(|_| is_leased));
+        Ok(())
+    };
+    put("\u{feff}one\r\ntwo\rthree\n")?;
+    users(&["put", "u2", "x", "--lease", &lease])?;
+    enter(&browser, "u2").await?;
+    browser
+        .wait_for_text("#data-lease", &format!("Lease {lease}"))
+        .await?;
+    browser.wait_for_text("#data-lease", "of 10 min").await?;
+    shows(&browser, "#data-lease a", &[key]).await?;
+    browser.click("#data-lease a").await?;
+    shows(&browser, "#data-lease a", &["u2"]).await?;
+    press(&browser, "arm").await?;
+    press(&browser, "edit").await?;
+    let append = async |text: &str| {
+        browser.find("#data-save").await?;
+        let script = format!(
+            "const field = document.getElementById('data-value'); field.focus(); \
+             field.setSelectionRange(1e9, 1e9); document.execCommand('insertText', false, '{text}')"
+        );
+        browser.script(&script).await.map(drop)
+    };
+    let save = async |button: &str| {
+        press(&browser, button).await?;
+        press(&browser, "edit").await
+    };
+    append("x").await?;
+    save("save").await?;
+    holds("\u{feff}one\r\ntwo\rthree\nx", true)?;
+
+    // After a conflict, the other value is the one whose line ends stay.
+    put("a\rb\r\n")?;
+    press(&browser, "save").await?;
+    browser.find("#data-conflict").await?;
+    browser.screenshot(&artifact("data-lease.png")).await?;
+    press(&browser, "theirs").await?;
+    append("y").await?;
+    put("overwritten")?;
+    press(&browser, "save").await?;
+    save("mine").await?;
+    holds("a\rb\r\ny", true)?;
+
+    users(&["del", key])?;
+    press(&browser, "save").await?;
+    browser.wait_for_text("#data-conflict", "deleted").await?;
+    save("mine").await?;
+    holds("a\rb\r\ny", true)?;
+
+    users(&["lease", "revoke", &lease])?;
+    press(&browser, "save").await?;
+    browser.wait_for_text("#data-conflict", "has ended").await?;
+    save("mine").await?;
+    holds("a\rb\r\ny", false)
+}

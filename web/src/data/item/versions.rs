@@ -1,0 +1,192 @@
+//! The versions of a key, their differences, and putting one back.
+
+use super::{Deed, Item, Msg, does};
+use crate::data::ask::{Entry, Page};
+use crate::data::bytes::grouped;
+use crate::data::{button, choice, diff, list, value};
+use std::rc::Rc;
+use yew::prelude::*;
+
+/// Versions that are listed: at first, and each time that earlier ones are asked for.
+const LISTED: [usize; 4] = [10, 50, 250, 999];
+
+/// A version that is open.
+pub struct Chosen {
+    /// The list stands still meanwhile, or a busy key would push the version out of it.
+    history: Rc<Page>,
+    at: usize,
+    /// The version and the one before it, with all of their values.
+    pub values: Result<(Rc<Entry>, Option<Rc<Entry>>), String>,
+}
+
+/// What is shown of it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Compare {
+    Before,
+    Now,
+    Nothing,
+}
+
+async fn values(
+    version: Rc<Entry>,
+    before: Option<Rc<Entry>>,
+) -> Result<(Rc<Entry>, Option<Rc<Entry>>), String> {
+    let before = match before {
+        Some(before) => before.whole().await.ok(),
+        None => None,
+    };
+    Ok((version.whole().await?, before))
+}
+
+/// What there is to say about the time before the last of these versions.
+fn beginning(history: &Page) -> String {
+    let compacted = history.compacted;
+    let lost = match history.entries.last() {
+        _ if history.is_plain => {
+            return "A node runs an older version, which does not list earlier ones.".to_string();
+        }
+        None if compacted > 0 => "If it ever existed, its versions are".to_string(),
+        Some(last) if last.deleted > 0 => "The versions before this are".to_string(),
+        Some(last) if last.version == 2 => "Version 1 is".to_string(),
+        Some(last) if last.version > 2 => format!("Versions 1 to {} are", last.version - 1),
+        _ => return String::new(),
+    };
+    format!(
+        "{lost} no longer kept: the history is compacted up to revision {compacted}. Only a backup may \
+         still have earlier values."
+    )
+}
+
+impl Item {
+    /// How many versions are listed at most.
+    pub(super) fn listed(&self) -> usize {
+        LISTED[self.depth.min(LISTED.len() - 1)]
+    }
+
+    fn shown_history(&self) -> Option<&Rc<Page>> {
+        let frozen = self.chosen.as_ref().map(|chosen| &chosen.history);
+        frozen.or(self.history.as_ref())
+    }
+
+    pub(super) fn choose(&mut self, ctx: &Context<Item>, at: usize) {
+        self.refused.take_if(|(deed, _)| *deed == Deed::PutBack);
+        if self.chosen.take_if(|chosen| chosen.at == at).is_some() {
+            return;
+        }
+        let Some(history) = self.shown_history().cloned() else {
+            return;
+        };
+        let written = |at: usize| {
+            history
+                .entries
+                .get(at)
+                .filter(|one| one.deleted == 0)
+                .cloned()
+        };
+        let (Some(version), before) = (written(at), written(at + 1)) else {
+            return;
+        };
+        let link = ctx.link().clone();
+        wasm_bindgen_futures::spawn_local(async move {
+            let values = values(version, before).await;
+            link.send_message(Msg::Chosen(Rc::new(Chosen {
+                history,
+                at,
+                values,
+            })));
+        });
+    }
+
+    pub(super) fn draw_chosen(&self, ctx: &Context<Item>) -> Html {
+        let (version, before) = match self.chosen.as_ref().map(|chosen| &chosen.values) {
+            None => return html! {},
+            Some(Err(why)) => return html! { <p class="wrong" role="alert">{ why }</p> },
+            Some(Ok(values)) => values,
+        };
+        let now = self.now.as_ref();
+        let later = now.filter(|now| now.mod_revision != version.mod_revision);
+        let shown = self.compare.unwrap_or(match before.as_ref().and(now) {
+            Some(_) => Compare::Before,
+            None => Compare::Nothing,
+        });
+        let one = |text, compare| choice(text, compare == shown, does(ctx, Msg::Compare(compare)));
+        let body = match (shown, before, later) {
+            (Compare::Before, Some(before), _) => diff::view(&before.data, &version.data),
+            (Compare::Now, _, Some(now)) => diff::view(&version.data, &now.data),
+            _ => value::view(&version.data, None, self.more(ctx)),
+        };
+        html! { <>
+            <div class="choices" role="group" aria-label="What is shown of this version">
+                if before.is_some() { { one("What it changed", Compare::Before) } }
+                if later.is_some() { { one("Changed since", Compare::Now) } }
+                { one("Its value", Compare::Nothing) }
+            </div>
+            { body }
+        </> }
+    }
+
+    fn version(&self, ctx: &Context<Item>, at: usize, entry: &Entry) -> Html {
+        let revision = entry.mod_revision.max(entry.deleted);
+        let fact = html! { <span class="fact">{ format!("revision {revision}") }</span> };
+        if entry.deleted > 0 {
+            return html! { <li key={revision}><p class="version"><b>{ "Deleted" }</b><span />{ fact }</p></li> };
+        }
+        let chosen = self.chosen.as_ref().filter(|chosen| chosen.at == at);
+        let is_current = revision == self.revision();
+        let back = self.may(ctx, Msg::Send(Deed::PutBack, self.revision()));
+        let back = html! { <>
+            { button("data-put-back", "Put back", back) }
+            <span class="soft">{ "This value becomes a new version." }</span>
+        </> };
+        html! {
+            <li key={revision}>
+                <button class="version" data-version={entry.version.to_string()}
+                    aria-expanded={if chosen.is_some() { "true" } else { "false" }}
+                    onclick={does(ctx, Msg::Choose(at))}>
+                    <b>
+                        { format!("Version {}", entry.version) }
+                        if is_current { <span class="badge">{ "now" }</span> }
+                    </b>
+                    { list::preview(entry) }
+                    { fact }
+                </button>
+                if let Some(chosen) = chosen {
+                    <div id="data-chosen">
+                        { self.drawn.1.clone() }
+                        if !is_current && chosen.values.is_ok() {
+                            <div class="row">{ Item::guarded(ctx, "data-arm-back", back) }</div>
+                        }
+                        { self.refusal(ctx, true) }
+                    </div>
+                }
+            </li>
+        }
+    }
+
+    pub(super) fn versions(&self, ctx: &Context<Item>) -> Html {
+        let Some(history) = self.shown_history() else {
+            return html! {};
+        };
+        let has_more = history.more || history.entries.len() > self.listed();
+        let end = match has_more {
+            false => beginning(history),
+            true if self.depth + 1 < LISTED.len() => String::new(),
+            true => format!("These are the last {}.", grouped(self.listed() as u64)),
+        };
+        if history.entries.is_empty() && end.is_empty() {
+            return html! {};
+        }
+        let rows = history.entries.iter().take(self.listed()).enumerate();
+        html! {
+            <section id="data-versions">
+                <h3>{ "Versions" }</h3>
+                <ol>{ for rows.map(|(at, entry)| self.version(ctx, at, entry)) }</ol>
+                if !end.is_empty() {
+                    <p class="soft">{ end }</p>
+                } else if has_more {
+                    <p>{ button("data-earlier", "Earlier versions", Some(does(ctx, Msg::Earlier))) }</p>
+                }
+            </section>
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! The list of Data: the path above it, its rows, and the line that says what they are.
+
+use super::ask::{Entry, Page};
+use super::bytes::{self, counted, grouped, hex, is_binary};
+use super::{DataProps, Spot, button};
+use std::rc::Rc;
+use yew::prelude::*;
+
+/// Bytes of a value on a row.
+const PREVIEW: usize = 160;
+/// Most folders in the path. A key may consist of a thousand slashes.
+const DEEPEST: usize = 12;
+
+/// What the list has.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum Show {
+    #[default]
+    Folders,
+    Keys,
+    Deleted,
+}
+
+impl Show {
+    pub fn name(self) -> &'static str {
+        ["Folders", "Keys", "Deleted"][self as usize]
+    }
+
+    pub fn parameter(self) -> &'static str {
+        ["folders", "keys", "deleted"][self as usize]
+    }
+}
+
+/// Which entries are wanted.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Wanted {
+    pub prefix: Vec<u8>,
+    pub show: Show,
+    /// What is searched for.
+    pub find: String,
+    pub values: bool,
+    /// For this page and those before it, except the first: its cursor, and how many keys precede it.
+    pub starts: Vec<(String, u64)>,
+}
+
+impl Wanted {
+    /// A search finds whole keys, in all folders.
+    pub fn shown(&self) -> Show {
+        match self.show {
+            Show::Folders if !self.find.is_empty() => Show::Keys,
+            show => show,
+        }
+    }
+}
+
+/// An answer, with what was asked.
+pub struct Listed {
+    pub wanted: Wanted,
+    pub page: Rc<Page>,
+    /// The answer before it to the same question. Those to others say nothing about changes.
+    pub before: Option<Rc<Page>>,
+}
+
+/// The folders down to the prefix, each a link.
+pub fn path(props: &DataProps) -> Html {
+    let prefix = bytes::key(&props.spot.prefix);
+    let ends = (1..=prefix.len()).filter(|end| prefix[end - 1] == b'/' || *end == prefix.len());
+    let mut start = 0;
+    let folder = |end: usize| {
+        let name = bytes::text(&prefix[std::mem::replace(&mut start, end)..end]);
+        props.link(Spot::of(&prefix[..end]), "mono", name.into())
+    };
+    let hidden = ends.clone().count().saturating_sub(DEEPEST);
+    html! {
+        <nav id="data-path" aria-label="Folders" tabindex="-1">
+            { props.link(Spot::default(), "", "All keys".into()) }
+            { for ends.skip(hidden).map(folder) }
+        </nav>
+    }
+}
+
+/// The beginning of a value, on one line.
+pub fn preview(entry: &Entry) -> Html {
+    let data = &entry.data;
+    let (class, text) = if data.is_empty() {
+        (
+            "preview none",
+            if entry.version > 0 { "empty" } else { "" }.to_string(),
+        )
+    } else if is_binary(data) {
+        ("preview hex", hex(&data[..data.len().min(PREVIEW / 3)]))
+    } else {
+        let text = String::from_utf8_lossy(data);
+        (
+            "preview",
+            text[..text.floor_char_boundary(PREVIEW)].to_string(),
+        )
+    };
+    html! { <span {class}>{ text }</span> }
+}
+
+/// Says that a page may be out of date, if it may.
+pub fn staleness(page: &Page) -> Html {
+    let Some(node) = &page.stale else {
+        return html! {};
+    };
+    let text =
+        format!("No majority confirms this. It is what S{node} knows, and may be out of date.");
+    html! { <p class="note" role="alert">{ text }</p> }
+}
+
+impl Listed {
+    /// How many keys precede this page, and how many precede the next.
+    fn span(&self) -> (u64, u64) {
+        let before = self.wanted.starts.last().map_or(0, |start| start.1);
+        let own = self.page.entries.iter().map(|entry| entry.keys.max(1));
+        (before, before + own.sum::<u64>())
+    }
+
+    /// Where the next page starts.
+    pub fn next(&self) -> Option<(String, u64)> {
+        Some((self.page.next.clone()?, self.span().1))
+    }
+
+    fn summary(&self) -> String {
+        let (Listed { wanted, page, .. }, (before, end)) = (self, self.span());
+        let all = match wanted.show {
+            Show::Deleted => counted(page.keys, "deleted key"),
+            _ => counted(page.keys, "key"),
+        };
+        let part = format!("{} to {}", grouped((before + 1).min(end)), grouped(end));
+        match (wanted.find.is_empty(), page.more || before > 0) {
+            _ if page.is_plain => format!("Keys {part}"),
+            (true, false) => all,
+            (true, true) => format!("{part} of {all}"),
+            (false, false) => format!("{} found among {all}", grouped(end)),
+            (false, true) => format!("Matches {part} among {all}"),
+        }
+    }
+
+    fn nothing(&self, props: &DataProps) -> Html {
+        let wanted = &self.wanted;
+        let text = match wanted.show {
+            _ if self.page.more => "Nothing is found so far. Next searches on.",
+            _ if !wanted.starts.is_empty() => "Nothing more follows.",
+            _ if !wanted.find.is_empty() => "No key here contains this.",
+            Show::Deleted => "No key here was deleted since the history was last compacted.",
+            _ if !wanted.prefix.is_empty() => "No key begins with this.",
+            _ if self.page.restricted => "There is no key that you may read.",
+            _ => "There are no keys yet.",
+        };
+        html! {
+            <p class="nothing">{ text }{ " " }
+                if !wanted.find.is_empty() && !wanted.prefix.is_empty() {
+                    { props.link(Spot::default(), "", "Search all keys".into()) }
+                }
+            </p>
+        }
+    }
+
+    /// A whole key. What all keys of the list begin with recedes, and what was searched for is marked.
+    fn name(&self, name: &[u8]) -> Html {
+        let (shared, own) = name.split_at(self.wanted.prefix.len().min(name.len()));
+        let (own, find) = (bytes::text(own), self.wanted.find.to_ascii_lowercase());
+        let found = own.to_ascii_lowercase().find(&find);
+        let (from, to) = found.map_or((0, 0), |at| (at, at + find.len()));
+        html! {
+            <span class="name">
+                <span class="shared">{ bytes::text(shared) }</span>{ &own[..from] }
+                if from < to { <mark>{ &own[from..to] }</mark> }
+                { &own[to..] }
+            </span>
+        }
+    }
+
+    fn row(&self, props: &DataProps, entry: &Rc<Entry>) -> Html {
+        let (to, class, fact) = match (entry.keys, entry.deleted) {
+            (0, 0) => (None, "key", counted(entry.bytes, "byte")),
+            (0, at) => (None, "key", format!("deleted at revision {at}")),
+            (keys, _) => (Some(Spot::of(&entry.name)), "folder", counted(keys, "key")),
+        };
+        let to = to.unwrap_or_else(|| props.spot.with(Some(&entry.name)));
+        let inner = html! { <>
+            { self.name(&entry.name) }
+            { preview(entry) }
+            <span class="fact">
+                if entry.lease.is_some() { <span class="badge">{ "lease" }</span> }
+                { fact }
+            </span>
+        </> };
+        let before = self.before.as_ref();
+        let has_changed = before.is_some_and(|page| !page.entries.contains(entry));
+        html! {
+            <li key={bytes::text(&entry.name)} class={has_changed.then_some("changed")}>
+                { props.link(to, class, inner) }
+            </li>
+        }
+    }
+
+    pub fn view(&self, props: &DataProps, turn: &Callback<bool>) -> Html {
+        let (Listed { wanted, page, .. }, before) = (self, self.span().0);
+        let turn = |on: bool, can: bool| can.then(|| turn.reform(move |_| on));
+        // Another list is another element, which begins at its top.
+        let identity = format!("{before} {} {}", wanted.find, bytes::text(&wanted.prefix));
+        let rows = html! {
+            <ol id="data-keys" key={identity}>
+                { for page.entries.iter().map(|entry| self.row(props, entry)) }
+            </ol>
+        };
+        html! { <>
+            { staleness(page) }
+            if page.is_plain {
+                <p class="note">{ "A node runs an older version, which has no folders, search or deleted keys. \
+                    Until it is upgraded, this list has all keys with the prefix." }</p>
+            }
+            if page.entries.is_empty() { { self.nothing(props) } } else { { rows } }
+            <div class="row foot">
+                <p id="data-count" class="grow" role="status">
+                    { self.summary() }
+                    if page.restricted { { " that you may read" } }
+                </p>
+                if page.more || !wanted.starts.is_empty() {
+                    { button("data-before", "Previous", turn(false, !wanted.starts.is_empty())) }
+                    { button("data-next", "Next", turn(true, page.more)) }
+                }
+            </div>
+        </> }
+    }
+}
