@@ -111,7 +111,7 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
         say(&warning);
     }
     if !flags.no_open {
-        browser::open(&format!("http://127.0.0.1:{port}/?mode=live"));
+        browser::open(&format!("http://127.0.0.1:{port}/"));
     }
     let failed = tokio::select! {
         _ = signals.next() => None,

@@ -5,8 +5,7 @@
 //! Names with a hash in them never change, so browsers may keep them; all else is asked for
 //! again each time and answered with 304 when it is the same.
 //!
-//! A tag in the page says that a server hosts a cluster, so that `/` opens with that cluster and
-//! not with the playground.
+//! A tag in the page says who serves it: at a node `/` opens on its cluster, at `play` on the story.
 //!
 //! Guarantees: the page can load nothing from other servers, and can connect only to the server
 //! that it came from; scripts run only from its own files and from the text of `index.html`.
@@ -33,35 +32,40 @@ const INDEX: &str = "index.html";
 /// Brotli only over HTTPS and from their own machine.
 const PACKED: [(&str, &str); 2] = [("br", ".br"), ("gzip", ".gz")];
 
-/// Selects what the page shows if its address does not.
-const HOSTED: &str = "<meta name=\"raftwerk-mode\" content=\"live\" />";
+/// What a node and `play` call themselves in that tag; `web/src/host.rs` reads it.
+const NODE: &str = "live";
+const PLAY: &str = "play";
 
 const MISSING: &str = "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\">\
 <title>Raftwerk</title><p>The page is not part of this build. Run <code>cargo xtask ui</code>, \
 then build the server again. The API under <code>/v1/</code> works without it.</p></html>\n";
 
-/// Routes of the page: every path that no other route matches.
+/// Routes of the page at `play`: every path that no other route matches.
 pub fn routes() -> Router {
     Router::new().fallback_service(get(serve))
 }
 
 async fn serve(uri: Uri, headers: HeaderMap) -> Response {
-    page(uri.path(), &headers).unwrap_or_else(|| {
+    file(uri.path(), &headers, PLAY).unwrap_or_else(|| {
         let detail = format!("there is nothing at {}", uri.path());
         Trouble::new(StatusCode::NOT_FOUND, "no_such_path", detail).into_response()
     })
 }
 
-/// One file of the page by the path of its URL; `None`: there is no such file.
+/// One file of a node's page by the path of its URL; `None`: there is no such file.
 #[must_use]
 pub fn page(path: &str, headers: &HeaderMap) -> Option<Response> {
+    file(path, headers, NODE)
+}
+
+fn file(path: &str, headers: &HeaderMap, host: &str) -> Option<Response> {
     let name = match path.trim_start_matches('/') {
         "" => INDEX,
         name => name,
     };
     match Files::get(name) {
         Some(file) if !PACKED.iter().any(|(_, end)| name.ends_with(end)) => {
-            Some(respond(name, &file, headers))
+            Some(respond(name, &file, headers, host))
         }
         None if name == INDEX => Some(missing()),
         _ => None,
@@ -76,13 +80,13 @@ fn missing() -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, form, MISSING).into_response()
 }
 
-fn respond(name: &str, plain: &EmbeddedFile, asked: &HeaderMap) -> Response {
+fn respond(name: &str, plain: &EmbeddedFile, asked: &HeaderMap, host: &str) -> Response {
     let packed = packings(asked)
         .filter(|_| name != INDEX)
         .find_map(|(coding, end)| Some((coding, Files::get(&format!("{name}{end}"))?)));
     let file = packed.as_ref().map_or(plain, |(_, file)| file);
     let (data, hash) = if name == INDEX {
-        let html = hosted(&String::from_utf8_lossy(&plain.data)).into_bytes();
+        let html = hosted(&String::from_utf8_lossy(&plain.data), host).into_bytes();
         let hash = Sha256::digest(&html);
         (Bytes::from(html), hash.into())
     } else {
@@ -136,8 +140,9 @@ fn bytes(file: &EmbeddedFile) -> Bytes {
 }
 
 /// The page as a server of a cluster sends it.
-fn hosted(html: &str) -> String {
-    html.replacen("<head>", &format!("<head>{HOSTED}"), 1)
+fn hosted(html: &str, host: &str) -> String {
+    let head = format!("<head><meta name=\"raftwerk-mode\" content=\"{host}\" />");
+    html.replacen("<head>", &head, 1)
 }
 
 /// What the browser may do on this page: run its own scripts and WebAssembly, talk to its server.
@@ -273,8 +278,8 @@ mod tests {
     #[test]
     fn a_server_says_that_it_hosts_a_cluster() {
         let page = include_str!("../../web/index.html");
-        assert!(hosted(page).contains(HOSTED));
-        assert!(hosted("<head></head><head>").ends_with("</head><head>"));
+        assert!(hosted(page, PLAY).contains("\"raftwerk-mode\" content=\"play\""));
+        assert!(hosted("<head></head><head>", NODE).ends_with("</head><head>"));
     }
 
     #[test]
