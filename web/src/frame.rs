@@ -9,6 +9,7 @@ use crate::driver::{Driver, real_now};
 use crate::live::Live;
 use crate::spacetime::Diagram;
 use crate::stage::SharedLayer;
+use gloo_timers::callback::Timeout;
 use std::cell::RefCell;
 use std::rc::Rc;
 use wasm_bindgen::JsCast;
@@ -16,6 +17,8 @@ use wasm_bindgen::prelude::Closure;
 use web_sys::{Element, HtmlElement};
 use yew::{Callback, NodeRef};
 
+/// While nothing of the loop is shown, it looks again this often (milliseconds).
+const DOZE: u32 = 200;
 /// Frames kept for the measurement.
 const KEPT: usize = 2_048;
 
@@ -101,6 +104,8 @@ pub struct Shared {
     pub live_changed: bool,
     /// When panels are to catch up although no event happened (milliseconds, as `real_now`).
     pub wake: f64,
+    /// The page shows neither, so that frames would only keep the browser awake.
+    pub hidden: bool,
     shown: f64,
     last: Option<f64>,
     clock_text: String,
@@ -122,6 +127,7 @@ impl Shared {
             horizon: 1,
             live_changed: false,
             wake: f64::INFINITY,
+            hidden: false,
             shown: -1.0,
             last: None,
             clock_text: String::new(),
@@ -209,6 +215,10 @@ pub fn start(shared: Rc<RefCell<Shared>>, moved: Callback<()>) {
     let slot: Slot = Rc::default();
     let again = slot.clone();
     *slot.borrow_mut() = Some(Closure::new(move |timestamp: f64| {
+        if shared.borrow().hidden {
+            let again = again.clone();
+            return drop(Timeout::new(DOZE, move || request(&again)).forget());
+        }
         request(&again);
         one(&shared, &moved, timestamp);
     }));

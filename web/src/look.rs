@@ -30,6 +30,8 @@ pub struct Look {
     pub details: bool,
     /// Entries for housekeeping are faint. A lesson about terms needs them: they may be all it has.
     pub faint: bool,
+    /// Logs are spoken of, so a figure shows them.
+    pub logs: bool,
     /// The clients are drawn.
     pub clients: bool,
     /// The key whose value the nodes show; `None`: the one that each has changed last.
@@ -49,6 +51,7 @@ impl Default for Look {
             commits: true,
             details: true,
             faint: true,
+            logs: true,
             clients: true,
             key: None,
             lit: Rc::default(),

@@ -16,7 +16,6 @@ mod none;
 #[cfg(feature = "sabotage")]
 mod search;
 
-#[allow(unused_imports)]
 pub use lessons::of_lesson;
 #[cfg(not(feature = "sabotage"))]
 pub use none::*;

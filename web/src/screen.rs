@@ -40,13 +40,13 @@ impl Screen {
         }
     }
 
-    /// The class that style sheets know it by.
+    /// The classes that style sheets know its figure by.
     #[must_use]
     pub fn class(self) -> &'static str {
         match self {
-            Screen::Desk => "desk",
-            Screen::Wall => "wall",
-            Screen::Article => "article",
+            Screen::Desk => "reader",
+            Screen::Wall => "show wall",
+            Screen::Article => "show article",
         }
     }
 }

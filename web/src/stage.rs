@@ -316,9 +316,7 @@ impl Component for Stage {
                 Selection::Message(id) => Some(id),
                 _ => None,
             });
-            self.name_rings(true);
             layer.sync(&root, &props.view, &self.geometry);
-            self.name_rings(false);
         }
     }
 }
@@ -349,22 +347,6 @@ impl Stage {
         self.watch = SizeWatch::new(&board, move |(width, height)| {
             link.send_message(Msg::Size(width, height));
         });
-    }
-
-    /// The layer finds a ring by an id, and keeps it. A page may have several stages, so the rings of
-    /// this one have their ids only while its layer looks for them.
-    fn name_rings(&self, on: bool) {
-        let board = self.board.cast::<Element>();
-        let Some(Ok(rings)) = board.map(|board| board.query_selector_all("[data-ring]")) else {
-            return;
-        };
-        for ring in (0..rings.length()).filter_map(|at| rings.item(at)) {
-            let ring: Element = wasm_bindgen::JsCast::unchecked_into(ring);
-            let _ = match ring.get_attribute("data-ring").filter(|_| on) {
-                Some(node) => ring.set_attribute("id", &format!("ring-{node}")),
-                None => ring.remove_attribute("id"),
-            };
-        }
     }
 
     /// What lies below messages and nodes.

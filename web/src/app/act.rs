@@ -164,47 +164,20 @@ impl App {
 
     /// Carries out what a reader does with lessons.
     fn teach(&mut self, ctx: &Context<Self>, course: Course) {
-        if matches!(course, Course::Begin(_)) {
-            self.leave(ctx);
-            // Whoever took a lesson to the workbench stays there for the next one.
-            let stays = self.page == Page::Workbench && !self.ranges && self.teaches();
-            self.turn(ctx, if stays { Page::Workbench } else { Page::Figure });
-        }
-        let outcome = {
-            let driver = &mut self.shared.borrow_mut().driver;
-            match course {
-                Course::Begin(id) => {
-                    self.selection = Selection::Nothing;
-                    (self.toast, self.layout) = (None, Rc::default());
-                    lessons::find(&id).and_then(|file| {
-                        self.names = Rc::new(file.names.clone());
-                        driver.begin_lesson(file)
-                    })
-                }
-                Course::Choose(choice) => {
-                    driver.choose_answer(choice);
-                    Ok(())
-                }
-                Course::Way(name) => driver.take_way(&name),
-                Course::On => {
-                    driver.go_on();
-                    Ok(())
-                }
-                Course::Skip => {
-                    driver.hurry();
-                    Ok(())
-                }
-                Course::Return => {
-                    driver.return_to_lesson();
-                    Ok(())
-                }
-                Course::Leave => {
-                    self.names = Rc::default();
-                    driver.leave_lesson();
-                    Ok(())
-                }
+        match course {
+            Course::Begin(_) => {
+                self.leave(ctx);
+                // Whoever took a lesson to the workbench stays there for the next one.
+                let stays = self.page == Page::Workbench && !self.ranges && self.teaches();
+                self.turn(ctx, if stays { Page::Workbench } else { Page::Figure });
+                self.selection = Selection::Nothing;
+                (self.toast, self.layout) = (None, Rc::default());
             }
-        };
+            Course::Leave if self.page == Page::Figure => return self.visit(ctx, Page::Lessons),
+            _ => {}
+        }
+        let outcome = self.shared.borrow_mut().driver.follow(&course);
+        self.names = Rc::new(self.shared.borrow().driver.names());
         if let Err(why) = outcome {
             self.say(ctx, why, None);
         }
@@ -253,6 +226,8 @@ impl App {
             },
         };
         match outcome {
+            // The lesson itself says so, and offers the way back.
+            Ok(Some(_)) if self.is_large() && self.teaches() => {}
             Ok(Some(undo)) => {
                 let from = undo.time as f64 / 1e6;
                 let text = format!("New branch from {from:.3} s \u{2013} old future kept");

@@ -6,7 +6,7 @@ use crate::address;
 use crate::lessons::words::{english, words};
 use crate::page::{self, Page};
 use crate::screen::Screen;
-use crate::{lessons, rules};
+use crate::{lessons, rules, story};
 use yew::prelude::*;
 
 impl App {
@@ -17,7 +17,9 @@ impl App {
             self.ranges = false;
             self.set_mode(ctx, Mode::Playground);
         }
-        let driver = &mut self.shared.borrow_mut().driver;
+        let mut shared = self.shared.borrow_mut();
+        shared.hidden = !page.has_run();
+        let driver = &mut shared.driver;
         if !page.has_run() {
             self.waits |= driver.playing();
             driver.play(false);
@@ -110,6 +112,8 @@ impl App {
                     <main key="lessons" class="sheet">{ lessons::list(act) }</main>
                 } else if self.page == Page::Rules {
                     <main key="rules" class="sheet">{ rules::list(act) }</main>
+                } else {
+                    { story::figures(words().code, self.calm) }
                 }
                 { self.toast(ctx) }
             </div>

@@ -133,7 +133,10 @@ impl App {
             if self.partition {
                 <PartitionDialog members={self.members()} act={act.clone()} />
             }
-            <p class="visually-hidden" role="status" aria-live="polite">{ &self.announce }</p>
+            // A lesson says in its own words what happens.
+            if !(self.is_large() && self.teaches()) {
+                <p class="visually-hidden" role="status" aria-live="polite">{ &self.announce }</p>
+            }
         </> }
     }
 

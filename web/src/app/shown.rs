@@ -1,12 +1,13 @@
-//! The page for an audience: stage, logs and one sentence, as large as the window allows.
+//! The page that is one figure: stage, logs and one sentence, as large as the window allows.
 //!
 //! On a wall nothing else is to be seen; the controls of time appear under the pointer. In an article
-//! they always stand below the picture.
+//! and in a lesson they always stand below the picture.
 
 use super::refresh::LOGS;
 use super::{App, Msg};
 use crate::action::{Action, Mode};
 use crate::checks::Banner;
+use crate::figure::Figure;
 use crate::keys::{self, Does};
 use crate::lessons::words::words;
 use crate::logs::Logs;
@@ -21,30 +22,34 @@ use yew::prelude::*;
 const HOW: &str = "Page down and Page up lead on and back, a dot darkens the wall, Esc ends.";
 
 impl App {
-    /// Draws for a room, or for an article.
+    /// Draws for a room, an article, or the reader of a lesson.
     pub(super) fn shown(&self, ctx: &Context<Self>) -> Html {
         let logs = PanelProps {
             large: true,
             ..self.props(&self.panes[LOGS])
         };
         let light = ctx.link().callback(|_: MouseEvent| Msg::Dark(false));
+        let beside = if self.shows_spacetime() {
+            Some(self.spacetime(true))
+        } else {
+            (logs.look.logs && !self.view.nodes.is_empty()).then(|| html! { <Logs ..logs /> })
+        };
+        let figure = Figure {
+            words: self.sentence(),
+            stage: self.stage(),
+            beside,
+            nodes: self.view.nodes.len(),
+            playing: self.shared.borrow().driver.playing(),
+            inert: false,
+        };
         html! {
-            <div class={classes!("app", "show", self.screen.class())}>
+            <div class={classes!("app", self.screen.class())}>
                 <div class="page" inert={self.has_dialog()}>
-                    if self.screen == Screen::Desk { { self.top() }{ self.sharing() } }
+                    if self.screen == Screen::Desk { { self.top() } }
                     <Banner ..self.props(&self.slow) />
                     { self.switched_off() }
                     { self.notice() }
-                    { self.sentence() }
-                    <main>
-                        <h1 class="visually-hidden">{ "Raftwerk" }</h1>
-                        <section class="center">{ self.stage() }</section>
-                        if self.shows_spacetime() {
-                            <section class="beside">{ self.spacetime(true) }</section>
-                        } else if !self.view.nodes.is_empty() {
-                            <section class="beside"><Logs ..logs /></section>
-                        }
-                    </main>
+                    <main><h1 class="visually-hidden">{ "Raftwerk" }</h1>{ figure.view() }</main>
                     { self.controls() }
                 </div>
                 { self.above(ctx) }

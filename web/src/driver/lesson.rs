@@ -2,7 +2,9 @@
 //! fast time runs, and the clock stops where there is something to read or to do.
 
 use super::Driver;
-use crate::lessons::words::words;
+use crate::action::Course;
+use crate::lessons::{self, words::words};
+use raftwerk_sim::Setup;
 use raftwerk_sim::scenario::{File, Lesson, LessonView, Pace};
 use std::sync::Arc;
 
@@ -12,6 +14,32 @@ const LANDMARK_LIMIT: u64 = 10_000_000;
 const HURRY: f64 = 32.0;
 
 impl Driver {
+    /// A lesson at its first text.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn of_lesson(id: &str) -> Result<Driver, String> {
+        let mut driver = Driver::new(Setup::playground(1, 0));
+        driver.begin_lesson(lessons::find(id)?).map(|()| driver)
+    }
+
+    /// Carries out what a reader does with lessons.
+    ///
+    /// # Errors
+    /// Why that is not possible.
+    pub fn follow(&mut self, course: &Course) -> Result<(), String> {
+        match course {
+            Course::Begin(id) => self.begin_lesson(lessons::find(id)?)?,
+            Course::Choose(choice) => self.choose_answer(*choice),
+            Course::Way(name) => self.take_way(name)?,
+            Course::On => self.go_on(),
+            Course::Skip => self.hurry(),
+            Course::Return => self.return_to_lesson(),
+            Course::Leave => self.lesson = None,
+        }
+        Ok(())
+    }
+
     /// Begins a lesson, keeping speed and the like.
     ///
     /// # Errors
@@ -41,14 +69,14 @@ impl Driver {
     }
 
     /// Chooses an answer to the question of the lesson.
-    pub fn choose_answer(&mut self, choice: usize) {
+    fn choose_answer(&mut self, choice: usize) {
         if let Some(lesson) = &mut self.lesson {
             lesson.choose(&self.history, choice);
         }
     }
 
     /// Goes on with the lesson; what it asks the reader to do is done.
-    pub fn go_on(&mut self) {
+    fn go_on(&mut self) {
         if let Some(lesson) = &mut self.lesson {
             lesson.do_deed();
         }
@@ -56,7 +84,7 @@ impl Driver {
     }
 
     /// Plays fast up to the next text.
-    pub fn hurry(&mut self) {
+    fn hurry(&mut self) {
         self.play(true);
         self.hurried = true;
     }
@@ -65,7 +93,7 @@ impl Driver {
     ///
     /// # Errors
     /// Why that is not possible.
-    pub fn take_way(&mut self, name: &str) -> Result<(), String> {
+    fn take_way(&mut self, name: &str) -> Result<(), String> {
         if let Some(lesson) = &mut self.lesson {
             lesson.take(&mut self.history, name)?;
         }
@@ -75,7 +103,7 @@ impl Driver {
     }
 
     /// Goes back to the branch of the lesson, to its end.
-    pub fn return_to_lesson(&mut self) {
+    fn return_to_lesson(&mut self) {
         if let Some(branch) = self.lesson.as_ref().map(Lesson::branch) {
             self.play(false);
             self.history.switch(branch);
@@ -93,11 +121,6 @@ impl Driver {
         {
             self.seek(position);
         }
-    }
-
-    /// The run goes on without its lesson.
-    pub fn leave_lesson(&mut self) {
-        self.lesson = None;
     }
 
     /// Where a lesson takes the playhead in so many microseconds at normal speed.

@@ -5,7 +5,8 @@ use super::{after, finish};
 use crate::action::{Action, Course};
 use crate::look::Look;
 use crate::picture::Picture;
-use raftwerk_sim::scenario::{Deed, LessonView, Question, Standing};
+use crate::rules;
+use raftwerk_sim::scenario::{LessonView, Question, Standing};
 use raftwerk_wire::explain::section;
 use std::rc::Rc;
 use yew::prelude::*;
@@ -21,11 +22,26 @@ pub struct StripProps {
     pub view: Picture,
     /// Whether time runs.
     pub playing: bool,
+    /// Whether it is one of the story's, whose text gives it a title and leads on to the next.
+    #[prop_or_default]
+    pub chapter: bool,
     /// What to do.
     pub act: Callback<Action>,
 }
 
-/// The lesson under way, above the stage.
+impl StripProps {
+    /// The story has many strips, and an id names one element.
+    fn id(&self, id: &'static str) -> Option<&'static str> {
+        (!self.chapter).then_some(id)
+    }
+
+    fn course(&self, course: Course) -> Callback<MouseEvent> {
+        self.act
+            .reform(move |_: MouseEvent| Action::Lesson(course.clone()))
+    }
+}
+
+/// The words and buttons of the lesson under way.
 #[function_component]
 pub fn LessonStrip(props: &StripProps) -> Html {
     let (lesson, words) = (&props.lesson, words());
@@ -35,34 +51,47 @@ pub fn LessonStrip(props: &StripProps) -> Html {
             finish(id);
         }
     });
+    // A sentence is about one moment, and may be false in the next.
+    let faded = lesson.here && (props.playing || !lesson.fresh);
+    let text = if lesson.here {
+        &lesson.text
+    } else {
+        words.aside
+    };
+    let (read, all) = lesson.place;
+    html! {
+        <section id={props.id("lesson")} class="lesson" lang={words.code}
+            aria-label={lesson.title.clone()} data-standing={standing(lesson)}>
+            if !props.chapter { { head(props, words) } }
+            <div class="steps" aria-hidden="true">
+                { for (0..all).map(|at| html! { <i class={(at < read).then_some("read")} /> }) }
+            </div>
+            <div class="telling">
+                <p class={classes!("said", faded.then_some("faded"))} role="status">
+                    { props.look.sentence(text, &props.view) }</p>
+                if let (true, Some(question)) = (lesson.here, &lesson.question) {
+                    { ask(props, words, question) }
+                }
+                if let (true, Standing::Stuck(why)) = (lesson.here, &lesson.standing) {
+                    <p class="soft">{ (words.stuck)(why) }</p>
+                }
+            </div>
+            <div class="row">{ first_button(props, words) }{ others(props, words) }</div>
+        </section>
+    }
+}
+
+fn head(props: &StripProps, words: &Words) -> Html {
+    let lesson = &props.lesson;
     let place = (words.place)(lesson.place);
     let sections = (words.sections)(section(&lesson.sections.join(", ")));
     html! {
-        <section id="lesson" class="lesson" lang={words.code} aria-label={words.lesson}
-            data-standing={standing(lesson)}>
-            <div class="head">
-                <h2>{ &lesson.title }</h2>
-                <span class="soft">{ format!("{place} \u{b7} {sections}") }</span>
-                <button id="lesson-leave" class="quiet" aria-label={words.leave} title={words.leave}
-                    onclick={course(props, || Course::Leave)}>{ "\u{00d7}" }</button>
-            </div>
-            if lesson.here {
-                if !lesson.text.is_empty() {
-                    <p class="said" role="status">{ props.look.sentence(&lesson.text, &props.view) }</p>
-                }
-                if let Some(question) = &lesson.question { { ask(props, words, question) } }
-                if let Standing::Stuck(why) = &lesson.standing {
-                    <p class="soft">{ (words.stuck)(why) }</p>
-                }
-            } else {
-                <p class="said" role="status">{ words.aside }</p>
-            }
-            if let Some(deed) = &lesson.deed {
-                { request(props, words, deed) }
-            } else {
-                <div class="row">{ buttons(props, words) }</div>
-            }
-        </section>
+        <div class="head">
+            <h2>{ &lesson.title }</h2>
+            <span class="soft">{ format!("{place} \u{b7} {sections}") }</span>
+            <button id="lesson-leave" class="quiet" aria-label={words.leave} title={words.leave}
+                onclick={props.course(Course::Leave)}>{ "\u{00d7}" }</button>
+        </div>
     }
 }
 
@@ -73,12 +102,6 @@ fn standing(lesson: &LessonView) -> &'static str {
         Standing::Over => "over",
         Standing::Stuck(_) => "stuck",
     }
-}
-
-fn course(props: &StripProps, what: impl Fn() -> Course + 'static) -> Callback<MouseEvent> {
-    props
-        .act
-        .reform(move |_: MouseEvent| Action::Lesson(what()))
 }
 
 /// A question: choices, and which one is right once the run has shown it.
@@ -94,7 +117,7 @@ fn ask(props: &StripProps, words: &Words, question: &Question) -> Html {
         html! {
             <button aria-pressed={chosen.to_string()} disabled={right.is_some()}
                 data-right={right.map(|right| right.to_string())}
-                onclick={course(props, move || Course::Choose(at))}>
+                onclick={props.course(Course::Choose(at))}>
                 { text }{ word }</button>
         }
     };
@@ -102,54 +125,59 @@ fn ask(props: &StripProps, words: &Words, question: &Question) -> Html {
         <div class="ask" role="group" aria-label={question.text.clone()}>
             <b>{ props.look.sentence(&question.text, &props.view) }</b>
             { for question.choices.iter().enumerate().map(choice) }
-            if let Some(why) = &question.why { <p class="why">{ props.look.sentence(why, &props.view) }</p> }
+            if let Some(why) = &question.why {
+                <p class="why">{ props.look.sentence(why, &props.view) }</p>
+            }
         </div>
     }
 }
 
-/// What the reader is asked to do, with a button that does it.
-fn request(props: &StripProps, words: &Words, deed: &Deed) -> Html {
-    let (label, how) = (words.deed)(&deed.what);
-    html! {
-        <div class="row">
-            <p class="deed" role="status">{ props.look.sentence(&deed.text, &props.view) }</p>
-            <button id="lesson-do" class="primary" onclick={course(props, || Course::On)}>
-                { label }</button>
-            <span class="soft">{ how }</span>
-            { for props.lesson.ways.iter().map(|way| other(props, way)) }
-        </div>
-    }
-}
-
-/// Another branch of the story.
-fn other(props: &StripProps, (name, label): &(String, String)) -> Html {
-    let name = name.clone();
-    html! {
-        <button class="way" onclick={course(props, move || Course::Way(name.clone()))}>
-            { label }</button>
-    }
-}
-
-fn buttons(props: &StripProps, words: &Words) -> Html {
+/// The one thing to do next. It is the same element at every stop, so that it keeps the focus. What
+/// the reader is asked to do stands on it, and nowhere else.
+fn first_button(props: &StripProps, words: &Words) -> Html {
     let lesson = &props.lesson;
-    let again = lesson.id.clone();
-    let next = || after(&lesson.id).map(|next| (next.id, (words.next)(&next.title)));
+    let going = lesson.standing == Standing::Going;
+    let next = || after(&lesson.id).filter(|_| !props.chapter);
+    let (id, class, label, course) = if !lesson.here {
+        ("lesson-back", "primary", words.back.into(), Course::Return)
+    } else if let Some(deed) = &lesson.deed {
+        let label = deed.text.trim_end_matches('.');
+        ("lesson-do", "primary deed", label.into(), Course::On)
+    } else if going && props.playing {
+        ("lesson-skip", "skip-ahead", words.skip.into(), Course::Skip)
+    } else if going {
+        ("lesson-on", "primary", words.on.into(), Course::On)
+    } else if let Some(next) = next() {
+        let label: String = (words.next)(&next.title);
+        ("lesson-next", "primary", label, Course::Begin(next.id))
+    } else {
+        let again = Course::Begin(lesson.id.clone());
+        ("lesson-replay", "", words.again.into(), again)
+    };
+    let title = (course == Course::Skip).then_some(words.skip_title);
+    html! { <button id={props.id(id)} {class} {title} onclick={props.course(course)}>{ label }</button> }
+}
+
+/// What else can be done here.
+fn others(props: &StripProps, words: &Words) -> Html {
+    let lesson = &props.lesson;
+    let way = |(name, label): &(String, String)| {
+        html! { <button class="way" onclick={props.course(Course::Way(name.clone()))}>{ label }</button> }
+    };
+    let over = lesson.here && lesson.standing == Standing::Over;
+    let rule = rules::of_lesson(&lesson.id).filter(|_| over && !props.chapter);
+    let has_replay = over && after(&lesson.id).is_none();
     html! { <>
-        if !lesson.here {
-            <button id="lesson-back" class="primary" onclick={course(props, || Course::Return)}>
-                { words.back }</button>
-        } else if lesson.standing == Standing::Going && props.playing {
-            <button id="lesson-skip" title={words.skip_title}
-                onclick={course(props, || Course::Skip)}>{ words.skip }</button>
-        } else if lesson.standing == Standing::Going {
-            <button id="lesson-on" class="primary" onclick={course(props, || Course::On)}>
-                { words.on }</button>
-        } else if let Some((id, label)) = next() {
-            <button id="lesson-next" class="primary"
-                onclick={course(props, move || Course::Begin(id.clone()))}>{ label }</button>
+        if lesson.here { { for lesson.ways.iter().map(way) } }
+        if let Some(rule) = rule {
+            <button id="lesson-break" class="way" onclick={props.course(Course::Begin(rule.to_string()))}>
+                { words.break_rule }</button>
         }
-        if lesson.here { { for lesson.ways.iter().map(|way| other(props, way)) } }
-        <button id="lesson-again" onclick={course(props, move || Course::Begin(again.clone()))}>
-            { words.again }</button>
+        if let Some(deed) = &lesson.deed {
+            <span class="soft how">{ (words.how)(&deed.what) }</span>
+        } else if !props.chapter && !has_replay && lesson.place.0 > 1 {
+            <button id="lesson-again" class="quiet" onclick={props.course(Course::Begin(lesson.id.clone()))}>
+                { words.again }</button>
+        }
     </> }
 }

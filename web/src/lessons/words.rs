@@ -66,8 +66,10 @@ pub struct Words {
     pub right: &'static str,
     /// This answer is wrong.
     pub wrong: &'static str,
-    /// The name of a deed, and how else to do it.
-    pub deed: fn(&Intervention) -> (String, &'static str),
+    /// Leads to the run without the rule that a lesson has taught.
+    pub break_rule: &'static str,
+    /// How else to do a deed, on the workbench.
+    pub how: fn(&Intervention) -> &'static str,
     /// Closes something.
     pub close: &'static str,
     /// The top bar, and what stands around a figure.

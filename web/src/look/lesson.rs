@@ -55,6 +55,7 @@ impl Look {
             commits: shows("commit"),
             details: !first,
             faint: values,
+            logs: !first || says(texts(file), "log"),
             clients: file.clients <= MOST_CLIENTS,
             key,
             ..Look::default()

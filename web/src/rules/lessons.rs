@@ -23,7 +23,6 @@ const TAUGHT: [(&str, &str); 17] = [
 
 /// The rule that a lesson teaches, as `?break=RULE` names it. A build that keeps every rule has none.
 #[must_use]
-#[allow(dead_code)]
 pub fn of_lesson(lesson: &str) -> Option<&'static str> {
     let found = TAUGHT.iter().find(|(id, _)| *id == lesson);
     let rule = found.map(|(_, rule)| *rule);

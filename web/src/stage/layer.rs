@@ -217,7 +217,7 @@ impl Layer {
             let known = before.iter().position(|ring| ring.node == card.id);
             let known = known.map(|at| before.swap_remove(at));
             let known = known.filter(|ring| ring.element.is_connected());
-            let Some(mut ring) = known.or_else(|| Ring::find(card.id)) else {
+            let Some(mut ring) = known.or_else(|| Ring::find(self.root.as_ref()?, card.id)) else {
                 continue;
             };
             let clock = card.view.as_ref().map_or(0, |view| view.clock);
@@ -267,11 +267,14 @@ fn limit(way: Way, queues: &mut [Queue]) -> f64 {
 }
 
 impl Ring {
-    fn find(node: u64) -> Option<Ring> {
-        let document = web_sys::window()?.document()?;
+    /// The ring of a node on the stage of this layer: a page may have several stages.
+    fn find(layer: &Element, node: u64) -> Option<Ring> {
+        let board = layer.parent_element()?;
         Some(Ring {
             node,
-            element: document.get_element_by_id(&format!("ring-{node}"))?,
+            element: board
+                .query_selector(&format!("[data-ring=\"{node}\"]"))
+                .ok()??,
             set: 0.0,
             due: 0.0,
             offset: 0.0,

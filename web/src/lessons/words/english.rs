@@ -1,7 +1,7 @@
 //! English.
 
 use super::{Bar, Nodes, Time, Words};
-use raftwerk_sim::{Intervention, Op};
+use raftwerk_sim::Intervention;
 
 /// The words.
 pub const WORDS: Words = Words {
@@ -37,7 +37,8 @@ pub const WORDS: Words = Words {
     stuck: |why| format!("The lesson cannot go on: {why}"),
     right: "right",
     wrong: "wrong",
-    deed,
+    break_rule: "Now break this rule",
+    how,
     close: "Close",
     bar: Bar {
         pages: "Pages",
@@ -83,39 +84,14 @@ pub const WORDS: Words = Words {
     },
 };
 
-fn deed(what: &Intervention) -> (String, &'static str) {
+fn how(what: &Intervention) -> &'static str {
     match what {
-        Intervention::Crash(node) => (format!("Crash S{node}"), "Or double-click it."),
-        Intervention::Restart(node) => (format!("Start S{node} again"), "Or double-click it."),
-        Intervention::Isolate(node) => (
-            format!("Cut S{node} off"),
-            "Or draw a line around it with the pointer.",
-        ),
-        Intervention::Reconnect(node) => (format!("Connect S{node} again"), "Or press H."),
-        Intervention::Partition(_) => (
-            "Cut the network".to_string(),
-            "Or draw a line around one side with the pointer.",
-        ),
-        Intervention::Heal => ("Heal the network".to_string(), "Or press H."),
-        Intervention::TimeOut(node) => (
-            format!("Let the timer of S{node} run out"),
-            "Or select it and press T.",
-        ),
-        Intervention::Ask { op, .. } => {
-            let label = match op {
-                Op::Put { key, value } => format!("Write {key} = {value}"),
-                Op::Get { key, .. } => format!("Read {key}"),
-                other => other.to_string(),
-            };
-            (label, "")
-        }
-        Intervention::Transfer { to: Some(to), .. } => {
-            (format!("Hand over to S{to}"), "Or select it and press G.")
-        }
-        Intervention::Reconfigure { .. } => ("Change the members".to_string(), ""),
-        Intervention::Cut { from, to } => (format!("Cut S{from} \u{2192} S{to}"), ""),
-        Intervention::CompleteWrite(node) => (format!("Let the disk of S{node} write"), ""),
-        Intervention::Wipe(node) => (format!("Wipe the disk of S{node}"), ""),
-        _ => ("Do it".to_string(), ""),
+        Intervention::Crash(_) | Intervention::Restart(_) => "Or double-click it.",
+        Intervention::Isolate(_) => "Or draw a line around it with the pointer.",
+        Intervention::Partition(_) => "Or draw a line around one side with the pointer.",
+        Intervention::Reconnect(_) | Intervention::Heal => "Or press H.",
+        Intervention::TimeOut(_) => "Or select it and press T.",
+        Intervention::Transfer { to: Some(_), .. } => "Or select it and press G.",
+        _ => "",
     }
 }

@@ -1,7 +1,7 @@
 //! German.
 
 use super::{Bar, Nodes, Time, Words};
-use raftwerk_sim::{Intervention, Op};
+use raftwerk_sim::Intervention;
 
 /// The words.
 pub const WORDS: Words = Words {
@@ -49,7 +49,8 @@ pub const WORDS: Words = Words {
     stuck: |why| format!("Die Lektion kommt nicht weiter: {why}"),
     right: "richtig",
     wrong: "falsch",
-    deed,
+    break_rule: "Brich jetzt diese Regel",
+    how,
     close: "Schließen",
     bar: Bar {
         pages: "Seiten",
@@ -95,45 +96,14 @@ pub const WORDS: Words = Words {
     },
 };
 
-fn deed(what: &Intervention) -> (String, &'static str) {
+fn how(what: &Intervention) -> &'static str {
     match what {
-        Intervention::Crash(node) => (
-            format!("S{node} abstürzen lassen"),
-            "Oder doppelt anklicken.",
-        ),
-        Intervention::Restart(node) => {
-            (format!("S{node} wieder starten"), "Oder doppelt anklicken.")
-        }
-        Intervention::Isolate(node) => (
-            format!("S{node} abtrennen"),
-            "Oder mit dem Zeiger umkreisen.",
-        ),
-        Intervention::Reconnect(node) => (format!("S{node} wieder verbinden"), "Oder H drücken."),
-        Intervention::Partition(_) => (
-            "Netz trennen".to_string(),
-            "Oder eine Seite mit dem Zeiger umkreisen.",
-        ),
-        Intervention::Heal => ("Netz reparieren".to_string(), "Oder H drücken."),
-        Intervention::TimeOut(node) => (
-            format!("Timer von S{node} ablaufen lassen"),
-            "Oder auswählen und T drücken.",
-        ),
-        Intervention::Ask { op, .. } => {
-            let label = match op {
-                Op::Put { key, value } => format!("{key} = {value} schreiben"),
-                Op::Get { key, .. } => format!("{key} lesen"),
-                other => other.to_string(),
-            };
-            (label, "")
-        }
-        Intervention::Transfer { to: Some(to), .. } => (
-            format!("An S{to} übergeben"),
-            "Oder auswählen und G drücken.",
-        ),
-        Intervention::Reconfigure { .. } => ("Mitglieder ändern".to_string(), ""),
-        Intervention::Cut { from, to } => (format!("S{from} \u{2192} S{to} trennen"), ""),
-        Intervention::CompleteWrite(node) => (format!("Platte von S{node} schreiben lassen"), ""),
-        Intervention::Wipe(node) => (format!("Platte von S{node} löschen"), ""),
-        _ => ("Tu es".to_string(), ""),
+        Intervention::Crash(_) | Intervention::Restart(_) => "Oder doppelt anklicken.",
+        Intervention::Isolate(_) => "Oder mit dem Zeiger umkreisen.",
+        Intervention::Partition(_) => "Oder eine Seite mit dem Zeiger umkreisen.",
+        Intervention::Reconnect(_) | Intervention::Heal => "Oder H drücken.",
+        Intervention::TimeOut(_) => "Oder auswählen und T drücken.",
+        Intervention::Transfer { to: Some(_), .. } => "Oder auswählen und G drücken.",
+        _ => "",
     }
 }

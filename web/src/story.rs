@@ -1,0 +1,203 @@
+//! The figures of the story. Its text stands in `index.html`, so that it can be read before the program
+//! has arrived; each element there with `data-chapter` gets the lesson of that name as a figure.
+//!
+//! Each figure has its own run. It asks for frames only from a press of its button to its next sentence,
+//! and stops when it leaves the screen.
+
+use crate::action::{Action, Course, Mode, Selection};
+use crate::driver::Driver;
+use crate::figure::Figure;
+use crate::lessons::LessonStrip;
+use crate::logs::Logs;
+use crate::look::Look;
+use crate::panel::PanelProps;
+use crate::picture::Picture;
+use crate::stage::layout::Layout;
+use crate::stage::{SharedLayer, Stage};
+use raftwerk_wire::view::ClusterView;
+use std::rc::Rc;
+use wasm_bindgen::JsCast;
+use wasm_bindgen::prelude::Closure;
+use web_sys::Element;
+use yew::prelude::*;
+
+/// Every figure, each drawn into its place in the text.
+pub fn figures(lang: &'static str, calm: bool) -> Html {
+    let document = web_sys::window().and_then(|window| window.document());
+    let Some(places) = document.and_then(|d| d.query_selector_all("[data-chapter]").ok()) else {
+        return html! {};
+    };
+    let figure = |at| {
+        let place: Element = places.get(at)?.dyn_into().ok()?;
+        let chapter = html! { <Chapter place={place.clone()} {lang} {calm} /> };
+        Some(create_portal(chapter, place))
+    };
+    (0..places.length()).filter_map(figure).collect()
+}
+
+/// Props of [`Chapter`].
+#[derive(Properties, PartialEq)]
+struct ChapterProps {
+    /// Where it stands in the text.
+    place: Element,
+    /// The language of its words.
+    lang: &'static str,
+    /// Reduced motion.
+    calm: bool,
+}
+
+enum Msg {
+    /// The reader presses something.
+    Act(Action),
+    /// The browser draws a frame, at this time in milliseconds.
+    Frame(f64),
+}
+
+/// The figure of one chapter.
+struct Chapter {
+    driver: Driver,
+    /// The whole picture as of the last event.
+    picture: Rc<ClusterView>,
+    layer: SharedLayer,
+    layout: Rc<Layout>,
+    act: Callback<Action>,
+    on_frame: Closure<dyn FnMut(f64)>,
+    /// The frame that was asked for, and the time of the one before.
+    asked: Option<i32>,
+    last: Option<f64>,
+}
+
+impl Component for Chapter {
+    type Message = Msg;
+    type Properties = ChapterProps;
+
+    fn create(ctx: &Context<Self>) -> Chapter {
+        let id = ctx.props().place.get_attribute("data-chapter");
+        let driver = Driver::of_lesson(&id.unwrap_or_default());
+        let link = ctx.link().clone();
+        let mut chapter = Chapter {
+            driver: driver.expect("each chapter names a lesson"),
+            picture: Rc::default(),
+            layer: SharedLayer::default(),
+            layout: Rc::default(),
+            act: link.callback(Msg::Act),
+            on_frame: Closure::new(move |time| link.send_message(Msg::Frame(time))),
+            asked: None,
+            last: None,
+        };
+        chapter.take_picture();
+        chapter
+    }
+
+    fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
+        let changed = match msg {
+            Msg::Act(Action::Lesson(course)) => self.follow(&course),
+            Msg::Act(_) => false,
+            Msg::Frame(time) => self.frame(ctx.props(), time),
+        };
+        if changed {
+            self.take_picture();
+        }
+        if !self.driver.playing() {
+            self.last = None;
+        } else if let (None, Some(window)) = (self.asked, web_sys::window()) {
+            let on_frame = self.on_frame.as_ref().unchecked_ref();
+            self.asked = window.request_animation_frame(on_frame).ok();
+        }
+        changed
+    }
+
+    fn view(&self, ctx: &Context<Self>) -> Html {
+        let Some(lesson) = self.driver.lesson() else {
+            return html! {};
+        };
+        let (look, calm, act) = (Look::of_lesson(&lesson), ctx.props().calm, &self.act);
+        let playing = self.driver.playing();
+        let logs = PanelProps {
+            view: self.picture.clone(),
+            events: Rc::default(),
+            faults: Rc::default(),
+            selection: Selection::Nothing,
+            mode: Mode::Playground,
+            armed: false,
+            past: false,
+            calm,
+            large: true,
+            look: look.clone(),
+            lookup: None,
+            names: Rc::default(),
+            act: act.clone(),
+        };
+        let figure = Figure {
+            beside: look.logs.then(|| html! { <Logs ..logs /> }),
+            stage: html! {
+                <Stage view={Picture(self.driver.view())} look={look.clone()} selection={Selection::Nothing}
+                    mode={Mode::Playground} armed=false past=false {calm} menu=0 layout={self.layout.clone()}
+                    move_tool=false pushed={(0, 0, 0)} layer={self.layer.clone()} large=true act={act.clone()} />
+            },
+            words: html! {
+                <LessonStrip lesson={Rc::new(lesson)} {look} view={Picture(self.picture.clone())} {playing}
+                    chapter=true act={act.clone()} />
+            },
+            nodes: self.picture.nodes.len(),
+            playing,
+            inert: true,
+        };
+        figure.view()
+    }
+
+    fn destroy(&mut self, _: &Context<Self>) {
+        if let (Some(asked), Some(window)) = (self.asked, web_sys::window()) {
+            let _ = window.cancel_animation_frame(asked);
+        }
+    }
+}
+
+impl Chapter {
+    fn follow(&mut self, course: &Course) -> bool {
+        self.driver.follow(course).is_ok()
+    }
+
+    /// Moves time by one frame; true when there is something new to draw.
+    fn frame(&mut self, props: &ChapterProps, time: f64) -> bool {
+        self.asked = None;
+        if !is_on_screen(&props.place) {
+            self.driver.play(false);
+            return true;
+        }
+        let passed = time - self.last.replace(time).unwrap_or(time);
+        self.driver.set_calm(props.calm);
+        let happened = self.driver.frame(passed);
+        if !happened {
+            self.layer.0.borrow_mut().place(self.driver.playhead());
+        }
+        happened
+    }
+
+    fn take_picture(&mut self) {
+        self.picture = Rc::new(self.driver.picture());
+        self.layer.0.borrow_mut().set_now(self.driver.playhead());
+    }
+}
+
+fn is_on_screen(element: &Element) -> bool {
+    let height = web_sys::window().and_then(|window| window.inner_height().ok()?.as_f64());
+    let rect = element.get_bounding_client_rect();
+    rect.bottom() > 0.0 && rect.top() < height.unwrap_or(f64::INFINITY)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::lessons;
+
+    #[test]
+    fn each_chapter_names_a_lesson() {
+        let page = include_str!("../index.html");
+        let rests = page.split("data-chapter=\"").skip(1);
+        let ids: Vec<&str> = rests.filter_map(|rest| rest.split('"').next()).collect();
+        assert!(ids.len() >= 5, "{ids:?}");
+        for id in ids {
+            assert!(lessons::find(id).is_ok(), "{id}");
+        }
+    }
+}
