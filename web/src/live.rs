@@ -405,7 +405,9 @@ fn page_began() -> u64 {
     clock.map_or(0, |clock| (clock.time_origin() * 1_000.0) as u64)
 }
 
-fn page_now() -> u64 {
+/// Now on the clock of the timeline, microseconds.
+#[must_use]
+pub fn page_now() -> u64 {
     BEGUN + (crate::driver::real_now() * 1_000.0) as u64
 }
 

@@ -7,6 +7,7 @@ mod action;
 mod address;
 mod app;
 mod checks;
+mod console;
 mod data;
 mod driver;
 mod events;
@@ -50,6 +51,7 @@ mod story;
 mod timeline;
 mod topbar;
 mod transport;
+mod units;
 mod why;
 
 fn main() {

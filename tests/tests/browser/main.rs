@@ -2,6 +2,7 @@
 //! program, so that they are linked once and wait side by side.
 
 mod axe;
+mod console;
 mod data;
 mod history;
 mod late;

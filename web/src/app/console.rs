@@ -3,7 +3,12 @@
 use super::refresh::RIGHT;
 use super::{App, Room, Tab};
 use crate::action::{Action, Mode, Page};
+use crate::console::drill::Drill;
+use crate::console::health::{self, Members};
+use crate::console::{Console, figures};
 use crate::data::{Data, Spot};
+use crate::live::Live;
+use std::rc::Rc;
 use yew::prelude::*;
 
 /// What there is a tab for below the picture of a live cluster.
@@ -88,8 +93,34 @@ impl App {
     }
 
     fn cluster_page(&self, ctx: &Context<Self>) -> Html {
+        let live = self.shared.borrow().live.clone();
+        let status = live.as_ref().map(Live::status).unwrap_or_default();
+        let (act, past) = (&self.wires.act, self.is_past());
+        // Faults address nodes, and a recording has no server.
+        let is_main = !self.is_recorded() && live.is_some_and(|live| live.range().is_none());
+        let can_kill = is_main && status.supervisor && status.chaos_allowed;
+        let known = match self.is_recorded() {
+            true => Rc::default(),
+            false => figures::known(status.connected_nodes > 0),
+        };
+        let is_current = !past && known.too_old().is_none();
+        let figures = known.figures.as_ref().filter(|_| is_current);
+        let has_spare = Members::of(&self.view).is_some_and(|all| all.spare() != Some(0));
+        let health = health::line(
+            &self.view,
+            figures,
+            is_main && status.chaos_allowed && !past,
+            act,
+        );
         html! { <>
             <main class={classes!("console", (self.tab == Tab::Kv).then_some("with-clients"))}>
+                { health }
+                <div class="numbers">
+                    if is_main && status.total > 0 {
+                        <Drill {can_kill} armed={self.armed} {past} {has_spare} {act} />
+                    }
+                    <Console view={self.view.clone()} reel={self.reel.clone()} {known} {act} />
+                </div>
                 <div class="seen">
                     <section class="views">{ self.stage() }</section>
                     <aside aria-label="Panels">{ self.tabs(ctx, BELOW, RIGHT) }</aside>

@@ -102,22 +102,6 @@ pub fn decode(coded: &str) -> Vec<u8> {
     letters.chars().map(|letter| letter as u8).collect()
 }
 
-/// A number with commas between its thousands.
-#[must_use]
-pub fn grouped(number: u64) -> String {
-    match number {
-        0..1_000 => number.to_string(),
-        _ => format!("{},{:03}", grouped(number / 1_000), number % 1_000),
-    }
-}
-
-/// So many things.
-#[must_use]
-pub fn counted(number: u64, thing: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{} {thing}{plural}", grouped(number))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -143,6 +127,5 @@ mod tests {
         let last = format!("000010  ff 41 {}.A\n", " ".repeat(43));
         assert!(dump.starts_with("000000  30 31 ") && dump.ends_with(&last));
         assert!(is_binary(b"\x01") && is_binary(b"\xc3") && !is_binary("ü\r\n\t".as_bytes()));
-        assert_eq!(counted(1_000_020, "key"), "1,000,020 keys");
     }
 }

@@ -1,8 +1,8 @@
 //! The differences between two values, line by line, and within lines that correspond.
 
-use super::bytes::counted;
 use super::lines::unchanged;
 use super::value::Form;
+use crate::units::counted;
 use yew::prelude::*;
 
 /// Unchanged lines around a change.

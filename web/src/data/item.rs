@@ -7,11 +7,12 @@ mod editor;
 mod versions;
 
 use super::ask::{Answer, Entry, Failure, Following, Page, Question};
-use super::bytes::{self, counted};
+use super::bytes;
 use super::change::{Change, Conflict, Outcome};
 use super::value::{self, Form};
 use super::{DataProps, choice, failed, focus, json, lease, lines, list};
 use crate::action::Action;
+use crate::units::counted;
 use editor::Draft;
 use std::rc::Rc;
 use versions::{Chosen, Compare};

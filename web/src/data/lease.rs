@@ -2,7 +2,8 @@
 
 use super::DataProps;
 use super::ask::{Answer, Entry};
-use super::bytes::{self, counted};
+use super::bytes;
+use crate::units::counted;
 use std::rc::Rc;
 use yew::prelude::*;
 

@@ -1,8 +1,9 @@
 //! The list of Data: the path above it, its rows, and the line that says what they are.
 
 use super::ask::{Entry, Page};
-use super::bytes::{self, counted, grouped, hex, is_binary};
+use super::bytes::{self, hex, is_binary};
 use super::{DataProps, Spot, button};
+use crate::units::{counted, grouped};
 use std::rc::Rc;
 use yew::prelude::*;
 

@@ -207,7 +207,8 @@ fn gaps(row: usize, lane: &Lane, strip: &Strip) -> Html {
     html! { <>{ for all.enumerate().map(one) }</> }
 }
 
-fn marks(strip: &Strip, act: &Callback<Action>) -> Html {
+/// The marks of elections and faults; each leads to its moment.
+pub fn marks(strip: &Strip, act: &Callback<Action>) -> Html {
     let mut row = lanes::Row::default();
     let mut shown = Vec::new();
     for mark in &strip.marks {

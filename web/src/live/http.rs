@@ -102,6 +102,16 @@ pub async fn send_bytes(
     range: Option<&str>,
     body: Option<&[u8]>,
 ) -> Result<Reply, String> {
+    let range = range.map(|range| (HEADER_RANGE, range));
+    send_with(request, range.as_slice(), body).await
+}
+
+/// The same with any headers.
+pub async fn send_with(
+    request: &Request,
+    headers: &[(&str, &str)],
+    body: Option<&[u8]>,
+) -> Result<Reply, String> {
     if let Some(refusal) = request.refusal() {
         return Ok(refusal);
     }
@@ -109,7 +119,7 @@ pub async fn send_bytes(
     let timer = abort
         .clone()
         .map(|abort| gloo_timers::callback::Timeout::new(LIMIT, move || abort.abort()));
-    let result = transfer(request, range, body, abort.as_ref()).await;
+    let result = transfer(request, headers, body, abort.as_ref()).await;
     drop(timer);
     result.map_err(|error| {
         if abort.is_some_and(|abort| abort.signal().aborted()) {
@@ -124,7 +134,7 @@ pub async fn send_bytes(
 
 async fn transfer(
     request: &Request,
-    range: Option<&str>,
+    given: &[(&str, &str)],
     body: Option<&[u8]>,
     abort: Option<&AbortController>,
 ) -> Result<Reply, JsValue> {
@@ -134,8 +144,8 @@ async fn transfer(
         init.set_signal(Some(&abort.signal()));
     }
     let headers = Headers::new()?;
-    if let Some(range) = range {
-        headers.set(HEADER_RANGE, range)?;
+    for (name, value) in given {
+        headers.set(name, value)?;
     }
     if let Some(body) = body {
         let kind = if request.path == CHAOS || request.path == RANGES {

@@ -2,8 +2,8 @@
 
 use super::{Deed, Item, Msg, does};
 use crate::data::ask::{Entry, Page};
-use crate::data::bytes::grouped;
 use crate::data::{button, choice, diff, list, value};
+use crate::units::grouped;
 use std::rc::Rc;
 use yew::prelude::*;
 

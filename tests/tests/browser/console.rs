@@ -1,0 +1,200 @@
+//! The console of a live cluster: health, curves, tables, and the kill of a leader under load.
+
+use crate::late::{cli, cluster as play, leader};
+use anyhow::{Context, Result, ensure};
+use raftwerk_tests::{Browser, Viewport, artifact, cluster, until, until_true};
+use serde_json::json;
+
+/// The folder of the keys of the load.
+const LOAD: &str = ".raftwerk-load/";
+
+async fn open(url: &str, viewport: Viewport) -> Result<Browser> {
+    let browser = Browser::open(viewport).await?;
+    browser.goto(&format!("{url}/?mode=live")).await?;
+    browser.find("#health[data-state='well']").await?;
+    Ok(browser)
+}
+
+/// The keys of the load.
+fn load_keys(url: &str) -> Result<Vec<String>> {
+    let listed = cli(url, &["list", LOAD])?;
+    let keys = listed
+        .lines()
+        .filter_map(|line| line.split_whitespace().next());
+    Ok(keys
+        .filter(|key| key.starts_with(LOAD))
+        .map(String::from)
+        .collect())
+}
+
+async fn start_load(browser: &Browser, url: &str) -> Result<Vec<String>> {
+    browser.click("#load").await?;
+    until("some writes", async || {
+        Ok(Some(load_keys(url)?).filter(|keys| keys.len() >= 5))
+    })
+    .await
+}
+
+/// Waits until a curve has left its baseline somewhere.
+async fn has_risen(browser: &Browser, curve: &str) -> Result<()> {
+    let script = format!(
+        "return [...document.querySelectorAll('{curve} :is(.filled, .mean) .line')] \
+         .some(line => /L-?[0-9]+ [0-9]{{1,3}}(?![0-9])/.test(line.getAttribute('d')))"
+    );
+    browser.wait_for(&script).await.map(drop)
+}
+
+#[tokio::test]
+async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() -> Result<()> {
+    let (_play, url) = play()?;
+    let first = until("a leader", async || Ok(leader(&url).ok())).await?;
+    let browser = open(&url, Viewport::PHONE).await?;
+    start_load(&browser, &url).await?;
+    browser.wait_for_text("#drill", "Arm the controls").await?;
+    browser.find("#kill:disabled").await?;
+    browser.click("#drill-arm").await?;
+    browser.find("#kill:enabled").await?;
+    browser.click("#kill").await?;
+    browser.find("#drill[data-state='kept']").await?;
+    let said = browser.script("return document.getElementById('drill-result').textContent");
+    let said = said.await?;
+    let said = said.as_str().context("a text")?;
+    for part in [
+        &format!("S{first} was killed"),
+        "Writes paused for ",
+        "None is lost",
+    ] {
+        ensure!(said.contains(part), "{said}");
+    }
+    ensure!(load_keys(&url)?.is_empty(), "the load has left keys");
+    let on_one_screen = "return document.documentElement.scrollWidth === 390 && \
+        ['#health', '#kill', '#drill-result', '#drill-curve .pause'].every(css => { \
+            const box = document.querySelector(css).getBoundingClientRect(); \
+            return box.top >= 0 && box.bottom <= document.querySelector('footer').offsetTop })";
+    browser.wait_for(on_one_screen).await?;
+    browser.screenshot(&artifact("console-phone.png")).await?;
+
+    // A page that opens now has the curves of what the dead node served, and the marks.
+    browser.resize(Viewport::DESK).await?;
+    browser.goto(&format!("{url}/?mode=live")).await?;
+    browser
+        .wait_for_text("#health", &format!("S{first} is down"))
+        .await?;
+    browser.wait_for_text("#health", "One more failure").await?;
+    browser.wait_for_text("#nodes .absent", "down").await?;
+    for curve in ["requests", "latency", "sync", "store"] {
+        let curve = format!("#curve-{curve}");
+        has_risen(&browser, &curve).await?;
+        browser.find(&format!("{curve} .mark.fault")).await?;
+        browser.find(&format!("{curve} .mark.leads")).await?;
+    }
+    browser.screenshot(&artifact("console-down.png")).await?;
+
+    // The last majority is not for killing.
+    start_load(&browser, &url).await?;
+    browser.click("#drill-arm").await?;
+    browser.wait_for_text("#drill", "no majority").await?;
+    browser.find("#kill:disabled").await?;
+    browser.click("#remedy").await?;
+    browser.find("#health[data-state='well']").await?;
+    browser.find("#kill:enabled").await.map(drop)
+}
+
+#[tokio::test]
+async fn writes_that_are_gone_or_changed_are_named() -> Result<()> {
+    let (_play, url) = play()?;
+    until("a leader", async || Ok(leader(&url).ok())).await?;
+    let mut browser = open(&url, Viewport::DESK).await?;
+    let keys = start_load(&browser, &url).await?;
+    let (folder, _) = keys[0].rsplit_once('/').context("a folder")?;
+    let lease = folder.strip_prefix(LOAD).context("a lease")?;
+    cli(&url, &["del", &format!("{folder}/2")])?;
+    cli(
+        &url,
+        &["put", &format!("{folder}/4"), "other", "--lease", lease],
+    )?;
+    browser.click("#load").await?;
+    browser.find("#drill[data-state='lost']").await?;
+    browser
+        .wait_for_text("#drill-result", "(number 2, 4)")
+        .await?;
+    ensure!(load_keys(&url)?.is_empty(), "the load has left keys");
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
+    let (_play, url) = play()?;
+    until_true(
+        "a write",
+        async || Ok(cli(&url, &["put", "a", "1"]).is_ok()),
+    )
+    .await?;
+    let lease = cli(&url, &["lease", "grant", "600"])?;
+    cli(&url, &["put", "alive/<b>web1", "here", "--lease", &lease])?;
+    cli(&url, &["access", "add-user", "root", "secret"])?;
+    cli(&url, &["access", "grant", "root", "root"])?;
+    let mut browser = open(&url, Viewport::DESK).await?;
+    browser
+        .script("new EventSource('v1/watch?prefix=jobs/')")
+        .await?;
+    browser.wait_for_text("#watchers", "jobs/*").await?;
+    browser.wait_for_text("#leases", "alive/<b>web1").await?;
+    browser.wait_for_text("#users", "not enabled").await?;
+    browser.find("a#to-poll[href='poll']").await?;
+    browser.must_be_quiet().await?;
+
+    browser.goto(&format!("{url}/?mode=live")).await?;
+    cli(&url, &["access", "enable"])?;
+    browser.wait_for_text("#signed-out", "Sign in").await?;
+    has_risen(&browser, "#curve-requests").await?;
+    let answer = "return fetch('v1/figures').then(answer => answer.text())";
+    let answer = browser.script(answer).await?.to_string();
+    ensure!(answer.contains("seconds") && !answer.contains("web1") && !answer.contains("root"));
+    // This is what a browser sends once it has asked for the password.
+    let headers = json!({"headers": {"Authorization": "Basic cm9vdDpzZWNyZXQ="}});
+    browser.devtools("Network.enable", json!({})).await?;
+    browser
+        .devtools("Network.setExtraHTTPHeaders", headers)
+        .await?;
+    browser.wait_for_text("#leases", "alive/<b>web1").await?;
+    browser.wait_for_text("#users", "root").await
+}
+
+#[tokio::test]
+async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> Result<()> {
+    let (mut nodes, ports) = cluster()?;
+    let url = format!("http://127.0.0.1:{}", ports[0]);
+    let add = ["range", "add", "users", "u..v"];
+    until_true("a range", async || Ok(cli(&url, &add).is_ok())).await?;
+    cli(&url, &["put", "user/1", "Ada"])?;
+    let browser = open(&url, Viewport::DESK).await?;
+    let rows = |table: &str| {
+        format!(
+            "const rows = [...document.querySelectorAll('{table} tbody tr')] \
+             .map(row => [...row.cells].map(cell => cell.textContent));"
+        )
+    };
+    let whole = "return rows.length === 3 && rows.filter(row => row[1] === 'leader').length === 1 \
+        && rows.every(row => row[2].startsWith('127.0.0.1:') && /^[0-9]/.test(row[3]) \
+            && row[4] === '0' && row.slice(5, 7).every(size => size.endsWith('B')))";
+    browser.wait_for(&(rows("#nodes") + whole)).await?;
+    let busy = "fetch('v1/kv/user/1', {method: 'PUT', body: 'Ada'}); \
+        return rows.some(row => row[0] === 'users' && row[2] === '1' && row[4] !== '0')";
+    browser.wait_for(&(rows("#range-figures") + busy)).await?;
+    browser.find("#drill:not(:has(#kill)) #load").await?;
+
+    let raise = "return fetch('v3/maintenance/alarm', {method: 'POST', body: JSON.stringify( \
+        {action: 'ACTIVATE', memberID: 1, alarm: 'NOSPACE'})}).then(answer => answer.ok)";
+    browser.wait_for(raise).await?;
+    browser.find("#health[data-state='grave']").await?;
+    browser
+        .wait_for_text("#health", "etcdctl alarm disarm")
+        .await?;
+    nodes[2].process().kill()?;
+    browser
+        .wait_for_text("#alarms", "S3 does not answer")
+        .await?;
+    browser.wait_for_text("#alarms", "NOSPACE").await?;
+    browser.screenshot(&artifact("console-alarms.png")).await
+}

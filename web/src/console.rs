@@ -1,0 +1,117 @@
+//! The console beside the picture of a live cluster.
+//!
+//! | file      | is                                                          |
+//! |-----------|-------------------------------------------------------------|
+//! | `figures` | what the nodes have measured, asked for once a second       |
+//! | `health`  | whether the cluster is well, and what to do if it is not    |
+//! | `curves`  | the last minutes as curves                                  |
+//! | `tables`  | nodes, alarms, ranges, leases, watchers and users           |
+//! | `drill`   | a little load, the death of the leader, and what came of it |
+//!
+//! All of it is drawn from answers of a limited size, at most twice a second.
+
+mod curves;
+pub mod drill;
+pub mod figures;
+pub mod health;
+mod tables;
+
+use crate::action::Action;
+use crate::driver::real_now;
+use crate::live::bar::Reel;
+use figures::Known;
+use raftwerk_wire::view::ClusterView;
+use std::rc::Rc;
+use yew::prelude::*;
+
+/// Shortest time between two draws that nobody has asked for (milliseconds).
+const PAUSE: f64 = 500.0;
+
+/// Props of [`Console`].
+#[derive(Properties)]
+pub struct ConsoleProps {
+    /// The moment shown.
+    pub view: Rc<ClusterView>,
+    /// The last minutes.
+    pub reel: Rc<Reel>,
+    /// What the nodes have measured.
+    pub known: Rc<Known>,
+    /// What to do.
+    pub act: Callback<Action>,
+}
+
+/// [`Console::changed`] decides whether to draw.
+impl PartialEq for ConsoleProps {
+    fn eq(&self, _: &ConsoleProps) -> bool {
+        false
+    }
+}
+
+/// Curves and tables.
+#[derive(Default)]
+pub struct Console {
+    drawn: f64,
+    /// The moment under the pointer, as a part of the width of a curve.
+    pointer: Option<f64>,
+}
+
+impl Component for Console {
+    type Message = Option<f64>;
+    type Properties = ConsoleProps;
+
+    fn create(_: &Context<Console>) -> Console {
+        Console::default()
+    }
+
+    fn update(&mut self, _: &Context<Console>, pointer: Option<f64>) -> bool {
+        self.pointer = pointer;
+        true
+    }
+
+    fn changed(&mut self, ctx: &Context<Console>, old: &ConsoleProps) -> bool {
+        let (new, old) = (&ctx.props().reel, &old.reel);
+        (new.cursor, new.taken) != (old.cursor, old.taken) || real_now() - self.drawn >= PAUSE
+    }
+
+    fn rendered(&mut self, _: &Context<Console>, _: bool) {
+        self.drawn = real_now();
+    }
+
+    fn view(&self, ctx: &Context<Console>) -> Html {
+        let props = ctx.props();
+        let figures = props.known.figures.as_ref();
+        html! { <>
+            if figures.is_some() {
+                { curves::curves(props, self.pointer, &ctx.link().callback(|pointer| pointer)) }
+            }
+            if let Some(note) = note(props) { <p id="figures-note" class="soft">{ note }</p> }
+            { tables::nodes(props) }
+            if let Some(figures) = figures { { tables::lists(props, figures) } }
+        </> }
+    }
+}
+
+/// What is missing, or is not of the moment shown.
+fn note(props: &ConsoleProps) -> Option<String> {
+    let known = &props.known;
+    let Some(figures) = &known.figures else {
+        return match props.reel.taken {
+            Some(_) => Some("A recording has no curves, leases, watchers or users.".to_string()),
+            None => known.problem.clone(),
+        };
+    };
+    if let Some(age) = known.too_old() {
+        let why = known.problem.as_deref().unwrap_or_default();
+        return Some(format!("These figures are {age} old. {why}"));
+    }
+    if props.reel.cursor.is_some() {
+        return Some(
+            "Role and lag are those of the moment shown; all else below is of now.".into(),
+        );
+    }
+    let older = figures.nodes.iter().any(|node| node.older);
+    older.then(|| {
+        "Nodes of an older version measure nothing: of their requests, only writes are counted."
+            .into()
+    })
+}

@@ -1,0 +1,278 @@
+//! The real kill on one screen: a little load, the death of the leader, how long writes paused, and
+//! whether every acknowledged write is still there.
+
+mod load;
+
+use super::curves::{Scale, line};
+use super::figures;
+use crate::action::{Action, ONLY_NOW};
+use crate::driver::real_now;
+use crate::panel::span;
+use crate::units::{counted, grouped};
+use gloo_timers::callback::Interval;
+use load::{LEASE_MINUTES, PREFIX, Phase, RUN, Run};
+use raftwerk_sim::Intervention;
+use yew::prelude::*;
+
+/// One step of the curve, which is also the time between two draws (milliseconds).
+const STEP: u32 = 100;
+/// The curve shows at least this time, and so much before a pause (milliseconds).
+const SHOWN: (f64, f64) = (10_000.0, 2_000.0);
+/// So many missing keys are named.
+const NAMED: usize = 10;
+
+/// Props of [`Drill`].
+#[derive(Properties, PartialEq)]
+pub struct DrillProps {
+    /// Whether the server of the page kills processes.
+    pub can_kill: bool,
+    /// Whether faults are unlocked.
+    pub armed: bool,
+    /// Whether a moment of the past is shown.
+    pub past: bool,
+    /// Whether a majority is left without the leader.
+    pub has_spare: bool,
+    /// What to do.
+    pub act: Callback<Action>,
+}
+
+/// What happens to the drill.
+pub enum Msg {
+    /// Time has passed.
+    Tick,
+    /// The load is to begin, or to end.
+    Load,
+    /// The leader is to die.
+    Kill,
+}
+
+/// Its buttons, its curve and its result.
+pub struct Drill {
+    was_busy: bool,
+    _clock: Interval,
+}
+
+impl Component for Drill {
+    type Message = Msg;
+    type Properties = DrillProps;
+
+    fn create(ctx: &Context<Drill>) -> Drill {
+        let link = ctx.link().clone();
+        Drill {
+            was_busy: true,
+            _clock: Interval::new(STEP, move || link.send_message(Msg::Tick)),
+        }
+    }
+
+    fn update(&mut self, ctx: &Context<Drill>, msg: Msg) -> bool {
+        let (phase, leader) = RUN.with_borrow(|run| (run.phase.clone(), run.leader));
+        let is_busy = matches!(phase, Phase::Writing | Phase::Checking);
+        match (msg, leader) {
+            (Msg::Tick, _) => return std::mem::replace(&mut self.was_busy, is_busy) || is_busy,
+            (Msg::Load, _) if phase == Phase::Writing => {
+                RUN.with_borrow_mut(|run| run.phase = Phase::Checking);
+            }
+            (Msg::Load, _) if !is_busy => load::begin(range_of_load()),
+            (Msg::Kill, Some(leader)) => {
+                RUN.with_borrow_mut(|run| run.killed = Some(leader));
+                ctx.props()
+                    .act
+                    .emit(Action::Do(Intervention::Crash(leader)));
+            }
+            _ => {}
+        }
+        self.was_busy = true;
+        true
+    }
+
+    fn view(&self, ctx: &Context<Drill>) -> Html {
+        RUN.with_borrow(|run| {
+            let props = ctx.props();
+            let (writes, armed) = (run.phase == Phase::Writing, props.armed);
+            let is_ready = writes && run.leader.is_some() && run.killed.is_none() && run.pause.is_none();
+            let may_kill = is_ready && armed && props.has_spare && !props.past;
+            let may_load = writes || run.phase != Phase::Checking && !props.past;
+            let (result, remark) = words(run, props);
+            let state = match &run.phase {
+                Phase::Checked(missing, _) if missing.is_empty() => "kept",
+                Phase::Checked(..) => "lost",
+                Phase::Failed(_) => "failed",
+                _ => "open",
+            };
+            html! {
+                <section id="drill" data-state={state} aria-label="Kill the leader under load">
+                    <div>
+                        <div class="row">
+                            <button id="load" class={classes!((!writes).then_some("primary"))} disabled={!may_load}
+                                onclick={ctx.link().callback(|_| Msg::Load)}>
+                                { if writes { "Stop load" } else { "Start load" } }</button>
+                            if props.can_kill {
+                                <button id="drill-arm" class="toggle" aria-pressed={armed.to_string()}
+                                    title="Unlock faults on real processes" disabled={props.past}
+                                    onclick={props.act.reform(move |_| Action::Arm(!armed))}>
+                                    { if armed { "Armed" } else { "Arm" } }</button>
+                                <button id="kill" disabled={!may_kill} onclick={ctx.link().callback(|_| Msg::Kill)}>
+                                    { "Kill the leader" }</button>
+                            }
+                        </div>
+                        <p id="drill-result" role="status"><strong>{ result }</strong>{ " " }<span>{ remark }</span></p>
+                    </div>
+                    if !run.acknowledged.is_empty() { { curve(run) } }
+                </section>
+            }
+        })
+    }
+}
+
+/// The range that has the keys of the load; `None`: `main`.
+fn range_of_load() -> Option<String> {
+    let known = figures::known(false);
+    let mut ranges = known.figures.as_ref()?.ranges.iter().skip(1);
+    let found = ranges.find(|range| {
+        let (from, to) = &range.interval;
+        from.as_str() <= PREFIX && (to.is_empty() || PREFIX < to.as_str())
+    });
+    found.map(|range| range.name.clone())
+}
+
+/// What came of it, and what else there is to say or to do.
+fn words(run: &Run, props: &DrillProps) -> (String, String) {
+    let paused = run.pause.map_or_else(String::new, |pause| {
+        let (old, new) = pause.leaders;
+        let fate = if run.killed == Some(old) {
+            "was killed"
+        } else {
+            "stopped leading"
+        };
+        let time = span(((pause.to - pause.from) * 1_000.0) as u64);
+        format!("S{old} {fate}, and S{new} took over. Writes paused for {time}. ")
+    });
+    let remark = match (&run.phase, run.killed) {
+        (Phase::Failed(why), _) => return (paused + why, String::new()),
+        (Phase::Checked(missing, deleted), _) => {
+            let remark = match deleted {
+                true => "The keys of the load are deleted again.".to_string(),
+                false => format!(
+                    "Their lease deletes the keys of the load within {LEASE_MINUTES} minutes."
+                ),
+            };
+            return (paused + &verdict(run.acknowledged.len(), missing), remark);
+        }
+        (Phase::Checking, _) => "Reading every acknowledged write back\u{2026}".to_string(),
+        _ if props.past => ONLY_NOW.to_string(),
+        (Phase::Idle, _) => format!(
+            "What does the death of the leader cost? The page writes up to 50 keys a second below {PREFIX}, \
+             reads them all back, and deletes them."
+        ),
+        _ if run.pause.is_some() => "In a moment the page reads every write back.".to_string(),
+        _ if run.trouble.is_some() => format!(
+            "Writes wait: {}.",
+            run.trouble.as_deref().unwrap_or_default()
+        ),
+        (_, Some(killed)) => format!("Waiting for the successor of S{killed}\u{2026}"),
+        _ => match run.leader {
+            None => "Starting\u{2026}".to_string(),
+            Some(_) if !props.has_spare => {
+                "Without the leader there would be no majority.".to_string()
+            }
+            Some(id) if !props.can_kill => format!(
+                "S{id} acknowledges the writes. Only raftwerk play kills from the page: end its process \
+                 yourself, unless it serves this page."
+            ),
+            Some(id) if props.armed => format!("S{id} acknowledges the writes. Now kill it."),
+            Some(id) => format!("S{id} acknowledges the writes. Arm the controls, then kill it."),
+        },
+    };
+    (paused, remark)
+}
+
+fn verdict(count: usize, missing: &[usize]) -> String {
+    let all = counted(count as u64, "acknowledged write");
+    if missing.is_empty() {
+        return format!(
+            "Read back: {} of {all}. None is lost.",
+            grouped(count as u64)
+        );
+    }
+    let mut named = Vec::from_iter(missing.iter().take(NAMED).map(usize::to_string));
+    if missing.len() > NAMED {
+        named.push("\u{2026}".to_string());
+    }
+    let lost = grouped(missing.len() as u64);
+    format!(
+        "Missing or changed: {lost} of {all} (number {}).",
+        named.join(", ")
+    )
+}
+
+/// How many writes were acknowledged by a moment. Each counts little by little during its wait, so that
+/// an even load makes an even curve, however its writes fall into steps.
+fn done_by(acknowledged: &[f64], moment: f64) -> f64 {
+    let done = acknowledged.partition_point(|at| *at <= moment);
+    match (acknowledged[..done].last(), acknowledged.get(done)) {
+        (Some(last), Some(next)) => done as f64 + (moment - last) / (next - last),
+        _ => done as f64,
+    }
+}
+
+/// Acknowledged writes a second, in steps that are fine enough to show an election.
+fn curve(run: &Run) -> Html {
+    let step = f64::from(STEP);
+    // The steps stay where they are while the curve moves on.
+    let to = (run.ended.unwrap_or_else(real_now) / step - 0.5).floor() * step;
+    let from = run
+        .pause
+        .map_or(to, |pause| pause.from - SHOWN.1)
+        .min(to - SHOWN.0);
+    let (first, scale) = (run.acknowledged[0], Scale::Linear(60));
+    let mut points = (0..=((to - from) / step) as u32).map(|back| {
+        let end = to - f64::from(back) * step;
+        let done = done_by(&run.acknowledged, end) - done_by(&run.acknowledged, end - step);
+        let height = scale.height((done * 1_000.0 / step).round() as u64)?;
+        (end - step >= first).then_some(((end - step / 2.0 - from) / (to - from), height.min(1.0)))
+    });
+    let percent = |time: f64| 100.0 * time / (to - from);
+    html! {
+        <figure id="drill-curve">
+            <figcaption>
+                <h2>{ format!("Writes a second, last {:.0} s", (to - from) / 1_000.0) }</h2>
+                <span>{ format!("{} in all", grouped(run.acknowledged.len() as u64)) }</span>
+            </figcaption>
+            <div class="plot">
+                { line("filled", &mut points) }
+                <small>{ grouped(scale.ends().1) }</small>
+                if let Some(pause) = run.pause {
+                    <i class="pause" style={format!("left:{:.2}%;width:{:.2}%",
+                        percent(pause.from - from), percent(pause.to - pause.from))} />
+                }
+            </div>
+        </figure>
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_verdict_names_what_is_missing() {
+        assert_eq!(
+            verdict(1_200, &[]),
+            "Read back: 1,200 of 1,200 acknowledged writes. None is lost."
+        );
+        assert_eq!(
+            verdict(9, &[4, 7]),
+            "Missing or changed: 2 of 9 acknowledged writes (number 4, 7)."
+        );
+    }
+
+    #[test]
+    fn the_curve_dips_while_a_write_waits() {
+        let acknowledged = [0.0, 20.0, 40.0, 440.0, 460.0];
+        let rate = |from, to| done_by(&acknowledged, to) - done_by(&acknowledged, from);
+        assert_eq!(
+            (rate(0.0, 40.0), rate(140.0, 240.0), rate(500.0, 600.0)),
+            (2.0, 0.25, 0.0)
+        );
+    }
+}

@@ -1,0 +1,158 @@
+//! What the nodes have measured. The page asks once a second for as long as somebody looks, and only
+//! for the seconds that it lacks.
+
+use crate::driver::real_now;
+use crate::live::http::send;
+use crate::live::page_now;
+use crate::live::requests::{Request, words};
+use crate::panel::coarse;
+use raftwerk_wire::figures::{Figures, SECONDS, Second};
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+/// From one request to the next (milliseconds).
+const PAUSE: f64 = 1_000.0;
+/// So many seconds are asked for again: a node may have been late with them.
+const AGAIN: u64 = 4;
+/// Figures of this age are no longer those of now (microseconds).
+const OLD: u64 = 5_000_000;
+
+thread_local! {
+    static KNOWN: RefCell<Rc<Known>> = RefCell::default();
+    /// When to ask again.
+    static DUE: Cell<f64> = const { Cell::new(0.0) };
+}
+
+/// What the server has answered.
+#[derive(Clone, Debug, Default)]
+pub struct Known {
+    /// Its last answer, with the seconds of those before.
+    pub figures: Option<Figures>,
+    /// Why the last request failed.
+    pub problem: Option<String>,
+    /// When that answer arrived, on the clock of the timeline.
+    arrived: u64,
+    /// That clock less the clock of the cluster (microseconds).
+    offset: i64,
+}
+
+impl Known {
+    /// The middle of a second, on the clock of the timeline.
+    #[must_use]
+    pub fn moment(&self, second: &Second) -> u64 {
+        let date = second.at.saturating_mul(1_000_000).saturating_add(500_000);
+        date.saturating_add_signed(self.offset)
+    }
+
+    /// The age of the figures in words, if they are no longer those of now.
+    #[must_use]
+    pub fn too_old(&self) -> Option<String> {
+        let age = page_now().saturating_sub(self.arrived);
+        (age > OLD).then(|| coarse(age))
+    }
+
+    /// What is known after an answer.
+    fn with(&self, mut new: Figures, arrived: u64) -> Known {
+        let mut offset = (arrived as i64).wrapping_sub(new.taken.wrapping_mul(1_000) as i64);
+        if let Some(old) = &self.figures {
+            // The answer that was quickest says most about the two clocks, unless one was set.
+            if offset.abs_diff(self.offset) < OLD {
+                offset = offset.min(self.offset);
+            }
+            new.seconds = joined(&old.seconds, &new.seconds, new.taken / 1_000);
+            for node in new.nodes.iter_mut().filter(|node| node.version.is_empty()) {
+                if let Some(before) = old.nodes.iter().find(|before| before.id == node.id) {
+                    (node.version, node.older) = (before.version.clone(), before.older);
+                }
+            }
+        }
+        Known {
+            figures: Some(new),
+            problem: None,
+            arrived,
+            offset,
+        }
+    }
+}
+
+/// The seconds of the last ten minutes. Of two accounts of one second, that with more requests is
+/// from more nodes.
+fn joined(old: &[Second], new: &[Second], now: u64) -> Vec<Second> {
+    let is_kept = |second: &&Second| second.at <= now && now - second.at <= SECONDS;
+    let mut all: Vec<Second> = old.iter().filter(is_kept).copied().collect();
+    for second in new {
+        let at = all.partition_point(|known| known.at < second.at);
+        match all.get_mut(at).filter(|known| known.at == second.at) {
+            Some(known) if known.requests > second.requests => {}
+            Some(known) => *known = *second,
+            None => all.insert(at, *second),
+        }
+    }
+    all
+}
+
+/// What is known. If there is a server to ask and it is time, this asks for more.
+#[must_use]
+pub fn known(is_connected: bool) -> Rc<Known> {
+    let known = KNOWN.with_borrow(Rc::clone);
+    if is_connected && DUE.get() <= real_now() {
+        DUE.set(f64::INFINITY);
+        wasm_bindgen_futures::spawn_local(ask(known.clone()));
+    }
+    known
+}
+
+async fn ask(known: Rc<Known>) {
+    let lacking = page_now().saturating_sub(known.arrived) / 1_000_000;
+    let request = Request {
+        method: "GET",
+        path: format!("v1/figures?seconds={}", (lacking + AGAIN).min(SECONDS)),
+        body: None,
+    };
+    let mut due = real_now() + PAUSE;
+    let answer = match send(&request).await {
+        Ok(reply) if reply.status == 200 => {
+            serde_json::from_str(&reply.body).map_err(|_| "Reload the page.".to_string())
+        }
+        // Asking again would not help, and a browser would ask for a password each time.
+        Ok(reply) if matches!(reply.status, 401 | 403 | 404) => {
+            due = f64::INFINITY;
+            Err(match reply.status {
+                404 => "This server runs an older version, which keeps no curves.",
+                _ => "The figures need a user with the role root. Reload the page to sign in.",
+            }
+            .to_string())
+        }
+        Ok(reply) => Err(format!("The server has none now: {}.", words(&reply))),
+        Err(why) => Err(format!("The server sends none: {why}.")),
+    };
+    KNOWN.set(Rc::new(match answer {
+        Ok(figures) => known.with(figures, page_now()),
+        Err(problem) => Known {
+            problem: Some(problem),
+            ..Known::clone(&known)
+        },
+    }));
+    DUE.set(due);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seconds_stay_ten_minutes_and_a_silent_node_takes_none_away() {
+        let seconds = |all: &[(u64, u64)]| {
+            let second = |&(at, requests)| Second {
+                at,
+                requests,
+                ..Second::default()
+            };
+            Vec::from_iter(all.iter().map(second))
+        };
+        let old = seconds(&[(1, 5), (700, 9), (702, 1), (9_000, 1)]);
+        let new = seconds(&[(700, 2), (701, 3), (702, 4), (703, 5)]);
+        let expected = seconds(&[(700, 9), (701, 3), (702, 4), (703, 5)]);
+        assert_eq!(joined(&old, &new, 704), expected);
+    }
+}

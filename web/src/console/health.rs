@@ -1,0 +1,436 @@
+//! Whether the cluster is well, and what to do if it is not.
+
+use crate::action::Action;
+use crate::panel::{coarse, span};
+use crate::units::{counted, grouped, nodes, size};
+use raftwerk_core::trace::Role;
+use raftwerk_sim::Intervention;
+use raftwerk_wire::figures::Figures;
+use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
+use yew::prelude::*;
+
+/// A leader that has not heard a running node for so long does not reach it (microseconds).
+const UNHEARD: u64 = 3_000_000;
+/// So many entries behind the leader, a node would be of little help in a failure.
+const FAR_BEHIND: u64 = 10_000;
+/// With fewer free bytes, a disk is nearly full.
+const LITTLE_ROOM: u64 = 256 << 20;
+/// A sync that takes longer on average slows every write down (microseconds).
+const SLOW_SYNC: u64 = 100_000;
+/// So many seconds count as "now" for failures and slow syncs.
+const RECENT: usize = 5;
+
+/// Something that is wrong.
+#[derive(Debug, PartialEq)]
+pub struct Finding {
+    /// Whether clients are refused because of it.
+    pub grave: bool,
+    /// What it is.
+    pub what: String,
+    /// What to do.
+    pub remedy: String,
+    /// The same as a button, where the page can do it.
+    pub button: Option<(String, Intervention)>,
+}
+
+fn finding(grave: bool, what: String, remedy: &str) -> Finding {
+    Finding {
+        grave,
+        what,
+        remedy: remedy.to_string(),
+        button: None,
+    }
+}
+
+/// A cluster as its newest report describes it.
+pub struct Members<'a> {
+    view: &'a ClusterView,
+    newest: &'a NodeView,
+}
+
+impl<'a> Members<'a> {
+    /// `None`: no node has reported yet.
+    #[must_use]
+    pub fn of(view: &'a ClusterView) -> Option<Members<'a>> {
+        let reports = view.nodes.iter().filter_map(|card| card.view.as_ref());
+        let newest = reports.max_by_key(|one| (one.term, one.role == Role::Leader, one.commit))?;
+        Some(Members { view, newest })
+    }
+
+    fn cards(&self) -> impl Iterator<Item = &'a NodeCard> {
+        let lists = [
+            &self.newest.voters,
+            &self.newest.outgoing,
+            &self.newest.learners,
+        ];
+        let all = self.view.nodes.iter();
+        all.filter(move |card| lists.iter().any(|list| list.contains(&card.id)))
+    }
+
+    fn runs(&self, id: u64) -> bool {
+        let mut all = self.view.nodes.iter();
+        all.any(|card| card.id == id && card.condition == NodeCondition::Up)
+    }
+
+    /// The node that leads the newest term, if it runs.
+    #[must_use]
+    pub fn leader(&self) -> Option<&'a NodeView> {
+        Some(self.newest).filter(|one| one.role == Role::Leader && self.runs(one.id))
+    }
+
+    /// How many more voters may fail; `None`: those that run are no majority.
+    #[must_use]
+    pub fn spare(&self) -> Option<usize> {
+        let lists = [&self.newest.voters, &self.newest.outgoing];
+        let spare = lists
+            .into_iter()
+            .filter(|list| !list.is_empty())
+            .map(|list| {
+                let running = list.iter().filter(|id| self.runs(**id)).count();
+                running.checked_sub(list.len() / 2 + 1)
+            });
+        spare.min().flatten()
+    }
+
+    /// Whether a node is a learner.
+    #[must_use]
+    pub fn is_learner(&self, id: u64) -> bool {
+        self.newest.learners.contains(&id)
+    }
+
+    /// How many committed entries a node lacks. The leader's account is of one moment, which the reports
+    /// of two nodes are not.
+    #[must_use]
+    pub fn lag(&self, card: &NodeCard) -> Option<u64> {
+        let peer = self.newest.peers.iter().find(|peer| peer.id == card.id);
+        let matched = peer.map(|peer| peer.matched).filter(|matched| *matched > 0);
+        let has = matched.or_else(|| Some(card.view.as_ref()?.log.last))?;
+        Some(self.newest.commit.saturating_sub(has))
+    }
+
+    /// The members that do not run.
+    fn absent(&self) -> Option<Finding> {
+        let absent = Vec::from_iter(self.cards().filter(|card| !self.runs(card.id)));
+        let first = absent.first()?;
+        let names = nodes(&Vec::from_iter(absent.iter().map(|card| card.id)));
+        let mut what = match (absent.len(), first.condition) {
+            (1, NodeCondition::Crashed) => format!("{names} is down"),
+            (1, NodeCondition::Frozen) => format!("{names} is frozen"),
+            (1, _) => format!("{names} does not answer"),
+            _ => format!("{names} do not answer"),
+        };
+        if absent.len() == 1 && first.view.is_some() && first.age > UNHEARD {
+            what += &format!(", last heard {} ago", coarse(first.age));
+        }
+        what += &match self.spare() {
+            None => ". Without a majority, nothing can be written.".to_string(),
+            Some(0) => ". One more failure stops all writes.".to_string(),
+            Some(spare) => format!(". {} may still fail.", counted(spare as u64, "voter")),
+        };
+        let remedy = match (self.spare(), first.condition) {
+            (None, _) => "Start them again. If their data is lost, see raftwerk help recover.",
+            (_, NodeCondition::Frozen) => "Let its process go on.",
+            _ => "Start what is down again, or replace it: see raftwerk help member.",
+        };
+        let button = match first.condition {
+            NodeCondition::Crashed => Some(("Restart", Intervention::Restart(first.id))),
+            NodeCondition::Frozen => Some(("Thaw", Intervention::Thaw(first.id))),
+            _ => None,
+        };
+        Some(Finding {
+            button: button.map(|(verb, deed)| (format!("{verb} S{}", first.id), deed)),
+            ..finding(self.spare().is_none(), what, remedy)
+        })
+    }
+
+    /// What the reports of the nodes show.
+    fn findings(&self) -> Vec<Finding> {
+        if !self
+            .cards()
+            .any(|card| card.condition != NodeCondition::Unknown)
+        {
+            let what = "The page has no contact with the cluster.".to_string();
+            let remedy = "Check that its server runs, or open the page of another node.";
+            return vec![finding(true, what, remedy)];
+        }
+        let mut all = Vec::from_iter(self.absent());
+        if !self.view.cuts.is_empty() {
+            let cuts = "Links between nodes are cut";
+            let (what, grave) = match self.leader() {
+                Some(_) => (format!("{cuts} by an injected fault."), false),
+                None => (format!("{cuts}, and no leader is known."), true),
+            };
+            all.push(Finding {
+                button: Some(("Heal".to_string(), Intervention::Heal)),
+                ..finding(grave, what, "Heal the network.")
+            });
+        } else if self.leader().is_none() && self.spare().is_some() {
+            let remedy =
+                "An election takes a moment. If it lasts, check the network between the nodes.";
+            all.push(finding(
+                true,
+                "There is no leader, so writes wait.".to_string(),
+                remedy,
+            ));
+        }
+        for card in self.cards().filter(|card| self.runs(card.id)) {
+            all.extend(self.of_node(card));
+        }
+        all
+    }
+
+    fn of_node(&self, card: &NodeCard) -> Option<Finding> {
+        let (own, id) = (card.view.as_ref()?, card.id);
+        let peer = self.newest.peers.iter().find(|peer| peer.id == id);
+        let heard = peer.and_then(|peer| peer.heard);
+        let unheard = heard.map_or(0, |heard| self.newest.clock.saturating_sub(heard));
+        let lag = self.lag(card).unwrap_or(0);
+        let (what, remedy) = if let Some(why) = own.fenced.as_ref().or(own.outside.as_ref()) {
+            (format!("S{id} takes no part: {why}."), "Its log says more.")
+        } else if let Some(lost) = &own.suspect {
+            let what = format!("The log of S{id} is damaged: {lost}.");
+            (
+                what,
+                "It recovers from the leader by itself. Check its disk.",
+            )
+        } else if unheard > UNHEARD && self.view.cuts.is_empty() {
+            let what = format!(
+                "S{id} runs, but the leader has not heard it for {}.",
+                coarse(unheard)
+            );
+            (what, "Check the network between them.")
+        } else if lag > FAR_BEHIND {
+            let what = format!("S{id} is {} entries behind.", grouped(lag));
+            (
+                what,
+                "If it does not catch up, check its disk and its network.",
+            )
+        } else {
+            return None;
+        };
+        Some(finding(false, what, remedy))
+    }
+}
+
+/// What the measurements of the nodes show.
+fn of_figures(figures: &Figures) -> Vec<Finding> {
+    const MAKE_ROOM: &str = "Delete keys, then run etcdctl compaction and etcdctl alarm disarm.";
+    let mut all = Vec::new();
+    for alarm in &figures.alarms {
+        let (effect, remedy) = match alarm.as_str() {
+            "NOSPACE" => (
+                "the store is at its quota and takes no more data",
+                MAKE_ROOM,
+            ),
+            _ => (
+                "writes are refused",
+                "Compare the nodes with etcdctl endpoint hashkv, then run etcdctl alarm disarm.",
+            ),
+        };
+        all.push(finding(
+            true,
+            format!("The alarm {alarm} is raised: {effect}."),
+            remedy,
+        ));
+    }
+    for range in figures
+        .ranges
+        .iter()
+        .skip(1)
+        .filter(|range| range.leader == 0)
+    {
+        let what = format!("Range {} has no leader.", range.name);
+        all.push(finding(
+            true,
+            what,
+            "Start the nodes that hold its replicas; Ranges shows them.",
+        ));
+    }
+    for node in &figures.nodes {
+        if !node.trouble.is_empty() {
+            let leads = figures.ranges.iter().any(|range| range.leader == node.id);
+            all.push(finding(leads, node.trouble.clone(), &node.remedy));
+        } else if node.disk_used > 0 && node.disk_free < LITTLE_ROOM {
+            let what = format!(
+                "The disk of S{} has only {} left.",
+                node.id,
+                size(node.disk_free)
+            );
+            all.push(finding(false, what, "Free some space on it."));
+        }
+    }
+    let quota = figures
+        .nodes
+        .iter()
+        .map(|node| node.quota)
+        .filter(|quota| *quota > 0)
+        .min();
+    let largest = figures
+        .ranges
+        .iter()
+        .map(|range| range.bytes)
+        .max()
+        .unwrap_or(0);
+    if let Some(quota) = quota.filter(|quota| largest > quota / 10 * 9 && figures.alarms.is_empty())
+    {
+        let what = format!(
+            "The store has {} of its quota of {}.",
+            size(largest),
+            size(quota)
+        );
+        all.push(finding(
+            false,
+            what,
+            "Delete keys and run etcdctl compaction, or raise --quota-bytes.",
+        ));
+    }
+    let recent = || figures.seconds.iter().rev().take(RECENT);
+    let failed: u64 = recent()
+        .map(|second| second.failed)
+        .fold(0, u64::saturating_add);
+    if failed > 0 {
+        let what = format!(
+            "{} failed in the last {RECENT} s.",
+            counted(failed, "request")
+        );
+        all.push(finding(false, what, "The errors that clients get say why."));
+    }
+    if let Some(sync) = recent()
+        .map(|second| second.sync.0)
+        .min()
+        .filter(|sync| *sync > SLOW_SYNC)
+    {
+        let what = format!("The disks are slow: a sync takes {} or more.", span(sync));
+        all.push(finding(false, what, "Check what else uses them."));
+    }
+    all
+}
+
+/// All that is wrong, the gravest first.
+#[must_use]
+pub fn findings(members: &Members, figures: Option<&Figures>) -> Vec<Finding> {
+    let mut all = members.findings();
+    all.extend(figures.map(of_figures).unwrap_or_default());
+    crate::order::in_order(all, |one| !one.grave)
+}
+
+/// The line above the console. `figures` must be of the moment shown; `can_act`: faults can be undone here.
+pub fn line(
+    view: &ClusterView,
+    figures: Option<&Figures>,
+    can_act: bool,
+    act: &Callback<Action>,
+) -> Html {
+    let Some(members) = Members::of(view) else {
+        return html! {};
+    };
+    let mut all = findings(&members, figures).into_iter();
+    let (state, first) = match all.next() {
+        Some(first) => (if first.grave { "grave" } else { "warning" }, first),
+        None => {
+            let spare = match members.spare() {
+                Some(spare @ 1..) => format!("{} may fail", counted(spare as u64, "voter")),
+                _ => "no voter may fail".to_string(),
+            };
+            let (leader, count) = (members.newest.id, members.cards().count() as u64);
+            let facts = format!("S{leader} leads {}; {spare}.", counted(count, "node"));
+            (
+                "well",
+                finding(false, "The cluster is well.".to_string(), &facts),
+            )
+        }
+    };
+    let button = first.button.filter(|_| can_act).map(|(name, deed)| {
+        let onclick = act.reform(move |_| Action::Do(deed.clone()));
+        html! { <button id="remedy" {onclick}>{ name }</button> }
+    });
+    html! {
+        <section id="health" data-state={state} aria-label="Health">
+            <i />
+            <p><strong>{ first.what }</strong>{ " " }<span>{ first.remedy }</span></p>
+            { button }
+        </section>
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use NodeCondition::{Crashed, Unknown, Up};
+    use raftwerk_wire::figures::{NodeFigures, RangeFigures};
+
+    /// S1 has led last.
+    fn cluster(conditions: &[NodeCondition]) -> ClusterView {
+        let card = |(id, condition): (u64, &NodeCondition)| NodeCard {
+            id,
+            condition: *condition,
+            age: 720_000_000,
+            last_event: None,
+            view: Some(NodeView {
+                id,
+                role: if id == 1 {
+                    Role::Leader
+                } else {
+                    Role::Follower
+                },
+                voters: vec![1, 2, 3],
+                ..NodeView::default()
+            }),
+        };
+        ClusterView {
+            nodes: (1..).zip(conditions).map(card).collect(),
+            ..ClusterView::default()
+        }
+    }
+
+    fn first(view: &ClusterView, figures: Option<&Figures>) -> Option<(bool, String)> {
+        let first = findings(&Members::of(view)?, figures).into_iter().next()?;
+        assert!(!first.remedy.is_empty());
+        Some((first.grave, first.what))
+    }
+
+    #[test]
+    fn the_gravest_trouble_comes_first() {
+        #[rustfmt::skip]
+        let cases = [
+            ([Up, Up, Crashed], false, "S3 is down, last heard 12 min ago. One more failure stops all writes."),
+            ([Crashed, Up, Up], true, "There is no leader, so writes wait."),
+            ([Up, Unknown, Crashed], true, "S2 and S3 do not answer. Without a majority, nothing can be written."),
+            ([Unknown, Unknown, Unknown], true, "The page has no contact with the cluster."),
+        ];
+        for (conditions, grave, what) in cases {
+            assert_eq!(
+                first(&cluster(&conditions), None),
+                Some((grave, what.to_string()))
+            );
+        }
+    }
+
+    #[test]
+    fn a_node_that_was_removed_is_not_missed() {
+        assert_eq!(first(&cluster(&[Up, Up, Up, Crashed]), None), None);
+    }
+
+    #[test]
+    fn measurements_count_too() {
+        let range = |name: &str, leader, bytes| RangeFigures {
+            name: name.to_string(),
+            leader,
+            bytes,
+            ..RangeFigures::default()
+        };
+        let mut figures = Figures {
+            ranges: vec![range("main", 1, 950)],
+            nodes: vec![NodeFigures::default()],
+            ..Figures::default()
+        };
+        let view = cluster(&[Up, Up, Up]);
+        assert_eq!(first(&view, Some(&figures)), None);
+        figures.nodes[0].quota = 1_000;
+        let nearly = "The store has 950 B of its quota of 1000 B.".to_string();
+        assert_eq!(first(&view, Some(&figures)), Some((false, nearly)));
+        figures.ranges.push(range("users", 0, 0));
+        let leaderless = "Range users has no leader.".to_string();
+        assert_eq!(first(&view, Some(&figures)), Some((true, leaderless)));
+    }
+}

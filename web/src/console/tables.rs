@@ -1,0 +1,256 @@
+//! The table of nodes, and the lists of alarms, ranges, leases, watchers and users.
+
+use super::ConsoleProps;
+use super::health::{Members, findings};
+use crate::action::{Action, Selection};
+use crate::data::Spot;
+use crate::units::{DASH, counted, grouped, size};
+use raftwerk_wire::explain::role_name;
+use raftwerk_wire::figures::{COUNTED, Figures, LeaseFigures, NodeFigures, RangeFigures};
+use raftwerk_wire::view::{NodeCard, NodeCondition};
+use wasm_bindgen_futures::JsFuture;
+use web_sys::Response;
+use yew::prelude::*;
+
+/// A table whose first column names its rows.
+fn table(id: &'static str, heads: &[&'static str], rows: Vec<Html>) -> Html {
+    html! {
+        <table {id}>
+            <thead><tr>{ for heads.iter().map(|head| html! { <th scope="col">{ *head }</th> }) }</tr></thead>
+            <tbody>{ rows }</tbody>
+        </table>
+    }
+}
+
+fn row(class: &'static str, name: Html, cells: &[String]) -> Html {
+    html! {
+        <tr {class}>
+            <th scope="row">{ name }</th>
+            { for cells.iter().map(|cell| html! { <td>{ cell }</td> }) }
+        </tr>
+    }
+}
+
+fn button(name: String, action: Action, props: &ConsoleProps) -> Html {
+    let onclick = props.act.reform(move |_| action.clone());
+    html! { <button class="link" {onclick}>{ name }</button> }
+}
+
+/// The nodes.
+pub fn nodes(props: &ConsoleProps) -> Html {
+    let Some(members) = Members::of(&props.view) else {
+        return html! {};
+    };
+    let unknown = NodeFigures::default();
+    let one = |card: &NodeCard| {
+        let mut all = props
+            .known
+            .figures
+            .iter()
+            .flat_map(|figures| &figures.nodes);
+        let node = all.find(|node| node.id == card.id).unwrap_or(&unknown);
+        let (class, role) = match (card.condition, &card.view) {
+            (NodeCondition::Crashed, _) => ("absent", "down"),
+            (NodeCondition::Frozen, _) => ("absent", "frozen"),
+            (NodeCondition::Unknown, _) | (_, None) => ("absent", "no contact"),
+            _ if members.is_learner(card.id) => ("", "learner"),
+            (_, Some(view)) => (role_name(view.role), role_name(view.role)),
+        };
+        let known = |bytes: u64| {
+            if bytes > 0 {
+                size(bytes)
+            } else {
+                String::new()
+            }
+        };
+        let cells = [
+            role.to_string(),
+            node.url.trim_start_matches("http://").to_string(),
+            node.version.clone() + if node.older { ", older" } else { "" },
+            members.lag(card).map(grouped).unwrap_or_default(),
+            known(node.disk_used),
+            known(node.disk_free),
+            known(node.memory),
+        ];
+        let cells = cells.map(|cell| {
+            if cell.is_empty() {
+                DASH.to_string()
+            } else {
+                cell
+            }
+        });
+        let select = Action::Select(Selection::Node(card.id));
+        row(
+            class,
+            button(format!("S{}", card.id), select, props),
+            &cells,
+        )
+    };
+    let heads = [
+        "Node", "Role", "Address", "Version", "Lag", "Disk", "Free", "Memory",
+    ];
+    html! {
+        <section class="node-table" aria-label="Nodes" tabindex="0">
+            { table("nodes", &heads, props.view.nodes.iter().map(one).collect()) }
+        </section>
+    }
+}
+
+/// A list under its heading.
+fn list(id: &'static str, title: &'static str, count: String, body: Html) -> Html {
+    html! {
+        <section {id} aria-label={title}>
+            <h2>{ title }<span>{ count }</span></h2>
+            <div tabindex="0" role="group" aria-label={format!("List of {title}")}>{ body }</div>
+        </section>
+    }
+}
+
+/// Lines of a name and a remark, and perhaps a `last` sentence; `none` if there are no lines.
+fn lines(all: Vec<(Html, String)>, none: &'static str, last: Option<&'static str>) -> Html {
+    if all.is_empty() {
+        return html! { <p class="soft">{ none }</p> };
+    }
+    let one = |(name, remark): (Html, String)| html! { <li><span>{ name }</span><small>{ remark }</small></li> };
+    html! { <>
+        <ul>{ for all.into_iter().map(one) }</ul>
+        if let Some(last) = last { <p class="soft">{ last }</p> }
+    </> }
+}
+
+/// What else an operator asks about.
+pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
+    let watches = figures
+        .nodes
+        .iter()
+        .map(|node| node.watches)
+        .fold(0, u64::saturating_add);
+    let leases = figures.leases.iter().map(|one| lease(one, props)).collect();
+    let more = figures.lease_count > figures.leases.len() as u64;
+    let leases = lines(
+        leases,
+        "No key has an owner that must stay alive.",
+        more.then_some("raftwerk lease list shows all."),
+    );
+    let named = |(name, remark): (&String, String)| (html! { <code>{ name }</code> }, remark);
+    let watched = figures.watched.iter();
+    let listed = watched
+        .clone()
+        .map(|(_, count)| *count)
+        .fold(0, u64::saturating_add);
+    let watched = watched.map(|(keys, count)| named((keys, counted(*count, "watcher"))));
+    let none = if watches == 0 {
+        "No client watches a key."
+    } else {
+        "What they watch is not known."
+    };
+    let watched = lines(
+        watched.collect(),
+        none,
+        (listed < watches).then_some("Not all are listed."),
+    );
+    let users = figures
+        .users
+        .iter()
+        .map(|(name, roles)| named((name, roles.clone())));
+    let more = figures.user_count > figures.users.len() as u64;
+    let users = lines(
+        users.collect(),
+        "Whoever reaches a node may do everything.",
+        more.then_some("raftwerk help access shows how to list all."),
+    );
+    let enabled = match (figures.users_enabled, figures.user_count) {
+        (true, count) => grouped(count),
+        (false, 0) => "off".to_string(),
+        (false, count) => format!("{}, not enabled", grouped(count)),
+    };
+    html! {
+        <div class="lists">
+            { ranges(props, &figures.ranges) }
+            { alarms(props, figures) }
+            if figures.hidden {
+                { list("signed-out", "Leases, watchers and users", String::new(), sign_in(props)) }
+            } else {
+                { list("leases", "Leases", at_least(figures.lease_count), leases) }
+                { list("watchers", "Watchers", grouped(watches), watched) }
+                { list("users", "Users", enabled, users) }
+            }
+        </div>
+    }
+}
+
+/// A count that may have stopped at its limit.
+fn at_least(count: u64) -> String {
+    grouped(count) + if count < COUNTED as u64 { "" } else { "+" }
+}
+
+fn lease(lease: &LeaseFigures, props: &ConsoleProps) -> (Html, String) {
+    let key = |key: &String| {
+        let spot = Spot::read(None, Some(key.clone()))?;
+        Some(button(key.clone(), Action::Browse(spot), props))
+    };
+    let more = lease.count.saturating_sub(lease.keys.len() as u64);
+    let name = html! { <>
+        <code>{ &lease.name }</code>
+        { for lease.keys.iter().filter_map(key) }
+        if more > 0 { <small>{ format!("{} keys in all", at_least(lease.count)) }</small> }
+    </> };
+    (name, format!("{} s", grouped(lease.seconds)))
+}
+
+fn ranges(props: &ConsoleProps, ranges: &[RangeFigures]) -> Html {
+    let one = |range: &RangeFigures| {
+        let cells = [
+            crate::panel::node_or_dash(Some(range.leader).filter(|leader| *leader > 0)),
+            grouped(range.keys),
+            size(range.bytes),
+            grouped(range.writes),
+            grouped(range.reads),
+        ];
+        let name = button(range.name.clone(), Action::Group(range.name.clone()), props);
+        row("", name, &cells)
+    };
+    let heads = ["Range", "Leader", "Keys", "Size", "Writes/s", "Reads/s"];
+    let rows = table("range-figures", &heads, ranges.iter().map(one).collect());
+    list("range-list", "Ranges", grouped(ranges.len() as u64), rows)
+}
+
+/// All that is wrong; the line of health has only the gravest.
+fn alarms(props: &ConsoleProps, figures: &Figures) -> Html {
+    let members = Members::of(&props.view);
+    let all = members.map_or_else(Vec::new, |members| findings(&members, Some(figures)));
+    let count = grouped(all.len() as u64);
+    let all = all
+        .into_iter()
+        .map(|one| (Html::from(one.what), one.remedy));
+    list(
+        "alarms",
+        "Alarms",
+        count,
+        lines(all.collect(), "Nothing needs attention.", None),
+    )
+}
+
+/// The browser asks for the password when the server refuses a request, and sends it from then on.
+fn sign_in(props: &ConsoleProps) -> Html {
+    let act = props.act.clone();
+    let onclick = Callback::from(move |_| {
+        // Without the usual time limit, which would close the browser's dialog.
+        let asked = web_sys::window().map(|window| window.fetch_with_str("v1/access"));
+        let (Some(asked), act) = (asked, act.clone()) else {
+            return;
+        };
+        wasm_bindgen_futures::spawn_local(async move {
+            let answer = JsFuture::from(asked).await;
+            if answer.is_ok_and(|answer| Response::from(answer).status() == 403) {
+                act.emit(Action::Toast(
+                    "This user does not have the role root.".to_string(),
+                ));
+            }
+        });
+    });
+    html! { <>
+        <p class="soft">{ "This cluster has users. Sign in as one with the role root to see these." }</p>
+        <button id="sign-in" {onclick}>{ "Sign in" }</button>
+    </> }
+}

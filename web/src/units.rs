@@ -1,0 +1,60 @@
+//! Numbers and sizes, as the pages of Live write them.
+
+/// Stands where nothing is known.
+pub const DASH: &str = "\u{2013}";
+
+/// A number with commas between its thousands.
+#[must_use]
+pub fn grouped(count: u64) -> String {
+    match count {
+        0..1_000 => count.to_string(),
+        _ => format!("{},{:03}", grouped(count / 1_000), count % 1_000),
+    }
+}
+
+/// A number of things, such as "1 key" or "2 keys".
+#[must_use]
+pub fn counted(count: u64, thing: &str) -> String {
+    let ending = if count == 1 { "" } else { "s" };
+    format!("{} {thing}{ending}", grouped(count))
+}
+
+/// A size with two or three digits.
+#[must_use]
+pub fn size(bytes: u64) -> String {
+    let power = (bytes.max(1).ilog2() / 10).min(4);
+    let unit = ["B", "KiB", "MiB", "GiB", "TiB"][power as usize];
+    match bytes.saturating_mul(10) >> (10 * power) {
+        tenths if tenths < 100 && power > 0 => format!("{}.{} {unit}", tenths / 10, tenths % 10),
+        tenths => format!("{} {unit}", tenths / 10),
+    }
+}
+
+/// Names in a sentence: "S1", "S1 and S2", "S1, S2 and S3".
+#[must_use]
+pub fn nodes(ids: &[u64]) -> String {
+    let mut text = String::new();
+    for (at, id) in ids.iter().enumerate() {
+        let before = match at {
+            0 => "",
+            _ if at + 1 == ids.len() => " and ",
+            _ => ", ",
+        };
+        text += &format!("{before}S{id}");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_read_well() {
+        assert_eq!(grouped(1_002_030), "1,002,030");
+        assert_eq!([counted(1, "key"), counted(0, "key")], ["1 key", "0 keys"]);
+        let sizes = [0, 1_023, 1_536, 64 << 20, 5 << 40].map(size);
+        assert_eq!(sizes, ["0 B", "1023 B", "1.5 KiB", "64 MiB", "5.0 TiB"]);
+        assert_eq!(nodes(&[1, 2, 4]), "S1, S2 and S4");
+    }
+}
