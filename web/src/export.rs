@@ -11,6 +11,7 @@ pub use logs::Colours;
 pub use menu::ExportMenu;
 pub use picture::colours;
 
+use crate::look::Look;
 use raftwerk_wire::view::{ClusterView, EventView};
 
 /// Most events in a file; the newest stay.
@@ -39,8 +40,13 @@ pub enum Export {
 ///
 /// # Errors
 /// Why the browser cannot do it.
-pub fn save_picture(export: Export, view: &ClusterView, caption: &str) -> Result<(), String> {
-    let picture = picture::take(view, caption).ok_or("There is no picture on the page.")?;
+pub fn save_picture(
+    export: Export,
+    view: &ClusterView,
+    look: &Look,
+    caption: &str,
+) -> Result<(), String> {
+    let picture = picture::take(view, look, caption).ok_or("There is no picture on the page.")?;
     match export {
         Export::Png => save::png("raftwerk.png", picture),
         _ => save::text("raftwerk.svg", "image/svg+xml", &picture.svg),

@@ -1,54 +1,10 @@
 //! The list of keys, and how to read the picture.
 
+mod signs;
+
 use crate::action::{Action, Mode};
 use crate::keys::{KEYS, Row};
 use yew::prelude::*;
-
-/// What each sign on the stage means.
-const SIGNS: &[(&str, &str)] = &[
-    ("Colour", "the term; the number is always beside it"),
-    ("Plain circle", "follower"),
-    (
-        "Dotted, dashed edge",
-        "pre-candidate, candidate with its votes",
-    ),
-    ("Double edge, crown", "leader"),
-    (
-        "Ring that fills",
-        "time until the election timeout, or a leader's heartbeat",
-    ),
-    ("Rounded square", "learner: has the log, but no vote"),
-    ("Small, grey, dotted", "not a member"),
-    ("7/9", "7 of 9 entries known to be committed"),
-    ("Triangle", "V: vote request; P, double edge: pre-vote"),
-    ("Square, number", "entries being sent; a dot is a heartbeat"),
-    (
-        "Pill",
-        "a client request; a dotted line leads to its supposed leader",
-    ),
-    ("Hollow", "a reply: tick for yes, bar for no"),
-    (
-        "Outline, 2 of 3",
-        "nodes that hear each other; or voters that must agree to new members",
-    ),
-    ("Tick at a node", "it has the new members on disk"),
-    ("Broad lane", "a slower link than the others"),
-    ("Lane with gaps", "a link that loses messages"),
-    ("Dashed lane, strokes", "this direction is cut"),
-    (
-        "Bar with a number",
-        "this direction is clogged; so many messages wait",
-    ),
-    (
-        "Space-time diagram",
-        "time runs down; an arrow is a message, a cross ends a lost one",
-    ),
-    (
-        "Capsule in the logs",
-        "a snapshot in place of the first entries",
-    ),
-    ("Round log entry", "a change of members"),
-];
 
 /// Props of [`Help`].
 #[derive(Properties, PartialEq)]
@@ -85,7 +41,6 @@ pub fn Help(props: &HelpProps) -> Html {
             <dl class="keys">{ for rows.iter().map(key) }</dl>
         </section> }
     };
-    let sign = |(name, what): &(&str, &str)| html! { <><dt>{ *name }</dt><dd>{ *what }</dd></> };
     html! {
         <div class="dialog wide" role="dialog" aria-modal="true" aria-label="Help">
             <div class="row between">
@@ -99,7 +54,7 @@ pub fn Help(props: &HelpProps) -> Html {
                 <div class="parts">{ for KEYS.iter().map(part) }</div>
                 <div>
                     <h3>{ "Signs" }</h3>
-                    <dl class="signs">{ for SIGNS.iter().map(sign) }</dl>
+                    <dl class="signs">{ signs::all() }</dl>
                     <p class="soft">
                         { "Click anything to see its details. Double-click to crash a node or cut a \
                            link. Right-click or press long for more actions. Draw around nodes to \

@@ -297,7 +297,7 @@ fn checks(props: &TopBarProps) -> Html {
     html! {
         <button id="checks-open" {class} {onclick} title="Checks after every event">
             <span class="word">{ text }</span>
-            <span class="mono">{ format!("{holding}/{all}") }</span>
+            <span class="mono">{ format!("{holding} of {all}") }</span>
         </button>
     }
 }

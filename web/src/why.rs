@@ -2,8 +2,10 @@
 //! of causes down to a timer, a client or a start. All words come from `wire::explain`.
 
 use crate::action::{Action, Mode, Selection};
+use crate::events::sentence;
 use crate::panel::{PanelProps, ago, moment};
 use raftwerk_core::trace::Cause;
+use raftwerk_sim::{Intervention, Landmark};
 use raftwerk_wire::explain::{cause, explain};
 use raftwerk_wire::view::EventView;
 use yew::prelude::*;
@@ -27,6 +29,10 @@ pub fn Why(props: &PanelProps) -> Html {
         .clone()
         .filter(|event| props.mode == Mode::Live || here == Some(event.step));
     let is_chosen = chosen.is_some();
+    let since = newest.as_ref().map_or(0, |event| event.step);
+    if let Some(fault) = fault_after(props, since).filter(|_| !is_chosen) {
+        return by_hand(props, fault);
+    }
     let Some(event) = chosen.or(newest) else {
         return html! {
             <section class="why panel" aria-labelledby="why-title">
@@ -57,15 +63,47 @@ pub fn Why(props: &PanelProps) -> Html {
     }
 }
 
-/// The event the panel is about: the last on what is selected, else the last at all.
-fn newest(props: &PanelProps) -> Option<EventView> {
-    let node = match props.selection {
+/// The node that the panel is about, if any.
+fn subject(props: &PanelProps) -> Option<u64> {
+    match props.selection {
         Selection::Node(node) | Selection::Entry { node, .. } => Some(node),
         _ => None,
-    };
-    match node {
+    }
+}
+
+/// The event the panel is about: the last on what is selected, else the last at all.
+fn newest(props: &PanelProps) -> Option<EventView> {
+    match subject(props) {
         Some(node) => props.card(node).and_then(|card| card.last_event.clone()),
         None => props.events.last().cloned(),
+    }
+}
+
+/// The last fault after a step, of the selected node if there is one. No node reports a fault.
+fn fault_after(props: &PanelProps, step: u64) -> Option<&Landmark> {
+    let name = subject(props).map(|node| format!("S{node}"));
+    let concerns = |fault: &&Landmark| {
+        let mut words = fault.text.split(|letter: char| !letter.is_alphanumeric());
+        name.as_ref()
+            .is_none_or(|name| words.any(|word| word == name))
+    };
+    let fault = props.faults.iter().rfind(concerns);
+    fault.filter(|fault| fault.position > step)
+}
+
+/// A fault has no chain of causes: a person or a lesson did it.
+fn by_hand(props: &PanelProps, fault: &Landmark) -> Html {
+    let meaning = fault.what.as_ref().and_then(Intervention::meaning);
+    html! {
+        <section class="why panel" aria-labelledby="why-title">
+            <div class="head">
+                <h2 id="why-title">{ title(props, false) }</h2>
+                <span class="when">{ moment(fault.time) }</span>
+            </div>
+            <p class="what">{ sentence(&fault.text) }</p>
+            if let Some(meaning) = meaning { <p class="compared">{ meaning }</p> }
+            <p class="rule">{ "This was done from outside, not by a rule of Raft." }</p>
+        </section>
     }
 }
 

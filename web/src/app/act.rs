@@ -170,7 +170,7 @@ impl App {
                 // Whoever took a lesson to the workbench stays there for the next one.
                 let stays = self.page == Page::Workbench && !self.ranges && self.teaches();
                 self.turn(ctx, if stays { Page::Workbench } else { Page::Figure });
-                self.selection = Selection::Nothing;
+                (self.selection, self.values) = (Selection::Nothing, None);
                 (self.toast, self.layout) = (None, Rc::default());
             }
             Course::Leave if self.page == Page::Figure => return self.visit(ctx, Page::Lessons),

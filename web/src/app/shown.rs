@@ -8,6 +8,7 @@ use super::{App, Msg};
 use crate::action::{Action, Mode};
 use crate::checks::Banner;
 use crate::figure::Figure;
+use crate::events::sentence;
 use crate::keys::{self, Does};
 use crate::lessons::words::words;
 use crate::logs::Logs;
@@ -15,7 +16,7 @@ use crate::page::Page;
 use crate::panel::PanelProps;
 use crate::screen::{self, Screen};
 use crate::transport::{self, Words};
-use raftwerk_wire::explain::{Explanation, explain};
+use raftwerk_wire::explain::explain;
 use yew::prelude::*;
 
 /// Said when a presentation begins.
@@ -65,19 +66,31 @@ impl App {
         }
         html! {
             <section class="told" id="told" aria-label="What happened last">
-                if let Some(words) = self.newest() {
-                    <p>{ words.what }</p>
-                    if let Some(compared) = words.compared { <p class="soft">{ compared }</p> }
+                if let Some((what, compared)) = self.newest() {
+                    <p>{ self.look().sentence(&what, &self.slow.view) }</p>
+                    if let Some(compared) = compared { <p class="soft">{ compared }</p> }
                 }
             </section>
         }
     }
 
-    /// The last event that matters, in words.
-    pub(super) fn newest(&self) -> Option<Explanation> {
+    /// The last fault or event that matters, in words, with what decided it.
+    pub(super) fn newest(&self) -> Option<(String, Option<String>)> {
         let mut events = self.slow.events.iter().rev();
         let newest = events.find(|event| event.event.kind.is_landmark());
-        newest.map(|event| explain(&event.event))
+        let since = newest.map_or(0, |event| event.step);
+        match self
+            .slow
+            .faults
+            .last()
+            .filter(|fault| fault.position > since)
+        {
+            Some(fault) => Some((sentence(&fault.text), None)),
+            None => {
+                let words = explain(&newest?.event);
+                Some((words.what, words.compared))
+            }
+        }
     }
 
     fn controls(&self) -> Html {

@@ -11,7 +11,7 @@ impl App {
     pub(super) fn export(&mut self, ctx: &Context<Self>, what: Export) {
         let outcome = match what {
             Export::Svg | Export::Png => {
-                export::save_picture(what, &self.slow.view, &self.caption())
+                export::save_picture(what, &self.slow.view, &self.look(), &self.caption())
             }
             Export::Text | Export::Json | Export::ShiViz => {
                 let shared = self.shared.borrow();
@@ -35,12 +35,14 @@ impl App {
         }
     }
 
-    /// The sentence that goes with the picture: what a lesson says, else what happened last.
+    /// The sentence that goes with the picture: a remark on this moment, else what a lesson says,
+    /// else what happened last.
     fn caption(&self) -> String {
-        let lesson = self.shared.borrow().driver.lesson();
-        let lesson = lesson.filter(|_| self.mode == Mode::Playground);
-        let said = lesson.map(|lesson| lesson.text);
-        said.or_else(|| self.newest().map(|words| words.what))
+        let driver = &self.shared.borrow().driver;
+        let remark = driver.history().remark_here().map(str::to_string);
+        let said = remark.or_else(|| driver.lesson().map(|lesson| lesson.text));
+        said.filter(|_| self.mode == Mode::Playground)
+            .or_else(|| self.newest().map(|(what, _)| what))
             .unwrap_or_default()
     }
 }

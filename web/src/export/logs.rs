@@ -1,13 +1,18 @@
 //! The logs as a drawing: what the panel shows, without a part that is out of sight.
 
+use super::picture::escape;
+use crate::look::{Look, command, cut};
 use crate::palette::is_hatched;
 use raftwerk_wire::view::{ClusterView, NodeCondition, NodeView};
 use std::fmt::Write;
 
-/// From one row, and from one index, to the next; width and height of a cell.
+/// From one row to the next; height of a cell, and the gap between two.
 const ROW: f64 = 30.0;
-const PITCH: f64 = 26.0;
 const CELL: f64 = 22.0;
+const GAP: f64 = 4.0;
+/// Width of a cell with a command, and the characters that fit.
+const WIDE: f64 = 62.0;
+const COMMAND: usize = 8;
 /// Width of the names.
 const NAME: f64 = 40.0;
 /// Most positions drawn; the newest stay.
@@ -22,6 +27,8 @@ pub struct Colours {
     pub soft: String,
     /// The ground.
     pub paper: String,
+    /// The fill of a value.
+    pub value: String,
     /// Of no term and of each hue: the fill and the ink on it.
     pub terms: Vec<(String, String)>,
 }
@@ -38,16 +45,23 @@ impl Colours {
 }
 
 /// Draws all logs from a height on; returns the width and height that they take.
-pub fn draw(out: &mut String, view: &ClusterView, colours: &Colours, top: f64) -> (f64, f64) {
+pub fn draw(
+    out: &mut String,
+    view: &ClusterView,
+    look: &Look,
+    colours: &Colours,
+    top: f64,
+) -> (f64, f64) {
     let nodes = || view.nodes.iter().filter_map(|card| card.view.as_ref());
     let last = nodes().map(|node| node.log.last).max().unwrap_or(0).max(1);
     let begins = nodes().filter(|node| !node.log.entries.is_empty());
     let first = begins.map(|node| node.log.first_shown).min().unwrap_or(1);
     let first = first.max((last + 1).saturating_sub(MOST));
-    let x = |index: u64| NAME + (index - first) as f64 * PITCH;
+    let cell = width(look);
+    let x = |index: u64| NAME + (index - first) as f64 * (cell + GAP);
     let ink = &colours.ink;
     for index in first..=last {
-        let middle = x(index) + CELL / 2.0;
+        let middle = x(index) + cell / 2.0;
         // Writing to a String cannot fail.
         let _ = write!(
             out,
@@ -67,14 +81,14 @@ pub fn draw(out: &mut String, view: &ClusterView, colours: &Colours, top: f64) -
         let Some(node) = &card.view else { continue };
         let runs = card.condition != NodeCondition::Crashed;
         let _ = write!(out, r#"<g opacity="{}">"#, if runs { "1" } else { "0.55" });
-        entries(out, node, colours, runs, |index| {
+        entries(out, node, look, colours, runs, |index| {
             (index >= first).then(|| (x(index), y))
         });
         out.push_str("</g>");
     }
     let height = 18.0 + view.nodes.len() as f64 * ROW;
-    if view.committed >= first {
-        let line = x(view.committed) + CELL + 2.0;
+    if view.committed >= first && look.commits {
+        let line = x(view.committed) + cell + 2.0;
         let _ = write!(
             out,
             r#"<path d="M{line} {:.0}V{:.0}" stroke="{ink}" stroke-width="2"/>"#,
@@ -82,12 +96,17 @@ pub fn draw(out: &mut String, view: &ClusterView, colours: &Colours, top: f64) -
             top + height
         );
     }
-    (x(last) + PITCH + 8.0, height + 8.0)
+    (x(last + 1) + 8.0, height + 8.0)
+}
+
+fn width(look: &Look) -> f64 {
+    if look.values { WIDE } else { CELL }
 }
 
 fn entries(
     out: &mut String,
     node: &NodeView,
+    look: &Look,
     colours: &Colours,
     runs: bool,
     place: impl Fn(u64) -> Option<(f64, f64)>,
@@ -96,7 +115,12 @@ fn entries(
         let Some((x, y)) = place(entry.index) else {
             continue;
         };
-        let (fill, on) = colours.of(entry.term);
+        let (cell, ink) = (width(look), colours.ink.as_str());
+        let ((fill, on), text) = match command(entry) {
+            _ if !look.values => (colours.of(entry.term), entry.term.to_string()),
+            Some(text) => ((colours.value.as_str(), ink), cut(text, COMMAND)),
+            None => (colours.of(0), String::new()),
+        };
         let known = runs && entry.index <= node.commit;
         let edge = if known {
             format!(r#"stroke="{}" stroke-width="1.75""#, colours.ink)
@@ -110,9 +134,9 @@ fn entries(
         let rx = if entry.kind == "members" { 11 } else { 4 };
         let _ = write!(
             out,
-            r#"<rect x="{x}" y="{y}" width="{CELL}" height="{CELL}" rx="{rx}" fill="{fill}" {edge}/>"#
+            r#"<rect x="{x}" y="{y}" width="{cell}" height="{CELL}" rx="{rx}" fill="{fill}" {edge}/>"#
         );
-        if is_hatched(entry.term) {
+        if is_hatched(entry.term) && !look.values {
             let _ = write!(
                 out,
                 r##"<rect x="{x}" y="{y}" width="{CELL}" height="{CELL}" rx="{rx}" fill="url(#diagonal)"/>"##
@@ -120,11 +144,12 @@ fn entries(
         }
         let _ = write!(
             out,
-            r#"<text x="{}" y="{}" font-size="12" font-weight="600" text-anchor="middle" fill="{on}">{}</text>"#,
-            x + CELL / 2.0,
+            r#"<text x="{}" y="{}" font-size="12" font-weight="600" text-anchor="middle" fill="{on}">"#,
+            x + cell / 2.0,
             y + 15.5,
-            entry.term
         );
+        escape(out, &text);
+        out.push_str("</text>");
     }
 }
 
@@ -171,7 +196,7 @@ mod tests {
             ..Colours::default()
         };
         let mut out = String::new();
-        let (width, height) = draw(&mut out, &view, &colours, 0.0);
+        let (width, height) = draw(&mut out, &view, &Look::default(), &colours, 0.0);
         assert_eq!(
             out.matches("rx=\"4\"").count(),
             5,

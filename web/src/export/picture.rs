@@ -5,6 +5,7 @@
 //! gets what was worked out for it.
 
 use super::logs::{self, Colours};
+use crate::look::Look;
 use crate::stage::patterns;
 use raftwerk_wire::view::ClusterView;
 use std::fmt::Write;
@@ -39,7 +40,7 @@ pub struct Picture {
 
 /// Takes the picture; `None` when the page shows none.
 #[must_use]
-pub fn take(view: &ClusterView, caption: &str) -> Option<Picture> {
+pub fn take(view: &ClusterView, look: &Look, caption: &str) -> Option<Picture> {
     let window = web_sys::window()?;
     let document = window.document()?;
     let board = document.query_selector(".board").ok()??;
@@ -77,7 +78,7 @@ pub fn take(view: &ClusterView, caption: &str) -> Option<Picture> {
         }
     }
     top += stage.height() + if clients.length() > 0 { 44.0 } else { 8.0 };
-    let (wide, high) = logs::draw(&mut body, view, &colours, top);
+    let (wide, high) = logs::draw(&mut body, view, look, &colours, top);
     let (width, height) = (wide.max(stage.width()), top + high);
     let svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width:.0}\" height=\"{height:.0}\" \
@@ -103,7 +104,9 @@ pub fn colours(window: &Window, document: &Document) -> Option<Colours> {
         probe.set_class_name(&format!("t{hue}"));
         terms.push((read("--hue"), read("--on-hue")));
     }
+    probe.set_class_name("tone-value");
     let colours = Colours {
+        value: read("--hue"),
         ink: read("--ink"),
         soft: read("--soft"),
         paper: read("--paper"),
@@ -267,7 +270,8 @@ fn attribute(out: &mut String, name: &str, value: &str) {
     out.push('"');
 }
 
-fn escape(out: &mut String, text: &str) {
+/// Adds a text so that it stays text.
+pub fn escape(out: &mut String, text: &str) {
     for letter in text.chars() {
         match letter {
             '&' => out.push_str("&amp;"),

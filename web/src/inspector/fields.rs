@@ -87,14 +87,14 @@ pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
     ));
     fields.push(field("commit", view.commit.to_string()));
     fields.push(field("applied", view.applied.to_string()));
-    for (name, timer) in [
-        ("election", &view.election),
-        ("heartbeat", &view.heartbeat),
-        ("quorum", &view.check_quorum),
-    ] {
+    for (name, timer) in [("election", &view.election), ("heartbeat", &view.heartbeat)] {
         if let Some(timer) = timer {
             fields.push(moving(name, remaining(*timer, now)));
         }
+    }
+    if let Some(timer) = view.check_quorum {
+        let when = remaining(timer, now);
+        fields.push(moving("majority", format!("next check {when}")));
     }
     if !view.votes.is_empty() && view.role != Role::Leader {
         fields.push(field("votes", votes(view)));

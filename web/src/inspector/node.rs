@@ -17,6 +17,9 @@ use raftwerk_sim::Intervention as I;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
+/// A value of more characters than this gets a line of its own in a column.
+const SHORT: usize = 14;
+
 /// The pane for a selected node.
 #[function_component]
 pub fn NodePane(props: &PanelProps) -> Html {
@@ -61,7 +64,6 @@ pub fn NodePane(props: &PanelProps) -> Html {
             }
         </div>
         { buttons(props, card) }
-        <Why ..props.clone() />
         if view.role == Role::Leader && runs {
             { peers::table(props, view) }
         }
@@ -69,6 +71,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
         if runs {
             <StorePane store={view.store.clone()} node={id} live={props.mode == Mode::Live} />
         }
+        <Why ..props.clone() />
         if runs { { rules(view) } }
     </> }
 }
@@ -108,7 +111,8 @@ fn list(memory: &Memory, group: u8, fields: &[Field]) -> Html {
         let was = memory.was(group, field).map(ToString::to_string);
         html! { <>
             <dt>{ field.name }</dt>
-            <dd data-field={field.name} class={classes!(was.is_some().then_some("changed"))}>
+            <dd data-field={field.name} class={classes!(was.is_some().then_some("changed"),
+                (field.value.len() > SHORT).then_some("below"))}>
                 if let Some(was) = was {
                     <s>{ was }</s><span aria-label="is now">{ " \u{2192} " }</span>
                 }

@@ -51,7 +51,7 @@ impl Look {
         Look {
             values,
             terms: shows("term"),
-            timers: shows("timer"),
+            timers: !first || says(texts(file), "timer"),
             commits: shows("commit"),
             details: !first,
             faint: values,

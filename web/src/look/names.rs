@@ -19,7 +19,7 @@ pub enum Name {
     Index(u64),
     /// `majority`.
     Majority,
-    /// `timer`.
+    /// `timer`, and the `ring` that shows it.
     Timer,
 }
 
@@ -73,7 +73,7 @@ impl<'a> Words<'a> {
                 one(Name::Leader)
             }
             "majority" | "majorities" | "mehrheit" | "mehrheiten" => one(Name::Majority),
-            "timer" | "timers" => one(Name::Timer),
+            "timer" | "timers" | "ring" => one(Name::Timer),
             "term" | "terms" => numbered(Name::Term),
             "index" | "entry" | "eintrag" => numbered(Name::Index),
             _ => match (after('S'), after('C')) {
