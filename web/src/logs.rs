@@ -215,20 +215,20 @@ fn legend(props: &PanelProps) -> Html {
     let key = |shown: bool, class: &'static str, what: &str| {
         html! { if shown { <span><i class={classes!("key", class)} />{ look.say(what) }</span> } }
     };
-    let open = if look.commits {
-        "not known committed"
-    } else {
-        "not yet agreed"
+    let open = match (look.details, look.commits) {
+        (true, _) => "not known committed",
+        (_, true) => "not committed yet",
+        _ => "not agreed yet",
     };
     html! {
         <div class="legend" aria-hidden="true">
-            { key(look.faint, "faint", "housekeeping") }
             { key(true, "dashed", open) }
             { key(look.details, "applied", "applied") }
-            { key(look.details, "wavy", "not on disk") }
             if let Some(whose) = whose.filter(|_| look.details) {
                 <span><i class="key next" /><i class="key match" />{ look.say(&whose) }</span>
             }
+            { key(look.commits, "wavy", "not on disk") }
+            { key(look.faint, "faint", "housekeeping") }
         </div>
     }
 }

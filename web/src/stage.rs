@@ -333,7 +333,11 @@ impl Stage {
             1.0
         };
         let size = (width / self.unit, height / self.unit);
-        let geometry = Geometry::new(size, &members, &clients, &props.layout);
+        let geometry = if props.look.details {
+            Geometry::new(size, &members, &clients, &props.layout)
+        } else {
+            Geometry::with_few_words(size, &members, &clients, &props.layout)
+        };
         if geometry != self.geometry {
             self.geometry = geometry;
         }
@@ -412,12 +416,10 @@ impl Stage {
     }
 }
 
-/// Each client with the node it believes to lead. The line is idle unless the client waits or is
-/// selected, and then left out.
+/// Each client with the node it believes to lead. A beginner sees the line only while the client
+/// waits.
 fn beliefs(props: &StageProps) -> Vec<(u64, u64)> {
-    let busy = |client: &&ClientView| {
-        client.current.is_some() || props.selection == Selection::Client(client.id)
-    };
+    let busy = |client: &&ClientView| props.look.details || client.current.is_some();
     let pair = |client: &ClientView| client.leader.map(|leader| (client.id, leader));
     let clients = props.view.clients.iter().filter(|_| props.look.clients);
     clients.filter(busy).filter_map(pair).collect()

@@ -10,6 +10,7 @@ mod keys;
 mod knobs;
 mod lessons;
 mod link;
+mod look;
 mod present;
 mod ranges;
 mod room;

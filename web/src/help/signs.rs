@@ -25,7 +25,7 @@ use Sign::{Cell, Link, Message, Node, Shapes};
 const SIGNS: &[(Sign, &str)] = &[
     (Node("t2", r#"<text class="term" y="4">2</text>"#), "a follower in term 2; each term has its colour"),
     (Node("tone-value", r#"<text class="value" y="3" font-size="9">x=1</text>"#), "a node and its value; violet is a value"),
-    (Node("t2 leader", ""), "the leader"),
+    (Node("t1 leader", ""), "the leader"),
     (Node("t3 candidate", ""), "a candidate; with a dotted edge, a pre-candidate"),
     (Shapes(r#"<g class="votes"><circle class="dot yes" cx="-12" r="4"/><circle class="dot" r="4"/><path class="bar" d="M-2.4 0H2.4"/><circle class="dot" cx="12" r="4"/></g>"#), "its votes: yes, no, no answer yet"),
     (Node("t2", r#"<circle class="track" r="14"/><path class="ring" d="M0-14A14 14 0 1 1-10 10"/>"#), "the time until its election timeout, or until a leader's heartbeat"),

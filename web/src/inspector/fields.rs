@@ -93,8 +93,7 @@ pub fn volatile(view: &NodeView, now: u64) -> Vec<Field> {
         }
     }
     if let Some(timer) = view.check_quorum {
-        let when = remaining(timer, now);
-        fields.push(moving("majority", format!("next check {when}")));
+        fields.push(moving("majority check", remaining(timer, now)));
     }
     if !view.votes.is_empty() && view.role != Role::Leader {
         fields.push(field("votes", votes(view)));

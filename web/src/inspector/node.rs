@@ -17,8 +17,8 @@ use raftwerk_sim::Intervention as I;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
-/// A value of more characters than this gets a line of its own in a column.
-const SHORT: usize = 14;
+/// With a longer name or value, a fact takes two lines of its column.
+const SHORT: (usize, usize) = (9, 14);
 
 /// The pane for a selected node.
 #[function_component]
@@ -109,10 +109,10 @@ fn source_line(card: &NodeCard) -> String {
 fn list(memory: &Memory, group: u8, fields: &[Field]) -> Html {
     let one = |field: &Field| {
         let was = memory.was(group, field).map(ToString::to_string);
+        let long = (field.name.len() > SHORT.0 || field.value.len() > SHORT.1).then_some("below");
         html! { <>
-            <dt>{ field.name }</dt>
-            <dd data-field={field.name} class={classes!(was.is_some().then_some("changed"),
-                (field.value.len() > SHORT).then_some("below"))}>
+            <dt class={long}>{ field.name }</dt>
+            <dd data-field={field.name} class={classes!(was.is_some().then_some("changed"), long)}>
                 if let Some(was) = was {
                     <s>{ was }</s><span aria-label="is now">{ " \u{2192} " }</span>
                 }

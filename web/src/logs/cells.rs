@@ -10,7 +10,7 @@ use crate::palette::term_class;
 use crate::panel::{PanelProps, source};
 use crate::stage::node::CROWN;
 use raftwerk_core::trace::Role;
-use raftwerk_wire::view::{EntryView, NodeCard, NodeCondition, NodeView};
+use raftwerk_wire::view::{ClusterView, EntryView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
 /// Width of the word in a snapshot, about.
@@ -221,6 +221,13 @@ fn name(props: &PanelProps, card: &NodeCard) -> Html {
     }
 }
 
+/// Whether any node knows this entry to be committed. A beginner need not learn who knows it.
+fn is_committed(cluster: &ClusterView, entry: &EntryView) -> bool {
+    let mut nodes = cluster.nodes.iter().filter_map(|card| card.view.as_ref());
+    entry.term == 0
+        || nodes.any(|node| node.commit >= entry.index && node.log.entries.contains(entry))
+}
+
 fn cell(
     props: &PanelProps,
     card: &NodeCard,
@@ -229,7 +236,11 @@ fn cell(
     extent: Extent,
 ) -> Html {
     let index = entry.index;
-    let known = index <= view.commit && card.condition != NodeCondition::Crashed;
+    let known = if props.look.details {
+        index <= view.commit && card.condition != NodeCondition::Crashed
+    } else {
+        is_committed(&props.view, entry)
+    };
     let unsynced = index > view.disk.durable;
     let here = Selection::Entry {
         node: card.id,
@@ -238,7 +249,7 @@ fn cell(
     let look = &props.look;
     let text = command(entry).filter(|_| look.values);
     let is_value = text.is_some_and(|text| look.names_value(text));
-    let terms = look.terms || !look.values;
+    let terms = !look.values || look.terms && (text.is_some() || look.details);
     let named = is_value || terms && look.names(&Name::Term(entry.term));
     let class = classes!(
         "cell",
@@ -248,7 +259,7 @@ fn cell(
             None => "t0",
         },
         if known { "known" } else { "open" },
-        unsynced.then_some("unsynced"),
+        (unsynced && look.commits).then_some("unsynced"),
         (look.faint && is_housekeeping(entry)).then_some("faint"),
         (entry.kind == "members" && look.details).then_some("members"),
         text.map(|_| "command"),
@@ -257,8 +268,10 @@ fn cell(
     );
     let state = match (known, unsynced) {
         (_, true) => "not on disk yet",
-        (true, _) => "known committed here",
-        (false, _) => "not known committed here",
+        (true, _) if look.details => "known committed here",
+        (false, _) if look.details => "not known committed here",
+        (true, _) => "committed",
+        (false, _) => "not committed yet",
     };
     let what = match command(entry) {
         Some(_) => entry.text.clone(),

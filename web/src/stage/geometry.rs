@@ -121,6 +121,17 @@ impl Geometry {
         best.0
     }
 
+    /// The same where nodes have hardly any words beside them, and so need not shrink for them.
+    #[must_use]
+    pub fn with_few_words(
+        size: (f64, f64),
+        members: &[u64],
+        clients: &[u64],
+        layout: &Layout,
+    ) -> Geometry {
+        Geometry::with(size, members, clients, layout, SMALLER[0]).0
+    }
+
     /// The same with nodes of this part of their size, and how much their words cover.
     fn with(
         (width, height): (f64, f64),

@@ -165,6 +165,11 @@ impl Face {
         format!("S{id}, {role}{frozen}{votes}{term}{log}{leader}")
     }
 
+    /// Whether its term is shown, and something else has the middle.
+    fn has_term_below(&self) -> bool {
+        self.middle != Middle::Term && self.terms && self.role.is_some() && !self.outside
+    }
+
     /// How many have voted for it.
     fn tally(&self) -> String {
         let yes = self.votes.iter().filter(|vote| vote.granted == Some(true));
@@ -372,31 +377,32 @@ fn inside(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
     }
 }
 
-/// A word in a pill, around its middle.
-fn tag(class: Classes, (x, y): (f64, f64), word: String) -> Html {
-    let width = tag_width(&word);
+/// A word on a sign, so far below the middle of the node.
+fn tag(class: Classes, y: f64, round: &'static str, word: String) -> Html {
+    let width = 6.2 * word.chars().count() as f64 + 12.0;
     html! {
-        <g class={classes!("tag", class)} transform={format!("translate({x:.1} {y:.1})")}>
-            <rect x={px(-width / 2.0)} y="-8" width={px(width)} height="16" rx="8" />
+        <g class={classes!("tag", class)} transform={format!("translate(0 {y:.1})")}>
+            <rect x={px(-width / 2.0)} y="-8" width={px(width)} height="16" rx={round} />
             <text y="3.9">{ word }</text>
         </g>
     }
 }
 
-fn tag_width(word: &str) -> f64 {
-    6.2 * word.chars().count() as f64 + 12.0
-}
-
 /// Marks of role and condition, on its edge.
 fn marks(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
-    let below = (0.0, r + 4.0);
+    let below = r + 4.0;
+    let has_role = face.role == Some(Role::Leader) || !face.votes.is_empty();
     html! { <>
         if face.role == Some(Role::Leader) {
             <path class="crown" d={CROWN} transform={format!("translate(0 {:.1}) scale({:.2})",
                 -r - 7.0, (radius / 26.0).clamp(0.9, 1.35))} />
-            { tag(classes!("tone-leader"), below, words.say("leader")) }
+            { tag(classes!("tone-leader"), below, "8", words.say("leader")) }
         } else if !face.votes.is_empty() {
-            { tag(classes!("tone-empty"), below, words.say(&face.tally())) }
+            { tag(classes!("tone-empty"), below, "8", words.say(&face.tally())) }
+        }
+        if face.has_term_below() {
+            { tag(classes!("of-term", palette::term_class(face.term)),
+                below + if has_role { 18.0 } else { 0.0 }, "3", words.say(&format!("term {}", face.term))) }
         }
         if face.condition == NodeCondition::Frozen {
             <g class="bars" transform={format!("translate({0:.1} {1:.1})", 0.74 * r, -0.74 * r)}>
@@ -406,7 +412,7 @@ fn marks(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
     </> }
 }
 
-/// Its condition, else its term beside a value or its commit index; then votes or badges, and age.
+/// Its condition, else its commit index; then votes or badges, and age.
 fn caption(face: &Face, r: f64, side: i8, words: &Words) -> Html {
     let (class, x) = match side {
         0 => ("words", 0.0),
@@ -423,13 +429,9 @@ fn caption(face: &Face, r: f64, side: i8, words: &Words) -> Html {
         _ if face.outside && face.role != Some(Role::Leader) => {
             text("progress", 0.0, "not a member")
         }
-        _ if face.middle != Middle::Term && face.terms => {
-            let word = words.say(&format!("term {}", face.term));
-            let x = x + f64::from(side) * tag_width(&word) / 2.0;
-            let class = classes!("of-term", palette::term_class(face.term));
-            tag(class, (x, line(0.0) - 4.0), word)
+        _ if face.details && face.middle == Middle::Term => {
+            text("progress", 0.0, &format!("commit {}", face.progress.0))
         }
-        _ if face.details => text("progress", 0.0, &format!("commit {}", face.progress.0)),
         _ => html! {},
     };
     // What a node says never stands without its age, where it has one.
@@ -459,11 +461,7 @@ fn dots(face: &Face, r: f64, side: i8, words: &Words) -> Html {
     let step = (super::captions::SIZE.0 / count).min(12.0);
     let half = count * step / 2.0;
     let left = f64::from(side) * (r + 16.0 + half) - half + step / 2.0;
-    let above = if face.terms || face.details {
-        17.0
-    } else {
-        0.0
-    };
+    let above = if face.terms { 17.0 } else { 0.0 };
     let y = above + if side == 0 { r + 24.0 } else { 0.0 };
     let dot = |(i, vote): (usize, &VoteView)| {
         let x = px(left + i as f64 * step);

@@ -14,6 +14,9 @@ const PILL: f64 = 22.0;
 const LETTER: f64 = 6.4;
 /// A sum that would be taken for that of another group is worse than any that covers something.
 const ASTRAY: f64 = 20_000.0;
+/// It keeps this far from another outline if it can; each pixel less is as bad as so much covered.
+const CLEAR: f64 = 36.0;
+const DOUBT: f64 = 4.0;
 /// How much farther out than usual it may stand.
 const FARTHER: [f64; 3] = [0.0, 14.0, 28.0];
 /// So far inside the outline of the old members lies that of the new ones.
@@ -208,11 +211,15 @@ fn label_place(
         let covered: f64 = others.map(|area| area.shared(sum_area(at, width))).sum();
         nearest.min(2.0 * geometry.node) - covered
     };
-    let astray = |at: Point| {
-        let own = away(corners, at).max(margin);
-        others.iter().any(|other| away(other, at) < own)
+    let doubt = |at: Point| {
+        let other = others.iter().map(|other| away(other, at));
+        let other = other.fold(f64::MAX, f64::min);
+        if other < away(corners, at).max(margin) {
+            return ASTRAY;
+        }
+        DOUBT * (margin + CLEAR - other).max(0.0)
     };
-    let room = |at: Point| room(at) - if astray(at) { ASTRAY } else { 0.0 };
+    let room = |at: Point| room(at) - doubt(at);
     // Where it is crowded, there may be room a little farther out, at a corner, or in the middle.
     let at_sides = sides(corners).into_iter().map(|side| (side, 0.0));
     let at_corners = corners.chunks(1).flat_map(sides);

@@ -62,6 +62,34 @@ async fn the_picture_is_saved_as_it_is_seen() -> Result<()> {
 }
 
 #[tokio::test]
+async fn the_caption_is_the_remark_or_else_the_last_fault() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    faster(&browser).await?;
+    let follower = leader(&browser).await? % 5 + 1;
+    for key in ["Space", &follower.to_string(), "x"] {
+        browser.press(key).await?;
+    }
+    let saved = async |browser: &Browser| -> Result<String> {
+        let folder = with_folder(browser).await?;
+        let svg = take(browser, folder.path(), "#export-svg", "raftwerk.svg").await?;
+        Ok(String::from_utf8(svg)?)
+    };
+    ensure!(
+        saved(&browser)
+            .await?
+            .contains(&format!("S{follower} crashes."))
+    );
+    browser.click("#share-open").await?;
+    let remark = "const e = document.getElementById('share-remark'); e.value = 'Four are enough.'; \
+        for (const kind of ['input', 'change']) e.dispatchEvent(new Event(kind, {bubbles: true}))";
+    browser.script(remark).await?;
+    browser.wait_for_text("#remark", "Four are enough.").await?;
+    browser.press("Escape").await?;
+    ensure!(saved(&browser).await?.contains("Four are enough."));
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
 async fn events_are_saved_for_people_and_for_programs() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::DESK).await?;
     faster(&browser).await?;

@@ -199,3 +199,85 @@ async fn panels_are_resized_and_closed_and_stay_so() -> Result<()> {
         .await?;
     browser.must_be_quiet().await
 }
+
+#[tokio::test]
+async fn a_sum_stands_in_no_other_outline() -> Result<()> {
+    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=two-leaders").await?;
+    turn_to(&browser, "reach only each other").await?;
+    let astray = "return new Promise(done => setTimeout(() => done( \
+        [...document.querySelectorAll('.hull')].flatMap((hull, _, all) => { \
+            const {e, f} = hull.querySelector('.sum').transform.baseVal[0].matrix; \
+            return all.filter(other => other !== hull \
+                && other.querySelector('path').isPointInFill(new DOMPoint(e, f))).map(() => hull.textContent) })), 150))";
+    for _ in ["as a figure", "on the workbench"] {
+        for (width, height) in WINDOWS {
+            let mobile = width < 500;
+            browser
+                .resize(Viewport {
+                    width,
+                    height,
+                    mobile,
+                })
+                .await?;
+            browser.find(".hull .sum").await?;
+            let found = browser.script(astray).await?;
+            ensure!(found == json!([]), "{width}x{height}: {found}");
+        }
+        browser
+            .script("document.querySelector('#workbench')?.click()")
+            .await?;
+    }
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn figure_seven_has_a_ring_and_no_clients() -> Result<()> {
+    let laptop = Viewport {
+        width: 1366,
+        height: 768,
+        mobile: false,
+    };
+    let (mut browser, _server) = opened_with(laptop, "&lesson=figure-7").await?;
+    let ring = "return !document.querySelector('.client') \
+        && document.querySelector('.nodes').getBoundingClientRect().height > 300";
+    browser.wait_for(ring).await?;
+    browser.click("#workbench").await?;
+    browser.find("aside.right").await?;
+    browser.wait_for(ring).await?;
+    browser.screenshot(&artifact("room-figure-7.png")).await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn the_inspector_and_the_diagram_have_room_for_what_matters() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    faster(&browser).await?;
+    let leader = leader(&browser).await?;
+    browser.press("Space").await?;
+    browser.press(&leader.to_string()).await?;
+    for part in [".peers", ".store"] {
+        browser.find(part).await?;
+        ensure!(is_seen(&browser, part).await?, "{part} is below the fold");
+    }
+    // A follower holds its acknowledgement back while it writes.
+    let follower = (leader % 5 + 1).to_string();
+    browser.press(&follower).await?;
+    let writes = "if (document.querySelector('[data-field=\"held back\"]')) return true; \
+        document.getElementById('forward').click()";
+    browser.wait_for(writes).await?;
+    let beyond = "const card = document.querySelector('.two-columns').getBoundingClientRect(); \
+        return [...document.querySelectorAll('.two-columns dd')].filter(dd => \
+            dd.getBoundingClientRect().left + dd.scrollWidth > card.right).map(dd => dd.textContent)";
+    let beyond = browser.script(beyond).await?;
+    ensure!(beyond == json!([]), "{beyond}");
+    browser.press("x").await?;
+    let crash = format!("S{follower} crashes.");
+    browser.wait_for_text(".why .what", &crash).await?;
+    browser.press("Escape").await?;
+    browser.wait_for_text(".why .what", &crash).await?;
+    browser.press("s").await?;
+    let large = "const r = document.querySelector('.spacetime .sheet')?.getBoundingClientRect(); \
+        return r?.width > 470 && r?.height > 600";
+    browser.wait_for(large).await?;
+    browser.must_be_quiet().await
+}

@@ -34,6 +34,12 @@ async fn a_removed_node_and_a_snapshot_are_drawn_and_explained() -> Result<()> {
             .wait_for_text("[role='dialog'] .signs", sign)
             .await?;
     }
+    let undrawn = "return [...document.querySelectorAll('.signs dt')]\
+        .filter(dt => !dt.querySelector('svg > g, .cell, .snapshot')?.getBoundingClientRect().width).length";
+    ensure!(
+        browser.script(undrawn).await? == json!(0),
+        "a sign is not drawn"
+    );
     browser.press("Escape").await?;
     browser
         .goto(&format!("{}?lesson=conflicting-snapshot", server.url()))
@@ -126,11 +132,13 @@ fn luminance(colour: &str) -> Result<f64> {
 }
 
 #[tokio::test]
-async fn links_are_seen_on_a_projector() -> Result<()> {
+async fn links_in_use_are_seen_on_a_projector() -> Result<()> {
     let (browser, _server) = opened(Viewport::DESK).await?;
+    faster(&browser).await?;
+    leader(&browser).await?;
     for theme in ["light", "dark"] {
         browser.prefer(&[("prefers-color-scheme", theme)]).await?;
-        let colours = "return [getComputedStyle(document.querySelector('.link .line')).stroke, \
+        let colours = "return [getComputedStyle(document.querySelector('.link:not(.idle) .line')).stroke, \
             getComputedStyle(document.body).backgroundColor]";
         let colours: Vec<String> = serde_json::from_value(browser.script(colours).await?)?;
         let (line, ground) = (luminance(&colours[0])?, luminance(&colours[1])?);

@@ -1,0 +1,155 @@
+//! The picture shows what the sentence speaks of, and lights it up.
+
+use super::present::turn_to;
+use super::visit::{answered, faster, leader, opened, opened_with, put};
+use anyhow::{Result, ensure};
+use raftwerk_tests::{Browser, Viewport, artifact};
+use serde_json::{Value, json};
+
+/// Every word of stage and logs: what is drawn, tooltips, and what screen readers say.
+const WORDS: &str = "const all = [...document.querySelectorAll('.stage, .stage *, .logs, .logs *')]; \
+    const words = all.flatMap(e => [e.getAttribute('title'), e.getAttribute('aria-label'), \
+        ...[...e.childNodes].filter(n => n.nodeType === 3).map(n => n.data)]).filter(Boolean);";
+
+/// A value of each element that matches.
+async fn each(browser: &Browser, css: &str, value: &str) -> Result<Value> {
+    let script = format!("return [...document.querySelectorAll(\"{css}\")].map(e => {value})");
+    browser.script(&script).await
+}
+
+async fn texts(browser: &Browser, css: &str) -> Result<Value> {
+    each(browser, css, "e.textContent").await
+}
+
+/// None of the words of the picture matches this expression.
+async fn must_not_say(browser: &Browser, expression: &str) -> Result<()> {
+    let script = format!("{WORDS} return words.filter(word => {expression}.test(word))");
+    let found = browser.script(&script).await?;
+    ensure!(found == json!([]), "{expression} in {found}");
+    Ok(())
+}
+
+/// A word of the sentence has the fill of a shape.
+async fn must_share_colour(browser: &Browser, word: &str, shape: &str) -> Result<()> {
+    let word = format!(".said [data-names='{word}']");
+    let word = each(browser, &word, "getComputedStyle(e).backgroundColor").await?;
+    let fill = each(browser, shape, "getComputedStyle(e).fill").await?;
+    ensure!(
+        word[0].is_string() && word[0] == fill[0],
+        "{word} and {shape}: {fill}"
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_first_lesson_shows_values_and_lights_what_it_names() -> Result<()> {
+    let (mut browser, _server) =
+        opened_with(Viewport::PHONE, "&lesson=agreement&view=embed").await?;
+    turn_to(&browser, "S1 and S2 have x = 2").await?;
+    ensure!(texts(&browser, ".node .value").await? == json!(["x=2", "x=2"]));
+    let log = texts(&browser, "[data-row='1'] .cell").await?;
+    ensure!(log == json!(["", "", "", "x=1", "x=2"]), "{log}");
+    let faint = each(&browser, "[data-row='1'] .cell.faint", "e.dataset.entry").await?;
+    ensure!(faint == json!(["1", "2", "3"]), "{faint}");
+    ensure!(texts(&browser, ".cell.named").await? == json!(["x=2", "x=2"]));
+    // What a crashed node has on its disk was agreed on all the same.
+    ensure!(texts(&browser, ".cell.open").await? == json!([]));
+    ensure!(texts(&browser, ".node .term, .of-term").await? == json!([]));
+    must_share_colour(&browser, "value", "[data-node='2'] .body").await?;
+    must_share_colour(&browser, "node", "[data-node='1'] .body").await?;
+    let cut = each(
+        &browser,
+        ".cell",
+        "e.getBoundingClientRect().right > innerWidth",
+    )
+    .await?;
+    ensure!(!cut.to_string().contains("true"), "a cell is out of sight");
+    // A page may have several pictures.
+    ensure!(texts(&browser, ".stage [id], .logs [id]").await? == json!([]));
+    browser.screenshot(&artifact("look-values.png")).await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn terms_appear_when_they_are_explained_and_an_index_lights_its_column() -> Result<()> {
+    let (mut browser, server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
+    turn_to(&browser, "so S5 is the leader").await?;
+    ensure!(texts(&browser, ".node .term, .of-term").await? == json!([]));
+    ensure!(each(&browser, ".node:has(.glow)", "e.dataset.node").await? == json!(["5"]));
+    ensure!(texts(&browser, ".node:has(.crown) .tag").await? == json!(["leader"]));
+    must_share_colour(&browser, "leader", ".node .crown").await?;
+    turn_to(&browser, "this is term 1").await?;
+    ensure!(texts(&browser, ".of-term").await? == json!(vec!["term 1"; 5]));
+    must_share_colour(&browser, "term", ".of-term rect").await?;
+    browser
+        .goto(&format!("{}?lesson=one-write", server.url()))
+        .await?;
+    turn_to(&browser, "index 5").await?;
+    ensure!(each(&browser, ".column", "e.dataset.index").await? == json!(["5"]));
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn the_playground_shows_values_or_terms_and_no_fractions() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::DESK).await?;
+    faster(&browser).await?;
+    let leader = leader(&browser).await?;
+    put(&browser, 1, leader, "x", "<i>7").await?;
+    answered(&browser, "put x", "ok").await?;
+    let pale = "getComputedStyle(e).strokeOpacity < 0.3";
+    let pale = each(&browser, ".link .line", pale).await?.to_string();
+    ensure!(
+        pale.matches("false").count() == 8,
+        "only the leader's links are in use: {pale}"
+    );
+    browser.click("[data-values='true']").await?;
+    let value = format!("[data-node='{leader}'] .value");
+    browser
+        .wait_for(&format!(
+            "return document.querySelector(\"{value}\")?.textContent === 'x=<i>7'"
+        ))
+        .await?;
+    browser.wait_for_text(".cell.command", "x=<i>7").await?;
+    browser.click("[data-values='false']").await?;
+    browser.find(".node .term").await?;
+    ensure!(texts(&browser, ".node .value, .cell.command").await? == json!([]));
+    browser.script("document.activeElement.blur()").await?;
+    for key in [&leader.to_string(), "i"] {
+        browser.press(key).await?;
+    }
+    browser.find(".votes").await?;
+    ensure!(texts(&browser, ".hull.quorum text").await? == json!(["4 of 5 \u{2013} majority"]));
+    must_not_say(&browser, "/quorum/").await?;
+    let fraction = "return document.body.innerText.match(/\\d+\\/\\d+/g)";
+    let fractions = browser.script(fraction).await?;
+    ensure!(fractions.is_null(), "{fractions}");
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn the_picture_of_a_german_lesson_is_german() -> Result<()> {
+    const ENGLISH: &str = "/\\b(the|of|to|is|not|no|on|at|has|votes?|knows?|known|committed|crashed|waits|\
+        believes|majority|entry|entries|disk|node|idle|leader|follower|term|index|voters|open|written)\\b/";
+    let (mut browser, server) = opened_with(Viewport::DESK, "&lesson=cold-start").await?;
+    browser
+        .script("localStorage.setItem('raftwerk-language', 'de')")
+        .await?;
+    for (lesson, shows) in [
+        ("cold-start", ".votes"),
+        ("two-leaders", ".hull"),
+        ("joint", ".hull.half"),
+        ("conflicting-snapshot", ".snapshot"),
+    ] {
+        browser
+            .goto(&format!("{}?lesson={lesson}", server.url()))
+            .await?;
+        let on = format!(
+            "if (document.querySelector('{shows}')) return true; \
+             document.querySelector('#lesson-do, #lesson-on, #lesson-skip')?.click()"
+        );
+        browser.wait_for(&on).await?;
+        must_not_say(&browser, ENGLISH).await?;
+    }
+    ensure!(each(&browser, ".stage, .logs", "e.lang").await? == json!(["de", "de"]));
+    browser.must_be_quiet().await
+}
