@@ -14,7 +14,7 @@ const SERIOUS: &str = "const dark = matchMedia('(prefers-color-scheme: dark)').m
     one.nodes.map(node => `${one.id}: ${node.target} ${node.failureSummary}`)))";
 
 /// How to come to each state of the playground from the one before.
-const STATES: [(&str, &str); 15] = [
+const STATES: [(&str, &str); 16] = [
     ("a node", "key('1')"),
     ("a crashed node", "key('x')"),
     (
@@ -22,6 +22,7 @@ const STATES: [(&str, &str); 15] = [
         "key('Escape'); document.querySelectorAll('[id^=knobs-] > summary').forEach(one => one.click())",
     ),
     ("clients", "key('w'); document.activeElement.blur()"),
+    ("values", "click('[data-values=true]')"),
     ("events", "click('#tab-events')"),
     ("checks", "click('#tab-checks')"),
     ("rules", "click('#rules > summary')"),
@@ -153,6 +154,8 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
         inspector.open(&at("lesson=scaling"), "#lesson").await?;
         let lesson = at("lesson=cold-start");
         inspector.open(&lesson, "#lesson .ask").await?;
+        let values = at("lesson=two-leaders");
+        inspector.open(&values, ".cell.named").await?;
     }
     let embedded = at("lesson=figure-7&view=embed");
     inspector.open(&embedded, "#lesson").await?;

@@ -390,3 +390,33 @@ async fn press_button(browser: &Browser, name: &str) -> Result<()> {
     browser.wait_for(&script).await?;
     Ok(())
 }
+
+#[tokio::test]
+async fn indexes_above_a_thousand_are_read_whole() -> Result<()> {
+    let live = Live::start()?;
+    live.writes("city", "Basel").await?;
+    let mut browser = Browser::open(Viewport::DESK).await?;
+    browser.goto(&format!("{}/?mode=live", live.url())).await?;
+    leader(&browser).await?;
+    browser
+        .script("document.getElementById('tab-logs')?.click()")
+        .await?;
+    let long = "return document.querySelector('.commit-line')?.dataset.committed > 1000";
+    until_true("a thousand entries", async || {
+        live.cli(&["bench", "--clients", "16", "--seconds", "1"])?;
+        Ok(browser.script(long).await? == true)
+    })
+    .await?;
+    // A word is whole if nothing else lies on its first and on its last letter.
+    let whole = "const all = [...document.querySelectorAll('.log-ruler .tick, .log-ruler .committed')]; \
+        all[0]?.scrollIntoView({block: 'nearest'}); \
+        return all.length > 3 && all.every(word => { \
+            const range = document.createRange(); range.selectNodeContents(word); \
+            const r = range.getBoundingClientRect(); \
+            return [r.left + 1, r.right - 1].every(x => \
+                document.elementFromPoint(x, r.top + r.height / 2) === word) }) \
+        && [...document.querySelectorAll('.log-name small')].every(e => e.scrollWidth <= e.clientWidth)";
+    browser.wait_for(whole).await?;
+    browser.screenshot(&artifact("live-indexes.png")).await?;
+    browser.must_be_quiet().await
+}
