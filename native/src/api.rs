@@ -63,6 +63,7 @@ mod sessions;
 mod settings;
 mod socket;
 mod status;
+pub mod subscriber;
 mod txn;
 mod unread;
 mod uplinks;

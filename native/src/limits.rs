@@ -87,6 +87,22 @@ pub const OBSERVE_LINGER: Duration = Duration::from_secs(10);
 /// Time between two views of the observe stream: 20 a second.
 pub const OBSERVE_VIEW_PAUSE: Duration = Duration::from_millis(50);
 
+/// Time between two batches for a subscriber that asks for them (microseconds).
+pub const OBSERVE_BATCH_PAUSE: u64 = 200_000;
+
+/// Batches hold one routine item of each sort in this time (microseconds).
+pub const OBSERVE_PULSE: u64 = 1_000_000;
+
+/// And this many of each sort of event that is neither routine nor a landmark, such as a vote.
+pub const OBSERVE_DETAILS: usize = 8;
+
+/// While this many items wait for a batch, no routine is added; at four times as many, only
+/// landmarks and states are.
+pub const OBSERVE_WAITING: usize = 512;
+
+/// A subscriber for which more bytes wait is dropped.
+pub const OBSERVE_BATCH_BYTES: usize = 4 << 20;
+
 /// A node keeps what happened for this long (microseconds), for pages that are opened later.
 pub const PAST_TIME: u64 = 600_000_000;
 

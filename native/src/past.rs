@@ -32,6 +32,8 @@ pub struct Past {
     /// States of the last minute, and a few of those before.
     fresh: Ring,
     old: Ring,
+    /// States from just before a process ended, began or stood still; only a supervisor knows when.
+    faults: Ring,
     /// When the last state was kept.
     last_state: Option<u64>,
     /// There was a turn since.
@@ -93,6 +95,17 @@ impl Past {
         self.turns.forget(now, PAST_BYTES / 2);
     }
 
+    /// Keeps the state that the node had reported last when a fault happened. The other states are
+    /// seconds apart, and logs of different seconds look as if entries were lost.
+    pub fn before_fault(&mut self, reported: u64, report: &Report) {
+        if let ReportKind::View(view) = &report.kind {
+            let item = FromSupervisor::Node(Box::new(report.clone()));
+            self.faults
+                .push(reported, state_bytes(view), Arc::new(item));
+            self.faults.forget(reported, PAST_BYTES / 8);
+        }
+    }
+
     fn grow_old(&mut self, now: u64) {
         let limit = now.saturating_sub(FRESH);
         while self.fresh.items.front().is_some_and(|kept| kept.at < limit)
@@ -110,7 +123,13 @@ impl Past {
     /// Everything that is kept, in no order, with its age.
     #[must_use]
     pub fn items(&self, now: u64) -> Vec<(u64, Arc<FromSupervisor>)> {
-        let rings = [&self.turns, &self.details, &self.old, &self.fresh];
+        let rings = [
+            &self.turns,
+            &self.details,
+            &self.old,
+            &self.fresh,
+            &self.faults,
+        ];
         let all = rings.into_iter().flat_map(|ring| &ring.items);
         all.map(|kept| (now.saturating_sub(kept.at), Arc::clone(&kept.item)))
             .collect()

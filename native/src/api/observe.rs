@@ -5,20 +5,20 @@
 //! connection of a subscriber that does not keep up is closed with a reason; it may reconnect with
 //! the last number it has. With `?node=N` it is the stream of another node (see `relay`).
 //! With `?range=NAME` it is that of a range, and all ids, N included, are those of its replicas.
+//! A subscriber may ask for batches instead (see `subscriber`).
 
 use super::query::Query;
 use super::relay::{Place, relay};
+use super::subscriber::{Class, End, Subscriber, reason};
 use super::websocket::{self, GOING, TOO_SLOW, TRY_AGAIN, Upgrade, hang_up};
 use super::{Answer, Server, closed};
 use crate::access::{Caller, Logins};
 use crate::inbox::Urgent;
-use crate::limits::{HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_WRITE};
-use crate::observe::{After, Observer, Subscription};
+use crate::limits::{HEALTH, OBSERVE_INCOMING_BYTES};
+use crate::observe::{After, Observer};
 use crate::problem::Trouble;
-use axum::extract::ws::{Message as Ws, WebSocket};
 use axum::extract::{Extension, RawQuery, State};
 use axum::http::{HeaderMap, StatusCode, header::AUTHORIZATION};
-use futures_util::SinkExt;
 use raftwerk_wire::observe::{Report, ReportKind};
 use raftwerk_wire::ranges::MAIN;
 use std::sync::Arc;
@@ -76,35 +76,43 @@ pub async fn observe(
         .max_frame_size(OBSERVE_INCOMING_BYTES);
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let end = tokio::select! {
-            end = stream(&server, &mut socket, after) => end,
-            () = server.no_longer_root(&caller) => Err(Some((GOING, "this needs the role root"))),
-            () = closed(&server) => Err(Some((GOING, "the node is stopping"))),
+            end = stream(&server, Subscriber::new(&mut socket), after) => end,
+            () = server.no_longer_root(&caller) => Err(reason(GOING, "this needs the role root")),
+            () = closed(&server) => Err(reason(GOING, "the node is stopping")),
         };
         hang_up(&mut socket, end.err().flatten()).await;
     }))
 }
 
-/// Why a stream ends; `None`: the other side is gone.
-type End = Option<(u16, &'static str)>;
-
-async fn stream(server: &Server, socket: &mut WebSocket, after: Option<u64>) -> Result<(), End> {
+async fn stream(server: &Server, mut to: Subscriber<'_>, after: Option<u64>) -> Result<(), End> {
     let observer = &server.observer;
     let Some(mut subscription) = observer.subscribe() else {
-        return Err(Some((TRY_AGAIN, "too many subscribers")));
+        return Err(reason(TRY_AGAIN, "too many subscribers"));
     };
     // Before the view is taken: whatever the view misses follows as an item.
     let mut at = after.unwrap_or_else(|| observer.newest());
     for kind in server.opening().await {
-        send(socket, &observer.report(0, kind)).await?;
+        feed(&mut to, &observer.report(0, kind)).await?;
     }
-    if let After::Gap { from, to } = observer.after(at) {
-        send(socket, &observer.report(0, ReportKind::Gap { from, to })).await?;
-        at = to;
+    if let After::Gap { from, to: last } = observer.after(at) {
+        let gap = ReportKind::Gap { from, to: last };
+        feed(&mut to, &observer.report(0, gap)).await?;
+        at = last;
     }
     subscription.view.mark_unchanged();
     loop {
-        at = send_after(socket, observer, at).await?;
-        at = wait(socket, &mut subscription, at).await?;
+        at = send_after(&mut to, observer, at).await?;
+        tokio::select! {
+            changed = subscription.head.changed() => changed.map_err(|_| None)?,
+            changed = subscription.view.changed() => {
+                changed.map_err(|_| None)?;
+                let view = subscription.view.borrow_and_update().clone();
+                if let Some(view) = view {
+                    feed(&mut to, &view).await?;
+                }
+            }
+            said = to.listen() => said?,
+        }
     }
 }
 
@@ -170,67 +178,24 @@ impl Server {
 }
 
 /// Sends all items after a number; returns the last number sent.
-async fn send_after(socket: &mut WebSocket, observer: &Observer, mut at: u64) -> Result<u64, End> {
+async fn send_after(to: &mut Subscriber<'_>, observer: &Observer, mut at: u64) -> Result<u64, End> {
     loop {
-        let items = match observer.after(at) {
-            After::Items(items) => items,
-            After::Gap { .. } => {
-                let why = "too slow: items were lost; reconnect with ?after= and ?boot=";
-                return Err(Some((TOO_SLOW, why)));
-            }
+        let After::Items(items) = observer.after(at) else {
+            let why = "too slow: items were lost; reconnect with ?after= and ?boot=";
+            return Err(reason(TOO_SLOW, why));
         };
-        let Some(last) = items.last() else {
-            return Ok(at);
-        };
-        at = last.number;
-        let write = async {
-            for item in &items {
-                socket.feed(text(item)).await?;
-            }
-            socket.flush().await
-        };
-        finished(timeout(OBSERVE_WRITE, write).await)?;
-    }
-}
-
-/// Waits until there are new items; sends new views itself.
-async fn wait(
-    socket: &mut WebSocket,
-    subscription: &mut Subscription,
-    at: u64,
-) -> Result<u64, End> {
-    tokio::select! {
-        changed = subscription.head.changed() => changed.map(|()| at).map_err(|_| None),
-        changed = subscription.view.changed() => {
-            changed.map_err(|_| None)?;
-            let view = subscription.view.borrow_and_update().clone();
-            if let Some(view) = view {
-                send(socket, &view).await?;
-            }
-            Ok(at)
+        for item in &items {
+            feed(to, item).await?;
         }
-        incoming = socket.recv() => match incoming {
-            Some(Ok(Ws::Close(_)) | Err(_)) | None => Err(None),
-            // Pings are answered by the library; a subscriber has nothing else to say.
-            Some(Ok(_)) => Ok(at),
-        },
+        to.flush().await?;
+        match items.last() {
+            Some(last) => at = last.number,
+            None => return Ok(at),
+        }
     }
 }
 
-async fn send(socket: &mut WebSocket, report: &Report) -> Result<(), End> {
-    finished(timeout(OBSERVE_WRITE, socket.send(text(report))).await)
-}
-
-fn finished(
-    write: Result<Result<(), axum::Error>, tokio::time::error::Elapsed>,
-) -> Result<(), End> {
-    match write {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(_)) => Err(None),
-        Err(_) => Err(Some((TOO_SLOW, "too slow: nothing was read for a while"))),
-    }
-}
-
-fn text(report: &Report) -> Ws {
-    Ws::Text(serde_json::to_string(report).unwrap_or_default().into())
+async fn feed(to: &mut Subscriber<'_>, report: &Report) -> Result<(), End> {
+    let text = || serde_json::to_string(report).unwrap_or_default().into();
+    to.feed(|| Class::of(report), text).await
 }

@@ -5,20 +5,22 @@
 //! their streams, too.
 //!
 //! Guarantees: this node connects only to nodes that it knows, and sends them nothing but the
-//! user and the position. What they send is limited in size and relayed unread, including the
-//! reason of a close. A page that does not keep up is disconnected, and so is the other node then.
+//! user and the position. What they send is limited in size and relayed word for word, including
+//! the reason of a close. A page that does not keep up is disconnected, and so is the other node then.
+//! Batches are made here, so they also work with nodes of a version that knows none.
 
-use super::websocket::{GOING, TOO_SLOW, hang_up};
+use super::subscriber::{Class, End, Subscriber, reason};
+use super::websocket::{GOING, hang_up};
 use super::{Answer, Server, closed};
 use crate::client::{Stream, connect::Patience};
 use crate::limits::{
-    HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_ITEM_BYTES, OBSERVE_WRITE, PEER_CONNECT,
-    PEER_READ_BYTES, REQUEST,
+    HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_ITEM_BYTES, PEER_CONNECT, PEER_READ_BYTES, REQUEST,
 };
 use crate::problem::Trouble;
-use axum::extract::ws::{Message as Ws, Utf8Bytes, WebSocket, WebSocketUpgrade};
+use axum::extract::ws::{WebSocket, WebSocketUpgrade};
 use axum::http::{HeaderMap, StatusCode};
-use futures_util::{FutureExt, SinkExt, StreamExt};
+use futures_util::{FutureExt, StreamExt};
+use raftwerk_wire::observe::Report;
 use std::pin::pin;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -119,50 +121,44 @@ async fn dial(
     Err(Trouble::new(StatusCode::BAD_GATEWAY, "unreachable", why))
 }
 
-/// Why a stream ends: a code, and a reason, which comes from the other node if it gave one; `None`:
-/// the page is gone.
-type End = Option<(u16, Utf8Bytes)>;
-
-fn reason(code: u16, why: &'static str) -> End {
-    Some((code, Utf8Bytes::from_static(why)))
-}
-
-/// Relays everything until one of the two is gone.
+/// Relays everything until one of the two is gone. The reason is the other node's if it gave one.
 pub async fn pass_on(
     theirs: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
     socket: &mut WebSocket,
 ) -> End {
+    copy(theirs, Subscriber::new(socket)).await.err().flatten()
+}
+
+async fn copy(
+    theirs: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
+    mut to: Subscriber<'_>,
+) -> Result<(), End> {
     let mut theirs = pin!(theirs.peekable());
     loop {
         tokio::select! {
-            item = theirs.next() => {
-                let text = match item {
-                    Some(Ok(Message::Text(text))) => Ws::Text(text.as_str().into()),
-                    // Pings are answered underneath.
-                    Some(Ok(Message::Ping(_) | Message::Pong(_))) => continue,
-                    Some(Ok(Message::Close(Some(close)))) => {
-                        return Some((close.code.into(), close.reason.as_str().into()));
+            item = theirs.next() => match item {
+                Some(Ok(Message::Text(text))) => {
+                    to.feed(|| class(&text), || text.as_str().into()).await?;
+                    // What has arrived together leaves together.
+                    let next = theirs.as_mut().peek().now_or_never();
+                    if matches!(next, Some(Some(Ok(Message::Text(_))))) {
+                        continue;
                     }
-                    _ => return reason(GOING, "the other node's stream ended"),
-                };
-                // What has arrived together leaves together.
-                let next = theirs.as_mut().peek().now_or_never();
-                let write = if matches!(next, Some(Some(Ok(Message::Text(_))))) {
-                    socket.feed(text).left_future()
-                } else {
-                    socket.send(text).right_future()
-                };
-                match timeout(OBSERVE_WRITE, write).await {
-                    Ok(Ok(())) => {}
-                    Ok(Err(_)) => return None,
-                    Err(_) => return reason(TOO_SLOW, "too slow: nothing was read for a while"),
                 }
-            }
-            said = socket.recv() => match said {
-                Some(Ok(Ws::Close(_)) | Err(_)) | None => return None,
-                // A subscriber has nothing to say.
-                Some(Ok(_)) => {}
+                // Pings are answered underneath.
+                Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
+                Some(Ok(Message::Close(Some(close)))) => {
+                    return Err(Some((close.code.into(), close.reason.as_str().into())));
+                }
+                _ => return Err(reason(GOING, "the other node's stream ended")),
             },
+            said = to.listen() => said?,
         }
+        to.flush().await?;
     }
+}
+
+/// Of what a newer version says and this one cannot read, the page gets a sample, and says so.
+fn class(text: &str) -> Class {
+    serde_json::from_str::<Report>(text).map_or(Class::Routine(0), |report| Class::of(&report))
 }

@@ -7,6 +7,7 @@
 
 use super::fleet::Fleet;
 use crate::api::past::{answer, encode};
+use crate::api::subscriber::Class;
 use crate::clock;
 use crate::leadership::{Leadership, Leaderships};
 use crate::past::{End, Past, in_order};
@@ -27,13 +28,16 @@ use tokio::time::Instant;
 /// Items that wait for a page before it counts as too slow.
 const WAITING: usize = 4_096;
 
+/// An item as JSON, with its class.
+pub type Item = (Class, Utf8Bytes);
+
 /// Collects the streams of all nodes and passes them to the pages.
 pub struct Board {
     fleet: Arc<Fleet>,
     heard: Mutex<BTreeMap<u64, NodeRecord>>,
     /// What happened to the processes.
     past: Mutex<Past>,
-    pages: broadcast::Sender<Utf8Bytes>,
+    pages: broadcast::Sender<Item>,
     leader: watch::Sender<Leadership>,
 }
 
@@ -71,7 +75,7 @@ impl Board {
 
     /// The items that a new page needs first, and the ones that follow.
     #[must_use]
-    pub fn subscribe(&self) -> (Vec<Utf8Bytes>, broadcast::Receiver<Utf8Bytes>) {
+    pub fn subscribe(&self) -> (Vec<Item>, broadcast::Receiver<Item>) {
         let heard = self.lock();
         let next = self.pages.subscribe();
         let mut first = vec![text(&self.processes())];
@@ -90,9 +94,16 @@ impl Board {
         (first, next)
     }
 
-    /// Sends the state of the processes to every page.
+    /// Sends the state of the processes to every page, and keeps it with the states of the nodes.
     pub fn publish_processes(&self) {
-        let _heard = self.lock();
+        let mut heard = self.lock();
+        for one in heard.values_mut() {
+            if let Some((since, view)) = &one.view {
+                let age = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
+                one.past
+                    .before_fault(clock::now().0.saturating_sub(age), view);
+            }
+        }
         let processes = self.processes();
         self.publish(&processes);
         self.lock_past().note(clock::now().0, processes);
@@ -239,8 +250,8 @@ pub async fn past(State(board): State<Arc<Board>>) -> Result<Response<Body>, Tro
     answer(text).await
 }
 
-fn text(item: &FromSupervisor) -> Utf8Bytes {
+fn text(item: &FromSupervisor) -> Item {
     let text = serde_json::to_string(item);
-    text.expect("the items of the stream have text keys only")
-        .into()
+    let text = text.expect("the items of the stream have text keys only");
+    (Class::of_item(item), text.into())
 }

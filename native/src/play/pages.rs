@@ -7,21 +7,18 @@
 //! [`FromSupervisor`]: raftwerk_wire::observe::FromSupervisor
 
 use super::board::Board;
+use crate::api::subscriber::{End, Subscriber, reason};
 use crate::api::websocket::{self, TRY_AGAIN, Upgrade, hang_up};
 use crate::problem::Trouble;
 use axum::extract::State;
-use axum::extract::ws::{Message, Utf8Bytes, WebSocket};
+use axum::extract::ws::WebSocket;
 use axum::response::{IntoResponse, Response};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::{Semaphore, broadcast::error::RecvError};
-use tokio::time::timeout;
 
 /// How many pages may be connected at the same time.
 const PAGES: usize = 64;
-/// A page that does not accept an item within this time is disconnected.
-const WRITE: Duration = Duration::from_secs(5);
-/// Longest message that a page may send; it has no reason to send any.
+/// Longest message that a page may send; it only asks for batches.
 const INCOMING_BYTES: usize = 4_096;
 
 /// What the handler needs.
@@ -61,7 +58,7 @@ pub async fn observe(
         .max_frame_size(INCOMING_BYTES);
     upgrade.on_upgrade(async move |mut socket| {
         let end = match query.filter(|query| query.contains("range=")) {
-            None => serve(&pages.board, &mut socket).await,
+            None => serve(&pages.board, &mut socket).await.err().flatten(),
             Some(query) => serve_range(&pages.board, &query, &mut socket).await,
         };
         hang_up(&mut socket, end).await;
@@ -70,44 +67,32 @@ pub async fn observe(
 }
 
 /// Passes on the stream of a range's replica.
-async fn serve_range(board: &Board, query: &str, socket: &mut WebSocket) -> Option<(u16, String)> {
+async fn serve_range(board: &Board, query: &str, socket: &mut WebSocket) -> End {
     let Some(mut theirs) = super::relay::dial_range(board, query).await else {
-        return Some((
-            websocket::TRY_AGAIN,
-            "that replica cannot be reached".to_string(),
-        ));
+        return reason(TRY_AGAIN, "that replica cannot be reached");
     };
-    let (code, why) = crate::api::relay::pass_on(&mut theirs, socket).await?;
-    Some((code, why.to_string()))
+    crate::api::relay::pass_on(&mut theirs, socket).await
 }
 
-/// Sends items until the stream ends; returns the reason, unless the page has left.
-async fn serve(board: &Board, socket: &mut WebSocket) -> Option<(u16, String)> {
+/// Sends items until the stream ends.
+async fn serve(board: &Board, socket: &mut WebSocket) -> Result<(), End> {
+    let mut to = Subscriber::new(socket);
     let (first, mut next) = board.subscribe();
-    for item in first {
-        send(socket, item).await?;
+    for (class, text) in first {
+        to.feed(|| class, || text).await?;
     }
     loop {
+        to.flush().await?;
         tokio::select! {
             item = next.recv() => match item {
-                Ok(item) => send(socket, item).await?,
+                Ok((class, text)) => to.feed(|| class, || text).await?,
                 Err(RecvError::Lagged(missed)) => {
-                    let reason = format!("too slow: {missed} items missed; connect again");
-                    return Some((TRY_AGAIN, reason));
+                    let why = format!("too slow: {missed} items missed; connect again");
+                    return Err(Some((TRY_AGAIN, why.into())));
                 }
-                Err(RecvError::Closed) => return None,
+                Err(RecvError::Closed) => return Err(None),
             },
-            // Reading is needed to answer pings and to notice the end.
-            said = socket.recv() => match said {
-                None | Some(Err(_) | Ok(Message::Close(_))) => return None,
-                Some(Ok(_)) => {}
-            },
+            said = to.listen() => said?,
         }
     }
-}
-
-/// Sends an item; `None` if the page does not accept it.
-async fn send(socket: &mut WebSocket, item: Utf8Bytes) -> Option<()> {
-    let sent = timeout(WRITE, socket.send(Message::Text(item))).await;
-    sent.ok()?.ok()
 }
