@@ -5,6 +5,7 @@
 //! the rounds are too short to publish.
 
 mod cluster;
+mod live;
 mod server;
 
 use std::fmt::Write as _;
@@ -39,7 +40,8 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         [what, rest @ ..] if what == "core" => (core, rest),
         [what, rest @ ..] if what == "server" => (server::run, rest),
         [what, rest @ ..] if what == "ranges" => (server::ranges::run, rest),
-        _ => bail!("unknown benchmark; choose core, server or ranges"),
+        [what, rest @ ..] if what == "page" => (live::run, rest),
+        _ => bail!("unknown benchmark; choose core, server, ranges or page"),
     };
     crate::only(args, &["--json", "--quick"])?;
     let quick = crate::has(args, "--quick");

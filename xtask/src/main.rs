@@ -62,6 +62,8 @@ Build and test commands of Raftwerk
                                the same for the server, beside the etcd on the PATH
   cargo xtask bench ranges [--quick] [--json]
                                the same for up to 64 ranges on three and five nodes
+  cargo xtask bench page [--quick] [--json]
+                               the same for Live under load: the age of its picture, its idle time
   cargo xtask image [tag]      build a Docker image of the server, named `raftwerk` by default;
                                --program builds only the static program that goes into it
   cargo xtask package          build target/package/raftwerk-VERSION-ARCH-linux.tar.gz, a server
