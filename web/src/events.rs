@@ -1,13 +1,17 @@
 //! What happened, newest first: one sentence per event, under a heading per term. Heartbeats and
-//! other routine are folded into a count; a click goes to the moment.
+//! other routine are folded into a count; a click goes to the moment. A real cluster commits all the
+//! time and reports only a sample of that, so there it is routine, too, and is not counted.
 
 use crate::action::{Action, Mode, Selection};
+use crate::live;
 use crate::palette::term_class;
 use crate::panel::{PanelProps, ago, moment};
 use raftwerk_core::trace::{Cause, Kind, Timer};
 use raftwerk_sim::{Intervention, Landmark};
 use raftwerk_wire::explain::explain;
+use raftwerk_wire::past::{Worth, worth};
 use raftwerk_wire::view::EventView;
+use std::mem::discriminant;
 use web_sys::HtmlSelectElement;
 use yew::prelude::*;
 
@@ -20,6 +24,16 @@ enum Line<'a> {
     Event(&'a EventView),
     Fault(&'a Landmark),
     Folded(usize),
+}
+
+/// Which events get a line.
+#[derive(Clone, Copy, PartialEq)]
+enum Shown {
+    All,
+    /// Routine is counted.
+    Folded,
+    /// Routine is left out, and so are earlier tries of a node that repeats itself.
+    Notable,
 }
 
 /// The panel.
@@ -42,7 +56,12 @@ pub fn Events(props: &PanelProps) -> Html {
     let known = |id: &u64| props.view.nodes.iter().any(|card| card.id == *id);
     let only = (*only).filter(known);
     let faults: &[Landmark] = if only.is_none() { &props.faults } else { &[] };
-    let lines = lines(&props.events, faults, only, *all);
+    let shown = match (*all, props.mode) {
+        (true, _) => Shown::All,
+        (false, Mode::Playground) => Shown::Folded,
+        (false, Mode::Live) => Shown::Notable,
+    };
+    let lines = lines(&props.events, faults, only, shown);
     html! {
         <section class="events panel" aria-label="Events">
             <h2 class="visually-hidden">{ "Events" }</h2>
@@ -84,7 +103,7 @@ fn lines<'a>(
     events: &'a [EventView],
     faults: &'a [Landmark],
     only: Option<u64>,
-    all: bool,
+    shown: Shown,
 ) -> Vec<Line<'a>> {
     let mut lines: Vec<Line<'a>> = Vec::new();
     let mut term = None;
@@ -94,6 +113,12 @@ fn lines<'a>(
         if lines.len() >= MOST_LINES {
             break;
         }
+        let repeats = |line: &Line| matches!(line, Line::Event(later) if is_repeated(event, later));
+        if shown == Shown::Notable
+            && (live::is_routine(&event.event.kind) || lines.iter().any(repeats))
+        {
+            continue;
+        }
         if term != Some(event.event.term.0) {
             term = Some(event.event.term.0);
             lines.push(Line::Term(event.event.term.0));
@@ -101,7 +126,7 @@ fn lines<'a>(
         while let Some(fault) = faults.next_if(|fault| fault.position > event.step) {
             lines.push(Line::Fault(fault));
         }
-        if all || !is_routine(event) {
+        if shown != Shown::Folded || !is_routine(event) {
             lines.push(Line::Event(event));
         } else if let Some(Line::Folded(count)) = lines.last_mut() {
             *count += 1;
@@ -110,6 +135,13 @@ fn lines<'a>(
         }
     }
     lines
+}
+
+/// Whether a later event says the same again, as those of a node do that is cut off.
+fn is_repeated(event: &EventView, later: &EventView) -> bool {
+    let sort =
+        |EventView { event, .. }: &EventView| (event.node, event.term, discriminant(&event.kind));
+    worth(&event.event.kind) != Worth::Turn && sort(event) == sort(later)
 }
 
 /// What happens all the time and decides nothing.
@@ -169,13 +201,10 @@ fn list(props: &PanelProps, lines: &[Line<'_>]) -> Html {
 }
 
 fn one(props: &PanelProps, event: &EventView) -> Html {
-    let (act, mode) = (props.act.clone(), props.mode);
+    let act = props.act.clone();
     let (step, node) = (event.step, event.event.node.0);
     let landmark = event.event.kind.is_landmark();
-    let time = match mode {
-        Mode::Playground => moment(event.event.at.0),
-        Mode::Live => ago(props.view.now, event.event.at.0),
-    };
+    let time = when(props, event.event.at.0);
     let onclick = Callback::from(move |_: MouseEvent| {
         act.emit(Action::Seek(step));
         act.emit(Action::Select(Selection::Node(node)));
@@ -187,6 +216,14 @@ fn one(props: &PanelProps, event: &EventView) -> Html {
                 <span>{ explain(&event.event).what }</span><span class="when">{ time }</span>
             </button>
         </li>
+    }
+}
+
+/// A moment of the run, or how long ago it was on a real cluster.
+pub fn when(props: &PanelProps, time: u64) -> String {
+    match props.mode {
+        Mode::Playground => moment(time),
+        Mode::Live => ago(props.view.now, time),
     }
 }
 
@@ -211,7 +248,7 @@ fn fault(props: &PanelProps, mark: &Landmark) -> Html {
             <button class="step fault" {onclick} data-step={step.to_string()}>
                 <span>{ sentence(&mark.text) }
                     if let Some(meaning) = meaning { <small>{ meaning }</small> }</span>
-                <span class="when">{ moment(mark.time) }</span>
+                <span class="when">{ when(props, mark.time) }</span>
             </button>
         </li>
     }
@@ -261,7 +298,7 @@ mod tests {
             event(2, 1, 2, disk()),
             event(3, 2, 2, disk()),
         ];
-        let shown = lines(&events, &[], None, false);
+        let shown = lines(&events, &[], None, Shown::Folded);
         assert!(matches!(
             shown.as_slice(),
             [
@@ -271,7 +308,12 @@ mod tests {
                 Line::Event(_)
             ]
         ));
-        assert_eq!(lines(&events, &[], Some(2), true).len(), 2);
+        assert_eq!(lines(&events, &[], Some(2), Shown::All).len(), 2);
+        let notable = lines(&events, &[], None, Shown::Notable);
+        assert!(matches!(
+            notable.as_slice(),
+            [Line::Term(1), Line::Event(_)]
+        ));
     }
 
     #[test]
@@ -289,7 +331,7 @@ mod tests {
             what: Some(clog),
         };
         let (events, faults) = ([won(1, 1), won(3, 2)], [fault]);
-        let shown = lines(&events, &faults, None, false);
+        let shown = lines(&events, &faults, None, Shown::Folded);
         assert!(matches!(
             shown.as_slice(),
             [

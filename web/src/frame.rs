@@ -147,6 +147,7 @@ impl Shared {
     fn advance(&mut self, timestamp: f64) -> bool {
         let passed = timestamp - self.last.unwrap_or(timestamp);
         self.last = Some(timestamp);
+        self.layer.0.borrow_mut().set_live(self.mode == Mode::Live);
         match self.mode {
             Mode::Playground => match self.seek.take() {
                 Some(time) => {

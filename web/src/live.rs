@@ -7,6 +7,7 @@
 //! | file | is |
 //! |---|---|
 //! | `socket`, `http` | the wires |
+//! | `reader` | when each item of a stream happened, however late it is read |
 //! | `others` | the streams of the other nodes, where a single node serves the page |
 //! | `fold` | from reports to the picture of any moment, with `node`, `shared_view`, `flights` |
 //! | `past` | what was received in the last minutes |
@@ -23,6 +24,7 @@ pub mod http;
 mod node;
 mod others;
 mod past;
+mod reader;
 mod recall;
 pub mod recorded;
 pub mod requests;
@@ -37,9 +39,10 @@ use clients::Book;
 use fold::Fold;
 use gloo_timers::callback::{Interval, Timeout};
 use others::Others;
-use raftwerk_sim::{Intervention, Op};
-use raftwerk_wire::observe::{FromSupervisor, Report};
+pub use past::is_routine;
+use raftwerk_sim::{Intervention, Landmark, Op};
 use raftwerk_wire::view::{ClusterView, EventView};
+use reader::{Item, News};
 use recorded::Recorded;
 use socket::{Socket, SocketEvent};
 use std::cell::{Cell, RefCell};
@@ -52,6 +55,8 @@ use yew::Callback;
 const BEAT: u32 = 50;
 /// Ages grow on screen at least this often (in beats).
 const AGE_BEATS: u32 = 8;
+/// A picture that is older than this is not called live (microseconds).
+pub const OLD_NEWS: u64 = 1_000_000;
 /// First and longest pause before another attempt to connect (milliseconds).
 const FIRST_PAUSE: u32 = 500;
 const LONGEST_PAUSE: u32 = 8_000;
@@ -103,8 +108,9 @@ struct Inner {
     ever_open: Cell<bool>,
     dirty: Cell<bool>,
     message: RefCell<String>,
-    /// Whether what the nodes kept has been asked for, and whether it has come, or will not.
-    asked: Cell<bool>,
+    /// From when on the page has missed something, until it has asked for what the nodes kept.
+    missed: Cell<Option<u64>>,
+    /// Whether what they kept from before the page has come, or will not.
     recalled: Cell<bool>,
     /// When the page began, in microseconds since 1970. It goes by the cluster's clock as soon as
     /// that is known, so that a link means the same moment in every browser.
@@ -132,8 +138,6 @@ impl Live {
         notice: Callback<String>,
     ) -> Live {
         let inner = Rc::new(Inner {
-            // Nodes keep no past of ranges.
-            asked: Cell::new(range.is_some()),
             recalled: Cell::new(range.is_some()),
             range,
             ..Inner::of(Fold::new(page_now()), on_change, notice)
@@ -141,13 +145,14 @@ impl Live {
         let (weak, beats) = (Rc::downgrade(&inner), Cell::new(0));
         *inner.beat.borrow_mut() = Some(Interval::new(BEAT, move || {
             let Some(inner) = weak.upgrade() else { return };
-            beats.set((beats.get() + 1) % AGE_BEATS);
+            beats.set(beats.get() + 1);
             // A moment of the past changes no more; only how long ago it was.
             let paused = inner.cursor.get().0.is_some();
-            if beats.get() == 0 && inner.open.get() {
-                others::follow(&inner);
-            }
-            if (inner.dirty.replace(false) && !paused) || beats.get() == 0 {
+            if (inner.dirty.replace(false) && !paused) || beats.get() >= AGE_BEATS {
+                beats.set(0);
+                if inner.open.get() && inner.missed.get().is_none() {
+                    others::follow(&inner);
+                }
                 inner.changed.emit(());
             }
         }));
@@ -185,6 +190,13 @@ impl Live {
     pub fn ago(&self) -> Option<u64> {
         self.0.cursor.get().0?;
         Some(self.newest().saturating_sub(self.now()))
+    }
+
+    /// How old the newest state of any node is, if it is too old to be called live.
+    #[must_use]
+    pub fn age(&self) -> Option<u64> {
+        let newest = self.0.fold.borrow().newest()?;
+        Some(self.newest().saturating_sub(newest)).filter(|age| *age > OLD_NEWS)
     }
 
     /// Goes to another moment of the last minutes, or back to now.
@@ -259,7 +271,13 @@ impl Live {
         self.0.fold.borrow().events(self.now())
     }
 
-    /// More of them.
+    /// The last faults up to the moment shown, newest last.
+    #[must_use]
+    pub fn faults(&self, most: usize) -> Vec<Landmark> {
+        strip::last_faults(self.0.fold.borrow().past(), self.now(), most)
+    }
+
+    /// More events.
     #[must_use]
     pub fn last_events(&self, most: usize) -> Vec<EventView> {
         self.0.fold.borrow().past().events(self.now(), most)
@@ -278,6 +296,7 @@ impl Live {
         let fold = self.0.fold.borrow();
         let cursor = self.0.cursor.get().0;
         Reel {
+            age: self.age(),
             strip: strip::strip(fold.past(), self.newest()),
             cursor: cursor.map(|_| self.now()),
             runs: self.runs(),
@@ -388,7 +407,7 @@ impl Inner {
             ever_open: Cell::new(false),
             dirty: Cell::new(true),
             message: RefCell::new("Connecting.".to_string()),
-            asked: Cell::new(false),
+            missed: Cell::new(Some(0)),
             recalled: Cell::new(false),
             began: Cell::new(page_began()),
             wanted: Cell::default(),
@@ -429,23 +448,27 @@ fn open(inner: &Rc<Inner>) {
 }
 
 fn take(inner: &Rc<Inner>, event: SocketEvent) {
+    if !matches!(event, SocketEvent::News(_)) && inner.missed.get().is_none() {
+        inner.missed.set(inner.fold.borrow().newest());
+    }
     match event {
-        // The proxy of `trunk serve` opens the socket even if no cluster is behind it.
-        SocketEvent::Open => {}
-        SocketEvent::Text(text) => {
+        SocketEvent::News(news) => {
             if !inner.open.replace(true) {
                 inner.ever_open.set(true);
                 inner.pause.set(FIRST_PAUSE);
                 inner.message.borrow_mut().clear();
-                if !inner.asked.replace(true) {
-                    ask_past(inner);
-                }
             }
-            if let Err(why) = fold(inner, &text) {
-                *inner.message.borrow_mut() = why;
+            // Nodes keep no past of ranges.
+            if let Some(since) = inner.missed.take().filter(|_| inner.range.is_none()) {
+                ask_past(inner, since);
             }
+            fold(inner, news);
         }
-        SocketEvent::Closed => {
+        SocketEvent::Interrupted => {
+            inner.others.clear();
+            again(inner, 0);
+        }
+        SocketEvent::Failed => {
             inner.open.set(false);
             inner.others.clear();
             inner.fold.borrow_mut().lost(page_now());
@@ -456,25 +479,31 @@ fn take(inner: &Rc<Inner>, event: SocketEvent) {
             } else {
                 "No cluster answers here. Start one with: raftwerk play".to_string()
             };
-            again(inner);
+            let pause = inner.pause.get();
+            inner.pause.set((pause * 2).min(LONGEST_PAUSE));
+            again(inner, pause);
         }
     }
     inner.dirty.set(true);
 }
 
-/// Asks for what the nodes kept from before the page was opened.
-fn ask_past(inner: &Rc<Inner>) {
-    let weak = Rc::downgrade(inner);
+/// Asks for what the nodes kept of the time since a moment, which the page has missed; 0: before it
+/// was opened.
+fn ask_past(inner: &Rc<Inner>, since: u64) {
+    let (weak, back) = (Rc::downgrade(inner), page_now());
     wasm_bindgen_futures::spawn_local(async move {
         // The nodes answer at once, and what they kept takes a while to arrive.
         let taken = page_now();
         let past = http::past().await;
         let Some(inner) = weak.upgrade() else { return };
-        if let Some(past) = past {
-            let date = past.taken.saturating_mul(1_000);
-            inner.began.set(date.saturating_sub(taken - BEGUN));
-            let older = recall::recall(past, taken);
-            inner.fold.borrow_mut().begin_with(older);
+        if let Some(mut past) = past {
+            if since == 0 {
+                let date = past.taken.saturating_mul(1_000);
+                inner.began.set(date.saturating_sub(taken - BEGUN));
+            }
+            let mut fold = inner.fold.borrow_mut();
+            past.items.retain(|item| !fold.has_event(&item.item));
+            fold.fill(recall::recall(past, taken), since, back);
         }
         inner.recalled.set(true);
         let live = Live(inner);
@@ -487,26 +516,24 @@ fn ask_past(inner: &Rc<Inner>) {
     });
 }
 
-/// A supervisor relays all nodes; a single node reports only itself.
-fn fold(inner: &Inner, text: &str) -> Result<(), String> {
+fn fold(inner: &Inner, news: News) {
     let mut fold = inner.fold.borrow_mut();
-    if let Ok(item) = serde_json::from_str::<FromSupervisor>(text) {
-        fold.item(page_now(), item);
-        return Ok(());
-    }
-    match serde_json::from_str::<Report>(text) {
-        Ok(report) => {
-            inner.own.set(Some(report.node));
-            fold.report(page_now(), report);
-            Ok(())
+    fold.arrive(page_now(), news.is_batch);
+    for (at, item) in news.items {
+        match item {
+            Item::Supervisor(item) => fold.item(at, item),
+            Item::Node(report) => {
+                inner.own.set(Some(report.node));
+                fold.report(at, report);
+            }
         }
-        Err(_) => Err(OTHER_VERSION.to_string()),
+    }
+    if news.is_foreign {
+        *inner.message.borrow_mut() = OTHER_VERSION.to_string();
     }
 }
 
-fn again(inner: &Rc<Inner>) {
-    let pause = inner.pause.get();
-    inner.pause.set((pause * 2).min(LONGEST_PAUSE));
+fn again(inner: &Rc<Inner>, pause: u32) {
     let weak: Weak<Inner> = Rc::downgrade(inner);
     *inner.retry.borrow_mut() = Some(Timeout::new(pause, move || {
         if let Some(inner) = weak.upgrade() {

@@ -18,7 +18,7 @@ pub struct PanelProps {
     /// The last events, newest last.
     #[prop_or_default]
     pub events: Rc<Vec<EventView>>,
-    /// The last faults that began or ended, newest last; in live mode none.
+    /// The last faults that began or ended, newest last.
     #[prop_or_default]
     pub faults: Rc<Vec<Landmark>>,
     /// What is selected.
@@ -134,7 +134,7 @@ pub fn coarse(micros: u64) -> String {
 pub fn source(card: &NodeCard) -> String {
     if card.view.is_some() {
         match card.age {
-            0..100_000 => "reported just now".to_string(),
+            0..=crate::live::OLD_NEWS => "reported just now".to_string(),
             age => format!("last report {} ago", coarse(age)),
         }
     } else {

@@ -382,8 +382,8 @@ impl Stage {
         };
         let mut face = Face::of(card, props.mode == Mode::Live, &props.look);
         face.outside = outside.contains(&card.id);
-        if props.past && !face.old {
-            // It was news then.
+        // Of the past, states are kept seconds apart: an old one has its age, but is no sign of trouble.
+        if props.past && !std::mem::take(&mut face.old) {
             face.age = None;
         }
         html! {

@@ -2,8 +2,9 @@
 //! of causes down to a timer, a client or a start. All words come from `wire::explain`.
 
 use crate::action::{Action, Mode, Selection};
-use crate::events::sentence;
-use crate::panel::{PanelProps, ago, moment};
+use crate::events::{sentence, when};
+use crate::live;
+use crate::panel::PanelProps;
 use raftwerk_core::trace::Cause;
 use raftwerk_sim::{Intervention, Landmark};
 use raftwerk_wire::explain::{cause, explain};
@@ -50,7 +51,7 @@ pub fn Why(props: &PanelProps) -> Html {
         <section class="why panel" aria-labelledby="why-title" data-event={event.id.to_string()}>
             <div class="head">
                 <h2 id="why-title">{ title(props, is_chosen) }</h2>
-                <span class="when">{ when(props, &event) }</span>
+                <span class="when">{ when(props, event.event.at.0) }</span>
                 if is_chosen {
                     <button class="quiet small" onclick={unpin}>{ "Latest" }</button>
                 }
@@ -73,7 +74,16 @@ fn subject(props: &PanelProps) -> Option<u64> {
 
 /// The event the panel is about: the last on what is selected, else the last at all.
 fn newest(props: &PanelProps) -> Option<EventView> {
-    match subject(props) {
+    let node = subject(props);
+    // The routine of a real cluster changes faster than anybody reads.
+    let is_notable = |EventView { event, .. }: &&EventView| {
+        node.is_none_or(|node| event.node.0 == node) && !live::is_routine(&event.kind)
+    };
+    let is_running = props.mode == Mode::Live && !props.past;
+    if let Some(event) = props.events.iter().rfind(is_notable).filter(|_| is_running) {
+        return Some(event.clone());
+    }
+    match node {
         Some(node) => props.card(node).and_then(|card| card.last_event.clone()),
         None => props.events.last().cloned(),
     }
@@ -98,11 +108,13 @@ fn by_hand(props: &PanelProps, fault: &Landmark) -> Html {
         <section class="why panel" aria-labelledby="why-title">
             <div class="head">
                 <h2 id="why-title">{ title(props, false) }</h2>
-                <span class="when">{ moment(fault.time) }</span>
+                <span class="when">{ when(props, fault.time) }</span>
             </div>
             <p class="what">{ sentence(&fault.text) }</p>
             if let Some(meaning) = meaning { <p class="compared">{ meaning }</p> }
-            <p class="rule">{ "This was done from outside, not by a rule of Raft." }</p>
+            if props.mode == Mode::Playground {
+                <p class="rule">{ "This was done from outside, not by a rule of Raft." }</p>
+            }
         </section>
     }
 }
@@ -125,13 +137,6 @@ fn title(props: &PanelProps, pinned: bool) -> String {
             format!("Why: last event on S{node}")
         }
         _ => "Why: last event".to_string(),
-    }
-}
-
-fn when(props: &PanelProps, event: &EventView) -> String {
-    match props.mode {
-        Mode::Playground => moment(event.event.at.0),
-        Mode::Live => ago(props.view.now, event.event.at.0),
     }
 }
 
@@ -198,7 +203,7 @@ fn one(props: &PanelProps, event: EventView, pinned: &UseStateHandle<Option<Even
     let text = explain(&event.event).what;
     let (act, mode, pinned) = (props.act.clone(), props.mode, pinned.clone());
     let (key, step, kept) = (event.id, event.step, event);
-    let time = when(props, &kept);
+    let time = when(props, kept.event.at.0);
     let hint = match mode {
         Mode::Playground => "Go to this moment",
         Mode::Live => "Explain this event",

@@ -8,6 +8,7 @@ mod history;
 mod late;
 mod live;
 mod nodes;
+mod pace;
 mod page;
 mod playground;
 mod poll;

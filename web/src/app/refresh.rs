@@ -108,7 +108,7 @@ impl App {
             return;
         }
         if let Some(live) = &shared.live
-            && (all || now - self.timeline_at >= SLOWER)
+            && (all || now - self.timeline_at >= SLOWER || live.age() != self.reel.age)
         {
             self.timeline_at = now;
             self.reel = Rc::new(live.reel());
@@ -116,7 +116,8 @@ impl App {
         self.slow_at = now;
         self.take_slow(shared);
         self.caught_up = 0;
-        if all {
+        // Live has news only five times a second, and one panel: three more drawings would be waste.
+        if all || self.mode == Mode::Live {
             self.panes.fill(self.slow.clone());
             self.caught_up = PANES;
         }
@@ -131,7 +132,7 @@ impl App {
             (Mode::Live, Some(live)) => Pane {
                 view: Rc::new(live.whole()),
                 events: Rc::new(live.events()),
-                faults: Rc::default(),
+                faults: Rc::new(live.faults(FAULTS)),
             },
             _ => {
                 self.hash = AttrValue::from(hooks::hex(history.hash()));
@@ -146,13 +147,15 @@ impl App {
 
     /// Says the newest landmark, at most once a second.
     fn speak(&mut self, now: f64) {
+        let is_live = self.mode == Mode::Live;
         let newest = self
             .slow
             .events
             .iter()
             .rev()
-            .find(|event| event.event.kind.is_landmark());
-        let Some(newest) = newest else { return };
+            .map(|event| (event, &event.event.kind))
+            .find(|(_, kind)| kind.is_landmark() && !(is_live && crate::live::is_routine(kind)));
+        let Some((newest, _)) = newest else { return };
         let (id, at) = self.spoken;
         if newest.id != id && now - at >= SPEAK {
             self.spoken = (newest.id, now);

@@ -33,7 +33,12 @@ pub fn NodePane(props: &PanelProps) -> Html {
     let Some(view) = &card.view else {
         return unknown(props, card);
     };
-    let now = props.view.now;
+    // A real node has set its timers anew since it reported them.
+    let now = if props.mode == Mode::Live {
+        view.clock
+    } else {
+        props.view.now
+    };
     let (disk, memory_only) = (durable(view), volatile(view, now));
     let runs = card.condition != NodeCondition::Crashed;
     let belong = if runs { members(view, now) } else { Vec::new() };

@@ -20,7 +20,7 @@ pub fn table(props: &PanelProps, view: &NodeView) -> Html {
     let row = |peer: &PeerView| {
         let heard = match peer.heard {
             None => "not yet".to_string(),
-            Some(at) if props.mode == Mode::Live => coarse(props.view.now.saturating_sub(at)),
+            Some(at) if props.mode == Mode::Live => span(view.clock.saturating_sub(at)),
             Some(at) => span(props.view.now.saturating_sub(at)),
         };
         let flight = format!(

@@ -21,6 +21,8 @@ pub struct Reel {
     pub strip: Strip,
     /// The moment shown; `None`: now.
     pub cursor: Option<u64>,
+    /// How old the newest report is, if it is too old to be called live.
+    pub age: Option<u64>,
     /// Whether the picture moves by itself.
     pub runs: bool,
     /// When the recording was taken, in milliseconds since 1970; `None`: this is a cluster.
@@ -71,7 +73,7 @@ fn controls(props: &LiveBarProps) -> Html {
         <div class="transport live" role="group" aria-label="Live">
             { transport::buttons(&props.act, props.reel.runs, &words) }
             <div class="moment" id="live-moment" data-live={live.to_string()}>
-                <span class="live-dot" data-on={live.to_string()} />
+                <span class="live-dot" data-on={(live && props.reel.age.is_none()).to_string()} />
                 { moment(&props.reel) }
             </div>
         </div>
@@ -81,7 +83,8 @@ fn controls(props: &LiveBarProps) -> Html {
 /// Which moment is shown, and what of it is not kept.
 fn moment(reel: &Reel) -> Html {
     let Some(cursor) = reel.cursor else {
-        return html! { <strong>{ "Live" }</strong> };
+        let old = |age| format!("The picture is {} old", coarse(age));
+        return html! { <strong>{ reel.age.map_or("Live".to_string(), old) }</strong> };
     };
     let (class, note) = match (cursor < reel.events_from, cursor < reel.messages_from) {
         (true, _) => (
@@ -126,7 +129,7 @@ fn StripBar(props: &LiveBarProps) -> Html {
     let here = props.reel.cursor.unwrap_or(to);
     let onkeydown = keys(props.act.clone(), here);
     let ago = format!("{} ago", coarse(to.saturating_sub(here)));
-    let text = props.reel.cursor.map_or("now".to_string(), |_| ago);
+    let text = props.reel.cursor.map_or("newest".to_string(), |_| ago);
     let rows = strip.lanes.iter().map(|lane| {
         let all = lane.spans.iter().filter_map(|span| stretch(span, strip));
         (lane.node, all.collect())

@@ -1,27 +1,30 @@
 //! Real messages, as their senders and receivers report them: those on the way now, and those of
 //! the last minutes for looking back.
 //!
+//! A leader sends twenty heartbeats a second, and thousands of appends under load. Of each sort of
+//! message a link shows one in a [`PULSE`]. On one machine a message takes far less than a frame, so
+//! it is shown for [`TRAVEL`], and a reply waits until its request has been seen to arrive.
+//!
 //! The sender reports the start of a flight and the receiver its end, on different streams and in
-//! any order. On one machine a message takes far less than a frame, so every flight is shown for at
-//! least [`TRAVEL`]. An unconfirmed message leaves the picture after [`PATIENCE`]. Bounded in
-//! number and bytes: the oldest go first.
+//! any order. Messages arrive in order, so an arrival also confirms those before it. An unconfirmed
+//! message leaves the picture after [`PATIENCE`]. Bounded in number and bytes: the oldest go first.
 
 use raftwerk_wire::view::{Flight, MessageView};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// Shortest time a message is shown (microseconds).
-pub const TRAVEL: u64 = 280_000;
+pub const TRAVEL: u64 = 360_000;
 /// How long an unconfirmed message stays in the picture (microseconds).
-pub const PATIENCE: u64 = 1_200_000;
-/// How long a flight is kept after it has arrived (microseconds).
-const LINGER: u64 = 150_000;
-/// No flight is in the picture longer than this after it was sent (microseconds).
-const LONGEST: u64 = 4_000_000;
+pub const PATIENCE: u64 = 1_000_000;
+/// A little less than the second in which a batch holds one message of each sort (microseconds).
+const PULSE: u64 = 750_000;
+/// No flight is in the picture longer than this after it was reported (microseconds).
+const LONGEST: u64 = PATIENCE + TRAVEL;
 /// Most flights kept, and their bytes.
 const MOST: usize = 30_000;
 const BYTES: usize = 8 << 20;
-/// Most arrivals kept whose departure has not been reported yet.
-const MOST_EARLY: usize = 400;
+/// Most links of which the last arrival is remembered.
+const MOST_LINKS: usize = 256;
 
 /// Names a message: its sender, the life of the sender, and the number it gave.
 #[must_use]
@@ -36,91 +39,116 @@ pub fn flight_id(from: u64, boot: u64, serial: u64) -> u64 {
     hash
 }
 
-/// The messages, in the order of their reports.
+/// One direction between two nodes, in one life of the sender.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Link {
+    /// The sender.
+    pub from: u64,
+    /// Its life.
+    pub boot: u64,
+    /// The receiver.
+    pub to: u64,
+}
+
+struct Record {
+    /// When it was reported.
+    at: u64,
+    link: Link,
+    serial: u64,
+    flight: Flight,
+}
+
+/// The messages, in the order of their reports. Moments do not decrease from call to call.
 #[derive(Default)]
 pub struct Flights {
-    list: VecDeque<Flight>,
-    /// How many have been dropped: a flight's place is its number less this.
-    dropped: u64,
-    places: BTreeMap<u64, u64>,
+    list: VecDeque<Record>,
     bytes: usize,
     from: u64,
-    early: VecDeque<(u64, u64)>,
+    /// The number of the last message that has arrived on each link.
+    arrived: Vec<(Link, u64)>,
 }
 
 impl Flights {
-    /// A sender says that a message left. Moments do not decrease from call to call.
-    pub fn sent(&mut self, now: u64, id: u64, from: u64, to: u64, content: MessageView) {
-        if self.places.contains_key(&id) {
+    /// A sender says that a message left.
+    pub fn sent(&mut self, now: u64, link: Link, serial: u64, content: MessageView) {
+        let recent = self.list.iter().rev();
+        let mut recent = recent.take_while(|one| now.saturating_sub(one.at) < PULSE);
+        if recent.any(|one| one.link == link && stands_for(&one.flight.content, &content)) {
             return;
         }
-        self.early
-            .retain(|(_, at)| now.saturating_sub(*at) < PATIENCE);
-        let early = self.early.iter().position(|(other, _)| *other == id);
-        let due = early
-            .and_then(|at| self.early.remove(at))
-            .map(|_| now + TRAVEL);
+        let sent = if content.reply { now + TRAVEL } else { now };
+        let mut arrived = self.arrived.iter();
+        let has_arrived = arrived.any(|last| last.0 == link && last.1 >= serial);
         let flight = Flight {
-            id,
-            from,
-            to,
-            sent: now,
-            due,
+            id: flight_id(link.from, link.boot, serial),
+            from: link.from,
+            to: link.to,
+            sent,
+            due: has_arrived.then_some(sent + TRAVEL),
             held: false,
             lost: false,
             content,
         };
         self.bytes += weight(&flight);
-        self.places
-            .insert(id, self.dropped + self.list.len() as u64);
-        self.list.push_back(flight);
+        self.list.push_back(Record {
+            at: now,
+            link,
+            serial,
+            flight,
+        });
         while self.list.len() > MOST || self.bytes > BYTES {
             self.drop_oldest();
         }
     }
 
-    /// The receiver says that it arrived.
-    pub fn received(&mut self, now: u64, id: u64) {
-        match self.find(id) {
-            Some(flight) => flight.due = Some(now.max(flight.sent + TRAVEL)),
-            None => {
-                if self.early.len() >= MOST_EARLY {
-                    self.early.pop_front();
-                }
-                self.early.push_back((id, now));
-            }
+    /// The receiver says that a message arrived.
+    pub fn received(&mut self, now: u64, link: Link, serial: u64) {
+        self.arrived.retain(|last| last.0 != link);
+        if self.arrived.len() >= MOST_LINKS {
+            self.arrived.remove(0);
+        }
+        self.arrived.push((link, serial));
+        for one in self.recent(now, link).filter(|one| one.serial <= serial) {
+            let due = now.max(one.flight.sent + TRAVEL);
+            one.flight.due.get_or_insert(due);
         }
     }
 
-    /// The sender says that it did not hand it to the network.
-    pub fn dropped(&mut self, id: u64) {
-        if let Some(flight) = self.find(id) {
-            flight.lost = true;
-            flight.due = Some(flight.sent + TRAVEL);
+    /// The sender says that it did not hand a message to the network.
+    pub fn dropped(&mut self, now: u64, link: Link, serial: u64) {
+        if let Some(one) = self.recent(now, link).find(|one| one.serial == serial) {
+            one.flight.lost = true;
+            one.flight.due = Some(one.flight.sent + TRAVEL);
         }
     }
 
-    /// What is in the picture at a moment.
+    fn recent(&mut self, now: u64, link: Link) -> impl Iterator<Item = &mut Record> {
+        let newest = self.list.iter_mut().rev();
+        let recent = newest.take_while(move |one| now.saturating_sub(one.at) < PATIENCE);
+        recent.filter(move |one| one.link == link)
+    }
+
+    /// What is in the picture at a moment, and the replies that are about to leave.
     #[must_use]
     pub fn list(&self, now: u64) -> Vec<Flight> {
         let oldest = now.saturating_sub(LONGEST);
-        let first = self.list.partition_point(|flight| flight.sent < oldest);
-        let later = self.list.partition_point(|flight| flight.sent <= now);
+        let first = self.list.partition_point(|one| one.at < oldest);
+        let later = self.list.partition_point(|one| one.at <= now);
         self.list
             .range(first.min(later)..later)
-            .filter(|flight| is_current(flight, now))
-            .cloned()
+            .filter(|one| now <= one.flight.due.unwrap_or(one.at + PATIENCE))
+            .map(|one| one.flight.clone())
             .collect()
     }
 
     /// Forgets what was sent before a moment.
     pub fn forget(&mut self, before: u64) {
-        while self.list.front().is_some_and(|flight| flight.sent < before) {
+        while self.list.front().is_some_and(|one| one.at < before) {
             self.drop_oldest();
         }
     }
 
-    /// The earliest moment from which on every message is kept.
+    /// The earliest moment from which on messages are kept.
     #[must_use]
     pub fn from(&self) -> u64 {
         self.from
@@ -128,25 +156,18 @@ impl Flights {
 
     fn drop_oldest(&mut self) {
         if let Some(gone) = self.list.pop_front() {
-            self.dropped += 1;
-            self.places.remove(&gone.id);
-            self.bytes -= weight(&gone);
+            self.bytes -= weight(&gone.flight);
             // What was on the way then is not whole any more.
-            self.from = gone.sent + LONGEST;
+            self.from = gone.at + LONGEST;
         }
-    }
-
-    fn find(&mut self, id: u64) -> Option<&mut Flight> {
-        let place = self.places.get(&id)?.checked_sub(self.dropped)?;
-        self.list.get_mut(usize::try_from(place).ok()?)
     }
 }
 
-fn is_current(flight: &Flight, now: u64) -> bool {
-    match flight.due {
-        Some(due) => now <= due + LINGER,
-        None => now.saturating_sub(flight.sent) < PATIENCE,
-    }
+/// Whether another message on the same link would show nothing new. An append with entries stands for
+/// a heartbeat, but a heartbeat must not hide a single write.
+fn stands_for(shown: &MessageView, new: &MessageView) -> bool {
+    (&shown.kind, shown.term, shown.accepted) == (&new.kind, new.term, new.accepted)
+        && (shown.entries > 0 || new.entries == 0)
 }
 
 /// Bytes of a flight, about.
@@ -155,21 +176,26 @@ fn weight(flight: &Flight) -> usize {
     let fields: usize = fields
         .map(|(name, value)| 2 * size_of::<String>() + name.len() + value.len())
         .sum();
-    // With its place in the index.
-    size_of::<Flight>() + flight.content.kind.len() + fields + 48
+    size_of::<Record>() + flight.content.kind.len() + fields
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn content() -> MessageView {
+    const LINK: Link = Link {
+        from: 1,
+        boot: 5,
+        to: 2,
+    };
+
+    fn append(term: u64, entries: usize) -> MessageView {
         MessageView {
             kind: "Append".into(),
-            term: 1,
+            term,
             reply: false,
             accepted: None,
-            entries: 0,
+            entries,
             fields: Vec::new(),
         }
     }
@@ -177,68 +203,59 @@ mod tests {
     #[test]
     fn a_message_flies_at_least_long_enough_to_be_seen() {
         let mut flights = Flights::default();
-        flights.sent(1_000, 7, 1, 2, content());
-        assert_eq!(flights.list(1_000)[0].due, None, "nobody has confirmed it");
-        flights.received(1_500, 7);
+        flights.sent(1_000, LINK, 7, append(1, 0));
+        flights.received(1_200, LINK, 6);
+        flights.received(1_200, Link { boot: 6, ..LINK }, 7);
+        assert_eq!(flights.list(1_200)[0].due, None, "nobody has confirmed it");
+        flights.received(1_500, LINK, 9);
         assert_eq!(flights.list(1_500)[0].due, Some(1_000 + TRAVEL));
-        assert!(flights.list(1_000 + TRAVEL + LINGER + 1).is_empty());
+        assert!(flights.list(999).is_empty(), "not sent yet");
+        assert!(flights.list(1_000 + TRAVEL + 1).is_empty());
     }
 
     #[test]
     fn an_arrival_heard_before_the_departure_still_counts() {
         let mut flights = Flights::default();
-        flights.received(900, 7);
-        flights.sent(1_000, 7, 1, 2, content());
+        flights.received(900, LINK, 7);
+        flights.sent(1_000, LINK, 7, append(1, 0));
         assert_eq!(flights.list(1_000)[0].due, Some(1_000 + TRAVEL));
     }
 
     #[test]
     fn what_nobody_confirms_leaves_and_what_is_dropped_is_lost() {
-        let mut flights = Flights::default();
-        flights.sent(0, 1, 1, 2, content());
-        flights.sent(0, 2, 1, 3, content());
-        flights.dropped(2);
+        let (mut flights, other) = (Flights::default(), Link { to: 3, ..LINK });
+        flights.sent(0, LINK, 1, append(1, 0));
+        flights.sent(0, other, 2, append(1, 0));
+        flights.dropped(0, other, 2);
         assert!(flights.list(10)[1].lost);
-        assert_eq!(flights.list(PATIENCE).len(), 0);
+        assert_eq!(flights.list(PATIENCE + 1).len(), 0);
     }
 
     #[test]
-    fn everything_is_bounded_and_the_rest_is_found() {
+    fn heartbeats_are_a_pulse_and_hide_no_write() {
+        let mut flights = Flights::default();
+        for beat in 0..10_000 {
+            flights.sent(beat, LINK, beat, append(1, 0));
+        }
+        flights.sent(10_000, LINK, 10_000, append(1, 1));
+        flights.sent(10_001, LINK, 10_001, append(1, 9));
+        let shown = flights.list(10_001);
+        let entries: Vec<usize> = shown.iter().map(|one| one.content.entries).collect();
+        assert_eq!(entries, [0, 1]);
+    }
+
+    #[test]
+    fn everything_is_bounded() {
         let mut flights = Flights::default();
         let many = 2 * MOST as u64;
         for id in 0..many {
-            flights.sent(id, id, 1, 2, content());
-            flights.received(id, 1_000_000 + id);
+            flights.sent(id * PULSE, LINK, id, append(1, 0));
+            flights.received(id * PULSE, Link { boot: id, ..LINK }, id);
         }
         assert!(flights.list.len() <= MOST && flights.bytes <= BYTES);
-        assert_eq!(flights.places.len(), flights.list.len());
-        assert!(flights.early.len() <= MOST_EARLY);
-        flights.dropped(many - 1);
-        assert!(flights.list.back().unwrap().lost);
-        let first = flights.list[0].id;
-        flights.dropped(first);
-        assert!(flights.list[0].lost);
-        flights.dropped(first - 1);
-        assert!(flights.from() >= first, "what was dropped is told");
-        flights.forget(many);
-        assert!(flights.list.is_empty() && flights.places.is_empty() && flights.bytes == 0);
-    }
-
-    #[test]
-    fn the_past_is_drawn_as_it_was() {
-        let mut flights = Flights::default();
-        flights.sent(1_000_000, 7, 1, 2, content());
-        flights.received(1_000_500, 7);
-        flights.sent(9_000_000, 8, 1, 2, content());
-        assert!(flights.list(999_999).is_empty(), "not sent yet");
-        assert_eq!(flights.list(1_100_000)[0].id, 7);
-        assert!(flights.list(2_000_000).is_empty());
-        assert_eq!(flights.list(9_000_000)[0].id, 8);
-    }
-
-    #[test]
-    fn another_life_is_another_message() {
-        assert_ne!(flight_id(1, 5, 9), flight_id(1, 6, 9));
-        assert_ne!(flight_id(1, 5, 9), flight_id(2, 5, 9));
+        assert!(flights.arrived.len() <= MOST_LINKS);
+        assert!(flights.from() > MOST as u64 * PULSE, "and says from when");
+        flights.forget(many * PULSE);
+        assert!(flights.list.is_empty() && flights.bytes == 0);
     }
 }

@@ -6,7 +6,7 @@
 //! seen between the two, and is only a label. Where something was not received, the node is
 //! unknown. All buffers are bounded (see `past` and `flights`).
 
-use super::flights::{Flights, flight_id};
+use super::flights::{Flights, Link};
 use super::node::{CardOptions, Node, card, moved, signed, violation};
 use super::past::{Gap, LONGEST, Past};
 use super::recall;
@@ -17,18 +17,18 @@ use raftwerk_wire::observe::{FromSupervisor, ProcessView, Report, ReportKind};
 use raftwerk_wire::past::{Worth, worth};
 use raftwerk_wire::view::{ClusterView, EventView, NodeCard, NodeCondition};
 use std::collections::{BTreeMap, VecDeque};
-use std::rc::Rc;
 
-/// How many events the panels get.
-const SHOWN_EVENTS: usize = 240;
+/// How many events of each worth the panels get.
+const SHOWN_EVENTS: usize = 80;
 /// Most numbers of events remembered, for causes.
 const MOST_NUMBERS: usize = 20_000;
 /// Most nodes listened to.
 const MOST_NODES: usize = 32;
-/// Number of the first event that the page receives itself; those that nodes kept have lower ones.
-const FIRST_EVENT: u64 = 1 << 32;
 /// Messages reported later than this are history, not traffic (microseconds).
 const OLD_NEWS: u64 = 2_000_000;
+/// An item that is this much older than the last one came over another socket, or was read late, and
+/// keeps its moment (microseconds).
+const EARLIER: u64 = 5_000;
 
 /// Everything received so far.
 #[derive(Default)]
@@ -44,8 +44,11 @@ pub struct Fold {
     numbers: BTreeMap<(u64, u64, u64), u64>,
     keys: VecDeque<(u64, u64, u64)>,
     next_event: u64,
-    /// Moment of the last item; each has its own.
+    /// Moment of the newest item; each has its own.
     last: u64,
+    /// When the page read the last text, and whether routine was left out of it on purpose.
+    arrived: u64,
+    is_sample: bool,
     supervisor: bool,
     chaos: bool,
     /// The warning of the node that serves the page, if it lacks TLS or users.
@@ -59,9 +62,19 @@ impl Fold {
         Fold {
             begun,
             last: begun,
-            next_event: FIRST_EVENT,
             ..Fold::default()
         }
+    }
+
+    /// The items that follow were read now, whenever they happened.
+    pub fn arrive(&mut self, now: u64, is_sample: bool) {
+        (self.arrived, self.is_sample) = (now, is_sample);
+    }
+
+    /// When the newest report of any node was made.
+    #[must_use]
+    pub fn newest(&self) -> Option<u64> {
+        self.nodes.values().filter_map(|node| node.described).max()
     }
 
     /// Takes in one item of a supervisor's stream.
@@ -77,7 +90,7 @@ impl Fold {
             }
             FromSupervisor::Node(report) => {
                 self.connect(report.node, true);
-                self.take(at, at, at, *report);
+                self.take(at, at, at.max(self.arrived), *report);
             }
             FromSupervisor::Kept { age_ms, report } => {
                 let heard = at.saturating_sub(age_ms.saturating_mul(1_000));
@@ -94,17 +107,18 @@ impl Fold {
     pub fn report(&mut self, now: u64, report: Report) {
         let at = self.moment(now);
         self.connect(report.node, true);
-        self.take(at, at, at, report);
+        self.take(at, at, at.max(self.arrived), report);
     }
 
-    /// Takes in one item that a node kept; it is known to have run until `ran`.
-    pub fn recalled(&mut self, now: u64, ran: u64, mut report: Report) {
+    /// Takes in one item that a node kept. It was made at `made`, which may be before the oldest moment
+    /// that is shown, and the node is known to have run until `ran`.
+    pub fn recalled(&mut self, now: u64, made: u64, ran: u64, mut report: Report) {
         let at = self.moment(now);
         // Most of what has a number was not kept, and that is not a gap.
         report.number = 0;
         self.connect(report.node, true);
         let (id, event) = (report.node, recall::event(&report));
-        self.take(at, at, ran, report);
+        self.take(at, made, ran, report);
         // The oldest events may have outlived every state before them.
         if let Some(event) = event.filter(|_| !self.has_state(id)) {
             self.follow(at, id, &event);
@@ -130,9 +144,20 @@ impl Fold {
         self.past.gap(id, gap);
     }
 
-    /// Puts what the nodes kept themselves before what was received here.
-    pub fn begin_with(&mut self, older: Fold) {
-        self.past.begin_with(older.past);
+    /// Adds what the nodes kept themselves of a time that the page has missed.
+    pub fn fill(&mut self, kept: Fold, from: u64, to: u64) {
+        self.past.fill(kept.past, Gap { from, to }, self.next_event);
+        self.next_event += kept.next_event;
+    }
+
+    /// Whether an item is an event that the page has.
+    #[must_use]
+    pub fn has_event(&self, item: &FromSupervisor) -> bool {
+        let FromSupervisor::Node(report) = item else {
+            return false;
+        };
+        let key = |event: &EventView| (report.node, report.boot, event.id);
+        matches!(&report.kind, ReportKind::Event(event) if self.numbers.contains_key(&key(event)))
     }
 
     /// Takes in one item of another node's stream, which that node passed on. Faults are asked for
@@ -146,12 +171,17 @@ impl Fold {
     /// The stream of a node is gone.
     pub fn silent(&mut self, now: u64, id: u64) {
         let at = self.moment(now);
-        self.connect(id, false);
+        if let Some(node) = self.node(id) {
+            (node.connected, node.is_unreachable) = (false, true);
+        }
         self.note(at, id);
     }
 
     /// The moment of an item: never that of another.
     fn moment(&mut self, now: u64) -> u64 {
+        if now + EARLIER < self.last {
+            return now;
+        }
         self.last = now.max(self.last + 1);
         self.last
     }
@@ -159,11 +189,12 @@ impl Fold {
     fn connect(&mut self, id: u64, connected: bool) {
         if let Some(node) = self.node(id) {
             node.connected = connected;
+            node.is_unreachable &= !connected;
         }
     }
 
-    /// Takes in a report. The page received it at `at`; the supervisor, if any, at `heard`. The node
-    /// is known to have run until `ran`.
+    /// Takes in a report that counts from `at` on and was made at `heard`. The node is known to have
+    /// run until `ran`.
     fn take(&mut self, at: u64, heard: u64, ran: u64, report: Report) {
         let (id, boot, clock) = (report.node, report.boot, report.clock);
         let Some(node) = self.node(id) else { return };
@@ -175,9 +206,16 @@ impl Fold {
         }
         node.heard = Some(before.map_or(ran, |before| before.max(ran)));
         let seen = signed(heard) - signed(clock);
-        let offset = node.offset.map_or(seen, |known| known.min(seen));
+        let mut offset = node.offset.map_or(seen, |known| known.min(seen));
+        // A state is never replayed. So the two clocks have drifted apart, or one stood still.
+        if matches!(report.kind, ReportKind::View(_)) && seen - offset > signed(OLD_NEWS / 4) {
+            offset = seen;
+        }
         node.offset = Some(offset);
-        let fresh = seen - offset < signed(OLD_NEWS);
+        // A message is shown from when the page has it, or only the end of its way would be seen.
+        let shown = at.max(self.arrived);
+        let fresh = seen - offset + signed(shown - at) < signed(OLD_NEWS);
+        let link = |from, boot, to| Link { from, boot, to };
         self.count(at, before, &report);
         match report.kind {
             ReportKind::Hello {
@@ -192,6 +230,7 @@ impl Fold {
             ReportKind::View(view) => {
                 if let Some(node) = self.nodes.get_mut(&id) {
                     node.view = Some(SharedView::new(*view, node.view.as_ref()));
+                    node.described = Some(heard);
                 }
             }
             ReportKind::Event(event) => return self.event(at, id, boot, &event),
@@ -201,15 +240,15 @@ impl Fold {
                 content,
             } if fresh => {
                 self.flights
-                    .sent(at, flight_id(id, boot, serial), id, to, content);
+                    .sent(shown, link(id, boot, to), serial, content);
                 return self.word(at, id);
             }
             ReportKind::Received { serial, from, boot } if fresh => {
-                self.flights.received(at, flight_id(from, boot, serial));
+                self.flights.received(shown, link(from, boot, id), serial);
                 return self.word(at, id);
             }
-            ReportKind::Dropped { serial, .. } => {
-                self.flights.dropped(flight_id(id, boot, serial));
+            ReportKind::Dropped { serial, to, .. } => {
+                self.flights.dropped(shown, link(id, boot, to), serial);
                 return self.word(at, id);
             }
             ReportKind::Cuts { to } => {
@@ -228,7 +267,7 @@ impl Fold {
     fn count(&mut self, at: u64, before: Option<u64>, report: &Report) {
         let missing = match &report.kind {
             ReportKind::Gap { .. } => true,
-            _ if report.number == 0 => false,
+            _ if report.number == 0 || self.is_sample => false,
             _ => {
                 // Numbers of another life begin anew; before the first one nothing is missing.
                 let known = self.counted.get(&report.node);
@@ -313,7 +352,7 @@ impl Fold {
         &self.past
     }
 
-    /// The earliest moment from which on every message is kept.
+    /// The earliest moment from which on messages are kept.
     #[must_use]
     pub fn flights_from(&self) -> u64 {
         let from = self.past.from().max(self.begun);
@@ -407,7 +446,6 @@ impl Fold {
         self.next_event += 1;
         let mut event = original.clone();
         event.id = self.next_event;
-        event.step = self.next_event;
         event.cause = original
             .cause
             .and_then(|cause| self.numbers.get(&(id, boot, cause)).copied());
@@ -420,7 +458,7 @@ impl Fold {
         }
         self.numbers.insert(key, event.id);
         self.keys.push_back(key);
-        self.past.event(at, id, Rc::new(event));
+        self.past.event(at, id, event);
         if self.has_state(id) && worth(&original.event.kind) != Worth::Routine {
             self.follow(at, id, &original.event);
         }

@@ -291,7 +291,7 @@ fn a_moment_of_the_past_is_shown_as_it_was_then() {
     let then = fold.view(2 * second + 1, true);
     let view = then.nodes[0].view.as_ref().unwrap();
     assert_eq!((view.term, view.role), (1, Role::Follower));
-    assert_eq!(then.nodes[0].age, 1, "an event is a word, too");
+    assert_eq!(then.nodes[0].age, second + 1, "as old as its state");
     assert!(then.cuts.is_empty());
     assert_eq!(
         fold.events(2 * second - 1).len(),

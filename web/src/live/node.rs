@@ -15,8 +15,12 @@ pub struct Node {
     pub process: Option<NodeCondition>,
     /// Whether its own stream is connected.
     pub connected: bool,
+    /// Its stream failed although the page's own server answers.
+    pub is_unreachable: bool,
     /// What it said of itself last.
     pub view: Option<SharedView>,
+    /// When it said that.
+    pub described: Option<u64>,
     /// When it said something last.
     pub heard: Option<u64>,
     /// Page time minus node time, the smallest seen in this life.
@@ -55,7 +59,7 @@ impl Node {
     /// Whether only routine lies between the two.
     #[must_use]
     pub fn is_like(&self, other: &Node) -> bool {
-        let state = |node: &Node| (node.boot, node.process, node.connected);
+        let state = |node: &Node| (node.boot, node.process, node.connected, node.is_unreachable);
         state(self) == state(other)
             && self.cuts == other.cuts
             && match (&self.view, &other.view) {
@@ -90,8 +94,9 @@ pub fn card(id: u64, node: Option<&Node>, options: CardOptions, gap: bool) -> No
             last_event: None,
         };
     };
-    // A node that never reported has been silent since the page began.
-    let heard = node.heard.unwrap_or(begun);
+    // The age is that of the state shown. A node that never reported has been silent since the page
+    // began.
+    let heard = node.described.or(node.heard).unwrap_or(begun);
     let condition = match node.condition(now) {
         NodeCondition::Up if gap => NodeCondition::Unknown,
         condition => condition,
@@ -122,7 +127,7 @@ pub fn violation(card: &NodeCard) -> Option<ViolationView> {
         ),
         _ => return None,
     };
-    let event = card.last_event.as_ref().map_or(0, |event| event.id);
+    let event = card.last_event.as_ref().map_or(0, |event| event.step);
     let detail = format!("S{} saw {seen} and has stopped.", card.id);
     Some(ViolationView {
         check: check.to_string(),

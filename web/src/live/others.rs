@@ -3,10 +3,10 @@
 //! A node reports only itself; it relays the streams of the nodes it knows. Each has a socket of
 //! its own here, tried again with growing pauses, and goes on after the last number heard.
 
+use super::reader::Item;
 use super::socket::{Socket, SocketEvent};
 use super::{FIRST_PAUSE, Inner, LONGEST_PAUSE, page_now};
 use gloo_timers::callback::Timeout;
-use raftwerk_wire::observe::Report;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
@@ -59,38 +59,42 @@ fn open(inner: &Rc<Inner>, node: u64, pause: u32) {
     };
     inner.others.0.borrow_mut().insert(node, other);
     if refused {
-        again(inner, node);
+        again(inner, node, pause);
     }
 }
 
 fn take(inner: &Rc<Inner>, node: u64, event: SocketEvent) {
     match event {
-        // It may be open and end at once: the other node says only then that it has no room.
-        SocketEvent::Open => {}
-        SocketEvent::Text(text) => match serde_json::from_str::<Report>(&text) {
-            Ok(report) if report.node == node => {
-                if let Some(other) = inner.others.0.borrow_mut().get_mut(&node) {
-                    other.pause = FIRST_PAUSE;
+        SocketEvent::News(news) => {
+            let mut fold = inner.fold.borrow_mut();
+            fold.arrive(page_now(), news.is_batch);
+            for (at, item) in news.items {
+                if let Item::Node(report) = item
+                    && report.node == node
+                {
+                    fold.relayed(at, report);
                 }
-                inner.fold.borrow_mut().relayed(page_now(), report);
             }
-            _ => *inner.message.borrow_mut() = super::OTHER_VERSION.to_string(),
-        },
-        SocketEvent::Closed => {
+            if news.is_foreign {
+                *inner.message.borrow_mut() = super::OTHER_VERSION.to_string();
+            }
+        }
+        SocketEvent::Interrupted => again(inner, node, 0),
+        SocketEvent::Failed => {
             inner.fold.borrow_mut().silent(page_now(), node);
-            again(inner, node);
+            let pause = inner.others.0.borrow().get(&node).map(|other| other.pause);
+            again(inner, node, pause.unwrap_or(FIRST_PAUSE));
         }
     }
     inner.dirty.set(true);
 }
 
-fn again(inner: &Rc<Inner>, node: u64) {
+fn again(inner: &Rc<Inner>, node: u64, pause: u32) {
     let mut others = inner.others.0.borrow_mut();
     let Some(other) = others.get_mut(&node) else {
         return;
     };
-    let pause = other.pause;
-    let next = (pause * 2).min(LONGEST_PAUSE);
+    let next = (pause * 2).clamp(FIRST_PAUSE, LONGEST_PAUSE);
     let weak: Weak<Inner> = Rc::downgrade(inner);
     other._retry = Some(Timeout::new(pause, move || {
         if let Some(inner) = weak.upgrade() {

@@ -2,17 +2,17 @@
 //!
 //! Per node its states, its events, and its gaps. All are bounded, in time, in number and in bytes.
 //! Of old states only one in two seconds is left, unless something changed; then the oldest go, and
-//! each ring says how far back it reaches, so that dropped data is not taken for silence. Moments are
-//! those of receipt, on the page's clock, and no two items have the same. What the nodes kept
-//! themselves stands before that ([`Past::begin_with`]).
+//! each ring says how far back it reaches, so that dropped data is not taken for silence. Moments are on
+//! the page's clock, and no two items of a node have the same. What the nodes kept themselves stands in
+//! for what the page has missed ([`Past::fill`]).
 
 mod events;
 
 use super::node::Node;
-use events::{EventLog, EventRecord, nearer};
+pub use events::is_routine;
+use events::{EventLog, EventRecord, WORTHS, nearer};
 use raftwerk_wire::view::{EventView, NodeCondition};
 use std::collections::{BTreeMap, VecDeque};
-use std::rc::Rc;
 
 /// Nothing is kept longer (microseconds): ten minutes.
 pub const LONGEST: u64 = 600_000_000;
@@ -29,7 +29,7 @@ const ROUTINE: u64 = 250_000;
 /// A node from a moment on.
 #[derive(Clone, Debug)]
 pub struct State {
-    /// When the page learned of it.
+    /// When it began.
     pub at: u64,
     /// How it was.
     pub node: Node,
@@ -42,6 +42,13 @@ pub struct Gap {
     pub from: u64,
     /// Its first word after.
     pub to: u64,
+}
+
+impl Gap {
+    /// Whether a moment lies in it.
+    fn holds(self, moment: u64) -> bool {
+        self.from < moment && moment < self.to
+    }
 }
 
 /// What is kept of one node.
@@ -75,6 +82,7 @@ impl Past {
         }
         track.state_bytes += node.weight();
         let node = node.clone();
+        let at = track.states.back().map_or(at, |last| at.max(last.at));
         track.states.push_back(State { at, node });
         track.join(at);
         track.forget(at);
@@ -96,38 +104,42 @@ impl Past {
     }
 
     /// Records an event of a node.
-    pub fn event(&mut self, at: u64, id: u64, event: Rc<EventView>) {
+    pub fn event(&mut self, at: u64, id: u64, event: EventView) {
         let track = self.tracks.entry(id).or_default();
         track.events.push(at, event);
         track.forget(at);
     }
 
-    /// Puts what the nodes kept themselves before what was received here.
-    pub fn begin_with(&mut self, older: Past) {
-        for (id, old) in older.tracks {
+    /// Adds what the nodes kept themselves of a time that the page has missed, which is from 0 for the
+    /// time before it was opened. The numbers of those events grow by `shift`.
+    pub fn fill(&mut self, kept: Past, missed: Gap, shift: u64) {
+        let is_first = missed.from == 0;
+        for (id, old) in kept.tracks {
             let track = self.tracks.entry(id).or_default();
-            let until = track.states.front().map_or(u64::MAX, |state| state.at);
-            let before = track.states.len();
-            for state in old
-                .states
-                .into_iter()
-                .rev()
-                .filter(|state| state.at < until)
-            {
+            let mut own = track.states.iter().map(|state| state.at);
+            let back = own.find(|at| is_first || *at >= missed.to);
+            let (from, to) = (missed.from, back.unwrap_or(u64::MAX));
+            let missed = Gap { from, to };
+            for state in old.states.into_iter().filter(|one| missed.holds(one.at)) {
+                let place = track.states.partition_point(|own| own.at <= state.at);
+                track.joined = track.joined.map(|done| done + usize::from(place <= done));
                 track.state_bytes += state.node.weight();
-                track.states.push_front(state);
+                track.states.insert(place, state);
             }
-            let added = track.states.len() - before;
-            track.joined = track.joined.map(|joined| joined + added);
+            track.events.fill(old.events, missed, shift);
+            if !is_first {
+                continue;
+            }
             track.states_from = old.states_from;
-            track.events.begin_with(old.events, until);
-            for gap in old.gaps.into_iter().rev().filter(|gap| gap.from < until) {
-                let to = gap.to.min(until);
+            for gap in old.gaps.into_iter().rev().filter(|gap| gap.from < to) {
+                let to = gap.to.min(to);
                 track.gaps.push_front(Gap { to, ..gap });
             }
         }
-        self.first = older.first.or(self.first);
-        self.begun = older.begun.or(self.begun);
+        if is_first {
+            self.first = kept.first.or(self.first);
+            self.begun = kept.begun.or(self.begun);
+        }
     }
 
     /// Something of a node is missing between two of its words.
@@ -150,7 +162,7 @@ impl Past {
     /// Whether a moment lies in a gap of a node.
     #[must_use]
     pub fn in_gap(&self, id: u64, moment: u64) -> bool {
-        let inside = |gap: &Gap| gap.from < moment && moment < gap.to;
+        let inside = |gap: &Gap| gap.holds(moment);
         self.tracks
             .get(&id)
             .is_some_and(|track| track.gaps.iter().rev().any(inside))
@@ -159,24 +171,27 @@ impl Past {
     /// The last event of a node up to a moment.
     #[must_use]
     pub fn last_event(&self, id: u64, moment: u64) -> Option<&EventView> {
-        let last = self.tracks.get(&id)?.events.last(moment, 1);
+        let events = &self.tracks.get(&id)?.events;
+        let last = (0..WORTHS).flat_map(|worth| events.last(worth, moment, 1));
         last.max_by_key(|record| record.at)
             .map(|record| &*record.event)
     }
 
-    /// The last events of all nodes up to a moment, newest last.
+    /// The last events of all nodes up to a moment, newest last: so many of each worth, so that no
+    /// routine hides an election.
     #[must_use]
     pub fn events(&self, moment: u64, most: usize) -> Vec<EventView> {
-        let tracks = self.tracks.values();
-        let mut found: Vec<&EventRecord> = tracks
-            .flat_map(|track| track.events.last(moment, most))
-            .collect();
-        found.sort_by_key(|record| record.at);
-        let from = found.len().saturating_sub(most);
-        found[from..]
-            .iter()
-            .map(|record| (*record.event).clone())
-            .collect()
+        let mut all: Vec<&EventRecord> = Vec::new();
+        let in_order = |records: &mut [&EventRecord]| records.sort_by_key(|record| record.at);
+        for worth in 0..WORTHS {
+            let before = all.len();
+            let tracks = self.tracks.values();
+            all.extend(tracks.flat_map(|track| track.events.last(worth, moment, most)));
+            in_order(&mut all[before..]);
+            all.drain(before..all.len().saturating_sub(most).max(before));
+        }
+        in_order(&mut all);
+        all.iter().map(|record| (*record.event).clone()).collect()
     }
 
     /// An event by its number on the page.

@@ -118,7 +118,7 @@ fn a_busy_node_is_bounded_in_bytes_and_its_reach_is_reported() {
     }
     let (_, track) = fold.past().tracks().next().unwrap();
     assert!(track.state_bytes <= STATE_BYTES && track.states.len() <= MOST_STATES);
-    assert!(track.events.last(u64::MAX, usize::MAX).count() <= 2 * events::MOST);
+    assert!(fold.past().events(u64::MAX, usize::MAX).len() <= events::MOST);
     let weights: usize = track.states.iter().map(|state| state.node.weight()).sum();
     assert_eq!(weights, track.state_bytes);
     assert!(fold.past().from() > 0 && fold.past().events_from() > 0);
@@ -183,7 +183,8 @@ fn one_travels_by_event_by_time_and_back_to_now() {
         go(Action::Back),
         (Arrival::Nowhere(_), Some(SECOND))
     ));
-    assert_eq!(go(Action::Seek(3)).1, Some(4 * SECOND));
+    let third = fold.events(now)[2].step;
+    assert_eq!(go(Action::Seek(third)).1, Some(4 * SECOND));
     assert!(matches!(go(Action::Seek(99)).0, Arrival::Nowhere(_)));
     assert_eq!(go(Action::SeekTime(7 * SECOND)).1, Some(7 * SECOND));
     assert!(matches!(go(Action::Forward).0, Arrival::Nowhere(_)));

@@ -19,20 +19,21 @@ const TOGETHER: u64 = 1_000_000;
 #[must_use]
 pub fn recall(past: ClusterPast, taken: u64) -> Fold {
     let mut fold = Fold::default();
-    let moment = |age: u64| taken.saturating_sub(age.min(LONGEST));
+    let made = |age: u64| taken.saturating_sub(age);
     // Between two reports of one life a node ran, though it kept nothing.
     let (mut next, mut ran) = (BTreeMap::new(), vec![0; past.items.len()]);
     for (place, item) in past.items.iter().enumerate().rev() {
         if let FromSupervisor::Node(report) = &item.item {
-            let at = moment(item.age);
+            let at = made(item.age);
             let later = next.insert((report.node, report.boot), at);
             ran[place] = later.unwrap_or(at).min(at + STATE_PAUSE + SLACK);
         }
     }
     for (item, ran) in past.items.into_iter().zip(ran) {
-        let at = moment(item.age);
+        // What is older than the oldest moment still held then.
+        let at = made(item.age.min(LONGEST));
         match item.item {
-            FromSupervisor::Node(report) => fold.recalled(at, ran, *report),
+            FromSupervisor::Node(report) => fold.recalled(at, made(item.age), ran, *report),
             other => fold.item(at, other),
         }
     }

@@ -116,7 +116,7 @@ fn a_page_that_is_opened_late_shows_who_led_and_what_was_said_since() {
         kind,
     };
     fold.report(NOW, report(0, view(5_000 * SECOND)));
-    fold.begin_with(recall(older, NOW + SECOND));
+    fold.fill(recall(older, NOW + SECOND), 0, NOW);
     assert_eq!(fold.past().from(), NOW - 299 * SECOND);
     let strip: Strip = strip(fold.past(), NOW + SECOND);
     assert_eq!(led(&strip.lanes[0])[0].0, 2);
@@ -180,4 +180,40 @@ fn what_a_supervisor_saw_of_a_process_is_there() {
     let marks = strip(fold.past(), NOW).marks;
     let marks: Vec<&str> = marks.iter().map(|mark| mark.text.as_str()).collect();
     assert_eq!(marks, ["S1 crashed", "S1 was started"]);
+}
+
+#[test]
+fn what_is_older_than_ten_minutes_keeps_its_date_and_a_state_its_age() {
+    let items = vec![
+        happened(900, 1, 1, won()),
+        state(100, 1, Role::Leader, 1, Some(1)),
+        state(90, 1, Role::Leader, 1, Some(1)),
+    ];
+    let fold = recall(past(items), NOW);
+    assert_eq!(NOW - fold.events(NOW)[0].event.at.0, 900 * SECOND);
+    let card = &fold.view(NOW - 94 * SECOND, false).nodes[0];
+    assert_eq!((card.condition, card.age), (NodeCondition::Up, 6 * SECOND));
+}
+
+#[test]
+fn an_election_that_the_page_has_missed_is_filled_in() {
+    let mut fold = Fold::new(NOW - 60 * SECOND);
+    let before = || state(50, 1, Role::Follower, 1, Some(2));
+    fold.item(NOW - 50 * SECOND, before().item);
+    fold.lost(NOW - 45 * SECOND);
+    fold.item(NOW, state(0, 1, Role::Leader, 2, Some(1)).item);
+    let missed = Kind::ElectionTimedOut {
+        waited: raftwerk_core::Span(1),
+        leader: Some(NodeId(2)),
+    };
+    let kept = vec![
+        before(),
+        happened(31, 1, 1, missed),
+        happened(30, 1, 2, won()),
+    ];
+    fold.fill(recall(past(kept), NOW), NOW - 50 * SECOND, NOW);
+    let marks = strip(fold.past(), NOW).marks;
+    let marks: Vec<&str> = marks.iter().map(|mark| mark.text.as_str()).collect();
+    let silence = "S2, the leader, is no longer heard by S1";
+    assert_eq!(marks, [silence, "S1 leads in term 2"]);
 }

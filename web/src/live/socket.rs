@@ -1,18 +1,30 @@
 //! The WebSocket to `v1/observe`, relative to the page.
+//!
+//! It asks for the next batch when it has read the last one, so nothing piles up on the way. A server
+//! of an older version ignores that, and sends everything.
 
+use super::page_now;
+use super::reader::{News, Reader};
 use super::requests::encode;
+use std::cell::RefCell;
+use std::rc::Rc;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::Closure;
 use web_sys::{MessageEvent, WebSocket};
 
-/// What a socket reports.
+/// A socket that has lasted this long has worked (microseconds).
+const LASTED: u64 = 2_000_000;
+
+/// What a socket reports. That it is open means little: the proxy of `trunk serve` opens it even if
+/// no cluster is behind it, and a node says only then that it has no room.
 pub enum SocketEvent {
-    /// It is open.
-    Open,
     /// A text arrived.
-    Text(String),
-    /// It is closed, or could not be opened.
-    Closed,
+    News(News),
+    /// It has worked and is closed now. Servers also hang up on a page that was asleep or too slow,
+    /// so only the next try shows whether something is wrong.
+    Interrupted,
+    /// It could not be opened, or was closed at once.
+    Failed,
 }
 
 /// An open socket; closes when dropped.
@@ -44,15 +56,34 @@ impl Socket {
             url.push_str(&text);
         }
         let socket = WebSocket::new(&url).map_err(|_| "The browser refuses to connect.")?;
-        let opened = report.clone();
-        let open = Closure::<dyn FnMut()>::new(move || opened(SocketEvent::Open));
-        let arrived = report.clone();
-        let text = Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
-            if let Some(text) = event.data().as_string() {
-                arrived(SocketEvent::Text(text));
+        let reader = Rc::new(RefCell::new(Reader::default()));
+        let ask = {
+            let (socket, reader) = (socket.clone(), reader.clone());
+            move || {
+                reader.borrow_mut().asked = page_now();
+                // If this fails, a close follows.
+                let _ = socket.send_with_str("next");
             }
+        };
+        let open = Closure::<dyn FnMut()>::new(ask.clone());
+        let (arrived, read) = (report.clone(), reader.clone());
+        let text = Closure::<dyn FnMut(MessageEvent)>::new(move |event: MessageEvent| {
+            let Some(text) = event.data().as_string() else {
+                return;
+            };
+            let news = read.borrow_mut().read(&text, page_now());
+            if news.is_batch {
+                ask();
+            }
+            arrived(SocketEvent::News(news));
         });
-        let closed = Closure::<dyn FnMut()>::new(move || report(SocketEvent::Closed));
+        let closed = Closure::<dyn FnMut()>::new(move || {
+            let began = reader.borrow().began;
+            report(match began {
+                Some(began) if page_now() >= began + LASTED => SocketEvent::Interrupted,
+                _ => SocketEvent::Failed,
+            });
+        });
         socket.set_onopen(Some(open.as_ref().unchecked_ref()));
         socket.set_onmessage(Some(text.as_ref().unchecked_ref()));
         // An error is always followed by a close.

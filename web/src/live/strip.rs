@@ -5,6 +5,7 @@ use super::node::SILENCE;
 use super::past::{LONGEST, Past, State, Track};
 use crate::order::in_order;
 use raftwerk_core::trace::{Kind, Role};
+use raftwerk_sim::LandmarkKind;
 use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;
 
@@ -81,7 +82,7 @@ pub enum Shape {
 /// A moment worth a mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Landmark {
-    /// When the page learned of it.
+    /// When it happened.
     pub at: u64,
     /// Whether a fault began or ended; else a node became leader.
     pub fault: bool,
@@ -119,7 +120,60 @@ pub fn strip(past: &Past, now: u64) -> Strip {
 /// Every moment worth a mark, node by node.
 fn marks(past: &Past) -> impl Iterator<Item = Landmark> + '_ {
     let tracks = past.tracks();
-    tracks.flat_map(|(node, track)| faults(node, track).chain(crowns(node, track)))
+    let own = tracks.flat_map(|(node, track)| faults(node, track).chain(crowns(node, track)));
+    own.chain(silences(past))
+}
+
+/// The last faults up to a moment, newest last, as the panels take them.
+#[must_use]
+pub fn last_faults(past: &Past, moment: u64, most: usize) -> Vec<raftwerk_sim::Landmark> {
+    let faults = marks(past).filter(|mark| mark.fault && mark.at <= moment);
+    let faults: Vec<Landmark> = in_order(faults, |mark| mark.at);
+    let older = faults.len().saturating_sub(most);
+    let landmark = |mark: Landmark| raftwerk_sim::Landmark {
+        time: mark.at,
+        position: mark.at,
+        kind: LandmarkKind::Fault,
+        text: mark.text,
+        what: None,
+    };
+    faults.into_iter().skip(older).map(landmark).collect()
+}
+
+/// Without a supervisor, nobody reports the end of a process, and its past ends with it. What is left
+/// of a leader's crash is the first follower of each term that missed it.
+fn silences(past: &Past) -> Vec<Landmark> {
+    let mut first: Vec<(u64, Landmark)> = Vec::new();
+    for record in past
+        .tracks()
+        .flat_map(|(_, track)| track.events().matters())
+    {
+        let (at, event) = (record.at, &record.event.event);
+        let Kind::ElectionTimedOut {
+            leader: Some(leader),
+            ..
+        } = event.kind
+        else {
+            continue;
+        };
+        let then = past.at(leader.0, at);
+        let is_known = then.is_some_and(|node| node.process.is_some() || node.is_unreachable);
+        let term = event.term.0;
+        if is_known || first.iter().any(|one| one.0 == term && one.1.at <= at) {
+            continue;
+        }
+        first.retain(|one| one.0 != term);
+        let text = format!("{leader}, the leader, is no longer heard by {}", event.node);
+        first.push((
+            term,
+            Landmark {
+                at,
+                fault: true,
+                text,
+            },
+        ));
+    }
+    first.into_iter().map(|one| one.1).collect()
 }
 
 /// The nearest mark before or after a moment. A real cluster has many events that matter in a
@@ -230,10 +284,13 @@ fn gaps(track: &Track, from: u64) -> Vec<(u64, u64)> {
 
 /// What happened to the process of a node and to its links.
 fn faults(node: u64, track: &Track) -> impl Iterator<Item = Landmark> + '_ {
-    let states = track.states();
+    // While the page itself had no connection, it knew nothing.
+    let states = track.states().iter().filter(|State { node, .. }| {
+        node.connected || node.process.is_some() || node.is_unreachable
+    });
     states
-        .iter()
-        .zip(states.iter().skip(1))
+        .clone()
+        .zip(states.skip(1))
         .filter_map(move |(before, after)| {
             let text = change(node, before, after)?;
             Some(Landmark {
@@ -252,6 +309,8 @@ fn change(node: u64, before: &State, after: &State) -> Option<String> {
         (Some(Up | Frozen), Some(Crashed)) => "crashed",
         (Some(Up), Some(Frozen)) => "was frozen",
         (Some(Frozen), Some(Up)) => "resumed",
+        _ if is.is_unreachable && !was.is_unreachable => "stopped answering",
+        _ if was.is_unreachable && !is.is_unreachable => "answers again",
         // A new life forgets its cuts by itself.
         _ if was.cuts != is.cuts && was.boot == is.boot => {
             return Some(match is.cuts.as_slice() {

@@ -39,7 +39,8 @@ impl Cursor {
             Action::BackTime => Some(here.saturating_sub(STEP)),
             Action::ForwardTime => Some(here.saturating_add(STEP)),
             Action::Start => Some(0),
-            Action::Seek(event) => past.find(*event).map(|record| record.at),
+            // The step of an event or a fault is its moment.
+            Action::Seek(step) => Some(*step).filter(|step| *step >= past.from()),
             Action::SeekTime(moment) => Some(*moment),
             _ => return Arrival::NotTime,
         };

@@ -7,7 +7,7 @@ use crate::action::{Action, Mode, Selection};
 use crate::look::{Look, Name, command, cut, is_housekeeping};
 use crate::membership;
 use crate::palette::term_class;
-use crate::panel::{PanelProps, source};
+use crate::panel::{PanelProps, coarse, source};
 use crate::stage::node::CROWN;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, EntryView, NodeCard, NodeCondition, NodeView};
@@ -51,11 +51,10 @@ fn snapshot(view: &NodeView, extent: Extent, look: &Look) -> Html {
 
 /// The grid.
 pub fn grid(props: &PanelProps, extent: Extent, sight: (f64, f64), ghosts: &[Ghost]) -> Html {
-    let window = extent.window(sight);
     let look = &props.look;
     let committed = Some(props.view.committed).filter(|at| *at >= extent.first && look.commits);
     let cards = props.view.nodes.iter();
-    let rows = cards.map(|card| row(props, card, extent, window, ghosts));
+    let rows = cards.map(|card| row(props, card, extent, sight, ghosts));
     let width = extent.width(sight.1);
     let (unit, row) = (extent.unit, extent.row);
     let style = format!("width:{width:.0}px;--unit:{unit:.3};--row:{row}px");
@@ -131,9 +130,10 @@ fn row(
     props: &PanelProps,
     card: &NodeCard,
     extent: Extent,
-    window: (u64, u64),
+    sight: (f64, f64),
     ghosts: &[Ghost],
 ) -> Html {
+    let window = extent.window(sight);
     let (id, look) = (card.id, &props.look);
     let down = match card.condition {
         NodeCondition::Crashed => Some("crashed"),
@@ -148,6 +148,9 @@ fn row(
             data-row={id.to_string()}>
             { name(props, card) }
             if let Some(view) = &card.view {
+                if props.mode == Mode::Live && extent.end(view.log.last) < sight.0 + extent.names() + 8.0 {
+                    { earlier(card, view) }
+                }
                 { snapshot(view, extent, look) }
                 { for view.log.entries.iter()
                     .filter(|entry| entry.index >= window.0 && entry.index <= window.1)
@@ -167,6 +170,13 @@ fn row(
             }) }
         </div>
     }
+}
+
+/// Real nodes report at different moments, and a busy log grows by a screen in between. An empty row
+/// would look like lost entries.
+fn earlier(card: &NodeCard, view: &NodeView) -> Html {
+    let (last, age) = (view.log.last, coarse(card.age));
+    html! { <span class="earlier">{ format!("At index {last} when it reported, {age} before") }</span> }
 }
 
 /// What the applied entries have led to, while that is little: cells show only terms.

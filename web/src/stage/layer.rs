@@ -24,6 +24,9 @@ const CALM_AGAIN: usize = 70;
 /// A smaller part of a ring is not seen and not written.
 const RING_STEP: f64 = 0.003;
 
+/// The ring of a real node stays empty until its timer has run this far, as no heartbeat lets it.
+const OVERDUE: f64 = 0.5;
+
 /// One deadline ring.
 struct Ring {
     node: u64,
@@ -32,6 +35,8 @@ struct Ring {
     due: f64,
     /// What to add to the host's now to get the node's own now.
     offset: f64,
+    /// Where it stands, if it does not run.
+    stands: Option<f64>,
     shown: f64,
 }
 
@@ -87,7 +92,7 @@ impl Layer {
             self.spare(sprite);
         }
         self.thin_out(root);
-        self.sync_rings(&view.nodes, view.now);
+        self.sync_rings(root, &view.nodes, view.now);
         self.place(self.now);
     }
 
@@ -104,6 +109,11 @@ impl Layer {
     /// The moment at which the next taking over places everything.
     pub fn set_now(&mut self, now: f64) {
         self.now = now;
+    }
+
+    /// Whether a real cluster is shown.
+    pub fn set_live(&mut self, live: bool) {
+        self.manner.live = live;
     }
 
     /// With reduced motion, messages advance in four steps and show their lane as an arrow.
@@ -207,7 +217,7 @@ impl Layer {
         }
     }
 
-    fn sync_rings(&mut self, nodes: &[NodeCard], now: u64) {
+    fn sync_rings(&mut self, root: &Element, nodes: &[NodeCard], now: u64) {
         let mut before = std::mem::take(&mut self.rings);
         for card in nodes {
             let Some(timer) = running_timer(card) else {
@@ -217,12 +227,23 @@ impl Layer {
             let known = before.iter().position(|ring| ring.node == card.id);
             let known = known.map(|at| before.swap_remove(at));
             let known = known.filter(|ring| ring.element.is_connected());
-            let Some(mut ring) = known.or_else(|| Ring::find(self.root.as_ref()?, card.id)) else {
+            let Some(mut ring) = known.or_else(|| Ring::find(root, card.id)) else {
                 continue;
             };
             let clock = card.view.as_ref().map_or(0, |view| view.clock);
             ring.offset = clock as f64 + card.age as f64 - now as f64;
             (ring.set, ring.due) = (timer.set as f64, timer.due as f64);
+            // A real timer is set anew many times between two reports, so the page must not run it.
+            let leads = card
+                .view
+                .as_ref()
+                .is_some_and(|view| view.heartbeat.is_some());
+            let reported = ring.part(clock as f64);
+            let is_overdue = !leads && reported >= OVERDUE;
+            ring.stands = self
+                .manner
+                .live
+                .then_some(if is_overdue { reported } else { 0.0 });
             self.rings.push(ring);
         }
     }
@@ -231,8 +252,7 @@ impl Layer {
     pub fn place(&mut self, now: f64) {
         self.now = now;
         for ring in &mut self.rings {
-            let part =
-                ((now + ring.offset - ring.set) / (ring.due - ring.set).max(1.0)).clamp(0.0, 1.0);
+            let part = ring.stands.unwrap_or(ring.part(now + ring.offset));
             if (part - ring.shown).abs() >= RING_STEP {
                 ring.shown = part;
                 self.text.clear();
@@ -267,17 +287,23 @@ fn limit(way: Way, queues: &mut [Queue]) -> f64 {
 }
 
 impl Ring {
-    /// The ring of a node on the stage of this layer: a page may have several stages.
+    /// How far the timer has run at a time on the node's clock, 0 to 1.
+    fn part(&self, clock: f64) -> f64 {
+        ((clock - self.set) / (self.due - self.set).max(1.0)).clamp(0.0, 1.0)
+    }
+
+    /// The ring of a node on the stage that has this layer; a page may have several stages.
     fn find(layer: &Element, node: u64) -> Option<Ring> {
         let board = layer.parent_element()?;
         Some(Ring {
             node,
             element: board
-                .query_selector(&format!("[data-ring=\"{node}\"]"))
+                .query_selector(&format!("[data-ring='{node}']"))
                 .ok()??,
             set: 0.0,
             due: 0.0,
             offset: 0.0,
+            stands: None,
             shown: -1.0,
         })
     }

@@ -5,15 +5,13 @@
 
 use super::geometry::Point;
 use crate::lessons::words::Words;
+use crate::live::OLD_NEWS;
 use crate::look::{Look, Name, cut};
 use crate::palette;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::view::{NodeCard, NodeCondition, NodeView, VoteView};
 use yew::prelude::*;
-
-/// From this age on a live card is drawn as old news (microseconds).
-const OLD_NEWS: u64 = 1_000_000;
 
 /// The crown of a leader, around its middle.
 pub const CROWN: &str = "M-11 5-12.5-6.5-5.5-1.5 0-9.5 5.5-1.5 12.5-6.5 11 5Z";
@@ -117,7 +115,7 @@ impl Face {
                 && view.is_some_and(|view| view.heartbeat.is_some() || view.election.is_some()),
             badges: view
                 .filter(|_| up && look.details)
-                .map(badges)
+                .map(|view| badges(view, live))
                 .unwrap_or_default(),
             age: live.then(|| age_text(card.age)),
             old: live && card.age > OLD_NEWS,
@@ -197,7 +195,7 @@ fn condition_name(condition: NodeCondition) -> &'static str {
     }
 }
 
-fn badges(view: &NodeView) -> Vec<String> {
+fn badges(view: &NodeView, live: bool) -> Vec<String> {
     let mut badges = Vec::new();
     if view.fenced.is_some() {
         badges.push("fenced".to_string());
@@ -207,6 +205,10 @@ fn badges(view: &NodeView) -> Vec<String> {
     }
     if view.suspect.is_some() {
         badges.push("suspect".to_string());
+    }
+    // On a real node the rest lasts a millisecond, and would only flicker.
+    if live {
+        return badges;
     }
     if view.disk.writing > 0 {
         badges.push("writing".to_string());
@@ -221,7 +223,7 @@ fn badges(view: &NodeView) -> Vec<String> {
 
 fn age_text(age: u64) -> String {
     match age / 1_000 {
-        ms if ms < 100 => "now".to_string(),
+        _ if age <= OLD_NEWS => "now".to_string(),
         ms if ms < 10_000 => format!("{}.{} s ago", ms / 1_000, ms % 1_000 / 100),
         ms => format!("{} s ago", ms / 1_000),
     }

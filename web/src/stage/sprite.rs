@@ -59,6 +59,8 @@ pub struct Manner {
     pub calm: bool,
     /// So many that their tails would hide each other: without tails.
     pub dense: bool,
+    /// Of a real cluster, whose picture is taken only a few times a second.
+    pub live: bool,
 }
 
 /// What decides how a message is drawn.
@@ -111,7 +113,7 @@ impl Sprite {
             shift: transform(&mover)?,
             turn: transform(&group.first_element_child()?)?,
             turned: f64::NAN,
-            at: PARKED,
+            at: (0.0, 0.0),
             class: String::new(),
             round: 0,
             way: Way::None,
@@ -266,6 +268,13 @@ impl Sprite {
 
     /// Puts it where it is at this moment.
     pub fn place(&mut self, now: f64, manner: Manner, text: &mut String) {
+        // The next picture comes too late to put it on its way, or to take it off.
+        if manner.live && (now < self.sent || self.due.is_some_and(|due| now > due)) {
+            if std::mem::replace(&mut self.at, PARKED) != PARKED {
+                let _ = self.shift.set_translate(PARKED.0, PARKED.1);
+            }
+            return;
+        }
         let part = self.part(now);
         // With reduced motion it stands in one of four places, clear of both nodes.
         let part = if manner.calm {

@@ -1,5 +1,7 @@
 //! The events of one node: what matters outlives the routine, however much of that there is.
 
+use super::Gap;
+use raftwerk_core::trace::Kind;
 use raftwerk_wire::past::{Worth, worth};
 use raftwerk_wire::view::EventView;
 use std::collections::VecDeque;
@@ -9,7 +11,18 @@ use std::rc::Rc;
 pub const MOST: usize = 4_000;
 pub const BYTES: usize = 1 << 20;
 
-/// An event with the moment of its receipt.
+/// Turns, details and routine have a ring each, in this order.
+pub const WORTHS: usize = 3;
+const ROUTINE: usize = 2;
+
+/// Whether an event of a real cluster happens all the time, at least under load.
+#[must_use]
+pub fn is_routine(kind: &Kind) -> bool {
+    worth(kind) == Worth::Routine
+        || matches!(kind, Kind::SnapshotTaken { .. } | Kind::Trimmed { .. })
+}
+
+/// An event with its moment, which is its `step`, too.
 #[derive(Clone, Debug)]
 pub struct EventRecord {
     /// When.
@@ -18,11 +31,10 @@ pub struct EventRecord {
     pub event: Rc<EventView>,
 }
 
-/// The events of one node, in two rings.
+/// The events of one node.
 #[derive(Default)]
 pub struct EventLog {
-    matters: Ring,
-    routine: Ring,
+    rings: [Ring; WORTHS],
 }
 
 #[derive(Default)]
@@ -34,17 +46,23 @@ struct Ring {
 
 impl EventLog {
     /// Adds the newest event.
-    pub fn push(&mut self, at: u64, event: Rc<EventView>) {
-        let ring = match worth(&event.event.kind) {
-            Worth::Turn | Worth::Detail => &mut self.matters,
-            Worth::Routine => &mut self.routine,
+    pub fn push(&mut self, at: u64, mut event: EventView) {
+        let ring = match &event.event.kind {
+            kind if is_routine(kind) => ROUTINE,
+            kind => usize::from(worth(kind) != Worth::Turn),
         };
-        ring.records.push_back(EventRecord { at, event });
+        let newest = self.rings().filter_map(|records| Some(records.back()?.at));
+        let at = newest.max().map_or(at, |newest| at.max(newest + 1));
+        event.step = at;
+        let event = Rc::new(event);
+        self.rings[ring]
+            .records
+            .push_back(EventRecord { at, event });
     }
 
     /// Drops what is older than a moment, or too much.
     pub fn forget(&mut self, oldest: u64) {
-        for ring in [&mut self.matters, &mut self.routine] {
+        for ring in &mut self.rings {
             while ring.records.len() > MOST.min(BYTES / size_of_event())
                 || ring
                     .records
@@ -59,41 +77,51 @@ impl EventLog {
         }
     }
 
-    /// Puts what was kept elsewhere until a moment before the rest. Routine is not kept there.
-    pub fn begin_with(&mut self, older: EventLog, until: u64) {
-        let older = older.matters.records.into_iter();
-        for record in older.rev().filter(|record| record.at < until) {
-            self.matters.records.push_front(record);
+    /// Adds what was kept elsewhere of a time that was missed, under numbers that are higher by
+    /// `shift`. Most routine is not kept there.
+    pub fn fill(&mut self, kept: EventLog, missed: Gap, shift: u64) {
+        for (ring, kept) in self.rings.iter_mut().zip(kept.rings) {
+            for mut record in kept.records.into_iter().filter(|one| missed.holds(one.at)) {
+                let event = Rc::make_mut(&mut record.event);
+                event.id += shift;
+                event.cause = event.cause.map(|cause| cause + shift);
+                let place = ring.records.partition_point(|own| own.at <= record.at);
+                ring.records.insert(place, record);
+            }
         }
-        self.routine.from = self.routine.from.max(until);
+        if missed.from == 0 {
+            let routine = &mut self.rings[ROUTINE];
+            routine.from = routine.from.max(missed.to);
+        }
     }
 
     /// The earliest moment from which on every event is kept.
     #[must_use]
     pub fn from(&self) -> u64 {
-        self.matters.from.max(self.routine.from)
+        self.rings.iter().map(|ring| ring.from).max().unwrap_or(0)
     }
 
-    /// The events that matter, in order.
+    /// The events that are not routine.
     pub fn matters(&self) -> impl Iterator<Item = &EventRecord> {
-        self.matters.records.iter()
+        self.rings().take(ROUTINE).flatten()
     }
 
-    /// The last events up to a moment: some of each kind, in order within it.
-    pub fn last(&self, moment: u64, most: usize) -> impl Iterator<Item = &EventRecord> {
-        self.rings().flat_map(move |records| {
-            let after = records.partition_point(|record| record.at <= moment);
-            records.range(after.saturating_sub(most)..after)
-        })
+    /// The last events of one worth up to a moment, in order.
+    pub fn last(
+        &self,
+        worth: usize,
+        moment: u64,
+        most: usize,
+    ) -> impl Iterator<Item = &EventRecord> {
+        let records = &self.rings[worth].records;
+        let after = records.partition_point(|record| record.at <= moment);
+        records.range(after.saturating_sub(most)..after)
     }
 
     /// An event by its number on the page.
     #[must_use]
     pub fn find(&self, id: u64) -> Option<&EventRecord> {
-        self.rings().find_map(|records| {
-            let at = records.binary_search_by_key(&id, |record| record.event.id);
-            records.get(at.ok()?)
-        })
+        self.rings().flatten().find(|record| record.event.id == id)
     }
 
     /// The moment of the nearest event before or after another.
@@ -112,7 +140,7 @@ impl EventLog {
     }
 
     fn rings(&self) -> impl Iterator<Item = &VecDeque<EventRecord>> {
-        [&self.matters.records, &self.routine.records].into_iter()
+        self.rings.iter().map(|ring| &ring.records)
     }
 }
 
