@@ -91,7 +91,7 @@ pub fn Logs(props: &PanelProps) -> Html {
     let room = use_size(&frame);
     let mut extent = Extent::of(&props.view, &props.look);
     if props.large {
-        extent = extent.enlarged(room, props.view.nodes.len());
+        extent = extent.enlarged(room, props.view.nodes.len(), !props.names.is_empty());
     }
     let ghosts = use_ghosts(props);
     {

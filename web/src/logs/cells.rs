@@ -56,8 +56,8 @@ pub fn grid(props: &PanelProps, extent: Extent, sight: (f64, f64), ghosts: &[Gho
     let cards = props.view.nodes.iter();
     let rows = cards.map(|card| row(props, card, extent, sight, ghosts));
     let width = extent.width(sight.1);
-    let (unit, row) = (extent.unit, extent.row);
-    let style = format!("width:{width:.0}px;--unit:{unit:.3};--row:{row}px");
+    let (unit, row, names) = (extent.unit, extent.row, extent.names());
+    let style = format!("width:{width:.0}px;--unit:{unit:.3};--row:{row}px;--names:{names:.0}px");
     let column = |name: &Name| match name {
         Name::Index(index) if (extent.first..=extent.last).contains(index) => html! {
             <div class="column tone-index" data-index={index.to_string()} style={extent.place(*index)} />
@@ -260,7 +260,7 @@ fn cell(
     let text = command(entry).filter(|_| look.values);
     let is_value = text.is_some_and(|text| look.names_value(text));
     let terms = !look.values || look.terms && (text.is_some() || look.details);
-    let named = is_value || terms && look.names(&Name::Term(entry.term));
+    let named = is_value || !look.values && look.names(&Name::Term(entry.term));
     let class = classes!(
         "cell",
         match text {

@@ -7,6 +7,8 @@ use raftwerk_wire::view::ClusterView;
 /// Width of the column of names, and without notes.
 pub const NAME: f64 = 104.0;
 const SHORT_NAME: f64 = 46.0;
+/// The same with what a figure of the paper calls each node.
+const FIGURE_NAME: f64 = 60.0;
 /// From one index to the next.
 const PITCH: f64 = 26.0;
 /// Width of a cell.
@@ -93,11 +95,13 @@ impl Extent {
         }
     }
 
-    /// The same, as large as this many rows can be in a room of this width and height.
+    /// The same, as large as this many rows can be in a room of this width and height. `named`:
+    /// the rows have the names of a figure.
     #[must_use]
-    pub fn enlarged(self, (width, height): (f64, f64), rows: usize) -> Extent {
+    pub fn enlarged(self, (width, height): (f64, f64), rows: usize, named: bool) -> Extent {
+        let name = if named { FIGURE_NAME } else { SHORT_NAME };
         let columns = (self.last - self.first + 3) as f64;
-        let wide = width / (SHORT_NAME + columns * PITCH + self.widened(self.last + 1));
+        let wide = width / (name + columns * PITCH + self.widened(self.last + 1));
         let key = if self.row < ROW { KEY } else { 0.0 };
         let high = height / (rows as f64 * self.row + RULER + key);
         let least = if width < ROOMY || self.commands != 0 {
@@ -109,7 +113,7 @@ impl Extent {
         let most = LARGE.1.min(width / 300.0).max(1.0);
         Extent {
             unit: wide.max(least).min(high).clamp(SMALLEST, most),
-            name: SHORT_NAME,
+            name,
             ..self
         }
     }
@@ -221,14 +225,14 @@ mod tests {
     #[test]
     fn a_room_sees_as_large_cells_as_fit() {
         let small = up_to(13);
-        let (width, height) = (680.0, 560.0);
-        let large = small.enlarged((width, height), 7);
+        let (width, height) = (700.0, 560.0);
+        let large = small.enlarged((width, height), 7, true);
         assert!(large.unit > 1.5, "{}", large.unit);
         assert!(large.end(13) < width && large.width(width) <= width);
         assert!(large.unit * (7.0 * ROW + RULER) <= height);
         // A long log is scrolled, not shrunk.
         let long = Extent { last: 400, ..small };
-        assert_eq!(long.enlarged((width, height), 7).unit, LARGE.0);
+        assert_eq!(long.enlarged((width, height), 7, true).unit, LARGE.0);
     }
 
     #[test]

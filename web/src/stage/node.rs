@@ -381,7 +381,7 @@ fn inside(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
 
 /// A word on a sign, so far below the middle of the node.
 fn tag(class: Classes, y: f64, round: &'static str, word: String) -> Html {
-    let width = 6.2 * word.chars().count() as f64 + 12.0;
+    let width = 6.6 * word.chars().count() as f64 + 12.0;
     html! {
         <g class={classes!("tag", class)} transform={format!("translate(0 {y:.1})")}>
             <rect x={px(-width / 2.0)} y="-8" width={px(width)} height="16" rx={round} />

@@ -238,8 +238,10 @@ async fn figure_seven_has_a_ring_and_no_clients() -> Result<()> {
         mobile: false,
     };
     let (mut browser, _server) = opened_with(laptop, "&lesson=figure-7").await?;
-    let ring = "return !document.querySelector('.client') \
-        && document.querySelector('.nodes').getBoundingClientRect().height > 300";
+    // Between any two nodes there is room for half of a third.
+    let ring = "const discs = [...document.querySelectorAll('.node .body')].map(e => e.getBoundingClientRect()); \
+        return !document.querySelector('.client') && discs.length === 7 && discs.every(a => a.width >= 40 \
+            && discs.every(b => a === b || Math.hypot(a.x - b.x, a.y - b.y) >= 1.5 * a.width))";
     browser.wait_for(ring).await?;
     browser.click("#workbench").await?;
     browser.find("aside.right").await?;
