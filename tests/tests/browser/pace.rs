@@ -139,6 +139,7 @@ async fn an_old_picture_says_how_old_it_is() -> Result<()> {
 #[tokio::test]
 async fn a_crash_that_is_looked_up_later_is_the_first_line_of_its_moment() -> Result<()> {
     let (_play, url) = cluster()?;
+    cli(&url, &["put", "city", "Basel"])?;
     cli(&url, &["bench", "--clients", "16", "--requests", "200"])?;
     let first = leader(&url)?;
     let browser = Browser::open(Viewport::DESK).await?;

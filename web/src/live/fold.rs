@@ -281,7 +281,8 @@ impl Fold {
         if last > 0 {
             self.counted.insert(report.node, (report.boot, last));
         }
-        if let (true, Some(from)) = (missing, before) {
+        // Of what is read late, the last word may have been read after this one was made.
+        if let (true, Some(from)) = (missing, before.map(|before| before.min(at))) {
             self.past.gap(report.node, Gap { from, to: at });
         }
     }

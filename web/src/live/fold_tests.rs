@@ -424,3 +424,15 @@ fn a_node_leads_from_the_event_that_says_so() {
     };
     assert_eq!((at(19), at(20)), ((Role::Candidate, 4), (Role::Leader, 5)));
 }
+
+#[test]
+fn what_is_read_late_is_old_and_no_sign_of_a_silent_node() {
+    let (mut fold, second) = (Fold::default(), 1_000_000);
+    fold.arrive(20 * second, false);
+    fold.report(second, numbered(1, says(1, 1, Role::Leader)));
+    fold.report(2 * second, numbered(9, event(1, None)));
+    let card = &fold.view(20 * second, false).nodes[0];
+    assert_eq!((card.condition, card.age), (NodeCondition::Up, 19 * second));
+    let (_, track) = fold.past().tracks().next().unwrap();
+    assert!(track.gaps().iter().all(|gap| gap.from <= gap.to));
+}

@@ -116,6 +116,14 @@ impl Past {
         let is_first = missed.from == 0;
         for (id, old) in kept.tracks {
             let track = self.tracks.entry(id).or_default();
+            // The first items of a stream say that a node runs, and only the next what it is.
+            let mut states = track.states.iter();
+            let unknown = states.position(|state| state.node.said().is_some());
+            if let Some(unknown) = unknown.filter(|_| is_first && old.is_known()) {
+                for gone in track.states.drain(..unknown) {
+                    track.state_bytes -= gone.node.weight();
+                }
+            }
             let mut own = track.states.iter().map(|state| state.at);
             let back = own.find(|at| is_first || *at >= missed.to);
             let (from, to) = (missed.from, back.unwrap_or(u64::MAX));
