@@ -11,18 +11,23 @@ use std::sync::Arc;
 
 const ANY_TIME: u64 = u64::MAX;
 
-fn folder() -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../static/scenarios")
+fn folder(name: &str) -> std::path::PathBuf {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    root.join("static").join(name)
 }
 
-fn file(id: &str) -> Arc<File> {
-    let path = folder().join(format!("{id}.json"));
+pub fn file_in(name: &str, id: &str) -> Arc<File> {
+    let path = folder(name).join(format!("{id}.json"));
     let text = fs::read_to_string(path).expect("readable");
     Arc::new(File::read(id, &text).unwrap_or_else(|why| panic!("{}", why.join("\n"))))
 }
 
-fn ids() -> Vec<String> {
-    let files = fs::read_dir(folder()).expect("the folder is there");
+fn file(id: &str) -> Arc<File> {
+    file_in("scenarios", id)
+}
+
+pub fn ids_in(name: &str) -> Vec<String> {
+    let files = fs::read_dir(folder(name)).expect("the folder is there");
     let names = files.map(|file| {
         let name = file.expect("readable").file_name();
         name.into_string().expect("plain letters")
@@ -31,12 +36,17 @@ fn ids() -> Vec<String> {
         .filter_map(|name| name.strip_suffix(".json").map(str::to_string))
         .collect();
     ids.sort();
+    ids
+}
+
+fn ids() -> Vec<String> {
+    let ids = ids_in("scenarios");
     assert!(ids.len() >= 36, "the scenarios are there");
     ids
 }
 
 /// Plays up to the next stop, or to the end; false if there is nothing left to tell.
-fn to_a_stop(lesson: &mut Lesson, history: &mut History) -> bool {
+pub fn to_a_stop(lesson: &mut Lesson, history: &mut History) -> bool {
     // The reader does what the lesson asks for.
     lesson.do_deed();
     loop {
@@ -343,4 +353,23 @@ fn a_lesson_is_taken_up_where_it_was_left() {
     // A file with another story does not fit.
     let progress = lesson.progress(&history).unwrap();
     assert!(Lesson::resume(file("cold-start"), &progress, &mut history).is_none());
+}
+
+/// A link outlives a change of its lesson as long as the run stays the same.
+#[test]
+fn a_lesson_that_has_gained_a_stop_is_taken_up_with_its_answer() {
+    let mut before = File::clone(&file("one-write"));
+    let first = before.steps.iter_mut().find(|step| step.say.is_some());
+    first.expect("it has a text").say = None;
+    let (mut lesson, mut history) = Lesson::begin(Arc::new(before)).unwrap();
+    while lesson.view(&history, "en").question.is_none() {
+        assert!(to_a_stop(&mut lesson, &mut history));
+    }
+    lesson.choose(&history, 2);
+    let (progress, then) = (lesson.progress(&history), lesson.view(&history, "en"));
+    let mut history = History::of(&history.recording());
+    let lesson = Lesson::resume(file("one-write"), &progress.unwrap(), &mut history);
+    let now = lesson.expect("the run is the same").view(&history, "en");
+    assert_eq!((now.text, now.question), (then.text, then.question));
+    assert_eq!(now.place.0, then.place.0 + 1);
 }

@@ -141,35 +141,12 @@ impl Lesson {
             return Pace::Stop;
         }
         loop {
-            let directive = match self.directive.take() {
-                Some(directive) => directive,
-                None => match self.player.next(history.world()) {
-                    Ok(directive) => directive,
-                    Err(why) => {
-                        self.standing = Standing::Stuck(why);
-                        return Pace::Free;
-                    }
-                },
+            if let Some(pace) = self.prepare(history) {
+                return pace;
+            }
+            let Some(directive) = self.directive.take() else {
+                return Pace::Free;
             };
-            if let Directive::Fork(fork) = directive {
-                // It is offered beside the text at which it leaves.
-                self.ways.push(Way {
-                    player: self.player.fork(&fork, history.world()),
-                    name: fork.name,
-                    branch: self.branch,
-                    position: history.position(),
-                    time: history.now(),
-                });
-                continue;
-            }
-            if self.listen(history) {
-                if directive == Directive::End {
-                    self.standing = Standing::Over;
-                }
-                self.directive = Some(directive);
-                self.ahead = false;
-                return Pace::Stop;
-            }
             if !self.ahead {
                 self.look_ahead(history.world(), &directive);
             }
@@ -198,6 +175,36 @@ impl Lesson {
                 return Pace::Free;
             }
         }
+    }
+
+    /// Finds the next directive without carrying it out. Returns how playing ends here, if there is
+    /// something to read first or the lesson is stuck.
+    fn prepare(&mut self, history: &History) -> Option<Pace> {
+        while self.directive.is_none() {
+            match self.player.next(history.world()) {
+                // It is offered beside the text at which it leaves.
+                Ok(Directive::Fork(fork)) => self.ways.push(Way {
+                    player: self.player.fork(&fork, history.world()),
+                    name: fork.name,
+                    branch: self.branch,
+                    position: history.position(),
+                    time: history.now(),
+                }),
+                Ok(directive) => self.directive = Some(directive),
+                Err(why) => {
+                    self.standing = Standing::Stuck(why);
+                    return Some(Pace::Free);
+                }
+            }
+        }
+        if !self.listen(history) {
+            return None;
+        }
+        if self.directive == Some(Directive::End) {
+            self.standing = Standing::Over;
+        }
+        self.ahead = false;
+        Some(Pace::Stop)
     }
 
     /// Takes new notes from the player; returns whether there were any.

@@ -1,6 +1,6 @@
 //! How far a lesson was played, for a link or a file, and playing it up to there.
 
-use super::{Lesson, Pace, Standing};
+use super::{Lesson, Note, Pace, Standing};
 use crate::history::History;
 use crate::recording::Progress;
 use crate::scenario::file::File;
@@ -27,7 +27,8 @@ impl Lesson {
     }
 
     /// The lesson as it was played on this history, which was recorded with it. It is played again on
-    /// another one, beside it. `None`: the file has changed, and tells another story now.
+    /// another one, beside it. The file may have gained or moved stops since.
+    /// `None`: it plays another run now.
     #[must_use]
     pub fn resume(file: Arc<File>, saved: &Progress, history: &mut History) -> Option<Lesson> {
         let (mut lesson, mut copy) = Lesson::begin(file).ok()?;
@@ -49,21 +50,19 @@ impl Lesson {
         let branch = branch_of(saved.ways.len())?;
         let known = history.branches();
         let end = known.iter().find(|one| one.id == branch)?.end;
-        let is_there = |lesson: &Lesson, copy: &History| {
-            copy.position() >= end
-                && lesson.remarks.len() >= saved.notes
-                && (lesson.standing == Standing::Over || !saved.over)
-        };
-        while !is_there(&lesson, &copy) && lesson.play_on(&mut copy) {}
+        while copy.position() < end && lesson.play_on(&mut copy) {}
         // At its end the run may have gone on without it.
-        let same = copy.position() <= end
-            && lesson.remarks.len() == saved.notes
-            && history.hash_at(branch, copy.position()) == copy.hash();
-        if !same {
+        if copy.position() > end || history.hash_at(branch, copy.position()) != copy.hash() {
             return None;
         }
+        if lesson.directive.is_none() && lesson.standing == Standing::Going {
+            lesson.prepare(&copy);
+        }
         for (at, choice) in &saved.answers {
-            lesson.remarks.get_mut(*at)?.chosen = Some(*choice);
+            // A stop that was added since has moved the question back.
+            let mut later = lesson.remarks.iter_mut().skip(*at);
+            let question = later.find(|remark| matches!(remark.note, Note::Ask(..)))?;
+            question.chosen = Some(*choice);
         }
         for way in &mut lesson.ways {
             way.branch = branch_of(way.branch)?;
