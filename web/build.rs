@@ -1,12 +1,18 @@
-//! Packs the scenarios of `static/scenarios` into the page: one list, without the spaces of the
-//! files.
+//! Packs scenario files into the page, without their spaces: the lessons, their earlier editions, and
+//! the runs of broken rules.
 
 use serde_json::Value;
 use std::path::Path;
 use std::{env, fs};
 
 fn main() {
-    let folder = "../static/scenarios";
+    pack("../static/scenarios", "scenarios.rs");
+    pack("../static/scenarios/earlier", "earlier.rs");
+    pack("../static/rules", "rules.rs");
+}
+
+/// Writes the texts of the files in a folder as a slice, by their `order`.
+fn pack(folder: &str, name: &str) {
     println!("cargo::rerun-if-changed={folder}");
     let mut all = Vec::new();
     for entry in fs::read_dir(folder).expect("the scenarios are there") {
@@ -15,16 +21,12 @@ fn main() {
             let text = fs::read_to_string(&path).expect("a scenario is readable");
             let file: Value = serde_json::from_str(&text)
                 .unwrap_or_else(|why| panic!("{}: {why}", path.display()));
-            let id = file["id"]
-                .as_str()
-                .expect("a scenario has an id")
-                .to_string();
-            all.push((id, file.to_string()));
+            all.push((file["order"].as_u64(), file.to_string()));
         }
     }
     all.sort();
-    let lines = all.iter().map(|(id, text)| format!("({id:?}, {text:?}),"));
+    let lines = all.iter().map(|(_, text)| format!("{text:?},"));
     let list = format!("&[{}]", lines.collect::<String>());
     let out = env::var("OUT_DIR").expect("cargo names the folder");
-    fs::write(Path::new(&out).join("scenarios.rs"), list).expect("the folder is writable");
+    fs::write(Path::new(&out).join(name), list).expect("the folder is writable");
 }

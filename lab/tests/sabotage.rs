@@ -5,11 +5,8 @@
 use crate::late_yes;
 use raftwerk_core::Rule;
 use raftwerk_lab::explore::{Scope, explore, scopes};
-use raftwerk_lab::sabotage::lessons;
 use raftwerk_lab::{Effort, replay};
-use raftwerk_sim::{EXPERIMENTS, HARM, History, Run, Sabotage, World, before_harm, shorten};
-use std::cell::Cell;
-use std::path::Path;
+use raftwerk_sim::{Run, Sabotage, World};
 use std::process::{Command, Output};
 
 fn sabotage(words: &[&str]) -> Output {
@@ -48,10 +45,7 @@ fn a_link_opens_the_run_without_the_rule() {
         .find_map(|line| line.trim().strip_prefix("see it: "));
     let run = Run::from_word(link.expect("there is a link")).unwrap();
     let off = run.setup.switched_off().expect("it says which");
-    assert!(
-        off.starts_with("Rule e4-pre-vote is switched off on S"),
-        "{off}"
-    );
+    assert!(off.starts_with("A rule is switched off on S"), "{off}");
     let claim = run.claim.clone().expect("it says what it comes to");
     assert_eq!(claim.check, "Elected by a majority");
     let mut world = World::recorded(&run.setup, false);
@@ -164,51 +158,4 @@ fn the_machine_of_the_paper_notices_on_a_walk() {
     let violation = violation.expect("a walk shows it");
     assert_eq!(violation.finding.check, "Refinement");
     assert!(violation.rejected.is_some());
-}
-
-/// The rules that the page takes away are those of the lessons, and what it shows as the source of the
-/// simulated host stands there.
-#[test]
-fn the_page_takes_away_the_rules_of_the_lessons() {
-    let taught = lessons();
-    let taught = taught.iter().map(|lesson| lesson.plan.name());
-    assert!(EXPERIMENTS.iter().map(|one| one.name).eq(taught));
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    for edit in EXPERIMENTS.iter().flat_map(|one| one.edits) {
-        if edit.file.contains('/') {
-            let source = std::fs::read_to_string(root.join(edit.file)).unwrap();
-            for line in edit.lines {
-                assert!(source.lines().any(|one| one.trim() == &line[1..]), "{line}");
-            }
-        }
-    }
-}
-
-/// What the page does after a click on *Break it*: harm is found within 300,000 events, which a browser
-/// plays in some seconds, and the run becomes shorter and opens one event before.
-#[test]
-fn the_storms_of_the_page_soon_do_harm() {
-    let mut slow = Vec::new();
-    for experiment in &EXPERIMENTS {
-        let found = experiment.search(1, &mut |tried| tried.events < 300_000);
-        let Some(run) = found else {
-            slow.push(experiment.name);
-            continue;
-        };
-        let tries = Cell::new(0);
-        let shorter = shorten(&run, &|| tries.replace(tries.get() + 1) < 50);
-        assert!(shorter.acts.len() <= run.acts.len());
-        let claim = shorter.claim.as_ref().unwrap();
-        let mut history = History::of(&before_harm(&shorter));
-        assert_eq!(history.position() + 1, claim.event, "{}", experiment.name);
-        assert_eq!(history.world().violation(), None);
-        assert!(history.forward());
-        let violation = history.world().violation().unwrap();
-        assert_eq!(
-            (violation.check, violation.event),
-            (&*claim.check, claim.event)
-        );
-        assert!(HARM.contains(&violation.check));
-    }
-    assert!(slow.len() <= 2, "{slow:?}");
 }

@@ -26,7 +26,6 @@
 //! | `checks`       | what must hold after every event                                  |
 //! | `heal`         | all faults end, and the cluster must show that it works           |
 //! | `history`      | snapshots, seek, branches, trace events; `timeline`: a summary    |
-//! | `experiment`   | rules that a reader can take away, and what shows their use       |
 //! | `run`          | a run as tools make it; `replay`, `shrink`                        |
 //! | `recording`    | a run as it was played: a file, or one word in an address         |
 //! | `trail`        | the state hashes of a run                                         |
@@ -40,8 +39,6 @@ mod checks;
 mod clients;
 mod clock;
 mod disk;
-#[cfg(feature = "sabotage")]
-mod experiment;
 mod faults;
 mod heal;
 mod history;
@@ -72,8 +69,6 @@ mod world;
 pub use checks::statements;
 pub use checks::{HARM, ModelChange, Violation};
 pub use clients::{Ending, FinishedOperation};
-#[cfg(feature = "sabotage")]
-pub use experiment::{EXPERIMENTS, Edit, Experiment, Tried, before_harm, shorten};
 pub use faults::FaultCounts;
 pub use heal::{HEALING_EVENTS, HEALING_TIME, heal, heal_watched};
 pub use history::{BranchInfo, History, Messages, Passage, PassageEnd, Sent};

@@ -7,6 +7,7 @@
 //! | file         | content                                            |
 //! |--------------|----------------------------------------------------|
 //! | `file`       | the content of a scenario file, and its validation |
+//! | `broken`     | a scenario in which every node breaks a rule       |
 //! | `command`    | interventions as text                              |
 //! | `expression` | conditions about a run, in one line                |
 //! | `trace`      | trace events as lines                              |
@@ -15,6 +16,7 @@
 //! | `lesson`     | plays it on a history that a reader steps through  |
 //! | `tempo`      | how fast time runs between two texts of a lesson   |
 
+mod broken;
 mod command;
 mod expression;
 mod file;
@@ -24,6 +26,7 @@ mod tempo;
 mod trace;
 mod words;
 
+pub use broken::{Broken, KEPT, Source};
 pub use command::{COMMANDS, Line, Order, Pattern, Verb};
 pub use expression::{Expression, Facts, Value};
 pub use file::{Ask, Choice, File, Fork, Step, Times, Topic, When};

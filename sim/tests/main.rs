@@ -9,6 +9,7 @@ mod lessons;
 mod lies;
 mod members;
 mod ranges;
+mod rules;
 mod seen;
 mod snapshots;
 mod world;

@@ -4,7 +4,6 @@
 //! carries it out, on the playground's history or on the live cluster.
 
 use crate::export::Export;
-use crate::rules::Request;
 use crate::screen::Screen;
 use raftwerk_core::Switches;
 use raftwerk_sim::Intervention;
@@ -151,8 +150,8 @@ pub enum Action {
     },
     /// Something about lessons.
     Lesson(Course),
-    /// Something about the rules that can be taken away.
-    Rules(Request),
+    /// Play the run shown again, with every rule in force.
+    KeepRules,
     /// Begin the run again with other optional rules.
     Switches(Switches),
     /// Begin the run again with disks that lie about sync (true) or honest ones.

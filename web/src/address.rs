@@ -15,6 +15,7 @@ use crate::driver::real_now;
 use crate::host::Host;
 use crate::page::Page;
 use crate::ranges::lesson_named;
+use crate::rules;
 use crate::screen::{self, Screen};
 use crate::settings::{MOST_CLIENTS, VOTERS, parse_seed};
 use crate::stage::layout::Layout;
@@ -105,7 +106,8 @@ impl Place {
         let plain = recorded.is_none() && !PARAMETERS.iter().any(|name| get(name).is_some());
         let has_view = get(screen::PARAMETER).is_some();
         let hosted = plain && (Host::is_node() || has_view && Host::now() == Host::Cluster);
-        let mut lesson = get("lesson");
+        let rule = get("break").filter(|rule| rules::about(rule).is_some());
+        let mut lesson = get("lesson").or(rule);
         let ranges = lesson.take_if(|id| lesson_named(id).is_some());
         let run = match (recorded, lesson) {
             (Some(Ok(recording)), _) => Start::Recorded(Box::new(recording)),
@@ -162,6 +164,12 @@ impl Place {
                 (Page::Rules, _) => params.set("break", ""),
                 (Page::Figure, _) if fits => {}
                 (Page::Figure | Page::Workbench, _) => params.set("mode", "playground"),
+            }
+            if let Some(Start::Recorded(recording)) = &self.run
+                && let Some(saved) = &recording.lesson
+                && rules::about(&saved.lesson).is_some()
+            {
+                params.set("break", &saved.lesson);
             }
             if let Some(time) = self.time {
                 params.set("time", &time.to_string());

@@ -22,7 +22,6 @@ pub use panels::focus;
 
 use crate::action::{Action, Mode, Selection, Theme};
 use crate::address::{self, Place};
-use crate::checks::Banner;
 use crate::driver::{Driver, Undo};
 use crate::files::{self, Read};
 use crate::frame::{self, Shared};
@@ -33,11 +32,10 @@ use crate::live::bar::Reel;
 use crate::media::{self, Media};
 use crate::page::Page;
 use crate::ranges::Sandbox;
-use crate::rules::{News, Search};
 use crate::screen::Screen;
 use crate::stage::layout::Layout;
 use gloo_timers::callback::{Interval, Timeout};
-use raftwerk_sim::{BranchInfo, Recording, Timeline};
+use raftwerk_sim::{BranchInfo, Timeline};
 use raftwerk_wire::view::ClusterView;
 use refresh::Pane;
 use std::cell::RefCell;
@@ -128,8 +126,6 @@ pub enum Msg {
     Arrived,
     /// A file was opened.
     File(Read),
-    /// The search for what a missing rule does has news.
-    Heard(News),
     /// The real nodes run now, or will not.
     Host(Host),
     /// The line that says so is closed.
@@ -211,10 +207,6 @@ pub struct App {
     letters: bool,
     settings: bool,
     sharing: bool,
-    /// The search for what a missing rule does.
-    search: Option<Search>,
-    /// The run that was shown before a rule was taken away.
-    healthy: Option<Box<Recording>>,
     /// What a figure of the paper calls the nodes.
     names: Rc<Vec<String>>,
     help: bool,
@@ -273,7 +265,6 @@ impl Component for App {
             Msg::Follow => return self.follow(ctx),
             Msg::Arrived => self.go(ctx, Place::read(), address::was_playing()),
             Msg::File(read) => self.open(ctx, read),
-            Msg::Heard(news) => self.hear(ctx, news),
             Msg::Host(host) => (self.host, self.news) = (host, self.page != Page::Story),
             Msg::NewsRead => self.news = false,
         }
@@ -306,8 +297,7 @@ impl Component for App {
                 <div class="page" inert={self.has_dialog()}>
                 { self.top() }
                 { self.sharing() }
-                <Banner ..self.props(&self.slow) />
-                { self.switched_off() }
+                { self.banners() }
                 <main>
                     if self.room == Room::Wide { { self.left(ctx) } }
                     <section class="center">
@@ -395,8 +385,6 @@ impl App {
             letters: true,
             settings: false,
             sharing: false,
-            search: None,
-            healthy: None,
             names: Rc::default(),
             help: false,
             partition: false,

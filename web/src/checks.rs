@@ -3,7 +3,6 @@
 
 use crate::action::{Action, Mode};
 use crate::panel::PanelProps;
-use crate::rules;
 use raftwerk_wire::view::CheckView;
 use yew::prelude::*;
 
@@ -25,7 +24,6 @@ pub fn Checks(props: &PanelProps) -> Html {
     let holding = checks.iter().filter(|check| check.holds).count();
     html! {
         <section class="check-list panel" aria-label="Checks">
-            if props.mode == Mode::Playground { { rules::list(&props.act) } }
             <p class="soft">
                 { format!("{holding} of {} hold, checked after every event.", checks.len()) }
             </p>

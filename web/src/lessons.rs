@@ -19,8 +19,10 @@ use std::sync::Arc;
 use words::{Words, words};
 use yew::prelude::*;
 
-/// Id and text of each scenario.
-const SCENARIOS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
+/// The text of each scenario.
+const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
+/// Lessons as they were released, where their run is another one now.
+const EARLIER: &[&str] = include!(concat!(env!("OUT_DIR"), "/earlier.rs"));
 
 /// Where the browser remembers which lessons were played to their end.
 const DONE_KEY: &str = "raftwerk-lessons";
@@ -31,7 +33,7 @@ const BETWEEN: usize = 5;
 
 thread_local! {
     static ALL: Vec<Arc<File>> = {
-        let files = SCENARIOS.iter().filter_map(|(_, text)| File::trusted(text).ok());
+        let files = SCENARIOS.iter().filter_map(|text| File::trusted(text).ok());
         let mut files: Vec<Arc<File>> = files.map(Arc::new).collect();
         files.sort_by(|one, other| key(one).cmp(&key(other)));
         files
@@ -47,13 +49,21 @@ pub fn all() -> Vec<Arc<File>> {
     ALL.with(Clone::clone)
 }
 
-/// The lesson of this name.
+/// The lesson of this name, or the run of a rule.
 ///
 /// # Errors
 /// There is none.
 pub fn find(id: &str) -> Result<Arc<File>, String> {
     let found = all().into_iter().find(|file| file.id == id);
+    let found = found.or_else(|| crate::rules::find(id));
     found.ok_or_else(|| format!("There is no lesson {id:?}."))
+}
+
+/// Every edition of a lesson that a link may have been made in, today's first.
+pub fn editions(id: &str) -> impl Iterator<Item = Arc<File>> {
+    let earlier = EARLIER.iter().filter_map(|text| File::trusted(text).ok());
+    let earlier = earlier.filter(move |file| file.id == id).map(Arc::new);
+    find(id).into_iter().chain(earlier)
 }
 
 /// A lesson as the list shows it.

@@ -59,7 +59,7 @@ fn main() {
         .and_then(|window| window.document())
         .and_then(|document| document.get_element_by_id("app"))
     else {
-        return rules::work();
+        return;
     };
     panes::restore();
     // What the page shows before the program has arrived.

@@ -28,7 +28,7 @@ impl Page {
     /// Where a run is shown unless its link says otherwise: one that has something to tell, as a figure.
     #[must_use]
     pub fn of(recording: &Recording) -> Page {
-        if recording.lesson.is_some() || recording.setup.only_harm {
+        if recording.lesson.is_some() {
             Page::Figure
         } else {
             Page::Workbench

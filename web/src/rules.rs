@@ -1,41 +1,76 @@
-//! "Break a rule": a reader takes a rule away, and the page looks for a run that shows what it is for.
+//! "Break a rule": runs of the real core in which every node breaks one rule of Raft.
 //!
-//! `list` names the rules, each with the lines of the core that change. `search` plays storms in a worker,
-//! with the same program as the page. `found` explains what the missing rule does in the run shown. The run is an
-//! ordinary one: its address holds the missing rule, and everybody who opens it sees the same.
+//! Each is a scenario of `static/rules` and is played like a lesson; the same scenario with the rule in
+//! force is a second one. `cards` is the page that offers them, `source` draws the lines that change,
+//! `result` adds to the words of such a run, and `lessons` knows which lesson teaches which rule.
 //!
 //! These are functions and not components, each of which would make the page 2 kB larger.
 
-#[cfg(feature = "sabotage")]
-mod found;
+mod cards;
 mod lessons;
-#[cfg(feature = "sabotage")]
-mod list;
-#[cfg(not(feature = "sabotage"))]
-mod none;
-#[cfg(feature = "sabotage")]
-mod search;
+mod result;
+mod source;
 
+pub use cards::cards;
 pub use lessons::of_lesson;
-#[cfg(not(feature = "sabotage"))]
-pub use none::*;
-#[cfg(feature = "sabotage")]
-pub use {
-    found::{kept, story},
-    list::list,
-    search::{News, Search, work},
-};
+pub use result::{ending, next, opening};
 
-/// What a reader does with the rules.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(not(feature = "sabotage"), allow(dead_code))]
-pub enum Request {
-    /// Take one away, by its place in the list, and look for a run that shows what it is for.
-    Break(usize),
-    /// Stop looking.
-    Stop,
-    /// Play the run shown again, with the rule in force.
-    Keep,
-    /// Go back to the run that was shown before, or to a new one, with every rule in force.
-    Heal,
+use crate::lessons::words::words;
+use raftwerk_sim::scenario::{File, KEPT};
+use raftwerk_sim::{Recording, Run};
+use std::sync::Arc;
+
+/// The text of each scenario, in the order of the cards.
+const SCENARIOS: &[&str] = include!(concat!(env!("OUT_DIR"), "/rules.rs"));
+
+thread_local! {
+    /// A build that keeps every rule has none to break.
+    static ALL: Vec<Arc<File>> = {
+        let texts = SCENARIOS.iter().filter(|_| cfg!(feature = "sabotage"));
+        texts.filter_map(|text| File::trusted(text).ok()).map(Arc::new).collect()
+    };
+}
+
+/// The scenario of the rule that a run is about, whether the run breaks it or keeps it.
+#[must_use]
+pub fn about(id: &str) -> Option<Arc<File>> {
+    let rule = id.strip_suffix(KEPT).unwrap_or(id);
+    ALL.with(|all| all.iter().find(|file| file.id == rule).cloned())
+}
+
+/// The scenario of this name: a rule broken, or kept.
+#[must_use]
+pub fn find(id: &str) -> Option<Arc<File>> {
+    let file = about(id)?;
+    if file.id == id {
+        return Some(file);
+    }
+    file.with_its_rule().map(Arc::new)
+}
+
+/// Any run up to the moment shown, with every rule in force.
+#[must_use]
+pub fn kept(recording: &Recording) -> Recording {
+    let run = recording.run();
+    Recording::from(Run {
+        #[cfg(feature = "sabotage")]
+        setup: raftwerk_sim::Setup {
+            sabotage: None,
+            careless: None,
+            only_harm: false,
+            ..run.setup
+        },
+        claim: None,
+        ..run
+    })
+}
+
+/// One of two texts, by the reader's language.
+fn say(english: &'static str, german: &'static str) -> &'static str {
+    words().pick([english, german])
+}
+
+/// A text of a scenario in the reader's language.
+fn text<'a>(file: &'a File, key: &str) -> &'a str {
+    file.text(words().code, key).unwrap_or_default()
 }

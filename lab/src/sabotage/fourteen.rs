@@ -1,5 +1,5 @@
-//! The rules that a learner can switch off in the playground. Each has a scenario, the check that
-//! it is about, and the event at which that check fails.
+//! The rules that a learner can switch off in the page. Each has a scenario in `static/rules`, the
+//! check that it is about, and the event at which that check fails.
 //!
 //! A scenario is scripted message by message, with one delay for all messages and one for all
 //! writes. It meets what a storm may meet, and nothing else, so all checks that fail in it are
@@ -13,11 +13,11 @@
 
 mod rows;
 
-use super::{HARM, Plan, Target, Who, plans};
+use super::{HARM, Plan, plans};
 use crate::linear::{self, Limit, Recorder, Verdict};
+use raftwerk_sim::World;
 use raftwerk_sim::scenario::{Directive, File, Player};
-use raftwerk_sim::{Sabotage, Setup, World};
-use rows::{EVERYBODY, ROWS, Row};
+use rows::{ROWS, Row};
 use std::sync::Arc;
 
 /// The check of the clients' history when a run has ended.
@@ -36,10 +36,7 @@ pub struct Lesson {
     pub fails: &'static [(&'static str, u64)],
     /// Why the others fail too; empty if there are none.
     pub why: &'static str,
-    /// The nodes that break the rule, as bits.
-    nodes: u16,
     scenario: &'static str,
-    tune: fn(&mut Setup),
 }
 
 /// The result of a scenario.
@@ -67,12 +64,7 @@ pub fn lessons() -> Vec<Lesson> {
         about: row.about,
         fails: row.fails,
         why: row.why,
-        nodes: row.nodes,
         scenario: row.scenario,
-        tune: match row.rule {
-            "l6-drift" => |setup| setup.timing.drift_ppm = 200_000,
-            _ => |_| {},
-        },
     };
     ROWS.iter().map(lesson).collect()
 }
@@ -108,12 +100,10 @@ impl Lesson {
     #[must_use]
     pub fn play(&self, broken: bool) -> Run {
         let name = format!("{}.json", self.plan.name());
-        let file = File::read(&name, self.scenario).expect("it is a scenario");
+        let mut file = File::read(&name, self.scenario).expect("it is a scenario");
+        file.broken = file.broken.filter(|_| broken);
         let mut setup = file.setup().expect("a world can have it");
-        (self.tune)(&mut setup);
-        if broken {
-            self.break_in(&mut setup);
-        }
+        setup.only_harm = false;
         let mut world = World::traced(&setup);
         let (mut recorder, mut failed) = (Recorder::default(), Vec::new());
         let stopped = follow(&mut world, Player::new(Arc::new(file)), |world| {
@@ -129,25 +119,6 @@ impl Lesson {
         Run {
             failed,
             stopped: stopped.err(),
-        }
-    }
-
-    fn break_in(&self, setup: &mut Setup) {
-        let everybody = (1 << (setup.nodes + 1)) - 2;
-        let nodes = self.nodes & everybody;
-        match self.plan.broken {
-            Target::Rule(rule) => setup.sabotage = Some(Sabotage { rule, nodes }),
-            Target::Option(option) => (option.off)(&mut setup.switches),
-            Target::Host(host) => setup.careless = Some(host.rule),
-        }
-    }
-
-    /// Which nodes break the rule.
-    #[must_use]
-    pub fn who(&self) -> Who {
-        match self.nodes {
-            EVERYBODY => Who::All,
-            _ => Who::One,
         }
     }
 

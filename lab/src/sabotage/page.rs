@@ -118,8 +118,7 @@ check in bold fails, which is the subject of the lesson. Other checks necessaril
 - *the same harm*: checks that see the same harm in another form.
 
 The number in brackets is the event at which a check fails. No other check fails, and with the rule
-kept none does. The scenarios are in `lab/src/sabotage/lessons`; in `e1-term` S2 alone breaks the rule, in all
-others every node does.
+kept none does. The scenarios are in `static/rules`; in each of them every node breaks the rule.
 
 | number | rule | without it | what it comes to | on the way | the same harm | why those fail too |
 |---|---|---|---|---|---|---|

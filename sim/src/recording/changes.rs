@@ -128,7 +128,7 @@ mod tests {
             let setup = read.unwrap();
             let off = setup.switched_off().unwrap();
             assert!(
-                off.starts_with("Rule e1-vote is switched off on S2. "),
+                off.starts_with("A rule is switched off on S2. A vote is sent before"),
                 "{off}"
             );
             assert_eq!(unpack(&pack(&setup)), Ok(setup));

@@ -3,6 +3,7 @@
 //! The file is JSON and holds only data. Reading it checks everything that can be checked without
 //! running it; each error names the file, the step, and what to do.
 
+use super::broken::{Broken, break_rule};
 use super::command::Order;
 use super::expression::Expression;
 use super::words::live;
@@ -98,6 +99,10 @@ pub struct File {
     pub words: BTreeMap<String, Words>,
     /// What happens, in order.
     pub steps: Vec<Step>,
+    /// Present if every node breaks the rule that the id names. The text `harm` then says what that
+    /// comes to.
+    #[serde(default)]
+    pub broken: Option<Broken>,
 }
 
 fn one() -> u64 {
@@ -120,6 +125,8 @@ pub struct Times {
     pub patience: u64,
     /// A client gives up after this long.
     pub give_up: u64,
+    /// How far clocks may run fast or slow, in millionths, if it differs from the playground's.
+    pub drift_ppm: Option<u64>,
 }
 
 impl Default for Times {
@@ -131,6 +138,7 @@ impl Default for Times {
             heartbeat: 50,
             patience: 600,
             give_up: 5_000,
+            drift_ppm: None,
         }
     }
 }
@@ -274,6 +282,14 @@ impl File {
             wrong: &mut wrong,
         };
         check.steps("step", &file.steps);
+        if let Some(broken) = &file.broken {
+            check.say("broken", "harm");
+            check.steps("kept step", &broken.kept);
+            if file.with_its_rule().is_none() {
+                let id = &broken.same_until;
+                check.note("broken", Err(format!("no step has the id {id:?}")));
+            }
+        }
         let used = std::mem::take(&mut check.used);
         for key in english.keys().filter(|key| !used.contains(&key.as_str())) {
             wrong.push(format!(
@@ -319,6 +335,10 @@ impl File {
         setup.timing.transfer_limit = Span(ms(times.election.1));
         setup.patience.attempt = ms(times.patience);
         setup.patience.operation = ms(times.give_up);
+        setup.timing.drift_ppm = times.drift_ppm.unwrap_or(setup.timing.drift_ppm);
+        if self.broken.is_some() {
+            wrong.extend(break_rule(&mut setup, &self.id).err());
+        }
         for (switch, on) in &self.switches {
             let place = match switch.as_str() {
                 "pre_vote" => &mut setup.switches.pre_vote,

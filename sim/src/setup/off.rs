@@ -19,13 +19,13 @@ impl Setup {
             } else {
                 nodes.join(", ")
             };
-            let (name, what) = (off.rule.name(), off.rule.what());
-            return Some(format!("Rule {name} is switched off on {on}. {what}"));
+            let what = off.rule.what();
+            return Some(format!("A rule is switched off on {on}. {what}"));
         }
         #[cfg(feature = "sabotage")]
         if let Some(rule) = self.careless {
-            let (name, what) = rule.name_and_effect();
-            return Some(format!("Rule {name} is switched off on all nodes. {what}"));
+            let (_, what) = rule.name_and_effect();
+            return Some(format!("A rule is switched off on all nodes. {what}"));
         }
         None
     }

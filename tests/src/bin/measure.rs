@@ -1,5 +1,4 @@
-//! Measures the page in a real browser: first paint, main-thread work per frame, frames shown, and
-//! how long a broken rule takes to do harm.
+//! Measures the page in a real browser: first paint, main-thread work per frame, and frames shown.
 //!
 //! `cargo run --release -p raftwerk-tests --bin measure` after `cargo xtask ui`. The last line is
 //! one JSON object. This is not a test: the numbers depend on the machine's load. They go into
@@ -19,38 +18,11 @@ async fn main() -> Result<()> {
     let url = format!("{}?mode=playground&seed=7", server.url());
     let calm = case(&format!("{url}&nodes=5"), 0).await?;
     let busy = case(&format!("{url}&nodes=9"), 200).await?;
-    let rules = rules(&url).await?;
     println!(
         "{}",
-        json!({"five_nodes": calm, "nine_nodes_200_messages": busy, "rules_seconds": rules})
+        json!({"five_nodes": calm, "nine_nodes_200_messages": busy})
     );
     Ok(())
-}
-
-/// For each rule, the time from the click until its run opens, five times; `null`: none was found.
-async fn rules(url: &str) -> Result<Value> {
-    let browser = Browser::open(Viewport::DESK).await?;
-    let mut all = json!({});
-    browser.goto(url).await?;
-    browser.click("#tab-checks").await?;
-    browser.find("[data-rule]").await?;
-    let names = "return [...document.querySelectorAll('[data-rule]')].map(one => one.dataset.rule)";
-    let names: Vec<String> = serde_json::from_value(browser.script(names).await?)?;
-    for rule in names {
-        let mut times = Vec::new();
-        for _ in 0..5 {
-            browser.goto(url).await?;
-            browser.click("#tab-checks").await?;
-            browser.click("#rules > summary").await?;
-            let begun = Instant::now();
-            browser.click(&format!("[data-rule='{rule}']")).await?;
-            let end = browser.find("#rule-step, #rule-on").await?;
-            let found = end.attr("id").await?.as_deref() == Some("rule-step");
-            times.push(found.then(|| (begun.elapsed().as_secs_f64() * 10.0).round() / 10.0));
-        }
-        all[rule] = json!(times);
-    }
-    Ok(all)
 }
 
 /// Lets the page run and reads its own account of its frames.

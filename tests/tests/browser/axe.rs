@@ -14,7 +14,7 @@ const SERIOUS: &str = "const dark = matchMedia('(prefers-color-scheme: dark)').m
     one.nodes.map(node => `${one.id}: ${node.target} ${node.failureSummary}`)))";
 
 /// How to come to each state of the playground from the one before.
-const STATES: [(&str, &str); 16] = [
+const STATES: [(&str, &str); 15] = [
     ("a node", "key('1')"),
     ("a crashed node", "key('x')"),
     (
@@ -25,7 +25,6 @@ const STATES: [(&str, &str); 16] = [
     ("values", "click('[data-values=true]')"),
     ("events", "click('#tab-events')"),
     ("checks", "click('#tab-checks')"),
-    ("rules", "click('#rules > summary')"),
     ("space-time", "key('s')"),
     ("settings", "click('#settings-open')"),
     ("share", "click('#share-open')"),
@@ -37,12 +36,11 @@ const STATES: [(&str, &str); 16] = [
 ];
 
 /// States that take a while: what to click in the one before, and what shows that it is there.
-const BROKEN_RULE: [(&str, &str); 5] = [
-    ("#tab-checks", "#rules"),
-    ("#rules > summary", "#rules[open]"),
-    ("#rules li summary", "#rules li [open]"),
-    ("[data-rule='e5-no-check']", "#rule-step"),
-    ("#rule-step", "#banner-violation"),
+const BROKEN_RULE: [(&str, &str); 4] = [
+    ("[data-rule='r14-half']", "#lesson .source"),
+    ("#lesson-do", "#lesson:not(:has(.source)) #lesson-do"),
+    ("#lesson-do", "#lesson-on"),
+    ("#workbench", "#banner-rule"),
 ];
 const LIVE: [(&str, &str); 10] = [
     ("#tab-data", "[data-key='city']"),
@@ -147,7 +145,7 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
             inspector.browser.script(&script).await?;
             inspector.look(&format!("{theme}, {state}")).await?;
         }
-        inspector.open(&at("nodes=3"), "#tab-checks").await?;
+        inspector.open(&at("break"), "#rules").await?;
         inspector.click_through(theme, &BROKEN_RULE).await?;
         inspector.open(&at("lessons"), "#lessons").await?;
         inspector.open(&at("ranges"), "#decisions").await?;

@@ -13,6 +13,7 @@ mod link;
 mod look;
 mod present;
 mod ranges;
+mod released;
 mod room;
 mod rules;
 mod signs;

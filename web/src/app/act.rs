@@ -56,7 +56,7 @@ impl App {
             }
             Action::Lesson(course) if self.teach_ranges(ctx, &course) => {}
             Action::Lesson(course) => self.teach(ctx, course),
-            Action::Rules(request) => self.rule(ctx, request),
+            Action::KeepRules => self.keep_rules(ctx),
             Action::Autopilot(wanted) => {
                 let setup = self.shared.borrow().driver.history().setup().clone();
                 self.begin(ctx, setup.with_autopilot(wanted));

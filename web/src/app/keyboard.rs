@@ -121,7 +121,9 @@ impl App {
         match driver.lesson() {
             Some(lesson) if !lesson.here => Course::Return,
             Some(lesson) if lesson.standing == Standing::Over => {
-                lessons::after(&lesson.id).map_or(Course::On, |next| Course::Begin(next.id))
+                let next = lessons::after(&lesson.id).map(|next| Course::Begin(next.id));
+                let of_rule = || crate::rules::next(&lesson.id).map(|(.., course)| course);
+                next.or_else(of_rule).unwrap_or(Course::On)
             }
             _ if driver.playing() => Course::Skip,
             _ => Course::On,

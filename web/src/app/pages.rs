@@ -70,7 +70,7 @@ impl App {
     /// Whether the run belongs to a lesson or to a broken rule.
     pub(super) fn teaches(&self) -> bool {
         let lesson = self.shared.borrow().driver.lesson().is_some();
-        self.mode == Mode::Playground && (lesson || self.broken().is_some())
+        self.mode == Mode::Playground && lesson
     }
 
     /// Whether stage and logs are drawn large, without panels.
@@ -111,7 +111,7 @@ impl App {
                 if self.page == Page::Lessons {
                     <main key="lessons" class="sheet">{ lessons::list(act) }</main>
                 } else if self.page == Page::Rules {
-                    <main key="rules" class="sheet">{ rules::list(act) }</main>
+                    <main key="rules" class="sheet">{ rules::cards(act) }</main>
                 } else {
                     { story::figures(words().code, self.calm) }
                 }

@@ -25,13 +25,15 @@ impl App {
         let setup = shared.driver.history().setup();
         let run = (setup.nodes, setup.seed, setup.clients);
         let lies = setup.disk.lies > 0;
+        let lesson = shared.driver.lesson();
+        let lesson = lesson.is_some_and(|lesson| crate::rules::about(&lesson.id).is_none());
         let autopilot = setup.autopilot.map(|policy| policy.target);
         html! { <>
             <TopBar view={Picture(self.slow.view.clone())} mode={self.mode} armed={self.armed}
                 host={self.host}
                 live={refresh::live_line(&shared)} {run} {lies} {autopilot} switches={setup.switches} sharing={self.sharing}
                 theme={self.theme} calm={self.calm} on_calm={wires.calm.clone()}
-                settings={self.settings} page={self.page} lesson={shared.driver.lesson().is_some()} lang={words().code} ranges={self.ranges} letters={self.letters}
+                settings={self.settings} page={self.page} {lesson} lang={words().code} ranges={self.ranges} letters={self.letters}
                 on_settings={wires.settings.clone()} on_checks={wires.checks.clone()}
                 act={wires.act.clone()} />
             if self.news { { host::line(self.host, &wires.act, &wires.news_read) } }
@@ -60,11 +62,8 @@ impl App {
         html! { <p id="live-notice" {class} role="status">{ message }</p> }
     }
 
-    /// What a missing rule does, or the lesson under way.
+    /// The lesson under way.
     pub(super) fn lesson(&self) -> Html {
-        if let Some(story) = self.broken().filter(|_| self.mode == Mode::Playground) {
-            return story;
-        }
         let shared = self.shared.borrow();
         match shared.driver.lesson() {
             Some(lesson) if self.mode == Mode::Playground => html! {

@@ -65,7 +65,6 @@ impl App {
 
     /// Another run, or another source, is about to be shown.
     pub(super) fn leave(&mut self, ctx: &Context<Self>) {
-        self.search = None;
         self.write(ctx);
         // *Back* belongs to the page around an article.
         if self.screen != Screen::Article {

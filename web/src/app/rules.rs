@@ -1,77 +1,52 @@
-//! Taking a rule away, and back.
+//! A run in which a rule is switched off: the banners that say so, and the same run with the rule.
 
-use super::{App, Msg};
+use super::App;
 use crate::action::{Action, Mode};
-use crate::address;
+use crate::checks::Banner;
 use crate::files::Opened;
-use crate::page::Page;
-use crate::rules::{self, News, Request, Search};
+use crate::rules;
 use yew::prelude::*;
 
-/// Said when the same run is shown with every rule in force.
-const KEPT: &str = "The same faults and requests, with every rule in force: all checks hold.";
-
 impl App {
-    /// Carries out what a reader does with the rules.
-    pub(super) fn rule(&mut self, ctx: &Context<Self>, request: Request) {
-        match request {
-            Request::Break(rule) => {
-                if !self.page.has_run() {
-                    self.visit(ctx, Page::Figure);
-                }
-                let shared = self.shared.borrow();
-                if shared.driver.history().setup().switched_off().is_none() {
-                    self.healthy = Some(Box::new(shared.driver.recording()));
-                }
-                self.search = Some(Search::begin(rule, ctx.link().callback(Msg::Heard)));
-            }
-            Request::Stop => self.search = None,
-            Request::Keep => {
-                let kept = rules::kept(&self.shared.borrow().driver.recording());
-                self.open(ctx, Ok(Opened::Run(Box::new(kept))));
-                self.say(ctx, KEPT.to_string(), None);
-            }
-            Request::Heal => match self.healthy.take() {
-                Some(run) => self.open(ctx, Ok(Opened::Run(run))),
-                None => self.begin(ctx, address::first_run()),
-            },
-        }
+    /// Plays what was done in the run shown again, with every rule in force.
+    pub(super) fn keep_rules(&mut self, ctx: &Context<Self>) {
+        let kept = rules::kept(&self.shared.borrow().driver.recording());
+        self.open(ctx, Ok(Opened::Run(Box::new(kept))));
+        let holds = self.shared.borrow().driver.view().violation.is_none();
+        let verdict = if holds { ": all checks hold" } else { "" };
+        let text = format!("The same faults and requests, with every rule in force{verdict}.");
+        self.say(ctx, text, None);
     }
 
-    /// The search has news.
-    pub(super) fn hear(&mut self, ctx: &Context<Self>, news: News) {
-        let found = self.search.as_mut().and_then(|search| search.hear(news));
-        if let Some(recording) = found {
-            // A sheet that is pulled up all the way would hide the story.
-            self.sheet = self.sheet.min(1);
-            self.open(ctx, Ok(Opened::Run(recording)));
+    /// The check that has failed, and the rule that is switched off. The figure of a rule says both in
+    /// its own words.
+    pub(super) fn banners(&self) -> Html {
+        let lesson = self.shared.borrow().driver.lesson();
+        let told = self.mode == Mode::Playground && lesson.is_some_and(|lesson| lesson.here);
+        if told && self.is_large() {
+            return html! {};
         }
+        html! { <><Banner ..self.props(&self.slow) />{ self.switched_off(told) }</> }
     }
 
-    /// The search under way, or what it found in the run shown.
-    pub(super) fn broken(&self) -> Option<Html> {
-        let act = &self.wires.act;
-        match &self.search {
-            Some(search) => Some(search.view(act)),
-            None => rules::story(&self.shared.borrow().driver, act),
-        }
-    }
-
-    /// The rule that is switched off in this world.
-    pub(super) fn switched_off(&self) -> Html {
-        let off = self.shared.borrow().driver.history().setup().switched_off();
-        let heal = self
-            .wires
-            .act
-            .reform(|_: MouseEvent| Action::Rules(Request::Heal));
-        match off.filter(|_| self.mode == Mode::Playground) {
-            Some(text) => html! {
-                <div id="banner-rule" class="banner">
-                    <p>{ text }</p>
-                    <button id="rule-heal" onclick={heal}>{ "Back to the healthy core" }</button>
-                </div>
-            },
-            None => html! {},
+    fn switched_off(&self, told: bool) -> Html {
+        let driver = &self.shared.borrow().driver;
+        let off = driver.history().setup().switched_off();
+        let Some(text) = off.filter(|_| self.mode == Mode::Playground) else {
+            return html! {};
+        };
+        // A link may open before the event at which its check fails.
+        let ahead = |event: &u64| *event > driver.history().position();
+        let (id, label, action) = match driver.claim().map(|claim| claim.event).filter(ahead) {
+            Some(event) => ("rule-harm", "Go to the harm", Action::Seek(event)),
+            None => ("rule-replay", "The same with the rule", Action::KeepRules),
+        };
+        let onclick = self.wires.act.reform(move |_: MouseEvent| action.clone());
+        html! {
+            <div id="banner-rule" class="banner">
+                <p>{ text }</p>
+                if !told { <button {id} {onclick}>{ label }</button> }
+            </div>
         }
     }
 }

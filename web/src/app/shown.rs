@@ -6,7 +6,6 @@
 use super::refresh::LOGS;
 use super::{App, Msg};
 use crate::action::{Action, Mode};
-use crate::checks::Banner;
 use crate::events::sentence;
 use crate::figure::Figure;
 use crate::keys::{self, Does};
@@ -47,8 +46,7 @@ impl App {
             <div class={classes!("app", self.screen.class())}>
                 <div class="page" inert={self.has_dialog()}>
                     if self.screen == Screen::Desk { { self.top() } }
-                    <Banner ..self.props(&self.slow) />
-                    { self.switched_off() }
+                    { self.banners() }
                     { self.notice() }
                     <main><h1 class="visually-hidden">{ "Raftwerk" }</h1>{ figure.view() }</main>
                     { self.controls() }
@@ -59,7 +57,7 @@ impl App {
         }
     }
 
-    /// What the lesson says or what a broken rule does, else what happened last that matters.
+    /// What the lesson says, else what happened last that matters.
     fn sentence(&self) -> Html {
         if self.teaches() {
             return self.lesson();

@@ -121,8 +121,12 @@ impl Driver {
         played > 0 || narrated
     }
 
-    /// Stops the clock at the event at which a check fails for the first time.
+    /// Stops the clock at the event at which a check fails for the first time. A lesson has stops of its
+    /// own.
     fn stop_at_violation(&mut self) {
+        if self.lesson.as_ref().map(|lesson| lesson.branch()) == Some(self.history.branch()) {
+            return;
+        }
         let found = self.history.world().violation().map(|found| found.event);
         if let (Some(event), None) = (found, &self.view.violation) {
             self.playing = false;

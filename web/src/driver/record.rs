@@ -57,8 +57,8 @@ impl Driver {
         let claim = claim.filter(|claim| self.history.hash_at(0, claim.event) == claim.hash);
         self.claim = claim.cloned();
         if let Some(saved) = &recording.lesson {
-            let file = lessons::find(&saved.lesson).ok();
-            self.lesson = file.and_then(|file| Lesson::resume(file, saved, &mut self.history));
+            let resume = |file| Lesson::resume(file, saved, &mut self.history);
+            self.lesson = lessons::editions(&saved.lesson).find_map(resume);
         }
         self.refresh();
         let same = recording.claim.is_some() == claim.is_some()

@@ -69,6 +69,7 @@ pub fn LessonStrip(props: &StripProps) -> Html {
             <div class="telling">
                 <p class={classes!("said", faded.then_some("faded"))} role="status">
                     { props.look.sentence(text, &props.view) }</p>
+                { rules::opening(lesson) }{ rules::ending(lesson, &props.view) }
                 if let (true, Some(question)) = (lesson.here, &lesson.question) {
                     { ask(props, words, question) }
                 }
@@ -147,6 +148,8 @@ fn first_button(props: &StripProps, words: &Words) -> Html {
         ("lesson-skip", "skip-ahead", words.skip.into(), Course::Skip)
     } else if going {
         ("lesson-on", "primary", words.on.into(), Course::On)
+    } else if let Some((id, label, course)) = rules::next(&lesson.id) {
+        (id, "primary", label, course)
     } else if let Some(next) = next() {
         let label: String = (words.next)(&next.title);
         ("lesson-next", "primary", label, Course::Begin(next.id))
@@ -166,7 +169,7 @@ fn others(props: &StripProps, words: &Words) -> Html {
     };
     let over = lesson.here && lesson.standing == Standing::Over;
     let rule = rules::of_lesson(&lesson.id).filter(|_| over && !props.chapter);
-    let has_replay = over && after(&lesson.id).is_none();
+    let has_replay = over && after(&lesson.id).is_none() && rules::about(&lesson.id).is_none();
     html! { <>
         if lesson.here { { for lesson.ways.iter().map(way) } }
         if let Some(rule) = rule {

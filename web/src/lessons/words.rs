@@ -219,8 +219,9 @@ mod tests {
 
     #[test]
     fn every_lesson_has_all_languages() {
-        for (id, text) in crate::lessons::SCENARIOS {
+        for text in crate::lessons::SCENARIOS {
             let file = File::trusted(text).unwrap();
+            let id = &file.id;
             for words in LANGUAGES {
                 assert!(
                     file.words.contains_key(words.code),

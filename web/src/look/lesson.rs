@@ -3,6 +3,7 @@
 use super::names::find;
 use super::{Look, Name};
 use crate::lessons::{self, words::words};
+use crate::rules;
 use raftwerk_sim::scenario::{File, LessonView, Topic};
 use std::rc::Rc;
 
@@ -13,9 +14,10 @@ impl Look {
     /// The look of a lesson at its present stop, in the reader's language.
     #[must_use]
     pub fn of_lesson(lesson: &LessonView) -> Look {
-        let mut look = match lessons::find(&lesson.id) {
-            Ok(file) => Look::of_file(&file, lesson.place.0),
-            Err(_) => Look::default(),
+        let mut look = match (rules::about(&lesson.id), lessons::find(&lesson.id)) {
+            (Some(file), _) => Look::of_rule(&file),
+            (None, Ok(file)) => Look::of_file(&file, lesson.place.0),
+            (None, Err(_)) => Look::default(),
         };
         look.words = words();
         if lesson.here {
@@ -29,6 +31,20 @@ impl Look {
             look.lit = Rc::new(names.map(|(_, name)| name).collect());
         }
         look
+    }
+
+    /// The look of a rule's run, broken or kept. The story leads there, so it shows only what it speaks of.
+    fn of_rule(file: &File) -> Look {
+        let look = Look::of_file(file, 0);
+        Look {
+            values: look.key.is_some(),
+            faint: look.key.is_some(),
+            terms: says(texts(file), "term"),
+            commits: says(texts(file), "commit"),
+            timers: false,
+            details: false,
+            ..look
+        }
     }
 
     /// The look after so many texts of a file.

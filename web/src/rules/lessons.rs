@@ -1,7 +1,7 @@
 //! Which rule a lesson teaches.
 
 /// Each lesson that teaches a rule which can be broken, and the name of that rule.
-const TAUGHT: [(&str, &str); 17] = [
+const TAUGHT: [(&str, &str); 19] = [
     ("agreement", "r14-half"),
     ("cold-start", "e1-vote"),
     ("leader-crash", "e5-no-check"),
@@ -9,12 +9,14 @@ const TAUGHT: [(&str, &str); 17] = [
     ("two-leaders", "r14-half"),
     ("long-log-high-term", "e5-no-check"),
     ("figure-8", "r13-old-term"),
+    ("figure-7", "e5-no-check"),
     ("vote-once", "e1-vote"),
     ("crash-forgets", "e1-term"),
     ("old-letter", "r1-cut-all"),
     ("overtaken-write", "d1-ack-early"),
     ("partition", "r14-half"),
     ("read-index", "l4-no-round"),
+    ("old-echoes", "l4-no-round"),
     ("silent-start", "l6-drift"),
     ("slow-follower", "s11-no-sessions"),
     ("joint", "m4-direct"),

@@ -12,12 +12,12 @@ const GO_ON: &str = "const lesson = document.getElementById('lesson'); \
     if (next) next.click(); \
     return false";
 
-async fn to_the_end(browser: &Browser) -> Result<()> {
+pub async fn to_the_end(browser: &Browser) -> Result<()> {
     browser.wait_for(GO_ON).await.map(drop)
 }
 
 /// Goes on until the lesson says this.
-async fn to_text(browser: &Browser, text: &str) -> Result<()> {
+pub async fn to_text(browser: &Browser, text: &str) -> Result<()> {
     let said = "document.querySelector('#lesson .said')?.textContent ?? ''";
     let script = format!("if (({said}).includes('{text}')) return true; {GO_ON}");
     browser.wait_for(&script).await.map(drop)

@@ -72,7 +72,7 @@ async fn a_run_without_a_rule_is_opened_without_it() -> Result<()> {
     browser.wait_for(&there).await?;
     browser.wait_for_text("#banner-violation", check).await?;
     browser
-        .wait_for_text("#banner-rule", "Rule e4-pre-vote is switched off on")
+        .wait_for_text("#banner-rule", "A rule is switched off on")
         .await?;
     browser.must_be_quiet().await
 }

@@ -42,7 +42,7 @@ async fn the_wall_leads_back_to_a_lesson_along_its_other_way_and_on_to_the_next(
     browser.find("#lesson-back").await?;
     turn_to(&browser, "(c)").await?;
     browser.click(".way").await?;
-    turn_to(&browser, "(e)").await?;
+    turn_to(&browser, "has survived").await?;
     browser.find("#lesson-next").await?;
     browser.press("PageDown").await?;
     let other = "return !document.querySelector('#lesson h2').textContent.includes('Figure 8')";

@@ -1,68 +1,116 @@
-//! Breaking a rule, from the click to the moment at which it does harm, and back.
+//! Break a rule: the cards, each run up to its harm, and the same run with the rule.
 
-use super::visit::{opened, position, text};
+use super::lessons::{to_text, to_the_end};
+use super::visit::text;
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, Viewport, artifact};
+use raftwerk_tests::{Browser, FileServer, Viewport, artifact, dist};
 
-/// Opens the list and breaks a rule; returns once the run that was found is there.
-async fn break_rule(browser: &Browser, rule: &str) -> Result<()> {
-    browser.click("#tab-checks").await?;
-    browser.click("#rules > summary").await?;
-    browser.click(&format!("[data-rule='{rule}']")).await?;
-    browser.find("#rule-step").await?;
-    Ok(())
+/// What the page says, but for its source code.
+const WORDS: &str = "const page = document.getElementById('app').cloneNode(true); \
+    page.querySelectorAll('.source').forEach(source => source.remove()); return page.textContent";
+/// A sheet scrolls by itself, so the document alone would not show that it is too wide.
+const FITS: &str = "return [document.documentElement, document.querySelector('main')] \
+    .every(part => part.scrollWidth <= part.clientWidth)";
+
+async fn opened(viewport: Viewport, query: &str) -> Result<(Browser, FileServer)> {
+    let server = FileServer::start(&dist())?;
+    let browser = Browser::open(viewport).await?;
+    browser.goto(&format!("{}{query}", server.url())).await?;
+    Ok((browser, server))
+}
+
+/// Waits until the three nodes show this value.
+async fn all_show(browser: &Browser, value: &str) -> Result<()> {
+    let script = format!(
+        "return [1, 2, 3].every(node => \
+         document.querySelector(`[data-node='${{node}}']`).textContent.includes('{value}'))"
+    );
+    browser.wait_for(&script).await.map(drop)
 }
 
 #[tokio::test]
-async fn a_missing_rule_is_seen_doing_harm_and_the_rule_prevents_it() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    break_rule(&browser, "e5-no-check").await?;
-    browser
-        .wait_for_text("#banner-rule", "A node votes without comparing the logs.")
-        .await?;
-    // The moment before: every check holds, and the node that the check will name is marked.
-    let violated = "return document.getElementById('banner-violation') !== null";
-    ensure!(browser.script(violated).await? == false);
-    let marked =
-        "return document.querySelector('#rule-story style').textContent.includes('[data-node=')";
-    browser.wait_for(marked).await?;
-    browser.screenshot(&artifact("rules-before.png")).await?;
-    let before = position(&browser).await?;
-    browser.click("#rule-step").await?;
-    browser
-        .wait_for_text("#banner-violation", "is violated")
-        .await?;
-    ensure!(position(&browser).await? == before + 1);
+async fn a_confirmed_write_is_seen_to_be_lost_and_the_rule_saves_it() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::DESK, "?break").await?;
+    let motto = "Delete one line of Raft, and watch it lose your data.";
+    browser.wait_for_text("#rules h1", motto).await?;
+    browser.wait_for_text("#rules del", "theirs < mine").await?;
+    browser.wait_for_text("#rules pre", "fn is_behind").await?;
+    browser.screenshot(&artifact("rules-cards.png")).await?;
+    browser.click("[data-rule='e5-no-check']").await?;
+    browser.wait_for_text("#lesson ins", "false").await?;
+    to_text(&browser, "confirmed the write").await?;
+    browser.wait_for_text("[data-node='1']", "x=2").await?;
+    to_the_end(&browser).await?;
+    all_show(&browser, "x=1").await?;
+    browser.find("[data-check='Leader completeness']").await?;
     browser.screenshot(&artifact("rules-harm.png")).await?;
-    // The address is the run: whoever opens it sees the same.
-    let address = text(&browser, "return location.href").await?;
-    ensure!(address.contains("#run="), "{address}");
-    // With the rule in force, the same faults do no harm.
+    // The address names the rule and holds the moment: whoever opens it sees the same.
+    let there = "return location.search === '?break=e5-no-check' && location.hash.length > 0";
+    browser.wait_for(there).await?;
     browser.click("#rule-keep").await?;
+    browser.wait_for_text("#lesson .said", "is back").await?;
+    to_the_end(&browser).await?;
+    all_show(&browser, "x=2").await?;
+    browser.find("#verdict[data-holds='true']").await?;
+    browser.script("history.back()").await?;
+    browser.find("#verdict[data-holds='false']").await?;
+    // On the workbench the check names its event.
+    browser.click("#workbench").await?;
     browser
-        .wait_for("return document.getElementById('banner-rule') === null")
+        .wait_for_text("#banner-violation", "Leader completeness is violated")
         .await?;
-    ensure!(browser.script(violated).await? == false);
+    browser.find("#banner-rule").await?;
     browser.must_be_quiet().await
 }
 
 #[tokio::test]
-async fn on_a_phone_a_search_can_be_stopped_and_the_healthy_core_is_one_press_away() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::PHONE).await?;
-    break_rule(&browser, "r14-half").await?;
+async fn every_card_leads_to_a_failed_check_and_with_its_rule_to_none() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::PHONE, "?break").await?;
+    browser.find("#rules").await?;
+    let rules = "return [...document.querySelectorAll('#rules a')].map(link => link.search)";
+    let rules: Vec<String> = serde_json::from_value(browser.script(rules).await?)?;
+    ensure!(rules.len() == 14, "{rules:?}");
+    ensure!(
+        browser.script(FITS).await? == true,
+        "the cards are too wide"
+    );
+    browser.click("#rules a").await?;
+    for query in rules {
+        let there = format!("return location.search === '{query}'");
+        browser.wait_for(&there).await?;
+        browser.find("#lesson .source :is(del, ins)").await?;
+        ensure!(browser.script(FITS).await? == true, "{query} is too wide");
+        to_the_end(&browser).await?;
+        // Only a check that the page can put into words has a sentence.
+        browser
+            .wait_for_text("#verdict[data-holds='false'] q", ".")
+            .await?;
+        let words = text(&browser, WORDS).await?;
+        let name = query.trim_start_matches("?break=");
+        ensure!(!words.contains(name), "an internal name: {words}");
+        browser.click("#rule-keep").await?;
+        browser.find("#lesson[data-standing='going']").await?;
+        to_the_end(&browser).await?;
+        browser.find("#verdict[data-holds='true']").await?;
+        browser.click("#rule-next").await?;
+    }
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn a_link_opens_its_rule_also_in_german() -> Result<()> {
+    let (mut browser, server) = opened(Viewport::PHONE, "?break=no-such-rule").await?;
+    browser.find("#rules").await?;
+    let german = "localStorage.setItem('raftwerk-language', 'de')";
+    browser.script(german).await?;
+    browser.goto(&format!("{}?break", server.url())).await?;
+    browser.wait_for_text("#rules h1", "eine Zeile").await?;
+    let link = format!("{}?break=r14-half", server.url());
+    browser.goto(&link).await?;
+    browser.wait_for_text("#lesson .said", "Hälfte").await?;
     browser.screenshot(&artifact("rules-phone.png")).await?;
-    browser.click("#rule-heal").await?;
-    browser
-        .wait_for("return document.getElementById('banner-rule') === null")
-        .await?;
-    // A worker that never gets its program cannot end the search before the click does.
-    browser
-        .script("Worker.prototype.postMessage = () => {}")
-        .await?;
-    browser.click("[data-rule='m1-no-own-entry']").await?;
-    browser.click("#rule-stop").await?;
-    browser
-        .wait_for("return document.getElementById('rule-search') === null")
-        .await?;
+    to_the_end(&browser).await?;
+    browser.wait_for_text("#verdict", "gescheitert").await?;
+    browser.wait_for_text("#rule-keep", "mit der Regel").await?;
     browser.must_be_quiet().await
 }

@@ -1,0 +1,98 @@
+//! The runs of *Break a rule*: each is short, comes to harm that a check finds, comes to none with the
+//! rule, and shows lines that really stand in the source.
+
+#![cfg(feature = "sabotage")]
+
+use crate::lessons::{file_in, ids_in, to_a_stop};
+use raftwerk_core::Rule;
+use raftwerk_sim::scenario::{File, Lesson, Source, Standing};
+use raftwerk_sim::{HARM, History};
+use std::path::Path;
+use std::sync::Arc;
+
+fn rules() -> Vec<Arc<File>> {
+    let ids = ids_in("rules");
+    assert_eq!(ids.len(), 14);
+    ids.iter().map(|id| file_in("rules", id)).collect()
+}
+
+/// Plays a run to its end, which checks what its texts claim, and returns it with the number of texts.
+fn played(file: Arc<File>) -> (History, usize) {
+    let (mut lesson, mut history) = Lesson::begin(file).expect("it begins");
+    let first = lesson.view(&history, "en");
+    assert_eq!(first.place.0, 1, "{}", first.id);
+    assert_eq!(history.world().violation(), None, "{}", first.id);
+    while to_a_stop(&mut lesson, &mut history) {}
+    let last = lesson.view(&history, "en");
+    assert_eq!(last.standing, Standing::Over, "{}", last.id);
+    (history, last.place.1)
+}
+
+#[test]
+fn a_missing_rule_does_harm_in_a_run_that_is_short_enough_to_follow() {
+    for file in rules() {
+        let id = &file.id;
+        let (mut history, texts) = played(file.clone());
+        let violation = history.world().violation().expect(id);
+        assert!(HARM.contains(&violation.check), "{id}");
+        let events = history.recent_events(usize::MAX);
+        let terms = events.iter().map(|event| event.event.term.0).max();
+        let (terms, events) = (terms.unwrap_or(0), history.position());
+        assert!(
+            texts <= 5 && terms <= 4 && events <= 150,
+            "{id}: {texts} texts, {terms} terms, {events} events"
+        );
+        // Whoever plays on must not meet a panic, which would end the page.
+        history.run_until(history.now() + 200_000_000, 2_000);
+    }
+}
+
+#[test]
+fn with_the_rule_the_same_run_does_no_harm() {
+    for file in rules() {
+        let kept = file.with_its_rule().expect("checked when read");
+        let (history, _) = played(Arc::new(kept));
+        assert_eq!(history.setup().switched_off(), None);
+        assert_eq!(history.world().violation(), None, "{}", file.id);
+    }
+}
+
+/// The lines with one of these signs, without sign and indentation.
+fn side<'a>(lines: impl IntoIterator<Item = &'a str>, signs: &[char]) -> Vec<&'a str> {
+    let lines = lines.into_iter().filter(|line| line.starts_with(signs));
+    lines.map(|line| line[1..].trim()).collect()
+}
+
+fn lines(source: &Source) -> impl Iterator<Item = &str> {
+    source.lines.iter().map(String::as_str)
+}
+
+#[test]
+fn the_lines_shown_stand_in_the_source_and_are_those_that_change() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    for file in rules() {
+        let (id, sources) = (&file.id, &file.broken.as_ref().unwrap().source);
+        let rule = Rule::named(id);
+        for source in sources {
+            let text = std::fs::read_to_string(root.join(&source.file)).unwrap();
+            let mut real: Vec<&str> = text.lines().map(str::trim).collect();
+            if rule.is_none() {
+                // The source of the simulated host holds both variants, each behind its feature.
+                for new in side(lines(source), &['+']) {
+                    assert!(real.contains(&new), "{id}: {new}");
+                    real.retain(|line| *line != new && !line.starts_with("#[cfg"));
+                }
+            }
+            let shown = side(lines(source), &[' ', '-']);
+            let stands = real.windows(shown.len()).any(|lines| lines == shown);
+            assert!(stands, "{id}: {} has changed: {shown:#?}", source.file);
+        }
+        let Some(rule) = rule else { continue };
+        let edits = rule.edits().iter().flat_map(|edit| edit.lines).copied();
+        let mut woven = side(edits, &['-', '+']);
+        let mut shown = side(sources.iter().flat_map(lines), &['-', '+']);
+        woven.sort_unstable();
+        shown.sort_unstable();
+        assert_eq!(shown, woven, "{id}");
+    }
+}
