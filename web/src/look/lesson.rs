@@ -33,13 +33,13 @@ impl Look {
         look
     }
 
-    /// The look of a rule's run, broken or kept. The story leads there, so it shows only what it speaks of.
+    /// The look of a rule's run, broken or kept. Beginners see it, so it shows only what it speaks of.
     fn of_rule(file: &File) -> Look {
-        let look = Look::of_file(file, 0);
+        let (look, terms) = (Look::of_file(file, 0), says(texts(file), "term"));
         Look {
             values: look.key.is_some(),
-            faint: look.key.is_some(),
-            terms: says(texts(file), "term"),
+            faint: !terms,
+            terms,
             commits: says(texts(file), "commit"),
             timers: false,
             details: false,

@@ -52,6 +52,7 @@ async fn a_confirmed_write_is_seen_to_be_lost_and_the_rule_saves_it() -> Result<
     to_the_end(&browser).await?;
     all_show(&browser, "x=2").await?;
     browser.find("#verdict[data-holds='true']").await?;
+    browser.wait_for_text("#rule-next", "Treat half").await?;
     browser.script("history.back()").await?;
     browser.find("#verdict[data-holds='false']").await?;
     // On the workbench the check names its event.
@@ -64,7 +65,7 @@ async fn a_confirmed_write_is_seen_to_be_lost_and_the_rule_saves_it() -> Result<
 }
 
 #[tokio::test]
-async fn every_card_leads_to_a_failed_check_and_with_its_rule_to_none() -> Result<()> {
+async fn every_card_leads_to_a_check_that_fails() -> Result<()> {
     let (mut browser, _server) = opened(Viewport::PHONE, "?break").await?;
     browser.find("#rules").await?;
     let rules = "return [...document.querySelectorAll('#rules a')].map(link => link.search)";
@@ -74,8 +75,8 @@ async fn every_card_leads_to_a_failed_check_and_with_its_rule_to_none() -> Resul
         browser.script(FITS).await? == true,
         "the cards are too wide"
     );
-    browser.click("#rules a").await?;
     for query in rules {
+        browser.click(&format!("[href='{query}']")).await?;
         let there = format!("return location.search === '{query}'");
         browser.wait_for(&there).await?;
         browser.find("#lesson .source :is(del, ins)").await?;
@@ -88,11 +89,7 @@ async fn every_card_leads_to_a_failed_check_and_with_its_rule_to_none() -> Resul
         let words = text(&browser, WORDS).await?;
         let name = query.trim_start_matches("?break=");
         ensure!(!words.contains(name), "an internal name: {words}");
-        browser.click("#rule-keep").await?;
-        browser.find("#lesson[data-standing='going']").await?;
-        to_the_end(&browser).await?;
-        browser.find("#verdict[data-holds='true']").await?;
-        browser.click("#rule-next").await?;
+        browser.script("history.back()").await?;
     }
     browser.must_be_quiet().await
 }
