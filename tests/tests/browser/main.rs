@@ -15,4 +15,5 @@ mod poll;
 mod rig;
 mod site;
 mod start;
+mod story;
 mod trunk;
