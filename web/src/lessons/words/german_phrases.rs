@@ -25,6 +25,7 @@ pub const PHRASES: &[(&str, &str)] = &[
     ("yes", "ja"),
     ("no", "nein"),
     ("no answer", "keine Antwort"),
+    ("no answer in time", "keine rechtzeitige Antwort"),
     ("fenced", "angehalten"),
     ("out", "draußen"),
     ("suspect", "unvollständig"),
