@@ -14,6 +14,7 @@ mod source;
 pub use cards::cards;
 pub use lessons::of_lesson;
 pub use result::{ending, next, opening};
+pub use source::source;
 
 use crate::lessons::words::words;
 use raftwerk_sim::scenario::{File, KEPT};

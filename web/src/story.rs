@@ -1,5 +1,5 @@
 //! The figures of the story. Its text stands in `index.html`, so that it can be read before the program
-//! has arrived; each element there with `data-chapter` gets the lesson of that name as a figure.
+//! has arrived; each element there with `data-chapter` gets the lesson or the rule of that name as a figure.
 //!
 //! Each figure has its own run. It asks for frames only from a press of its button to its next sentence,
 //! and stops when it leaves the screen.
@@ -7,13 +7,15 @@
 use crate::action::{Action, Course, Mode, Selection};
 use crate::driver::Driver;
 use crate::figure::Figure;
-use crate::lessons::LessonStrip;
+use crate::lessons::{self, LessonStrip, words::words};
 use crate::logs::Logs;
 use crate::look::Look;
 use crate::panel::PanelProps;
 use crate::picture::Picture;
+use crate::rules;
 use crate::stage::layout::Layout;
 use crate::stage::{SharedLayer, Stage};
+use raftwerk_sim::scenario::{File, KEPT};
 use raftwerk_wire::view::ClusterView;
 use std::rc::Rc;
 use wasm_bindgen::JsCast;
@@ -29,7 +31,10 @@ pub fn figures(lang: &'static str, calm: bool) -> Html {
     };
     let figure = |at| {
         let place: Element = places.get(at)?.dyn_into().ok()?;
-        let chapter = html! { <Chapter place={place.clone()} {lang} {calm} /> };
+        let id = place.get_attribute("data-chapter")?;
+        // A build that keeps every rule has none to break.
+        lessons::find(&id).ok()?;
+        let chapter = html! { <Chapter {id} place={place.clone()} {lang} {calm} /> };
         Some(create_portal(chapter, place))
     };
     (0..places.length()).filter_map(figure).collect()
@@ -38,6 +43,8 @@ pub fn figures(lang: &'static str, calm: bool) -> Html {
 /// Props of [`Chapter`].
 #[derive(Properties, PartialEq)]
 struct ChapterProps {
+    /// The name of its lesson.
+    id: String,
     /// Where it stands in the text.
     place: Element,
     /// The language of its words.
@@ -56,6 +63,8 @@ enum Msg {
 /// The figure of one chapter.
 struct Chapter {
     driver: Driver,
+    /// Whether the reader has pressed anything.
+    begun: bool,
     /// The whole picture as of the last event.
     picture: Rc<ClusterView>,
     layer: SharedLayer,
@@ -72,11 +81,11 @@ impl Component for Chapter {
     type Properties = ChapterProps;
 
     fn create(ctx: &Context<Self>) -> Chapter {
-        let id = ctx.props().place.get_attribute("data-chapter");
-        let driver = Driver::of_lesson(&id.unwrap_or_default());
+        let driver = Driver::of_lesson(&ctx.props().id);
         let link = ctx.link().clone();
         let mut chapter = Chapter {
-            driver: driver.expect("each chapter names a lesson"),
+            driver: driver.expect("the lessons of the page are valid"),
+            begun: false,
             picture: Rc::default(),
             layer: SharedLayer::default(),
             layout: Rc::default(),
@@ -111,6 +120,10 @@ impl Component for Chapter {
         let Some(lesson) = self.driver.lesson() else {
             return html! {};
         };
+        let rule = rules::about(&lesson.id);
+        let code = rule
+            .as_ref()
+            .map(|rule| self.code(rule, self.begun && lesson.id == rule.id));
         let (look, calm, act) = (Look::of_lesson(&lesson), ctx.props().calm, &self.act);
         let playing = self.driver.playing();
         let logs = PanelProps {
@@ -143,7 +156,7 @@ impl Component for Chapter {
             playing,
             inert: true,
         };
-        figure.view()
+        html! { <>{ code }if self.begun || rule.is_none() { { figure.view() } }</> }
     }
 
     fn destroy(&mut self, _: &Context<Self>) {
@@ -154,7 +167,26 @@ impl Component for Chapter {
 }
 
 impl Chapter {
+    /// The lines that hold a rule, with a button that deletes it or puts it back.
+    fn code(&self, rule: &File, deleted: bool) -> Html {
+        let (label, next) = if deleted {
+            (words().restore_line, format!("{}{KEPT}", rule.id))
+        } else {
+            (words().delete_line, rule.id.clone())
+        };
+        let onclick = self
+            .act
+            .reform(move |_| Action::Lesson(Course::Begin(next.clone())));
+        html! {
+            <div class={classes!("code", deleted.then_some("deleted"))}>
+                { rules::source(rule) }
+                <button id="delete-line" class={(!self.begun).then_some("primary")} {onclick}>{ label }</button>
+            </div>
+        }
+    }
+
     fn follow(&mut self, course: &Course) -> bool {
+        self.begun = true;
         self.driver.follow(course).is_ok()
     }
 
@@ -184,20 +216,4 @@ fn is_on_screen(element: &Element) -> bool {
     let height = web_sys::window().and_then(|window| window.inner_height().ok()?.as_f64());
     let rect = element.get_bounding_client_rect();
     rect.bottom() > 0.0 && rect.top() < height.unwrap_or(f64::INFINITY)
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::lessons;
-
-    #[test]
-    fn each_chapter_names_a_lesson() {
-        let page = include_str!("../index.html");
-        let rests = page.split("data-chapter=\"").skip(1);
-        let ids: Vec<&str> = rests.filter_map(|rest| rest.split('"').next()).collect();
-        assert!(ids.len() >= 5, "{ids:?}");
-        for id in ids {
-            assert!(lessons::find(id).is_ok(), "{id}");
-        }
-    }
 }

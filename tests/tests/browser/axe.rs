@@ -147,6 +147,9 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
         }
         inspector.open(&at("break"), "#rules").await?;
         inspector.click_through(theme, &BROKEN_RULE).await?;
+        inspector.open(&at("story"), "#delete-line").await?;
+        let deleted = [("#delete-line", "#break .lesson")];
+        inspector.click_through(theme, &deleted).await?;
         inspector.open(&at("lessons"), "#lessons").await?;
         inspector.open(&at("ranges"), "#decisions").await?;
         inspector.open(&at("lesson=scaling"), "#lesson").await?;
@@ -158,7 +161,6 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
     let embedded = at("lesson=figure-7&view=embed");
     inspector.open(&embedded, "#lesson").await?;
     inspector.open(&at("mode=live"), "#live-notice").await?;
-    inspector.open(&at("story"), "#story-open").await?;
     inspector.browser.resize(Viewport::PHONE).await?;
     inspector
         .open(&at("lesson=leader-crash"), "#lesson")

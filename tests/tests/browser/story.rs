@@ -91,10 +91,15 @@ async fn a_phone_plays_the_story_and_loses_data_at_its_end() -> Result<()> {
         browser.screenshot(&picture).await?;
     }
     browser.wait_for_text("#break del", "theirs < mine").await?;
-    browser.click("#break .primary").await?;
+    browser.click("#delete-line").await?;
     browser.find("#break .lesson").await?;
     play(&browser, "#break .lesson").await?;
     browser.wait_for_text("#break .said", "is gone").await?;
+    browser.find("#break #verdict[data-holds='false']").await?;
+    browser.click("#delete-line").await?;
+    browser.find("#break .code:not(.deleted)").await?;
+    play(&browser, "#break .lesson").await?;
+    browser.find("#break #verdict[data-holds='true']").await?;
     browser.click(".doors [href='?lessons']").await?;
     browser
         .find("#lessons [data-lesson='one-write'][data-done='true']")

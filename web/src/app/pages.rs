@@ -82,8 +82,13 @@ impl App {
     pub(super) fn mark(&mut self) {
         let words = if self.is_large() { words() } else { english() };
         let marks = Some((self.page, words.code));
-        if std::mem::replace(&mut self.marks, marks) != marks {
+        let before = std::mem::replace(&mut self.marks, marks);
+        if before != marks {
             page::mark(self.page, words.code);
+        }
+        // So that the keys which scroll work at once.
+        if before.map(|(page, _)| page) != Some(self.page) {
+            super::focus("main.sheet");
         }
     }
 
@@ -109,9 +114,9 @@ impl App {
             <div class="app reading">
                 { self.top() }
                 if self.page == Page::Lessons {
-                    <main key="lessons" class="sheet">{ lessons::list(act) }</main>
+                    <main key="lessons" class="sheet" tabindex="-1">{ lessons::list(act) }</main>
                 } else if self.page == Page::Rules {
-                    <main key="rules" class="sheet">{ rules::cards(act) }</main>
+                    <main key="rules" class="sheet" tabindex="-1">{ rules::cards(act) }</main>
                 } else {
                     { story::figures(words().code, self.calm) }
                 }

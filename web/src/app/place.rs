@@ -112,6 +112,7 @@ impl App {
         } else {
             Selection::default()
         });
+        self.remember();
         self.jumped();
     }
 

@@ -45,7 +45,7 @@ impl App {
         html! {
             <div class={classes!("app", self.screen.class())}>
                 <div class="page" inert={self.has_dialog()}>
-                    if self.screen == Screen::Desk { { self.top() } }
+                    if self.screen == Screen::Desk { { self.top() }{ self.sharing() } }
                     { self.banners() }
                     { self.notice() }
                     <main><h1 class="visually-hidden">{ "Raftwerk" }</h1>{ figure.view() }</main>

@@ -139,6 +139,9 @@ fn first_button(props: &StripProps, words: &Words) -> Html {
     let lesson = &props.lesson;
     let going = lesson.standing == Standing::Going;
     let next = || after(&lesson.id).filter(|_| !props.chapter);
+    // A chapter of the story stays with its own rule.
+    let stays = |(.., course): &(_, _, Course)| matches!(course, Course::Begin(id) if id.starts_with(&lesson.id));
+    let rule_next = rules::next(&lesson.id).filter(|next| !props.chapter || stays(next));
     let (id, class, label, course) = if !lesson.here {
         ("lesson-back", "primary", words.back.into(), Course::Return)
     } else if let Some(deed) = &lesson.deed {
@@ -148,7 +151,7 @@ fn first_button(props: &StripProps, words: &Words) -> Html {
         ("lesson-skip", "skip-ahead", words.skip.into(), Course::Skip)
     } else if going {
         ("lesson-on", "primary", words.on.into(), Course::On)
-    } else if let Some((id, label, course)) = rules::next(&lesson.id) {
+    } else if let Some((id, label, course)) = rule_next {
         (id, "primary", label, course)
     } else if let Some(next) = next() {
         let label: String = (words.next)(&next.title);

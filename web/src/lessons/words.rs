@@ -68,6 +68,10 @@ pub struct Words {
     pub wrong: &'static str,
     /// Leads to the run without the rule that a lesson has taught.
     pub break_rule: &'static str,
+    /// Takes a rule out of the code, in the story.
+    pub delete_line: &'static str,
+    /// Puts it back.
+    pub restore_line: &'static str,
     /// How else to do a deed, on the workbench.
     pub how: fn(&Intervention) -> &'static str,
     /// Closes something.

@@ -38,6 +38,8 @@ pub const WORDS: Words = Words {
     right: "right",
     wrong: "wrong",
     break_rule: "Now break this rule",
+    delete_line: "Delete this line",
+    restore_line: "Put the line back",
     how,
     close: "Close",
     bar: Bar {

@@ -50,6 +50,8 @@ pub const WORDS: Words = Words {
     right: "richtig",
     wrong: "falsch",
     break_rule: "Brich jetzt diese Regel",
+    delete_line: "Lösch diese Zeile",
+    restore_line: "Setz die Zeile wieder ein",
     how,
     close: "Schließen",
     bar: Bar {
