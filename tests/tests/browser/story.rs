@@ -25,7 +25,7 @@ const CONTROLS: &str = "return [...document.querySelectorAll('a, button, input, 
 const BAR: &str = "return ['story-open', 'lessons-open', 'rules-open', 'mode-playground', 'mode-live']\
     .map(id => document.getElementById(id).getBoundingClientRect())\
     .every(box => box.width > 0 && box.left >= 0 && box.right <= innerWidth) \
-    && document.documentElement.scrollWidth <= innerWidth";
+    && document.documentElement.scrollWidth <= document.documentElement.clientWidth";
 
 /// Whatever can be seen or is read aloud.
 const ALL_WORDS: &str = "return document.body.innerText + [...document.querySelectorAll('[title], [aria-label]')]\
@@ -254,6 +254,8 @@ async fn a_german_browser_gets_the_story_and_lessons_wholly_in_german() -> Resul
         browser.goto(&format!("{}{query}", server.url())).await?;
         browser.find(lesson).await?;
         play(&browser, lesson).await?;
+        browser.resize(Viewport::PHONE).await?;
+        browser.wait_for(BAR).await?;
         holds(&browser, "return document.documentElement.lang === 'de'").await?;
         let all: String = serde_json::from_value(browser.script(ALL_WORDS).await?)?;
         let all = all.to_lowercase();
