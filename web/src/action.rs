@@ -185,6 +185,10 @@ pub enum Action {
     Page(Page),
     /// Show a folder or a key on the page Data.
     Browse(crate::data::Spot),
+    /// Do something to the cluster with ranges.
+    Cluster(raftwerk_sim::ranges::Event),
+    /// Begin the simulated one again.
+    NewCluster,
     /// Put the Raft group of this name on the stage.
     Group(String),
     /// Draw for a room, or end that.

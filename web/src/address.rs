@@ -14,7 +14,7 @@ use crate::data::Spot;
 use crate::driver::real_now;
 use crate::host::Host;
 use crate::page::Page;
-use crate::ranges::lesson_named;
+use crate::ranges::{self, Link, lesson_named};
 use crate::rules;
 use crate::screen::{self, Screen};
 use crate::settings::{MOST_CLIENTS, VOTERS, parse_seed};
@@ -68,9 +68,9 @@ pub struct Place {
     pub layout: Layout,
     /// What is selected.
     pub selection: Selection,
-    /// The screen of ranges is open, with this lesson unless it is empty. A link does not hold its run.
-    pub ranges: Option<String>,
-    /// The range of a live cluster that is on the stage; `None`: `main`.
+    /// The screen of ranges is open, with this run unless the mode is Live.
+    pub ranges: Option<Link>,
+    /// The range that is on the stage; `None`: `main`. In the playground, its nodes follow its name.
     pub group: Option<String>,
     /// What the page Data of a live cluster shows, if that is open.
     pub data: Option<Spot>,
@@ -109,15 +109,23 @@ impl Place {
         let rule = get("break").filter(|rule| rules::about(rule).is_some());
         let mut lesson = get("lesson").or(rule);
         let ranges = lesson.take_if(|id| lesson_named(id).is_some());
-        let run = match (recorded, lesson) {
+        let played = hash.strip_prefix(ranges::IN_ADDRESS).map(Link::read);
+        let damaged = played
+            .clone()
+            .and_then(Result::err)
+            .map(|why| Err(why.to_string()));
+        let run = match (recorded.or(damaged), lesson) {
             (Some(Ok(recording)), _) => Start::Recorded(Box::new(recording)),
             (Some(Err(why)), _) => Start::Wrong(why),
             (None, Some(lesson)) => Start::Lesson(lesson),
             (None, None) => Start::New(Box::new(setup(get))),
         };
         let live = get("mode").map_or(hosted, |mode| mode == "live");
-        let ranges = ranges.or(get("ranges"));
+        let ranges = ranges.or(get("ranges")).map(|lesson| Link::start(&lesson));
+        let ranges = played.and_then(Result::ok).or(ranges);
+        let teaches = ranges.as_ref().is_some_and(|link| link.teaches);
         let page = match &run {
+            _ if teaches && get("mode").is_none() => Page::Figure,
             _ if live || ranges.is_some() || get("mode").is_some() => Page::Workbench,
             Start::Lesson(_) => Page::Figure,
             Start::Recorded(recording) => Page::of(recording),
@@ -174,7 +182,8 @@ impl Place {
             if let Some(time) = self.time {
                 params.set("time", &time.to_string());
             }
-            for (name, value) in [("ranges", &self.ranges), ("group", &self.group)] {
+            let lesson = self.ranges.as_ref().map(|link| link.lesson().to_string());
+            for (name, value) in [("ranges", &lesson), ("group", &self.group)] {
                 if let Some(value) = value {
                     params.set(name, value);
                 }
@@ -202,6 +211,9 @@ impl Place {
         }
         if let Some(word) = word.filter(|_| fits) {
             address = address + IN_ADDRESS + &word;
+        }
+        if let Some(link) = self.ranges.as_ref().filter(|link| link.hash.is_some()) {
+            address = address + ranges::IN_ADDRESS + &link.word();
         }
         (address, fits)
     }

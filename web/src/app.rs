@@ -31,7 +31,7 @@ use crate::live::Live;
 use crate::live::bar::Reel;
 use crate::media::{self, Media};
 use crate::page::Page;
-use crate::ranges::Sandbox;
+use crate::ranges::Source;
 use crate::screen::Screen;
 use crate::stage::layout::Layout;
 use gloo_timers::callback::{Interval, Timeout};
@@ -193,9 +193,9 @@ pub struct App {
     tab: Tab,
     /// Whether the space-time diagram is open where it has no tab.
     spacetime: bool,
-    /// Whether the screen of ranges is open, and its simulated cluster.
+    /// Whether the screen of ranges is open, and where it gets its cluster.
     ranges: bool,
-    sandbox: Sandbox,
+    source: Rc<Source>,
     /// Whether Live shows its page Data.
     data: bool,
     /// What that page shows, or showed last.
@@ -276,7 +276,7 @@ impl Component for App {
         if !self.page.has_run() {
             return self.reading(ctx);
         }
-        if self.ranges {
+        if self.ranges && !self.is_large() {
             return self.ranges_page(ctx);
         }
         if self.is_large() {
@@ -331,6 +331,7 @@ impl App {
         let driver = Driver::new(address::first_run());
         let view = driver.view();
         let shared = Rc::new(RefCell::new(Shared::new(driver, Mode::Playground)));
+        let source = shared.borrow().ranges.clone();
         hooks::install(&shared);
         frame::start(shared.clone(), ctx.link().callback(|()| Msg::Moved));
         let theme = media::stored_theme();
@@ -376,7 +377,7 @@ impl App {
             tab: Tab::Node,
             spacetime: false,
             ranges: false,
-            sandbox: Sandbox::default(),
+            source,
             data: false,
             spot: Default::default(),
             sheet: 1,

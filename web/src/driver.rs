@@ -10,6 +10,7 @@ mod lesson;
 mod play;
 mod record;
 
+use crate::replicas::Replicas;
 use crate::speed::{FASTEST, SLOWEST};
 use raftwerk_core::Switches;
 use raftwerk_sim::scenario::Lesson;
@@ -46,6 +47,8 @@ pub struct Driver {
     /// What a tool found in the first branch of this run.
     claim: Option<Claim>,
     view: Rc<ClusterView>,
+    /// The nodes that its members stand for, if it is the run of a range.
+    pub replicas: Replicas,
 }
 
 impl Driver {
@@ -68,6 +71,7 @@ impl Driver {
             calm_wait: 0.0,
             chosen: None,
             claim: None,
+            replicas: Replicas::default(),
             view,
         }
     }

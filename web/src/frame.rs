@@ -7,6 +7,7 @@
 use crate::action::Mode;
 use crate::driver::{Driver, real_now};
 use crate::live::Live;
+use crate::ranges::Source;
 use crate::spacetime::Diagram;
 use crate::stage::SharedLayer;
 use gloo_timers::callback::Timeout;
@@ -86,6 +87,8 @@ pub struct Shared {
     pub driver: Driver,
     /// The live cluster, while live mode is on.
     pub live: Option<Live>,
+    /// The cluster of the screen of ranges.
+    pub ranges: Rc<Source>,
     /// Which of them is shown.
     pub mode: Mode,
     /// What moves.
@@ -118,6 +121,7 @@ impl Shared {
         Shared {
             driver,
             live: None,
+            ranges: Rc::default(),
             mode,
             layer: SharedLayer::default(),
             diagram: Diagram::default(),
@@ -139,7 +143,7 @@ impl Shared {
     pub fn now(&self) -> f64 {
         match (self.mode, &self.live) {
             (Mode::Live, Some(live)) => live.now() as f64,
-            _ => self.driver.playhead(),
+            _ => self.ranges.time().unwrap_or(self.driver.playhead()),
         }
     }
 
@@ -148,6 +152,9 @@ impl Shared {
         let passed = timestamp - self.last.unwrap_or(timestamp);
         self.last = Some(timestamp);
         self.layer.0.borrow_mut().set_live(self.mode == Mode::Live);
+        if self.ranges.frame(self.live.as_ref(), passed) {
+            return true;
+        }
         match self.mode {
             Mode::Playground => match self.seek.take() {
                 Some(time) => {

@@ -11,6 +11,8 @@ use yew::prelude::*;
 pub struct HelpProps {
     /// Where the view comes from: not every key works there.
     pub mode: Mode,
+    /// Whether the screen of ranges is open: it has fewer keys, and signs of its own.
+    pub ranges: bool,
     /// Whether single characters are keys.
     pub letters: bool,
     /// Closing.
@@ -31,7 +33,8 @@ pub fn Help(props: &HelpProps) -> Html {
         });
     }
     let mode = props.mode;
-    let key = |row: &Row| match row.what(mode) {
+    let works = |row: &Row| !props.ranges || row.keys[0].1.is_for_ranges();
+    let key = |row: &Row| match row.what(mode).filter(|_| works(row)) {
         Some(what) => html! { <><dt>{ row.caps() }</dt><dd>{ what }</dd></> },
         None => html! {},
     };
@@ -51,11 +54,11 @@ pub fn Help(props: &HelpProps) -> Html {
                 <p class="soft">{ "Single-character keys are switched off in the settings." }</p>
             }
             <div class="columns">
-                <div class="parts">{ for KEYS.iter().map(part) }</div>
+                <div class="parts">{ for KEYS.iter().filter(|(_, rows)| rows.iter().any(works)).map(part) }</div>
                 <div>
                     <h3>{ "Signs" }</h3>
-                    <dl class="signs">{ signs::all() }</dl>
-                    <p class="soft">
+                    <dl class="signs">if props.ranges { { crate::ranges::signs() } } else { { signs::all() } }</dl>
+                    <p class="soft" hidden={props.ranges}>
                         { "Click anything to see its details. Double-click to crash a node or cut a \
                            link. Right-click or press long for more actions. Draw around nodes to \
                            separate them, or from node to node to cut their link." }

@@ -64,6 +64,35 @@ pub enum Does {
 }
 
 impl Does {
+    /// Whether it also works on the screen of ranges, which has whole nodes but no links or messages.
+    #[must_use]
+    pub fn is_for_ranges(self) -> bool {
+        use Does as D;
+        !matches!(
+            self,
+            D::Message
+                | D::Link
+                | D::Menu
+                | D::TimeOut
+                | D::Split
+                | D::Transfer
+                | D::CutOne
+                | D::CutBoth
+                | D::Hold
+                | D::Partition
+                | D::Deliver
+                | D::Drop
+                | D::Duplicate
+                | D::Read
+                | D::ReadMode
+                | D::Arrange
+                | D::Ring
+                | D::Push
+                | D::Panel
+                | D::SpaceTime
+        )
+    }
+
     /// Whether it harms the cluster, or undoes harm: real processes must be armed for that.
     #[must_use]
     pub fn is_fault(self) -> bool {
@@ -77,6 +106,12 @@ impl Does {
             | D::Partition
             | D::Heal)
     }
+}
+
+/// Whether the key of this name is left to the rest of the page on the screen of ranges.
+#[must_use]
+pub fn works_on_ranges(name: &str, mode: Mode) -> bool {
+    asked(name, mode).is_none_or(Does::is_for_ranges)
 }
 
 /// Whether a key works while real processes are watched.

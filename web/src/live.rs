@@ -61,7 +61,7 @@ pub const OLD_NEWS: u64 = 1_000_000;
 const FIRST_PAUSE: u32 = 500;
 const LONGEST_PAUSE: u32 = 8_000;
 const OTHER_VERSION: &str = "The cluster runs another version. Reload the page.";
-const ONLY_MAIN: &str = "Clients and faults address nodes, not replicas. Choose main in Ranges.";
+const ONLY_MAIN: &str = "Clients and faults act on whole nodes. Choose main in Ranges.";
 /// How long a refusal stays in the top bar (microseconds).
 const REFUSAL_SHOWN: u64 = 6_000_000;
 /// Most faults asked for at once.
@@ -319,7 +319,7 @@ impl Live {
             }
             Some((at, why)) if page_now().saturating_sub(at) < REFUSAL_SHOWN => why,
             _ if self.0.message.borrow().is_empty() => match &self.0.range {
-                Some(name) => format!("The replicas of range {name}. Ranges shows their nodes."),
+                Some(name) => format!("The replicas of range {name}, each named after its node."),
                 None => fold.unguarded.clone(),
             },
             _ => self.0.message.borrow().clone(),

@@ -39,6 +39,7 @@ mod panes;
 mod partition;
 mod picture;
 mod ranges;
+mod replicas;
 mod rules;
 mod screen;
 mod settings;

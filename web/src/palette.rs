@@ -1,5 +1,4 @@
-//! The one meaning of hue: a term. Everything that wears a term gets its class from here. Only the
-//! screen of ranges, which shows no logs, lends the hues to its groups.
+//! The one meaning of hue: a term. Everything that wears a term gets its class from here.
 //!
 //! Six hues in an order searched so that neighbours stay apart for normal and colour-blind
 //! eyes; every second cycle is hatched, and the number is always printed beside the colour.

@@ -1,205 +1,232 @@
 //! The partitioned store on one screen: ranges, nodes, and the decisions that place the one on the other.
 //!
-//! It is drawn from a [`RangesView`], which comes from a simulated cluster (`sandbox`) or from the server
-//! (`remote`). `ring` is the picture, `lists` has the same in words, and `lesson` the texts above it.
+//! It is drawn from a [`RangesView`], which comes from a simulated cluster or from the server. Time,
+//! links, lessons and keys are those of the rest of the page (`app/ranges.rs`).
+//!
+//! | file | is |
+//! |---|---|
+//! | `ring`, `trips` | the picture, and the writes that travel in it |
+//! | `table`, `lists` | the same in words, and the controls |
+//! | `moment`, `run`, `track`, `link` | the simulated cluster at one tick, over time, at a glance, in an address |
+//! | `remote`, `source` | the ranges of a live cluster, and what holds both |
+//! | `script`, `words` | the lessons, and sentences in the reader's language |
 
-mod lesson;
+mod link;
 mod lists;
+mod moment;
 mod remote;
 mod ring;
-mod sandbox;
+mod run;
 mod script;
+mod source;
+mod table;
+mod track;
+mod trips;
+mod words;
 
-pub use sandbox::{Sandbox, lesson_named};
-pub use script::LESSONS;
+pub use link::{IN_ADDRESS, Link};
+pub use remote::{Remote, change};
+pub use run::Run;
+pub use script::{LESSONS, lesson_named};
+pub use source::Source;
+pub use words::sentence;
 
-use crate::action::{Action, Mode};
-use gloo_timers::callback::Interval;
-use raftwerk_sim::ranges::Event;
-use raftwerk_wire::ranges::RangesView;
+use crate::action::{Action, Selection};
+use crate::lessons::words::Words;
+use moment::Write;
+use raftwerk_wire::figures::RangeFigures;
+use raftwerk_wire::ranges::{KeyRange, MAIN, RangesView};
 use raftwerk_wire::view::NodeCondition;
-use remote::Remote;
-use wasm_bindgen::JsCast;
-use web_sys::HtmlInputElement;
+use std::rc::Rc;
 use yew::prelude::*;
 
-/// One tick of the simulator takes this long, so that the eye can follow a move (milliseconds).
-const BEAT: u32 = 90;
-/// The ids of the fields of a new range, and their labels.
-const FIELDS: [(&str, &str); 3] = [
-    ("range-name", "Name"),
-    ("range-from", "From"),
-    ("range-to", "Before"),
+/// What each sign in the picture means.
+const SIGNS: &[(&str, &str)] = &[
+    (
+        "Ring",
+        "all keys in order; each arc is a range, and the pale rest belongs to main",
+    ),
+    (
+        "Arc on a node",
+        "it holds a replica of the range in that direction",
+    ),
+    ("Gold arc, crown", "this replica leads its range"),
+    (
+        "Dashed",
+        "a replica that has no vote yet, or that is leaving",
+    ),
+    (
+        "Violet pill",
+        "a write on its way to its letter and to the leader, drawn slower than it is",
+    ),
+    (
+        "Violet dots",
+        "the copies of a write, on their way to the followers",
+    ),
+    ("Arrow", "a replica moves from one node to another"),
+    (
+        "Other colours",
+        "the term of main, in the timeline; ranges have no colours",
+    ),
 ];
+
+/// The signs, for the help.
+pub fn signs() -> Html {
+    let sign = |(name, what): &(&str, &str)| html! { <><dt>{ *name }</dt><dd>{ *what }</dd></> };
+    html! { <>{ for SIGNS.iter().map(sign) }</> }
+}
+
+/// What the screen shows of a cluster.
+#[derive(Clone, Default, PartialEq)]
+pub struct Scene {
+    view: Rc<RangesView>,
+    /// The nodes. Only the simulator knows whether one runs.
+    nodes: Vec<(u64, NodeCondition)>,
+    cut_off: Vec<u64>,
+    writes: Vec<Write>,
+    /// How long it is until the writes are somewhere else (milliseconds); 0 while time stands still.
+    pace: u32,
+    /// How the cluster is, or why it cannot be shown.
+    status: String,
+    is_live: bool,
+    /// Size and rate of each range, where a server measures them.
+    figures: Vec<RangeFigures>,
+}
+
+/// A figure draws ring and table in the places of stage and logs; the workbench has more.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Portion {
+    /// The picture.
+    Ring,
+    /// Which node holds what.
+    Table,
+    /// Both, with controls and decisions.
+    All,
+}
 
 /// Props of [`Ranges`].
 #[derive(Properties, PartialEq)]
-pub struct RangesProps {
-    /// Where the view comes from.
-    pub mode: Mode,
-    /// Whether the live cluster may be changed.
-    pub armed: bool,
-    /// The simulated cluster.
-    pub sandbox: Sandbox,
+pub struct Board {
+    /// What to show.
+    pub scene: Scene,
+    /// How much of it.
+    pub portion: Portion,
+    /// Whether the cluster may be changed.
+    pub is_open: bool,
+    /// Reduced motion.
+    pub calm: bool,
+    /// What is selected.
+    pub selection: Selection,
+    /// The language.
+    pub words: &'static Words,
     /// What to do.
     pub act: Callback<Action>,
 }
 
-/// What happens to the screen.
-#[derive(Clone)]
-pub enum Msg {
-    /// Time passes.
-    Beat,
-    /// Something is done to the cluster.
-    Do(Event),
-    /// The form for a new range is sent.
-    Add,
-    /// Simulated time stops, or goes on.
-    Pause,
-    /// The lesson goes on.
-    Next,
-    /// The simulated cluster begins again, without a lesson.
-    Reset,
-    /// Something for the app.
-    Act(Action),
+/// What a replica does.
+#[derive(Clone, Copy, PartialEq)]
+enum Part {
+    Leads,
+    Follows,
+    Learns,
+    Leaves,
+}
+
+impl Part {
+    /// The word in each language. The English one is also its class.
+    fn word(self) -> [&'static str; 2] {
+        match self {
+            Part::Leads => ["leader", "Leader"],
+            Part::Follows => ["follower", "Follower"],
+            Part::Learns => ["learner", "Lernender"],
+            Part::Leaves => ["leaving", "zieht aus"],
+        }
+    }
+}
+
+/// A range, or `main`.
+type Owner<'a> = Option<&'a KeyRange>;
+
+fn name_of(owner: Owner<'_>) -> &str {
+    owner.map_or(MAIN, |range| &range.name)
+}
+
+impl Scene {
+    /// The last decision.
+    #[must_use]
+    pub fn newest(&self) -> Option<String> {
+        self.view.map.decisions.last().cloned()
+    }
+
+    /// The node that leads a group. A report outlives its leader by a moment.
+    fn leader(&self, owner: Owner) -> Option<u64> {
+        let node = match owner {
+            Some(range) => range.node_of(self.view.report(range.group)?.replica),
+            None => self.view.leader,
+        };
+        node.filter(|node| !self.nodes.contains(&(*node, NodeCondition::Crashed)))
+    }
+
+    /// What a node does in a group, if it is in it.
+    fn part(&self, owner: Owner, node: u64) -> Option<Part> {
+        let (votes, leaves) = match owner {
+            Some(range) => {
+                let replica = range.on(node)?;
+                let report = self.view.report(range.group);
+                let votes = report.is_some_and(|report| report.voters.contains(&replica.id));
+                (votes || !replica.arriving, replica.leaving)
+            }
+            None => (
+                self.view.nodes.iter().find(|it| it.id == node)?.voter,
+                false,
+            ),
+        };
+        Some(match (votes, leaves) {
+            _ if self.leader(owner) == Some(node) => Part::Leads,
+            (_, true) => Part::Leaves,
+            (true, _) => Part::Follows,
+            (false, _) => Part::Learns,
+        })
+    }
+
+    /// Whether a node runs and is heard. One that is about to join counts.
+    fn answers(&self, node: u64) -> bool {
+        let runs = |(id, condition): &(u64, NodeCondition)| match condition {
+            NodeCondition::Unknown => *id == node && self.view.health(node).is_alive(),
+            condition => *id == node && *condition == NodeCondition::Up,
+        };
+        self.nodes.iter().any(runs) && !self.cut_off.contains(&node)
+    }
+}
+
+impl Board {
+    fn click(&self, action: Action) -> Callback<MouseEvent> {
+        self.act.reform(move |_| action.clone())
+    }
+
+    fn button(&self, id: &str, label: &str, action: Action) -> Html {
+        html! { <button id={id.to_string()} onclick={self.click(action)}>{ label }</button> }
+    }
 }
 
 /// The screen.
-pub struct Ranges {
-    remote: Remote,
-    _beat: Interval,
-}
-
-/// What the parts are drawn from.
-struct Board<'a> {
-    view: &'a RangesView,
-    /// The nodes. Only the simulator knows whether one runs.
-    nodes: Vec<(u64, NodeCondition)>,
-    /// Whether the cluster may be changed.
-    is_open: bool,
-    send: Callback<Msg>,
-}
-
-impl Board<'_> {
-    fn click(&self, msg: Msg) -> Callback<MouseEvent> {
-        self.send.reform(move |_| msg.clone())
-    }
-
-    fn button(&self, id: &str, label: &str, msg: Msg) -> Html {
-        html! { <button id={id.to_string()} onclick={self.click(msg)}>{ label }</button> }
-    }
-}
-
-impl Component for Ranges {
-    type Message = Msg;
-    type Properties = RangesProps;
-
-    fn create(ctx: &Context<Self>) -> Ranges {
-        let link = ctx.link().clone();
-        Ranges {
-            remote: Remote::default(),
-            _beat: Interval::new(BEAT, move || link.send_message(Msg::Beat)),
-        }
-    }
-
-    fn update(&mut self, ctx: &Context<Self>, msg: Msg) -> bool {
-        let RangesProps {
-            mode, sandbox, act, ..
-        } = ctx.props();
-        let mut refusal = None;
-        match msg {
-            Msg::Beat if *mode == Mode::Live => return self.remote.poll(),
-            Msg::Beat => refusal = sandbox.get().tick(),
-            Msg::Do(Event::Change(change)) if *mode == Mode::Live => {
-                remote::change(&change, act.clone())
-            }
-            Msg::Do(event) => refusal = sandbox.get().act(event),
-            Msg::Add => {
-                let [name, from, to] = FIELDS.map(|(id, _)| typed(id).unwrap_or_default());
-                ctx.link()
-                    .send_message(Msg::Do(Event::add(&name, &from, &to)));
-            }
-            Msg::Pause => sandbox.get().is_paused ^= true,
-            Msg::Next => _ = sandbox.get().next_scene(),
-            Msg::Reset => sandbox.begin(None),
-            Msg::Act(action) => act.emit(action),
-        }
-        if let Some(text) = refusal {
-            act.emit(Action::Toast(text));
-        }
-        true
-    }
-
-    fn view(&self, ctx: &Context<Self>) -> Html {
-        let (props, send) = (ctx.props(), ctx.link().callback(|msg: Msg| msg));
-        if props.mode == Mode::Live {
-            let answer = self.remote.answer();
-            let (view, is_open) = (&answer.view, props.armed);
-            let nodes = view
-                .nodes
-                .iter()
-                .map(|node| (node.id, NodeCondition::Unknown))
-                .collect();
-            let board = Board {
-                view,
-                nodes,
-                is_open,
-                send,
-            };
-            let label = if is_open {
-                "Lock changes"
-            } else {
-                "Allow changes"
-            };
-            let arm = board.button("ranges-arm", label, Msg::Act(Action::Arm(!is_open)));
-            return board.screen(html! {}, vec![arm], &answer.problem);
-        }
-        let play = props.sandbox.get();
-        let board = Board {
-            view: play.cluster.view(),
-            nodes: play.cluster.nodes().collect(),
-            is_open: play.lesson.is_none(),
-            send,
-        };
-        let label = if play.is_paused { "Play" } else { "Pause" };
-        let mut controls = vec![board.button("ranges-pause", label, Msg::Pause)];
-        if board.is_open {
-            controls.push(board.button("ranges-join", "Add a node", Msg::Do(Event::Join)));
-            controls.push(board.button("ranges-reset", "Start again", Msg::Reset));
-        }
-        let strip = play.lesson.map(|lesson| board.lesson(lesson, play.scene));
-        board.screen(strip.unwrap_or_default(), controls, &play.status())
-    }
-
-    fn rendered(&mut self, _: &Context<Self>, first: bool) {
-        // The button that had the focus may be gone with the stage.
-        if first {
+#[function_component]
+pub fn Ranges(board: &Board) -> Html {
+    // The button that had the focus may be gone with the stage.
+    use_effect_with(board.portion, |portion| {
+        if *portion == Portion::All {
             crate::app::focus("#ranges");
         }
-    }
-}
-
-impl Board<'_> {
-    fn screen(&self, lesson: Html, controls: Vec<Html>, status: &str) -> Html {
-        html! {
+    });
+    match board.portion {
+        Portion::Ring => html! { <div id="ranges" class="ranges">{ board.ring() }</div> },
+        Portion::Table => html! { <div class="ranges placed">{ board.table() }</div> },
+        Portion::All => html! {
             <main id="ranges" class="ranges" tabindex="-1">
-                { lesson }
-                <div class="row actions">
-                    { for controls }
-                    <p id="ranges-status" class="soft grow">{ status }</p>
-                    { self.button("ranges-close", "Close", Msg::Act(Action::Ranges(false))) }
-                </div>
-                <div class="overview">
-                    { self.ring() }
-                    <section>{ self.ranges() }{ self.nodes() }</section>
-                    <section>{ self.decisions() }</section>
-                </div>
+                { board.ring() }
+                <section>{ board.actions() }{ board.table() }{ board.forms() }{ board.nodes() }</section>
+                { board.decisions() }
             </main>
-        }
+        },
     }
-}
-
-fn typed(id: &str) -> Option<String> {
-    let field = web_sys::window()?.document()?.get_element_by_id(id)?;
-    Some(field.dyn_into::<HtmlInputElement>().ok()?.value())
 }

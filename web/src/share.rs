@@ -24,6 +24,8 @@ pub struct ShareProps {
     pub mode: Mode,
     /// Whether it is that of a recording, which is a file already.
     pub recorded: bool,
+    /// Whether it is that of the ranges, whose runs always fit into a link and have no remarks.
+    pub ranges: bool,
     /// What to do.
     pub act: Callback<Action>,
     /// What to do with a file.
@@ -33,7 +35,7 @@ pub struct ShareProps {
 /// The panel below *Share*.
 #[function_component]
 pub fn Share(props: &ShareProps) -> Html {
-    let playground = props.mode == Mode::Playground;
+    let playground = props.mode == Mode::Playground && !props.ranges;
     let input = use_node_ref();
     html! {
         <section id="share" class="popover" aria-label="Share">
@@ -45,8 +47,10 @@ pub fn Share(props: &ShareProps) -> Html {
                 <h2>{ format!("Remark at {}", props.moment) }</h2>
                 { remark(props) }
             }
-            <h2>{ "File" }</h2>
-            { file(props, input) }
+            if !props.ranges {
+                <h2>{ "File" }</h2>
+                { file(props, input) }
+            }
         </section>
     }
 }

@@ -150,7 +150,7 @@ pub fn SpaceTime(props: &SpaceTimeProps) -> Html {
             .reform(move |_: MouseEvent| Action::Select(Selection::Node(node)));
         let pressed = props.selection == Selection::Node(node);
         html! {
-            <button key={node} class="quiet" aria-pressed={pressed.to_string()} onclick={select}
+            <button class="quiet" aria-pressed={pressed.to_string()} onclick={select}
                 data-lane={node.to_string()}>{ format!("S{node}") }</button>
         }
     };
@@ -184,7 +184,9 @@ fn tools(props: &SpaceTimeProps, refs: &Refs) -> Html {
         move |forward: bool| {
             if let Some(hit) = diagram.with(|open| open.found(forward)).flatten() {
                 act.emit(Action::Seek(hit.step));
-                act.emit(Action::Select(Selection::Node(hit.node)));
+                act.emit(Action::Select(Selection::Node(
+                    crate::replicas::shown().node(hit.node),
+                )));
             }
         }
     };

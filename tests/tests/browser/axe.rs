@@ -152,6 +152,10 @@ async fn no_state_of_the_page_shuts_people_out() -> Result<()> {
         inspector.click_through(theme, &deleted).await?;
         inspector.open(&at("lessons"), "#lessons").await?;
         inspector.open(&at("ranges"), "#decisions").await?;
+        inspector.browser.press("?").await?;
+        inspector.look(&format!("{theme}, help of ranges")).await?;
+        let presented = at("ranges&view=present");
+        inspector.open(&presented, "#ranges").await?;
         inspector.open(&at("lesson=scaling"), "#lesson").await?;
         let lesson = at("lesson=cold-start");
         inspector.open(&lesson, "#lesson .ask").await?;

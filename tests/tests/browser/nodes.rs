@@ -99,7 +99,7 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
     browser
         .wait_for_text("#decisions", "Range users begins")
         .await?;
-    browser.find(".tag.leads").await?;
+    browser.find("[data-row='users'] .is-leader").await?;
     browser.screenshot(&artifact("live-ranges.png")).await?;
     browser.click("[data-range='users']").await?;
     browser
@@ -113,10 +113,54 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
     nodes[2].process().kill()?;
     browser.wait_for_text("#ranges", "silent").await?;
     browser
-        .wait_for("return document.querySelectorAll('.holder:not(.down) .arc.leads').length >= 2")
+        .wait_for(
+            "return document.querySelectorAll('.holder:not(.down) .arc.is-leader').length >= 2",
+        )
         .await?;
     browser.click("#drain-3").await?;
     browser
         .wait_for_text("#decisions", "The move of users has ended")
         .await
+}
+
+#[tokio::test]
+async fn a_live_range_shows_its_writes_and_its_raft_names_its_nodes() -> Result<()> {
+    let (_nodes, ports) = cluster()?;
+    let browser = Browser::open(Viewport::DESK).await?;
+    browser
+        .goto(&format!("http://127.0.0.1:{}/?mode=live&ranges", ports[0]))
+        .await?;
+    browser.find("[data-row='main'] .is-leader").await?;
+    browser.click("#ranges-arm").await?;
+    // So the replicas 1 and 2 are on the nodes 2 and 3.
+    browser.click("#drain-1").await?;
+    browser
+        .wait_for_text("#decisions", "S1 is being drained")
+        .await?;
+    browser.wait_for("return document.querySelectorAll('.holder:not(.down)').length === 3 && document.querySelector('[data-row=main] [data-on=\"1\"] .is-follower')").await?;
+    let add = "const all = document.querySelectorAll('#ranges input'); \
+        ['users', 'u', 'v'].forEach((text, at) => all[at].value = text); \
+        document.getElementById('range-add').click()";
+    browser.script(add).await?;
+    browser.find("[data-row='users'] .is-leader").await?;
+    browser
+        .script("fetch('v1/kv/uma', {method: 'PUT', body: 'x'.repeat(3200)})")
+        .await?;
+    browser.find(".trip[data-to='users']").await?;
+    browser
+        .wait_for_text("[data-row='users']", "1 key \u{b7} 3.")
+        .await?;
+    let watch = "new MutationObserver(() => window.lost ||= \
+        !!document.querySelector('[data-node][data-condition=unknown]'))\
+        .observe(document.body, {subtree: true, childList: true, attributes: true})";
+    browser.script(watch).await?;
+    browser.click("[data-range='users']").await?;
+    let staged = "return [...document.querySelectorAll('[data-role][data-node][data-condition=up]')]\
+        .map(node => node.dataset.node).join() === '2,3'";
+    browser.wait_for(staged).await?;
+    anyhow::ensure!(
+        browser.script("return !window.lost").await? == true,
+        "it opened without contact"
+    );
+    Ok(())
 }

@@ -11,6 +11,7 @@ use crate::lessons;
 use crate::live::{Arrival, Live};
 use crate::media;
 use crate::page::Page;
+use crate::replicas;
 use crate::screen::Screen;
 use raftwerk_sim::{Intervention, Setup};
 use std::rc::Rc;
@@ -23,6 +24,7 @@ impl App {
     /// Carries out one action.
     pub fn perform(&mut self, ctx: &Context<Self>, action: Action) {
         match action {
+            _ if self.act_on_ranges(ctx, &action) => {}
             Action::Mode(mode) => self.visit_source(ctx, mode),
             Action::Visit(page) => self.visit(ctx, page),
             Action::Language(code) => {
@@ -54,7 +56,6 @@ impl App {
                 setup.disk.lies = if on { LIES } else { 0 };
                 self.begin(ctx, setup);
             }
-            Action::Lesson(course) if self.teach_ranges(ctx, &course) => {}
             Action::Lesson(course) => self.teach(ctx, course),
             Action::KeepRules => self.keep_rules(ctx),
             Action::Autopilot(wanted) => {
@@ -88,7 +89,6 @@ impl App {
             Action::Export(what) => self.export(ctx, what),
             Action::ShowHelp(on) => self.help = on,
             Action::ShowPartition(on) => self.partition = on,
-            Action::Escape if self.ranges && self.toast.is_none() => self.show_ranges(ctx, false),
             Action::Escape => self.escape(),
             Action::Share(open) => self.share(open),
             Action::CopyLink => self.copy_link(),
@@ -157,8 +157,8 @@ impl App {
             _ => None,
         };
         self.shared.borrow_mut().driver.choose(message);
-        if self.mode == Mode::Playground {
-            self.view = self.shared.borrow().driver.view();
+        if self.mode == Mode::Playground && !self.ranges {
+            self.view = replicas::shown().view(self.shared.borrow().driver.view());
         }
     }
 
@@ -216,7 +216,11 @@ impl App {
 
     fn intervene(&mut self, ctx: &Context<Self>, what: &Intervention) {
         let outcome = match self.mode {
-            Mode::Playground => self.shared.borrow_mut().driver.act(what.clone()),
+            Mode::Playground => {
+                let (replicas, driver) = (replicas::shown(), &mut self.shared.borrow_mut().driver);
+                let done = |what| driver.act(what).map_err(|why| replicas.text(&why));
+                replicas.deed(what).and_then(done)
+            }
             Mode::Live if !self.armed && !matches!(what, Intervention::Ask { .. }) => {
                 Err(ARM_FIRST.to_string())
             }

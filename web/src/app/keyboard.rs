@@ -19,7 +19,10 @@ impl App {
         }
         let name = page::name(&event.key(), event.shift_key());
         // The other keys act on the stage, which is hidden.
-        if (self.ranges || self.data || !self.page.has_run()) && name != "Escape" {
+        if (self.data || !self.page.has_run()) && name != "Escape" {
+            return false;
+        }
+        if self.ranges && !keys::works_on_ranges(&name, self.mode) {
             return false;
         }
         if self.remote(ctx, &name) {
@@ -34,7 +37,7 @@ impl App {
             at: self.selection,
             mode: self.mode,
             armed: self.armed,
-            lesson: self.mode == Mode::Playground && self.shared.borrow().driver.lesson().is_some(),
+            lesson: self.lesson_view().is_some(),
         };
         let Some(wish) = read(&name, place) else {
             return false;
@@ -73,7 +76,7 @@ impl App {
                 }
             }
             Wish::Faster(by) => {
-                let notch = self.shared.borrow().driver.notch() + by;
+                let notch = self.notch() + by;
                 self.perform(ctx, Action::Speed(notch));
             }
             Wish::Menu => self.menu += 1,
@@ -87,6 +90,7 @@ impl App {
                     None,
                 );
             }
+            Wish::Ask(_) if self.ask_ranges() => {}
             Wish::Ask(_) | Wish::ReadMode if self.view.clients.is_empty() => {
                 self.say(ctx, NO_CLIENTS.to_string(), None);
             }
@@ -109,7 +113,10 @@ impl App {
                 self.perform(ctx, Action::Lesson(course));
             }
             Wish::Lesson(true) => {
-                self.shared.borrow_mut().driver.back_in_lesson();
+                match self.run() {
+                    Some(mut run) => run.back_in_lesson(),
+                    None => self.shared.borrow_mut().driver.back_in_lesson(),
+                }
                 self.jumped();
             }
         }
@@ -117,15 +124,15 @@ impl App {
 
     /// What turning the page does in a lesson: the same as its first button.
     fn next_page(&self) -> Course {
-        let driver = &self.shared.borrow().driver;
-        match driver.lesson() {
+        match self.lesson_view() {
             Some(lesson) if !lesson.here => Course::Return,
             Some(lesson) if lesson.standing == Standing::Over => {
                 let next = lessons::after(&lesson.id).map(|next| Course::Begin(next.id));
                 let of_rule = || crate::rules::next(&lesson.id).map(|(.., course)| course);
                 next.or_else(of_rule).unwrap_or(Course::On)
             }
-            _ if driver.playing() => Course::Skip,
+            Some(lesson) if self.ranges && lesson.deed.is_some() => Course::On,
+            _ if self.playing() => Course::Skip,
             _ => Course::On,
         }
     }

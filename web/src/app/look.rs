@@ -11,7 +11,7 @@ impl App {
         if self.mode == Mode::Live {
             return Look::default();
         }
-        let lesson = self.shared.borrow().driver.lesson();
+        let lesson = self.lesson_view();
         let look = lesson.as_ref().map_or_else(Look::default, Look::of_lesson);
         Look {
             values: self.values.unwrap_or(look.values),

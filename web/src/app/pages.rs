@@ -48,6 +48,9 @@ impl App {
         }
         let elsewhere = self.page != Page::Workbench;
         if mode == self.mode && !elsewhere && !self.is_recorded() {
+            if self.ranges {
+                self.show_ranges(ctx, false);
+            }
             return;
         }
         self.leave(ctx);
@@ -55,6 +58,7 @@ impl App {
         if self.is_recorded() {
             self.set_mode(ctx, Mode::Playground);
         }
+        self.ranges &= !elsewhere;
         // A figure has a button of its own that takes its run to the workbench.
         if elsewhere && self.teaches() {
             self.names = Default::default();
@@ -69,8 +73,7 @@ impl App {
 
     /// Whether the run belongs to a lesson or to a broken rule.
     pub(super) fn teaches(&self) -> bool {
-        let lesson = self.shared.borrow().driver.lesson().is_some();
-        self.mode == Mode::Playground && lesson
+        self.lesson_view().is_some()
     }
 
     /// Whether stage and logs are drawn large, without panels.
@@ -94,7 +97,7 @@ impl App {
 
     /// Remembers the page for the next visit. Readers of an article have not visited.
     pub(super) fn remember(&self) {
-        let lesson = self.shared.borrow().driver.lesson();
+        let lesson = self.lesson_view();
         let query = match (self.page, self.mode, lesson) {
             _ if self.screen == Screen::Article => return,
             (Page::Story, ..) => String::new(),

@@ -25,7 +25,7 @@ impl App {
         let setup = shared.driver.history().setup();
         let run = (setup.nodes, setup.seed, setup.clients);
         let lies = setup.disk.lies > 0;
-        let lesson = shared.driver.lesson();
+        let lesson = self.lesson_view();
         let lesson = lesson.is_some_and(|lesson| crate::rules::about(&lesson.id).is_none());
         let autopilot = setup.autopilot.map(|policy| policy.target);
         html! { <>
@@ -45,10 +45,17 @@ impl App {
     pub(super) fn notice(&self) -> Html {
         if self.mode == Mode::Playground {
             let shared = self.shared.borrow();
-            let remark = shared.driver.history().remark_here();
-            return remark.map_or_else(Html::default, |text| {
-                html! { <p id="remark" class="notice" role="status">{ text }</p> }
-            });
+            let remark = shared
+                .driver
+                .history()
+                .remark_here()
+                .filter(|_| !self.ranges);
+            return remark.map_or_else(
+                || self.range_notice().unwrap_or_default(),
+                |text| {
+                    html! { <p id="remark" class="notice" role="status">{ text }</p> }
+                },
+            );
         }
         let message = refresh::live_line(&self.shared.borrow()).message;
         if message.is_empty() {
@@ -64,10 +71,9 @@ impl App {
 
     /// The lesson under way.
     pub(super) fn lesson(&self) -> Html {
-        let shared = self.shared.borrow();
-        match shared.driver.lesson() {
-            Some(lesson) if self.mode == Mode::Playground => html! {
-                <LessonStrip lesson={Rc::new(lesson)} playing={shared.driver.playing()}
+        match self.lesson_view() {
+            Some(lesson) => html! {
+                <LessonStrip lesson={Rc::new(lesson)} playing={self.playing()}
                     look={self.look()} view={Picture(self.slow.view.clone())}
                     act={self.wires.act.clone()} />
             },
@@ -90,7 +96,7 @@ impl App {
             <Edge pane={Pane::Time} />
             <TimelineBar data={self.timeline.clone()} branches={self.branches.clone()}
                 branch={history.branch()} now={self.slow.view.now} playhead={dials.playhead.clone()} act={act.clone()} />
-            <Transport playing={driver.playing()} notch={driver.notch()}
+            <Transport playing={self.playing()} notch={self.notch()}
                 position={self.position} letters={self.letters}
                 quiet_skip={driver.quiet_skip()} hash={self.hash.clone()}
                 clock={dials.clock.clone()} skip={dials.skip.clone()} lang={words().code} act={act.clone()} />
@@ -127,7 +133,7 @@ impl App {
                 <div class="veil" onclick={act.reform(|_: MouseEvent| Action::Escape)} />
             }
             if self.help {
-                <Help mode={self.mode} letters={self.letters} act={act.clone()} />
+                <Help mode={self.mode} ranges={self.ranges} letters={self.letters} act={act.clone()} />
             }
             if self.partition {
                 <PartitionDialog members={self.members()} act={act.clone()} />

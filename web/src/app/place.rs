@@ -10,7 +10,8 @@ use crate::files::{Opened, Read};
 use crate::lessons;
 use crate::live::{Arrival, Live};
 use crate::page::Page;
-use crate::ranges::lesson_named;
+use crate::ranges::Link;
+use crate::replicas::Replicas;
 use crate::screen::Screen;
 use crate::share::{self, Share};
 use raftwerk_wire::past::ClusterPast;
@@ -29,12 +30,22 @@ impl App {
         Place {
             page: self.page,
             mode: self.mode,
-            run: (self.page.has_run() && self.mode == Mode::Playground).then(recording),
+            run: (self.page.has_run() && self.mode == Mode::Playground && !self.ranges)
+                .then(recording),
             time: shared.live.as_ref().and_then(|live| live.date()),
             layout: (*self.layout).clone(),
             selection: self.selection,
-            ranges: self.ranges.then(|| self.sandbox.lesson().to_string()),
-            group: shared.live.as_ref().and_then(Live::range),
+            ranges: self
+                .ranges
+                .then(|| self.run().map_or_else(|| Link::start(""), |run| run.link())),
+            group: match &shared.live {
+                Some(live) => live.range(),
+                None => shared
+                    .driver
+                    .replicas
+                    .to_text()
+                    .filter(|_| self.page.has_run() && !self.ranges),
+            },
             data: self.data.then(|| self.spot.clone()),
         }
     }
@@ -53,8 +64,7 @@ impl App {
             return false;
         }
         let (address, fits) = self.place().address(self.screen);
-        self.bar
-            .write(address, self.shared.borrow().driver.playing());
+        self.bar.write(address, self.playing());
         let news = self.fits && !fits;
         if news {
             self.say(ctx, TOO_LONG.to_string(), None);
@@ -77,20 +87,26 @@ impl App {
     pub(super) fn go(&mut self, ctx: &Context<Self>, place: Place, plays: Option<bool>) {
         self.turn(ctx, place.page);
         self.layout = Rc::new(place.layout);
-        let said = place.run.and_then(|run| self.begin_at(run));
+        let mut said = place.run.and_then(|run| self.begin_at(run));
         self.names = Rc::new(self.shared.borrow().driver.names());
         if let Some(plays) = plays.filter(|_| place.page.has_run()) {
             self.shared.borrow_mut().driver.play(plays);
         }
         self.set_mode(ctx, place.mode);
+        if let Some(text) = place
+            .group
+            .as_ref()
+            .filter(|_| self.mode == Mode::Playground)
+        {
+            let driver = &mut self.shared.borrow_mut().driver;
+            let count = driver.history().world().setup().nodes;
+            driver.replicas = Replicas::parse(text, count).unwrap_or_default();
+        }
         self.observe(ctx, place.group);
         self.data = place.data.map(|spot| self.spot = spot).is_some();
         self.ranges = place.ranges.is_some();
-        if let Some(lesson) = place.ranges {
-            self.shared.borrow_mut().driver.play(false);
-            if lesson != self.sandbox.lesson() {
-                self.sandbox.begin(lesson_named(&lesson));
-            }
+        if let Some(link) = &place.ranges {
+            said = said.or(self.open_ranges(link, plays));
         }
         let live = self.shared.borrow().live.clone();
         let arrival = live.zip(place.time).map(|(live, time)| live.go_to(time));
@@ -105,8 +121,8 @@ impl App {
             undo: None,
             _timer: None,
         });
-        let view = self.shared.borrow().driver.view();
-        let known = self.mode == Mode::Live || address::is_known(place.selection, &view);
+        self.jumped();
+        let known = self.mode == Mode::Live || address::is_known(place.selection, &self.view);
         self.select(if known {
             place.selection
         } else {
@@ -192,6 +208,9 @@ impl App {
         self.sharing = open;
         if open {
             self.shared.borrow_mut().driver.play(false);
+            if let Some(mut run) = self.run() {
+                run.playing = false;
+            }
             self.jumped();
         }
     }
@@ -218,7 +237,7 @@ impl App {
         html! {
             <Share link={fits.then(|| AttrValue::from(link))} remark={remark.to_string()}
                 moment={format!("{:.3} s", driver.playhead() / 1e6)} mode={self.mode}
-                recorded={self.is_recorded()}
+                recorded={self.is_recorded()} ranges={self.ranges}
                 act={self.wires.act.clone()} on_file={self.wires.file.clone()} />
         }
     }

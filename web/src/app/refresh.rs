@@ -6,7 +6,7 @@ use crate::driver::real_now;
 use crate::frame::Shared;
 use crate::panel::coarse;
 use crate::topbar::LiveLine;
-use crate::{hooks, timeline};
+use crate::{hooks, replicas, timeline};
 use raftwerk_sim::Landmark;
 use raftwerk_wire::explain::explain;
 use raftwerk_wire::view::{ClusterView, EventView};
@@ -16,7 +16,7 @@ use yew::AttrValue;
 /// While time runs, panels are taken anew at most this often (milliseconds).
 const SLOW: f64 = 160.0;
 /// The timeline, in a frame of its own, at most this often (milliseconds).
-const SLOWER: f64 = 500.0;
+pub const SLOWER: f64 = 500.0;
 /// How many events the panels get.
 const EVENTS: usize = 240;
 /// How many faults they get.
@@ -66,6 +66,9 @@ impl App {
     pub fn refresh(&mut self) {
         let shared = self.shared.clone();
         let mut shared = shared.borrow_mut();
+        if self.take_ranges(&mut shared) {
+            return;
+        }
         self.take(&mut shared);
         // What is left to do is done even if no event comes.
         let stale =
@@ -78,10 +81,11 @@ impl App {
     }
 
     fn take(&mut self, shared: &mut Shared) {
-        self.view = match (self.mode, &shared.live) {
+        let replicas = replicas::shown();
+        self.view = replicas.view(match (self.mode, &shared.live) {
             (Mode::Live, Some(live)) => Rc::new(live.stage()),
             _ => shared.driver.view(),
-        };
+        });
         let now = real_now();
         let running = match &shared.live {
             Some(live) => live.runs(),
@@ -96,7 +100,7 @@ impl App {
         if self.mode == Mode::Playground && (all || now - self.timeline_at >= SLOWER) {
             self.timeline_at = now;
             let history = shared.driver.history();
-            self.timeline = Rc::new(history.timeline());
+            self.timeline = Rc::new(replicas.timeline(history.timeline()));
             self.branches = Rc::new(history.branches());
             shared.horizon = timeline::horizon(self.timeline.end_time);
             shared.touch();
@@ -111,7 +115,7 @@ impl App {
             && (all || now - self.timeline_at >= SLOWER || live.age() != self.reel.age)
         {
             self.timeline_at = now;
-            self.reel = Rc::new(live.reel());
+            self.reel = Rc::new(replicas.reel(live.reel()));
         }
         self.slow_at = now;
         self.take_slow(shared);
@@ -126,20 +130,20 @@ impl App {
 
     /// Takes the whole picture.
     fn take_slow(&mut self, shared: &Shared) {
-        let history = shared.driver.history();
+        let (history, replicas) = (shared.driver.history(), replicas::shown());
         self.position = (history.position(), history.end());
         self.slow = match (self.mode, &shared.live) {
             (Mode::Live, Some(live)) => Pane {
-                view: Rc::new(live.whole()),
-                events: Rc::new(live.events()),
-                faults: Rc::new(live.faults(FAULTS)),
+                view: replicas.view(Rc::new(live.whole())),
+                events: Rc::new(replicas.events(live.events())),
+                faults: Rc::new(replicas.marks(live.faults(FAULTS))),
             },
             _ => {
                 self.hash = AttrValue::from(hooks::hex(history.hash()));
                 Pane {
-                    view: Rc::new(shared.driver.picture()),
-                    events: Rc::new(history.recent_events(EVENTS)),
-                    faults: Rc::new(history.recent_faults(FAULTS)),
+                    view: replicas.view(Rc::new(shared.driver.picture())),
+                    events: Rc::new(replicas.events(history.recent_events(EVENTS))),
+                    faults: Rc::new(replicas.marks(history.recent_faults(FAULTS))),
                 }
             }
         };

@@ -5,7 +5,7 @@
 
 use super::refresh::LOGS;
 use super::{App, Msg};
-use crate::action::{Action, Mode};
+use crate::action::Action;
 use crate::events::sentence;
 use crate::figure::Figure;
 use crate::keys::{self, Does};
@@ -13,6 +13,7 @@ use crate::lessons::words::words;
 use crate::logs::Logs;
 use crate::page::Page;
 use crate::panel::PanelProps;
+use crate::ranges::Portion;
 use crate::screen::{self, Screen};
 use crate::transport::{self, Words};
 use raftwerk_wire::explain::explain;
@@ -29,24 +30,30 @@ impl App {
             ..self.props(&self.panes[LOGS])
         };
         let light = ctx.link().callback(|_: MouseEvent| Msg::Dark(false));
-        let beside = if self.shows_spacetime() {
+        let beside = if self.ranges {
+            Some(self.ranges_part(Portion::Table))
+        } else if self.shows_spacetime() {
             Some(self.spacetime(true))
         } else {
             (logs.look.logs && !self.view.nodes.is_empty()).then(|| html! { <Logs ..logs /> })
         };
         let figure = Figure {
             words: self.sentence(),
-            stage: self.stage(),
+            stage: if self.ranges {
+                self.ranges_part(Portion::Ring)
+            } else {
+                self.stage()
+            },
             beside,
             nodes: self.view.nodes.len(),
-            playing: self.shared.borrow().driver.playing(),
+            playing: self.playing(),
             inert: false,
         };
         html! {
             <div class={classes!("app", self.screen.class())}>
                 <div class="page" inert={self.has_dialog()}>
                     if self.screen == Screen::Desk { { self.top() }{ self.sharing() } }
-                    { self.banners() }
+                    if !self.ranges { { self.banners() } }
                     { self.notice() }
                     <main><h1 class="visually-hidden">{ "Raftwerk" }</h1>{ figure.view() }</main>
                     { self.controls() }
@@ -64,7 +71,9 @@ impl App {
         }
         html! {
             <section class="told" id="told" aria-label="What happened last">
-                if let Some((what, compared)) = self.newest() {
+                if let Some(text) = self.newest_of_ranges() {
+                    <p>{ text }</p>
+                } else if let Some((what, compared)) = self.newest() {
                     <p>{ self.look().sentence(&what, &self.slow.view) }</p>
                     if let Some(compared) = compared { <p class="soft">{ compared }</p> }
                 }
@@ -95,7 +104,7 @@ impl App {
         let (act, shared) = (&self.wires.act, self.shared.borrow());
         let playing = match &shared.live {
             Some(live) => live.runs(),
-            None => shared.driver.playing(),
+            None => self.playing(),
         };
         let (words, bar) = (Words::of_run(playing), &words().bar);
         let end = act.reform(|_: MouseEvent| Action::Show(Screen::Desk));
@@ -149,8 +158,7 @@ impl App {
             _ => return false,
         };
         self.dark = false;
-        let lesson =
-            self.mode == Mode::Playground && self.shared.borrow().driver.lesson().is_some();
+        let lesson = self.lesson_view().is_some();
         if !lesson {
             self.perform(ctx, turn);
         }

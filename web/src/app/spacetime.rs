@@ -41,7 +41,9 @@ impl App {
 
     /// The diagram.
     pub(super) fn spacetime(&self, large: bool) -> Html {
-        let nodes: Vec<u64> = self.view.nodes.iter().map(|card| card.id).collect();
+        let nodes = crate::replicas::shown()
+            .lanes()
+            .unwrap_or_else(|| self.members());
         html! {
             <SpaceTime diagram={self.shared.borrow().diagram.clone()} {nodes}
                 clients={!self.view.clients.is_empty()} selection={self.selection} {large}

@@ -10,6 +10,12 @@ impl App {
     /// Hands something to the browser, or says why that is not possible.
     pub(super) fn export(&mut self, ctx: &Context<Self>, what: Export) {
         let outcome = match what {
+            Export::Svg | Export::Png if self.ranges => {
+                export::save_picture(what, &Default::default(), &self.look(), &self.caption())
+            }
+            Export::Text | Export::Json | Export::ShiViz if self.ranges => {
+                Err("Events belong to one Raft group. Choose a range first.".to_string())
+            }
             Export::Svg | Export::Png => {
                 export::save_picture(what, &self.slow.view, &self.look(), &self.caption())
             }
@@ -19,14 +25,14 @@ impl App {
                     Some(live) => live.last_events(MOST_EVENTS),
                     None => shared.driver.history().recent_events(MOST_EVENTS),
                 };
-                export::save_events(what, &events)
+                export::save_events(what, &crate::replicas::shown().events(events))
             }
             Export::Print => match web_sys::window().map(|window| window.print()) {
                 Some(Ok(())) => Ok(()),
                 _ => Err("The browser does not print.".to_string()),
             },
             Export::Frame => {
-                let lesson = self.shared.borrow().driver.lesson().map(|lesson| lesson.id);
+                let lesson = self.lesson_view().map(|lesson| lesson.id);
                 Err(screen::copy_frame(lesson.as_deref()))
             }
         };
@@ -38,6 +44,9 @@ impl App {
     /// The sentence that goes with the picture: a remark on this moment, else what a lesson says,
     /// else what happened last.
     fn caption(&self) -> String {
+        if let Some(newest) = self.newest_of_ranges() {
+            return self.lesson_view().map_or(newest, |lesson| lesson.text);
+        }
         let driver = &self.shared.borrow().driver;
         let remark = driver.history().remark_here().map(str::to_string);
         let said = remark.or_else(|| driver.lesson().map(|lesson| lesson.text));

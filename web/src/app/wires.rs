@@ -40,10 +40,11 @@ impl Wires {
             file: link.callback(Msg::File),
             lookup: Callback::from(move |id| {
                 let shared = shared.borrow();
-                match &shared.live {
+                let event = match &shared.live {
                     Some(live) => live.event(id),
                     None => shared.driver.history().event(id),
-                }
+                };
+                event.map(|event| crate::replicas::shown().event(event))
             }),
         }
     }

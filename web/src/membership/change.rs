@@ -63,10 +63,11 @@ pub fn request(view: &ClusterView, voters: Vec<u64>, learners: Vec<u64>) -> Acti
     }
 }
 
-/// The number of the next new node, if there is room for one.
+/// The number of the next new node, if there is room for one. A range gets its replicas from
+/// placement alone.
 fn next_new(view: &ClusterView) -> Option<u64> {
     let last = view.nodes.iter().map(|card| card.id).max().unwrap_or(0);
-    (last < MAX_NODES).then_some(last + 1)
+    (last < MAX_NODES && crate::replicas::shown().range().is_none()).then_some(last + 1)
 }
 
 /// Starts a new node and makes it a learner. Without a leader it waits outside.

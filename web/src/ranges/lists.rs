@@ -1,130 +1,122 @@
-//! Ranges, nodes and decisions in words, with their controls. They say all that the picture shows.
+//! What the workbench adds to picture and table: the controls, the nodes, and the decisions.
 
-use super::{Board, FIELDS, Msg};
-use crate::action::Action;
-use crate::palette::term_class;
+use super::Board;
+use super::moment::write;
+use super::words::with_names;
+use crate::action::{Action, Selection};
 use raftwerk_sim::ranges::Event;
-use raftwerk_wire::ranges::{Health, KeyRange, MAIN, RangeChange, Replica};
+use raftwerk_wire::ranges::{Health, RangeChange};
 use raftwerk_wire::view::NodeCondition;
+use wasm_bindgen::JsCast;
+use web_sys::HtmlInputElement;
 use yew::prelude::*;
 
-fn leader(node: Option<u64>) -> String {
-    node.map_or("no leader".to_string(), |node| format!("node {node} leads"))
-}
+/// The ids of the fields of a new range, and their labels.
+const FIELDS: [(&str, &str); 3] = [
+    ("range-name", "New range"),
+    ("range-from", "From key"),
+    ("range-to", "Before key"),
+];
+/// The same for a write.
+const KEY: (&str, &str) = ("range-key", "Key");
 
-impl Board<'_> {
-    /// What a replica does: a word for people and for the style sheet.
-    pub(super) fn role(&self, range: &KeyRange, replica: &Replica) -> &'static str {
-        match self.view.report(range.group) {
-            _ if replica.leaving => "leaves",
-            Some(report) if report.replica == replica.id => "leads",
-            Some(report) if report.learners.contains(&replica.id) => "learns",
-            _ if replica.arriving => "arrives",
-            _ => "",
+impl Board {
+    pub(super) fn actions(&self) -> Html {
+        let arm = if self.is_open {
+            "Lock changes"
+        } else {
+            "Allow changes"
+        };
+        html! {
+            <div class="row deeds">
+                if self.scene.is_live {
+                    { self.button("ranges-arm", arm, Action::Arm(!self.is_open)) }
+                } else {
+                    { self.button("ranges-join", "Add a node", Action::Cluster(Event::Join)) }
+                    { self.button("ranges-reset", "Start again", Action::NewCluster) }
+                    { self.button("ranges-close", "Close", Action::Ranges(false)) }
+                }
+                <p id="ranges-status" class="soft grow">{ &self.scene.status }</p>
+            </div>
         }
     }
 
-    pub(super) fn ranges(&self) -> Html {
-        let view = self.view;
-        let mut rows = vec![self.group(
-            0,
-            MAIN,
-            format!("the map and all other keys; {}", leader(view.leader)),
-        )];
-        for range in &view.map.ranges {
-            let report = view.report(range.group);
-            let leader = leader(report.and_then(|report| range.node_of(report.replica)));
-            let mut about = format!("{}..{}; {leader}", range.from, range.to);
-            if let Some(report) = report {
-                about += &format!(", term {}, revision {}", report.term, report.revision);
-            }
-            rows.push(self.group(range.group, &range.name, about));
-        }
-        let field = |(id, label): (&'static str, &'static str)| {
-            html! { <label>{ label }<input {id} autocomplete="off" autocapitalize="none" /></label> }
+    pub(super) fn forms(&self) -> Html {
+        let add = || {
+            let [name, from, to] = FIELDS.map(|(id, _)| typed(id));
+            Event::add(&name, &from, &to)
         };
-        let onsubmit = self.send.reform(|event: SubmitEvent| {
-            event.prevent_default();
-            Msg::Add
-        });
         html! { <>
-            <h2>{ "Ranges: choose one to see its Raft" }</h2>
-            <ul>{ for rows }</ul>
-            if self.is_open {
-                <form {onsubmit}>
-                    { for FIELDS.map(field) }
-                    <button id="range-add">{ "Add range" }</button>
-                </form>
+            if !self.scene.is_live {
+                { self.form(&[KEY], ("range-write", "Write"), || write(&typed(KEY.0))) }
             }
+            if self.is_open { { self.form(&FIELDS, ("range-add", "Add range"), add) } }
         </> }
     }
 
-    fn group(&self, group: u32, name: &str, about: String) -> Html {
-        html! {
-            <li class="owned" key={group}>
-                <button class={format!("tag {}", term_class(group.into()))} data-range={name.to_string()}
-                    onclick={self.click(Msg::Act(Action::Group(name.to_string())))}>{ name }</button>
-                <span>{ about }</span>
-            </li>
-        }
+    fn form(
+        &self,
+        fields: &[(&'static str, &'static str)],
+        (id, label): (&'static str, &'static str),
+        event: fn() -> Event,
+    ) -> Html {
+        // Longer texts would let a run outgrow its link.
+        let most = (!self.scene.is_live).then_some("32");
+        let field = |(id, label): &(&'static str, &'static str)| {
+            html! {
+                <label>{ *label }<input id={*id} maxlength={most} autocomplete="off" autocapitalize="none" /></label>
+            }
+        };
+        let onsubmit = self.act.reform(move |submit: SubmitEvent| {
+            submit.prevent_default();
+            Action::Cluster(event())
+        });
+        html! { <form {onsubmit}>{ for fields.iter().map(field) }<button {id}>{ label }</button></form> }
     }
 
     pub(super) fn nodes(&self) -> Html {
-        html! { <>
-            <h2>{ "Nodes" }</h2>
-            <ul>{ for self.nodes.iter().map(|(id, condition)| self.node(*id, *condition)) }</ul>
-        </> }
-    }
-
-    fn node(&self, node: u64, condition: NodeCondition) -> Html {
-        let replica = |range: &KeyRange| {
-            let replica = range.on(node)?;
-            let role = self.role(range, replica);
-            Some(html! {
-                <span class={format!("tag {} {role}", term_class(range.group.into()))}>
-                    { format!("{} S{} {role}", range.name, replica.id) }</span>
-            })
+        let node = |(node, condition): &(u64, NodeCondition)| {
+            let chosen = (self.selection == Selection::Node(*node)).then_some("chosen");
+            html! {
+                <li key={*node} class={chosen} data-machine={node.to_string()}>
+                    <b>{ format!("S{node}") }</b>
+                    <span class="soft grow">{ self.state(*node, *condition) }</span>
+                    if self.is_open { { for self.controls(*node, *condition) } }
+                </li>
+            }
         };
-        html! {
-            <li class="machine" key={node} data-machine={node.to_string()}>
-                <div class="row" role="group" aria-label={format!("Node {node}")}>
-                    <b>{ format!("Node {node}") }</b>
-                    <span class="soft grow">{ self.state(node, condition) }</span>
-                    if self.is_open { { for self.controls(node, condition) } }
-                </div>
-                <div class="row tags">{ for self.view.map.ranges.iter().filter_map(replica) }</div>
-            </li>
-        }
+        html! { <ul class="machines" aria-label="Nodes">{ for self.scene.nodes.iter().map(node) }</ul> }
     }
 
     fn state(&self, node: u64, condition: NodeCondition) -> String {
+        let view = &self.scene.view;
         let (label, member) = (
-            self.view.map.label(node),
-            self.view.nodes.iter().find(|state| state.id == node),
+            view.map.label(node),
+            view.nodes.iter().find(|it| it.id == node),
         );
         let health = member.map(|state| state.health);
         let zone = format!("zone {}", label.zone);
+        let drained = view
+            .map
+            .held_by(node)
+            .next()
+            .map_or("drained", |_| "draining");
         let mut facts = Vec::new();
         for (holds, fact) in [
-            (member.is_some_and(|state| state.voter), "voter"),
-            (member.is_some_and(|state| !state.voter), "learner"),
+            (member.is_some_and(|state| state.voter), "voter in main"),
+            (member.is_some_and(|state| !state.voter), "learner in main"),
             (
                 member.is_none() && condition == NodeCondition::Up,
                 "joining",
             ),
             (!label.zone.is_empty(), &zone),
-            (condition == NodeCondition::Crashed, "down"),
+            (condition == NodeCondition::Crashed, "crashed"),
+            (condition == NodeCondition::Frozen, "frozen"),
+            (self.scene.cut_off.contains(&node), "isolated"),
             (health == Some(Health::Silent), "silent"),
             (health == Some(Health::Dead), "counts as dead"),
             (label.full, "disk full"),
-            (
-                label.draining,
-                self.view
-                    .map
-                    .held_by(node)
-                    .next()
-                    .map_or("drained", |_| "draining"),
-            ),
+            (label.draining, drained),
             (label.leaving, "leaving"),
         ] {
             if holds {
@@ -135,14 +127,14 @@ impl Board<'_> {
     }
 
     fn controls(&self, node: u64, condition: NodeCondition) -> Vec<Html> {
-        let button = |label: &str, event| {
-            self.button(
-                &format!("{}-{node}", label.to_ascii_lowercase()),
-                label,
-                Msg::Do(event),
-            )
+        let button = |label: &'static str, event| {
+            html! {
+                <button id={format!("{}-{node}", label.to_ascii_lowercase())} class="quiet"
+                    aria-label={format!("{label} S{node}")} onclick={self.click(Action::Cluster(event))}>
+                    { label }</button>
+            }
         };
-        let drain = if self.view.map.label(node).draining {
+        let drain = if self.scene.view.map.label(node).draining {
             button("Undrain", Event::Change(RangeChange::Undrain { node }))
         } else {
             button("Drain", Event::Change(RangeChange::Drain { node }))
@@ -157,14 +149,25 @@ impl Board<'_> {
 
     /// Each has the number of the generation that it made.
     pub(super) fn decisions(&self) -> Html {
-        let map = &self.view.map;
+        let map = &self.scene.view.map;
         let newest_first = (0..=map.generation).rev().zip(map.decisions.iter().rev());
         let row = |(number, reason): (u64, &String)| {
-            html! { <li key={number} value={number.to_string()}>{ reason }</li> }
+            html! { <li key={number} value={number.to_string()}>{ with_names(reason) }</li> }
         };
-        html! { <>
-            <h2>{ if map.is_unused() { "No decisions yet" } else { "Decisions" } }</h2>
-            <ol id="decisions" aria-live="polite">{ for newest_first.map(row) }</ol>
-        </> }
+        html! {
+            <section class="decided" aria-label="Decisions" tabindex="0">
+                <h2>{ if map.is_unused() { "No decisions yet" } else { "Decisions, newest first" } }</h2>
+                <ol id="decisions" aria-live="polite">{ for newest_first.map(row) }</ol>
+            </section>
+        }
     }
+}
+
+/// What a field holds, without control characters: a link separates its parts by them.
+fn typed(id: &str) -> String {
+    let field = web_sys::window().and_then(|window| window.document()?.get_element_by_id(id));
+    let field = field.and_then(|field| field.dyn_into::<HtmlInputElement>().ok());
+    field.map_or_else(String::new, |field| {
+        field.value().replace(char::is_control, "")
+    })
 }

@@ -1,55 +1,160 @@
-//! The ranges of a live cluster: asks for them again and again, and for changes.
+//! The ranges of a live cluster: asks for them again and again, and for changes. The answers of the last
+//! ten minutes are kept, so that the timeline of Live also moves this screen.
 
+use super::Scene;
+use super::moment::{AT_LEADER, COPIED, Write};
 use crate::action::Action;
+use crate::console::figures;
 use crate::driver::real_now;
+use crate::live::Live;
 use crate::live::http::{RANGES, send};
 use crate::live::requests::{Request, words};
+use crate::replicas::Replicas;
 use raftwerk_wire::ranges::{RangeChange, RangesView};
-use std::cell::{Ref, RefCell};
+use raftwerk_wire::view::NodeCondition;
+use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::rc::Rc;
 use wasm_bindgen_futures::spawn_local;
 use yew::Callback;
 
 /// Between an answer and the next request (milliseconds).
 const PAUSE: f64 = 400.0;
+/// One answer is kept for each second, and it stands for at most so long (microseconds).
+const SECOND: u64 = 1_000_000;
+const STALE: u64 = 3 * SECOND;
+const MOST_KEPT: usize = 600;
+/// Writes move on this often (milliseconds), and so many are drawn at once.
+const BEAT: u32 = 125;
+const MOST_WRITES: usize = 6;
+const NOT_SEEN: &str = "Nodes keep no past of ranges, and this screen was not open at that moment.";
 
-/// What the server has answered last.
 #[derive(Default)]
-pub struct Answer {
-    pub view: RangesView,
-    /// Why the view is old or missing; empty if it is not.
-    pub problem: String,
+struct Answers {
+    /// With their moments on the clock of Live, oldest first.
+    kept: VecDeque<(u64, Rc<RangesView>)>,
+    /// Why the last one is old or missing; empty if it is not.
+    problem: String,
     is_new: bool,
-    /// When to ask again.
+    /// When to ask again, and when the writes move on.
     due: f64,
+    beat: f64,
+    writes: Vec<Write>,
+    /// Those of the range that is on the stage.
+    replicas: Replicas,
 }
 
 #[derive(Default)]
-pub struct Remote(Rc<RefCell<Answer>>);
+pub struct Remote(Rc<RefCell<Answers>>);
 
 impl Remote {
-    pub fn answer(&self) -> Ref<'_, Answer> {
-        self.0.borrow()
+    /// What there is to see at the moment that Live shows.
+    #[must_use]
+    pub fn scene(&self, live: &Live) -> Scene {
+        let (answers, now, follows) = (self.0.borrow(), live.now(), live.following());
+        let fits = |(at, _): &&(u64, _)| follows || (*at..at + STALE).contains(&now);
+        let view = answers
+            .kept
+            .iter()
+            .rfind(fits)
+            .map(|(_, view)| view.clone());
+        let status = match view {
+            _ if follows => &answers.problem,
+            Some(_) => "",
+            None => NOT_SEEN,
+        };
+        let view = view.unwrap_or_default();
+        let known = figures::known(answers.problem.is_empty());
+        let measured = known
+            .figures
+            .as_ref()
+            .filter(|_| follows && known.too_old().is_none());
+        let unknown = view.nodes.iter().map(|it| (it.id, NodeCondition::Unknown));
+        Scene {
+            nodes: unknown.collect(),
+            view,
+            writes: if follows {
+                answers.writes.clone()
+            } else {
+                Vec::new()
+            },
+            pace: BEAT,
+            status: status.to_string(),
+            is_live: true,
+            figures: measured.map_or_else(Vec::new, |all| all.ranges.clone()),
+            ..Scene::default()
+        }
     }
 
-    /// Asks if it is time. Returns whether an answer has come since the last call.
-    pub fn poll(&self) -> bool {
-        let (mut answer, shared) = (self.0.borrow_mut(), self.0.clone());
-        if answer.due <= real_now() {
-            answer.due = f64::INFINITY;
+    /// The nodes of the replicas of a range, as far as the answers have shown them.
+    #[must_use]
+    pub fn replicas(&self, range: Option<String>) -> Replicas {
+        let Answers { kept, replicas, .. } = &mut *self.0.borrow_mut();
+        if replicas.range() != range.as_deref() {
+            *replicas = range.as_deref().map(Replicas::of).unwrap_or_default();
+            kept.iter().for_each(|(_, view)| replicas.learn(&view.map));
+        }
+        let nodes = kept.back().map_or(&[][..], |(_, view)| &view.nodes);
+        let answering = nodes.iter().filter(|node| node.health.is_alive());
+        replicas.answering = answering.map(|node| node.id).collect();
+        replicas.clone()
+    }
+
+    /// Asks if it is time. Returns whether there is something new to draw.
+    pub fn frame(&self, live: &Live) -> bool {
+        let (mut answers, shared, live) = (self.0.borrow_mut(), self.0.clone(), live.clone());
+        let now = real_now();
+        if answers.due <= now {
+            answers.due = f64::INFINITY;
             spawn_local(async move {
                 let view = ask("GET", None).await.and_then(|body| {
                     serde_json::from_str(&body).map_err(|_| "reload the page".to_string())
                 });
-                let answer = &mut *shared.borrow_mut();
-                (answer.is_new, answer.due) = (true, real_now() + PAUSE);
+                let answers = &mut *shared.borrow_mut();
+                (answers.is_new, answers.due) = (true, real_now() + PAUSE);
                 match view {
-                    Ok(view) => (answer.view, answer.problem) = (view, String::new()),
-                    Err(why) => answer.problem = format!("The ranges cannot be read now: {why}"),
+                    Ok(view) => answers.keep(live.now() + live.ago().unwrap_or(0), view),
+                    Err(why) => answers.problem = format!("The ranges cannot be read now: {why}"),
                 }
             });
         }
-        std::mem::take(&mut answer.is_new)
+        if answers.beat <= now && !answers.writes.is_empty() {
+            (answers.is_new, answers.beat) = (true, now + f64::from(BEAT));
+            answers.writes.retain_mut(|write| {
+                write.age += 1;
+                write.done = (write.age >= AT_LEADER).then_some(AT_LEADER);
+                write.age < AT_LEADER + COPIED
+            });
+        }
+        std::mem::take(&mut answers.is_new)
+    }
+}
+
+impl Answers {
+    fn keep(&mut self, now: u64, view: RangesView) {
+        self.problem.clear();
+        self.replicas.learn(&view.map);
+        let last = self.kept.back().filter(|(at, _)| now < at + STALE).cloned();
+        // A range whose revision has grown was written to.
+        for range in &view.map.ranges {
+            let revision = |view: &RangesView| Some(view.report(range.group)?.revision);
+            let before = last.as_ref().and_then(|(_, last)| revision(last));
+            let is_drawn = self.writes.iter().any(|write| write.key == range.from);
+            let has_room = !is_drawn && self.writes.len() < MOST_WRITES;
+            if has_room && before.is_some() && revision(&view) > before {
+                let key = range.from.clone();
+                self.writes.push(Write {
+                    key,
+                    ..Write::default()
+                });
+            }
+        }
+        if last.is_some_and(|(at, _)| at / SECOND == now / SECOND) {
+            self.kept.pop_back();
+        } else if self.kept.len() == MOST_KEPT {
+            self.kept.pop_front();
+        }
+        self.kept.push_back((now, Rc::new(view)));
     }
 }
 

@@ -1,48 +1,57 @@
-//! The key space as a ring of arcs, and inside it the nodes, each a small copy with the arcs it holds.
-//!
-//! All ranges get the same angle: keys have an order, but no distance.
+//! The key space as a ring with its letters, and inside it the nodes, each a small copy with the arcs
+//! that it holds. A range has no colour: gold is a leader, violet a value, and every other hue a
+//! term.
 
-use super::{Board, Msg};
-use crate::action::Action;
-use crate::palette::term_class;
-use raftwerk_wire::ranges::{KeyRange, MAIN};
-use raftwerk_wire::view::NodeCondition;
+use super::{Board, Owner, name_of};
+use crate::action::{Action, Selection};
+use raftwerk_wire::ranges::KeyRange;
 use std::f64::consts::TAU;
 use yew::prelude::*;
 
-/// The radius of the ring, and that of the circle on which the nodes stand.
-const RING: f64 = 182.0;
+/// The radius of the ring, of its letters, and of the circle on which the nodes stand.
+pub const RING: f64 = 188.0;
+const LETTERS: f64 = 219.0;
 const ORBIT: f64 = 112.0;
-/// With more ranges, their names do not fit on the arcs.
-const MOST_NAMED: usize = 16;
+const ALPHABET: &str = "abcdefghijklmnopqrstuvwxyz";
+/// A range gets at least the room of so many letters, for its name.
+const NARROWEST: usize = 3;
+/// The room that a character takes on the ring, in turns.
+const CHARACTER: f64 = 1.0 / 120.0;
 
 /// A part of the ring, in turns from the top.
-struct Arc<'a> {
-    /// `None`: keys of `main`.
-    range: Option<&'a KeyRange>,
-    from: f64,
-    to: f64,
+pub struct Arc<'a> {
+    pub owner: Owner<'a>,
+    pub from: f64,
+    pub to: f64,
+    /// Its first key, and the letters that follow within it. They share its room.
+    letters: Vec<&'a str>,
 }
 
 fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
-    let (mut arcs, mut total, mut end) = (Vec::new(), 0.0, "");
-    let mut add = |range, width| {
-        arcs.push(Arc {
-            range,
-            from: total,
-            to: total + width,
-        });
-        total += width;
-    };
+    let (mut bounds, mut end) = (Vec::new(), "");
     for range in ranges {
         if range.from != end {
-            add(None, 0.35);
+            bounds.push((None, end, range.from.as_str()));
         }
-        add(Some(range), 1.0);
+        bounds.push((Some(range), &range.from, &range.to));
         end = &range.to;
     }
     if ranges.is_empty() || !end.is_empty() {
-        add(None, 0.35);
+        bounds.push((None, end, ""));
+    }
+    let (mut arcs, mut total) = (Vec::new(), 0.0);
+    for (owner, first, end) in bounds {
+        let all = (0..ALPHABET.len()).map(|at| &ALPHABET[at..=at]);
+        let mut letters = vec![first];
+        letters.extend(all.filter(|letter| *letter > first && (end.is_empty() || *letter < end)));
+        let from = total;
+        total += letters.len().max(owner.map_or(1, |_| NARROWEST)) as f64;
+        arcs.push(Arc {
+            owner,
+            from,
+            to: total,
+            letters,
+        });
     }
     for arc in &mut arcs {
         (arc.from, arc.to) = (arc.from / total, arc.to / total);
@@ -50,112 +59,142 @@ fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
     arcs
 }
 
-fn point(radius: f64, turn: f64) -> (f64, f64) {
+pub fn point(radius: f64, turn: f64) -> (f64, f64) {
     let (sin, cos) = (turn * TAU).sin_cos();
     (radius * sin, -radius * cos)
 }
 
+/// A text along the ring, never upside down.
+fn along(radius: f64, turn: f64) -> String {
+    let flip = if (0.25..0.75).contains(&turn) { 180 } else { 0 };
+    format!(
+        "rotate({:.1}) translate(0 -{radius:.0}) rotate({flip})",
+        turn * 360.0
+    )
+}
+
+/// At most so many characters of a text.
+pub fn shortened(text: &str, most: usize) -> String {
+    match most {
+        _ if text.chars().count() <= most => text.to_string(),
+        0..=2 => String::new(),
+        _ => text.chars().take(most - 1).chain(['\u{2026}']).collect(),
+    }
+}
+
 impl Arc<'_> {
-    fn hue(&self) -> &'static str {
-        term_class(self.range.map_or(0, |range| range.group.into()))
+    fn turn(&self, letter: usize) -> f64 {
+        self.from + (self.to - self.from) * (letter as f64 + 0.5) / self.letters.len() as f64
     }
 
-    fn path(&self, radius: f64, state: &str) -> Html {
-        let ((x, y), (u, v)) = (
-            point(radius, self.from + 0.0015),
-            point(radius, self.to - 0.0015),
-        );
-        let large = u8::from(self.to - self.from > 0.503);
+    /// Where a key belongs, if this arc begins before it.
+    pub fn turn_of(&self, key: &str) -> Option<f64> {
+        let letter = self.letters.iter().rposition(|letter| *letter <= key)?;
+        Some(self.turn(letter))
+    }
+
+    fn path(&self, radius: f64, class: &str) -> Html {
+        let gap = (0.25 / radius).min((self.to - self.from) / 4.0);
+        let ((x, y), (u, v)) = (point(radius, self.from + gap), point(radius, self.to - gap));
+        let large = u8::from(self.to - self.from - 2.0 * gap > 0.5);
         html! {
-            <path class={format!("arc {} {state}", self.hue())}
+            <path class={format!("arc {class}")}
                 d={format!("M{x:.2} {y:.2}A{radius:.2} {radius:.2} 0 {large} 1 {u:.2} {v:.2}")} />
         }
     }
 }
 
-impl Board<'_> {
+/// Those that have room.
+fn letters(arcs: &[Arc]) -> Vec<Html> {
+    let (mut shown, mut taken) = (Vec::new(), 0.0);
+    for arc in arcs {
+        for (at, letter) in arc.letters.iter().enumerate() {
+            let (turn, text) = (arc.turn(at), shortened(letter, 8));
+            let length = text.chars().count();
+            let half = (length + 1) as f64 * CHARACTER / 2.5;
+            if length == 0 || turn - half < taken {
+                continue;
+            }
+            taken = turn + half;
+            let (x, y) = point(LETTERS, turn);
+            let transform = match length {
+                1 => format!("translate({x:.1} {y:.1})"),
+                _ => along(LETTERS, turn),
+            };
+            shown.push(html! { <text class="letter" {transform}>{ text }</text> });
+        }
+    }
+    shown
+}
+
+impl Board {
     pub(super) fn ring(&self) -> Html {
-        let arcs = arcs(&self.view.map.ranges);
+        let ranges = &self.scene.view.map.ranges;
+        let arcs = arcs(ranges);
         let mut parts: Vec<Html> = arcs.iter().map(|arc| self.owner(arc)).collect();
-        for (node, condition) in &self.nodes {
-            parts.extend(self.holder(*node, *condition, &arcs));
-        }
-        for range in &self.view.map.ranges {
-            parts.extend(self.arrow(range));
-        }
+        parts.extend(letters(&arcs));
+        parts.extend(ranges.iter().filter_map(|range| self.arrow(range)));
+        let holder = |(node, _): &(u64, _)| self.holder(*node, &arcs);
+        let label = self.words.pick([
+            "All keys as a ring, and the nodes that hold its ranges",
+            "Alle Schlüssel als Ring, und die Knoten, die seine Bereiche halten",
+        ]);
         html! {
-            <figure>
-                <svg viewBox="-200 -200 400 400" role="img" aria-label="The ranges on their nodes">
-                    { for parts }
+            <div class="board">
+                <svg viewBox="-236 -236 472 472" role="img" aria-label={label}>
+                    <g>{ for parts }</g>
+                    <g>{ for self.scene.nodes.iter().filter_map(holder) }</g>
+                    { self.trips(&arcs) }
                 </svg>
-                <figcaption class="soft">
-                    { "All keys, clockwise. A node shows the ranges it holds: thick if it leads, \
-                       dashed if it does not vote yet, or is leaving." }
-                </figcaption>
-            </figure>
+            </div>
         }
     }
 
     fn owner(&self, arc: &Arc) -> Html {
-        let name = arc.range.map_or(MAIN, |range| &range.name);
-        let middle = (arc.from + arc.to) / 2.0;
-        // The name is straight, and is never upside down.
-        let flip = if (0.25..0.75).contains(&middle) {
-            180
-        } else {
+        let name = name_of(arc.owner);
+        let room = (((arc.to - arc.from) / CHARACTER) as usize).min(14);
+        let room = if arc.owner.is_none() && room < name.len() {
             0
+        } else {
+            room
         };
-        let transform = format!(
-            "rotate({:.1}) translate(0 -{RING:.0}) rotate({flip})",
-            middle * 360.0
-        );
-        let letters = (((arc.to - arc.from) * 130.0) as usize).min(14);
-        let label = match name.get(..letters.saturating_sub(1)) {
-            _ if self.view.map.ranges.len() > MOST_NAMED || letters < MAIN.len() => String::new(),
-            Some(start) if name.len() > letters => format!("{start}\u{2026}"),
-            _ => name.to_string(),
-        };
+        let lit = self.is_written(arc.owner).then_some("written");
         html! {
-            <g class={format!("owner {}", arc.hue())}
-                onclick={self.click(Msg::Act(Action::Group(name.to_string())))}>
+            <g class={classes!("owner", arc.owner.is_none().then_some("rest"), lit)}
+                onclick={self.click(Action::Group(name.to_string()))}>
                 { arc.path(RING, "") }
-                <text {transform}>{ label }</text>
+                <text transform={along(RING, (arc.from + arc.to) / 2.0)}>{ shortened(name, room) }</text>
             </g>
         }
     }
 
-    fn node_radius(&self) -> f64 {
-        (220.0 / self.nodes.len() as f64).min(32.0)
+    pub(super) fn node_radius(&self) -> f64 {
+        (230.0 / self.scene.nodes.len() as f64).min(33.0)
     }
 
-    fn place(&self, node: u64) -> Option<(f64, f64)> {
-        let at = self.nodes.iter().position(|(id, _)| *id == node)?;
-        Some(point(ORBIT, at as f64 / self.nodes.len() as f64))
+    pub(super) fn place(&self, node: u64) -> Option<(f64, f64)> {
+        let nodes = &self.scene.nodes;
+        let at = nodes.iter().position(|(id, _)| *id == node)?;
+        Some(point(ORBIT, at as f64 / nodes.len() as f64))
     }
 
-    fn holder(&self, node: u64, condition: NodeCondition, arcs: &[Arc]) -> Option<Html> {
+    fn holder(&self, node: u64, arcs: &[Arc]) -> Option<Html> {
         let ((x, y), radius) = (self.place(node)?, self.node_radius());
         let held = |arc: &Arc| {
-            let Some(range) = arc.range else {
-                let member = self.view.nodes.iter().find(|member| member.id == node)?;
-                let role = if self.view.leader == Some(node) {
-                    "leads"
-                } else if member.voter {
-                    ""
-                } else {
-                    "learns"
-                };
-                return Some(arc.path(radius, role));
-            };
-            Some(arc.path(radius, self.role(range, range.on(node)?)))
+            Some(arc.path(
+                radius,
+                &format!("is-{}", self.scene.part(arc.owner, node)?.word()[0]),
+            ))
         };
-        let is_up = condition != NodeCondition::Crashed && self.view.health(node).is_alive();
+        let down = (!self.scene.answers(node)).then_some("down");
+        let chosen = (self.selection == Selection::Node(node)).then_some("chosen");
         Some(html! {
-            <g class={if is_up { "holder" } else { "holder down" }}
-                transform={format!("translate({x:.1} {y:.1})")}>
+            <g key={node} class={classes!("holder", down, chosen)} data-holder={node.to_string()}
+                transform={format!("translate({x:.1} {y:.1})")}
+                onclick={self.click(Action::Select(Selection::Node(node)))}>
                 <circle r={format!("{radius:.1}")} />
                 { for arcs.iter().filter_map(held) }
-                <text>{ node }</text>
+                <text>{ shortened(&format!("S{node}"), 4) }</text>
             </g>
         })
     }
@@ -165,13 +204,16 @@ impl Board<'_> {
         let (x, y) = self.place(range.replicas.iter().find(|one| one.leaving)?.node)?;
         let (u, v) = self.place(range.replicas.iter().find(|one| one.arriving)?.node)?;
         // It bends through the middle, where no node stands.
-        let inner = 1.0 - (self.node_radius() + 10.0) / ORBIT;
+        let inner = 1.0 - (self.node_radius() + 12.0) / ORBIT;
         let [x, y, u, v] = [x, y, u, v].map(|value| value * inner);
         let barb = |side: f64| format!("{:.1} {:.1}", 0.85 * u + side * v, 0.85 * v - side * u);
         let (left, right) = (barb(0.1), barb(-0.1));
         Some(html! {
-            <path class={format!("move {}", term_class(range.group.into()))}
-                d={format!("M{x:.1} {y:.1}Q0 0 {u:.1} {v:.1}M{left}L{u:.1} {v:.1} {right}")} />
+            <g class="move">
+                <path d={format!("M{x:.1} {y:.1}Q0 0 {u:.1} {v:.1}M{left}L{u:.1} {v:.1} {right}")} />
+                <text transform={format!("translate({:.1} {:.1})", (x + u) / 4.0, (y + v) / 4.0)}>
+                    { shortened(&range.name, 10) }</text>
+            </g>
         })
     }
 }
@@ -181,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn main_has_the_gaps_and_the_ring_is_full() {
+    fn main_has_the_gaps_and_every_letter_is_in_its_arc() {
         let owners = |bounds: &[[&str; 2]]| -> String {
             let range = |[from, to]: &[&str; 2]| KeyRange {
                 from: from.to_string(),
@@ -191,12 +233,14 @@ mod tests {
             let ranges: Vec<KeyRange> = bounds.iter().map(range).collect();
             let arcs = arcs(&ranges);
             assert_eq!(arcs.last().unwrap().to, 1.0);
-            arcs.iter()
-                .map(|arc| arc.range.map_or('m', |_| 'r'))
-                .collect()
+            let all = arcs.iter().flat_map(|arc| arc.letters.clone());
+            assert_eq!(all.filter(|it| it.len() == 1).collect::<String>(), ALPHABET);
+            let first =
+                |arc: &Arc| format!("{}{} ", arc.owner.map_or('-', |_| '+'), arc.letters[0]);
+            arcs.iter().map(first).collect()
         };
-        assert_eq!(owners(&[]), "m");
-        assert_eq!(owners(&[["", "b"], ["b", ""]]), "rr");
-        assert_eq!(owners(&[["a", "b"], ["c", "d"]]), "mrmrm");
+        assert_eq!(owners(&[]), "- ");
+        assert_eq!(owners(&[["", "b"], ["b", ""]]), "+ +b ");
+        assert_eq!(owners(&[["a", "b"], ["ca", "cz"]]), "- +a -b +ca -cz ");
     }
 }

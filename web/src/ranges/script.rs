@@ -1,34 +1,51 @@
-//! The lessons on partitioned stores and on scaling. A scene begins when the one before has come to
-//! rest; a test checks what the texts claim.
+//! The lessons on partitioned stores and on scaling. Each scene says something and asks for a deed; the
+//! next begins when the cluster has come to rest. A test checks what the texts claim.
 
-use raftwerk_sim::ranges::{Cluster, Event, RANGES};
+use super::moment::write;
+use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ranges::RangeChange;
 
 /// A script with texts, each in English and German.
+#[derive(Debug)]
 pub struct Lesson {
     /// Its name in addresses.
     pub id: &'static str,
     /// Its title.
     pub title: [&'static str; 2],
-    /// The cluster at its start.
-    pub start: fn() -> Cluster,
+    /// How many nodes and ranges there are at its start.
+    pub start: (u64, usize),
+    /// From this scene on, other clients write as well.
+    pub busy_from: usize,
     /// In order.
     pub scenes: &'static [Scene],
 }
 
-/// What happens, and what is said meanwhile.
+/// What is said, and what the reader is asked to do then.
+#[derive(Debug)]
 pub struct Scene {
-    /// What happens.
-    pub events: fn() -> Vec<Event>,
     /// What is said.
     pub text: [&'static str; 2],
+    /// The last scene has none.
+    deed: Option<fn() -> Event>,
 }
 
-fn additions(ranges: &[[&str; 3]]) -> Vec<Event> {
-    ranges
-        .iter()
-        .map(|[name, from, to]| Event::add(name, from, to))
-        .collect()
+impl PartialEq for Lesson {
+    fn eq(&self, other: &Lesson) -> bool {
+        self.id == other.id
+    }
+}
+
+impl Lesson {
+    /// What a scene asks for.
+    pub fn deed(&self, scene: usize) -> Option<Event> {
+        self.scenes[scene].deed.map(|deed| deed())
+    }
+}
+
+/// The lesson about ranges that has this name.
+#[must_use]
+pub fn lesson_named(id: &str) -> Option<&'static Lesson> {
+    LESSONS.iter().find(|lesson| lesson.id == id)
 }
 
 /// In the order in which they build on each other.
@@ -36,120 +53,123 @@ pub static LESSONS: [Lesson; 2] = [
     Lesson {
         id: "partitioned-store",
         title: ["One store, many groups", "Ein Speicher, viele Gruppen"],
-        start: || Cluster::playground(5, 0),
+        start: (5, 0),
+        busy_from: 4,
         scenes: &[
             Scene {
-                events: Vec::new,
                 text: [
-                    "The ring is all keys, in order. One Raft group, main, has them all: every node stores \
-                     every write, and one leader does most of the work. More nodes do not make that faster.",
-                    "Der Ring sind alle Schlüssel, der Reihe nach. Eine Raft-Gruppe, main, hat sie alle: Jeder \
-                     Knoten speichert alles, und ein Leader tut das meiste. Mehr Knoten machen das nicht \
-                     schneller.",
+                    "The ring holds all keys, from a to z. So far one Raft group, main, stores them all. \
+                     Write a key, and count the nodes that get a copy.",
+                    "Der Ring enthält alle Schlüssel, von a bis z. Bisher speichert eine Raft-Gruppe, main, \
+                     sie alle. Schreibe einen Schlüssel und zähle, wie viele Knoten eine Kopie bekommen.",
                 ],
+                deed: Some(|| write("zebra")),
             },
             Scene {
-                events: || additions(&RANGES[..1]),
                 text: [
-                    "The keys from a up to g become a range: a Raft group with its own log and leader, on \
-                     three of the nodes. The map of the ranges is in the log of main. If a node with an old \
-                     map sends such a key to main, main refuses it.",
-                    "Die Schlüssel von a bis vor g werden ein Bereich: eine Raft-Gruppe mit eigenem Log und \
-                     Leader, auf drei der Knoten. Die Karte der Bereiche steht im Log von main. Schickt ein \
-                     Knoten mit alter Karte so einen Schlüssel an main, lehnt main ihn ab.",
+                    "All five nodes got a copy, through one leader. More nodes would not make that faster. \
+                     So give the keys from a to f a Raft group of their own: a range.",
+                    "Alle fünf Knoten haben eine Kopie bekommen, über einen Leader. Mehr Knoten machen das \
+                     nicht schneller. Gib also den Schlüsseln von a bis f eine eigene Raft-Gruppe: einen \
+                     Bereich.",
                 ],
+                deed: Some(|| Event::add("carts", "a", "g")),
             },
             Scene {
-                events: || additions(&RANGES[1..]),
                 text: [
-                    "With four ranges, several leaders work at once, and no node has all the data. The price: \
-                     two logs have no common order, so a transaction must stay inside one range.",
-                    "Mit vier Bereichen arbeiten mehrere Leader zugleich, und kein Knoten hat alle Daten. Der \
-                     Preis: Zwei Logs haben keine gemeinsame Reihenfolge, also muss eine Transaktion in einem \
-                     Bereich bleiben.",
+                    "The range carts has its own log and its own leader, on only three of the nodes. The \
+                     first letter of a key decides where a write goes.",
+                    "Der Bereich carts hat ein eigenes Log und einen eigenen Leader, auf nur drei der Knoten. \
+                     Der erste Buchstabe eines Schlüssels entscheidet, wohin er geschrieben wird.",
                 ],
+                deed: Some(|| write("cup")),
             },
             Scene {
-                events: || vec![Event::Change(RangeChange::Drain { node: 1 })],
                 text: [
-                    "Node 1 is drained. Each move is a change of members: a new replica catches up as a \
-                     learner, then takes the vote of the old one. The old one is deleted only when that is \
-                     committed. Clients keep writing.",
-                    "Knoten 1 wird geleert. Jeder Umzug ändert die Mitglieder: Ein neues Replikat holt als \
-                     Lernender auf und übernimmt dann die Stimme des alten. Das alte wird erst gelöscht, wenn \
-                     das festgeschrieben ist. Die Clients schreiben weiter.",
+                    "The key cup went to the leader of carts and to two followers. The other two nodes had \
+                     nothing to do, so they have room for another range.",
+                    "Der Schlüssel cup ging zum Leader von carts und zu zwei Followern. Die beiden anderen \
+                     Knoten hatten nichts zu tun, also haben sie Platz für einen weiteren Bereich.",
                 ],
+                deed: Some(|| Event::add("orders", "m", "s")),
             },
             Scene {
-                events: Vec::new,
                 text: [
-                    "Remember: a partitioned store is many small Raft groups and a map. Choose a range to see \
-                     its Raft.",
-                    "Merke: Ein partitionierter Speicher besteht aus vielen kleinen Raft-Gruppen und einer \
-                     Karte. Wähle einen Bereich, um sein Raft zu sehen.",
+                    "Now two leaders work at once. The price: two logs have no common order, so a transaction \
+                     must stay inside one range. Ranges can also move. Drain S1: its replicas go to other \
+                     nodes.",
+                    "Jetzt arbeiten zwei Leader zugleich. Der Preis: Zwei Logs haben keine gemeinsame \
+                     Reihenfolge, also muss eine Transaktion in einem Bereich bleiben. Bereiche können auch \
+                     umziehen. Leere S1: Seine Replikate ziehen auf andere Knoten.",
                 ],
+                deed: Some(|| Event::Change(RangeChange::Drain { node: 1 })),
+            },
+            Scene {
+                text: [
+                    "Each move was a change of members: a new replica caught up, then took the vote of the \
+                     old one. Remember: a partitioned store is many small Raft groups and a map. Choose a \
+                     range to see its Raft.",
+                    "Jeder Umzug war ein Wechsel der Mitglieder: Ein neues Replikat holte auf und übernahm \
+                     dann die Stimme des alten. Merke: Ein partitionierter Speicher besteht aus vielen kleinen \
+                     Raft-Gruppen und einer Karte. Wähle einen Bereich, um sein Raft zu sehen.",
+                ],
+                deed: None,
             },
         ],
     },
     Lesson {
         id: "scaling",
         title: ["Growing and shrinking", "Wachsen und schrumpfen"],
-        start: || Cluster::playground(3, 4),
+        start: (3, 4),
+        busy_from: 0,
         scenes: &[
             Scene {
-                events: Vec::new,
                 text: [
-                    "Three nodes, four ranges of three replicas: every node has everything. Will a fourth node \
-                     get a vote in main?",
-                    "Drei Knoten, vier Bereiche mit je drei Replikaten: Jeder Knoten hat alles. Bekommt ein \
-                     vierter Knoten eine Stimme in main?",
+                    "Three nodes, and four ranges with three replicas each: every node stores everything. \
+                     Will a fourth node get a vote in main?",
+                    "Drei Knoten und vier Bereiche mit je drei Replikaten: Jeder Knoten speichert alles. \
+                     Bekommt ein vierter Knoten eine Stimme in main?",
                 ],
+                deed: Some(|| Event::Join),
             },
             Scene {
-                events: || vec![Event::Join],
                 text: [
-                    "No: four voters survive one failure, as three do, so node 4 stays a learner. But once it \
-                     has answered for a while, replicas move to it, one at a time.",
-                    "Nein: Vier Stimmen überstehen einen Ausfall, genau wie drei, also bleibt Knoten 4 Lernender. \
-                     Aber wenn er eine Weile antwortet, ziehen Replikate zu ihm um, eins nach dem anderen.",
+                    "No. Four voters survive one failure, just as three do, so S4 stays a learner in main. \
+                     But replicas have moved to it, one at a time. What about a fifth node?",
+                    "Nein. Vier Stimmen überstehen einen Ausfall, genau wie drei, also bleibt S4 in main \
+                     Lernender. Aber Replikate sind zu ihm umgezogen, eins nach dem anderen. Und ein fünfter \
+                     Knoten?",
                 ],
+                deed: Some(|| Event::Join),
             },
             Scene {
-                events: || vec![Event::Join],
                 text: [
-                    "With node 5, both new nodes become voters, and main survives two failures. A range still \
-                     survives only one.",
-                    "Mit Knoten 5 bekommen beide neuen Knoten eine Stimme, und main übersteht zwei Ausfälle. \
-                     Ein Bereich übersteht weiter nur einen.",
+                    "Both new nodes have become voters, and main survives two failures. A range still \
+                     survives only one. A cluster can shrink, too: ask S5 to leave.",
+                    "Beide neuen Knoten haben eine Stimme bekommen, und main übersteht zwei Ausfälle. Ein \
+                     Bereich übersteht weiter nur einen. Ein Cluster kann auch schrumpfen: Lass S5 gehen.",
                 ],
+                deed: Some(|| Event::Stop(5)),
             },
             Scene {
-                events: || vec![Event::Stop(5)],
                 text: [
-                    "Node 5 is stopped in good order. It gives up its vote and its replicas, and is removed \
-                     only then. Three nodes vote again.",
-                    "Knoten 5 wird geordnet beendet. Er gibt seine Stimme und seine Replikate ab und wird erst \
-                     dann entfernt. Wieder haben drei Knoten eine Stimme.",
+                    "S5 gave up its vote and its replicas first, and was removed only then. Three nodes vote \
+                     again. What if a node goes without warning?",
+                    "S5 hat erst seine Stimme und seine Replikate abgegeben und wurde dann entfernt. Wieder \
+                     haben drei Knoten eine Stimme. Und wenn ein Knoten ohne Warnung ausfällt?",
                 ],
+                deed: Some(|| Event::Crash(1)),
             },
             Scene {
-                events: || vec![Event::Crash(1)],
                 text: [
-                    "Node 1 crashes. Its ranges go on with two replicas. The cluster waits, because a restart \
-                     is cheaper than a copy. Then it makes new replicas, and removes the node.",
-                    "Knoten 1 stürzt ab. Seine Bereiche arbeiten mit zwei Replikaten weiter. Der Cluster \
-                     wartet, denn ein Neustart ist billiger als eine Kopie. Dann legt er neue Replikate an und \
-                     entfernt den Knoten.",
+                    "Its ranges went on with two replicas. The cluster waited, because a restart is cheaper \
+                     than a copy, and then made new ones. Remember: a cluster grows and shrinks one step at a \
+                     time, and each step needs a majority.",
+                    "Seine Bereiche arbeiteten mit zwei Replikaten weiter. Der Cluster wartete, denn ein \
+                     Neustart ist billiger als eine Kopie, und legte dann neue an. Merke: Ein Cluster wächst \
+                     und schrumpft Schritt für Schritt, und jeder Schritt braucht eine Mehrheit.",
                 ],
-            },
-            Scene {
-                events: Vec::new,
-                text: [
-                    "Remember: a cluster grows and shrinks one step at a time, and each step needs a majority. \
-                     So no acknowledged write is lost.",
-                    "Merke: Ein Cluster wächst und schrumpft Schritt für Schritt, und jeder Schritt braucht eine \
-                     Mehrheit. So geht nichts verloren, was bestätigt wurde.",
-                ],
+                deed: None,
             },
         ],
     },
@@ -157,52 +177,68 @@ pub static LESSONS: [Lesson; 2] = [
 
 #[cfg(test)]
 mod tests {
+    use super::super::run::Run;
+    use super::super::words::german;
     use super::*;
+    use crate::action::Action;
 
     #[test]
     fn the_lessons_show_what_they_say_at_any_pace_of_reading() {
-        // After each scene: nodes, voters, nodes with replicas, and the most replicas on one.
-        let claims: [&[[usize; 4]]; 2] = [
+        // At each scene: nodes, voters, nodes with replicas, the most replicas on one, and how many
+        // nodes at least lead a range.
+        let claims: [&[[usize; 5]]; 2] = [
             &[
-                [5, 5, 0, 0],
-                [5, 5, 3, 1],
-                [5, 5, 5, 3],
-                [5, 5, 4, 3],
-                [5, 5, 4, 3],
+                [5, 5, 0, 0, 0],
+                [5, 5, 0, 0, 0],
+                [5, 5, 3, 1, 1],
+                [5, 5, 3, 1, 1],
+                [5, 5, 5, 2, 2],
+                [5, 5, 4, 2, 2],
             ],
             &[
-                [3, 3, 3, 4],
-                [4, 3, 4, 3],
-                [5, 5, 5, 3],
-                [4, 3, 4, 3],
-                [3, 3, 3, 4],
-                [3, 3, 3, 4],
+                [3, 3, 3, 4, 2],
+                [4, 3, 4, 3, 2],
+                [5, 5, 5, 3, 2],
+                [4, 3, 4, 3, 2],
+                [3, 3, 3, 4, 2],
             ],
         ];
         for (lesson, claims) in LESSONS.iter().zip(claims) {
             assert_eq!(lesson.scenes.len(), claims.len());
             for pause in [0, 7, 33, 200] {
-                let mut cluster = (lesson.start)();
-                for (scene, claim) in lesson.scenes.iter().zip(claims) {
-                    cluster.after_rest((scene.events)());
-                    (0..pause).for_each(|_| cluster.tick());
-                    assert!(cluster.run_until(&Cluster::is_at_rest));
-                    let loads = || {
-                        cluster
-                            .nodes()
-                            .map(|(id, _)| cluster.map().held_by(id).count())
-                    };
-                    let voters = cluster.world(0).members().voters.len();
-                    let used = loads().filter(|load| *load > 0).count();
-                    assert_eq!(
-                        [loads().count(), voters, used, loads().max().unwrap()],
-                        *claim,
-                        "{}",
-                        scene.text[0]
-                    );
+                let mut run = Run::new(Some(lesson));
+                for (scene, claim) in claims.iter().enumerate() {
+                    assert_eq!(run.now.progress.scene, scene, "{}", lesson.id);
+                    let seen = facts(&run);
+                    assert_eq!(seen[..4], claim[..4], "{} at {scene}", lesson.id);
+                    assert!(seen[4] >= claim[4], "{} at {scene}", lesson.id);
+                    for reason in &run.now.cluster.map().decisions {
+                        assert!(german(reason).is_some(), "{reason}");
+                    }
+                    run.travel(&Action::Seek(run.now.tick + pause));
+                    run.go_on().unwrap();
+                    run.hurry();
                 }
-                cluster.finish().unwrap();
+                run.now.cluster.finish().unwrap();
             }
         }
+    }
+
+    fn facts(run: &Run) -> [usize; 5] {
+        let (cluster, view) = (&run.now.cluster, run.now.cluster.view());
+        let nodes = || cluster.nodes().map(|(id, _)| id);
+        let loads = || nodes().map(|id| view.map.held_by(id).count());
+        let leads = |id: &u64| {
+            let mut ranges = view.map.ranges.iter();
+            ranges
+                .any(|range| range.node_of(view.report(range.group).unwrap().replica) == Some(*id))
+        };
+        [
+            nodes().count(),
+            cluster.world(0).members().voters.len(),
+            loads().filter(|load| *load > 0).count(),
+            loads().max().unwrap(),
+            nodes().filter(leads).count(),
+        ]
     }
 }

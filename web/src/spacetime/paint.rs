@@ -476,9 +476,10 @@ impl Painter {
                 let _ = pen.set_line_dash(&js_sys::Array::new());
                 // What is too long for a phone is whole in *Events*.
                 let room = ((scene.size.0 - MARGIN) / LETTER) as usize;
-                let text: String = match mark.text.char_indices().nth(room) {
-                    Some((end, _)) => format!("{}…", &mark.text[..end]),
-                    None => mark.text.clone(),
+                let text = crate::replicas::shown().text(&mark.text);
+                let text: String = match text.char_indices().nth(room) {
+                    Some((end, _)) => format!("{}…", &text[..end]),
+                    None => text,
                 };
                 self.words(&text, (MARGIN + 4.0, y - 4.0), ink);
             }

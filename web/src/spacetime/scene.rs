@@ -6,6 +6,7 @@ use super::thing::Thing;
 use crate::action::Selection;
 use crate::message::Message;
 use crate::panel::moment;
+use crate::replicas;
 use crate::stage::geometry::Way;
 use raftwerk_core::trace::{Event, Kind};
 use raftwerk_sim::{History, Landmark, LandmarkKind, Messages, Passage, Sent, Timeline};
@@ -236,10 +237,11 @@ impl Scene<'_> {
     pub fn elsewhere(&self, thing: Thing) -> String {
         let flight = |id: u64| format!("[data-flight='{id}']");
         let row = |step: u64| format!(".events [data-step='{step}']");
-        let mut all = Vec::new();
+        let (mut all, replicas) = (Vec::new(), replicas::shown());
         match thing {
-            Thing::Node(node) => all.push(format!(".node[data-node='{node}']")),
+            Thing::Node(node) => all.push(format!(".node[data-node='{}']", replicas.node(node))),
             Thing::Entry { node, index } => {
+                let node = replicas.node(node);
                 all.push(format!("[data-log='{node}'][data-entry='{index}']"));
             }
             Thing::Message(id) => {
@@ -256,7 +258,12 @@ impl Scene<'_> {
                 for event in self.messages.events().filter(|event| event.step == step) {
                     let node = event.event.node;
                     let entries = entries(&event.event).map_or(0..=0, |(from, to)| from..=to);
-                    let cell = |entry| format!("[data-log='{}'][data-entry='{entry}']", node.0);
+                    let cell = |entry| {
+                        format!(
+                            "[data-log='{}'][data-entry='{entry}']",
+                            replicas.node(node.0)
+                        )
+                    };
                     all.extend(entries.take(8).map(cell));
                 }
             }
@@ -267,6 +274,10 @@ impl Scene<'_> {
     /// A thing in words.
     #[must_use]
     pub fn describe(&self, history: &History, thing: Thing) -> String {
+        replicas::shown().text(&self.in_words(history, thing))
+    }
+
+    fn in_words(&self, history: &History, thing: Thing) -> String {
         match thing {
             Thing::Node(node) => format!("S{node}"),
             Thing::Entry { node, index } => {
@@ -352,8 +363,11 @@ fn distance((x, y): (f64, f64), from: (f64, f64), to: (f64, f64)) -> f64 {
 pub fn selected(selection: Selection) -> Option<Thing> {
     match selection {
         Selection::Message(id) => Some(Thing::Message(id)),
-        Selection::Node(node) => Some(Thing::Node(node)),
-        Selection::Entry { node, index } => Some(Thing::Entry { node, index }),
+        Selection::Node(node) => Some(Thing::Node(replicas::shown().on(node))),
+        Selection::Entry { node, index } => Some(Thing::Entry {
+            node: replicas::shown().on(node),
+            index,
+        }),
         Selection::Nothing | Selection::Link(..) | Selection::Client(_) => None,
     }
 }

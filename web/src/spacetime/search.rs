@@ -58,7 +58,8 @@ impl Search {
                 continue;
             };
             let compared = explain(&event.event).compared.unwrap_or_default();
-            let text = format!("{} {compared}", words(history, &event)).to_lowercase();
+            let text = format!("{} {compared}", words(history, &event));
+            let text = crate::replicas::shown().text(&text).to_lowercase();
             if self.wanted.iter().all(|word| text.contains(word)) {
                 let (step, event) = (event.step, event.event);
                 if self.hits.last().is_none_or(|last| last.step != step) {

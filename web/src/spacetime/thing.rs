@@ -29,13 +29,14 @@ impl Thing {
         const ALL: &str = "[data-flight], [data-step], [data-entry], .node[data-node]";
         let found = element.closest(ALL).ok()??;
         let number = |name: &str| found.get_attribute(name)?.parse::<u64>().ok();
+        let replicas = crate::replicas::shown();
         let entry = || {
-            let (node, index) = (number("data-log")?, number("data-entry")?);
+            let (node, index) = (replicas.on(number("data-log")?), number("data-entry")?);
             Some(Thing::Entry { node, index })
         };
         let message = number("data-flight").map(Thing::Message);
         let event = || number("data-step").map(Thing::Event);
-        let node = || number("data-node").map(Thing::Node);
+        let node = || number("data-node").map(|node| Thing::Node(replicas.on(node)));
         message.or_else(event).or_else(entry).or_else(node)
     }
 }

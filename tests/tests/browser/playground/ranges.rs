@@ -1,27 +1,249 @@
 //! The screen of ranges over a simulated cluster.
 
-use super::visit::{opened, set};
-use anyhow::Result;
-use raftwerk_tests::{Viewport, artifact};
+use super::visit::{hash, opened, position, set, text};
+use anyhow::{Result, ensure};
+use raftwerk_tests::{Browser, FileServer, Viewport, artifact, dist, until};
+
+async fn at(query: &str) -> Result<(Browser, FileServer)> {
+    let server = FileServer::start(&dist())?;
+    let browser = Browser::open(Viewport::DESK).await?;
+    browser.goto(&format!("{}?{query}", server.url())).await?;
+    browser.find("#ranges").await?;
+    Ok((browser, server))
+}
+
+/// Presses a key until a script returns true.
+async fn press_until(browser: &Browser, key: &str, script: &str) -> Result<()> {
+    until(script, async || {
+        let holds = browser.script(&format!("return !!({script})")).await? == true;
+        if !holds {
+            browser.press(key).await?;
+        }
+        Ok(holds.then_some(()))
+    })
+    .await
+}
+
+/// A new run that stands still at its start.
+async fn stopped() -> Result<(Browser, FileServer)> {
+    let (browser, server) = at("ranges").await?;
+    browser.press("Home").await?;
+    Ok((browser, server))
+}
+
+async fn shows_hash(browser: &Browser, hash: &str) -> Result<()> {
+    browser.find(&format!("#hash[data-hash='{hash}']")).await?;
+    Ok(())
+}
 
 #[tokio::test]
-async fn a_range_moves_to_a_new_node_and_its_raft_is_one_click_away() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK).await?;
-    browser.click("#ranges-open").await?;
+async fn share_reload_and_back_give_the_same_run_at_the_same_moment() -> Result<()> {
+    let (mut browser, server) = stopped().await?;
     browser.click("#ranges-join").await?;
-    browser.find("#ranges svg .move").await?;
+    press_until(&browser, "]", "document.querySelector('#ranges .move')").await?;
     browser
         .screenshot(&artifact("playground-ranges.png"))
         .await?;
     browser
-        .wait_for_text("#decisions", "has 4 replicas, while node 4 has 0")
+        .wait_for_text("#decisions", "has 4 replicas, while S4 has 0")
         .await?;
-    browser.click("[data-range='carts']").await?;
-    browser.find("[data-role][data-node='4']").await?;
-    browser.script("history.back()").await?;
+    let moving = hash(&browser).await?;
+    browser.click("#share-open").await?;
+    let link = text(
+        &browser,
+        "return document.getElementById('share-link').value",
+    )
+    .await?;
     browser
-        .wait_for_text("[data-machine='4']", "carts S4")
+        .wait_for(&format!("return location.href === '{link}'"))
         .await?;
+    browser
+        .script("window.old = true; location.reload()")
+        .await?;
+    browser.wait_for("return !window.old").await?;
+    shows_hash(&browser, &moving).await?;
+
+    // A deed in the past begins another way, and Back leads to the old one.
+    browser.press("Home").await?;
+    browser
+        .wait_for("return !document.querySelector('[data-machine=\"4\"]')")
+        .await?;
+    browser.press("2").await?;
+    browser.press("x").await?;
+    browser
+        .wait_for_text("[data-machine='2']", "crashed")
+        .await?;
+    browser.script("history.back()").await?;
+    browser.find("#drain-2 ~ #crash-2").await?;
+    browser.press("End").await?;
+    shows_hash(&browser, &moving).await?;
+
+    browser.goto(&format!("{}?lessons", server.url())).await?;
+    browser.goto(&link[..link.len() - 3]).await?;
+    browser
+        .wait_for_text(".toast", "This run is damaged")
+        .await?;
+    browser.find("[data-machine='3']").await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn a_write_travels_to_its_letter_and_on_to_the_leader_of_its_range() -> Result<()> {
+    let (mut browser, _server) = stopped().await?;
+    let letters =
+        "return [...document.querySelectorAll('.letter')].map(l => l.textContent).join('')";
+    ensure!(text(&browser, letters).await? == "abcdefghijklmnopqrstuvwxyz");
+    browser.press("w").await?;
+    set(&browser, "range-key", "kiwi").await?;
+    browser.press("Enter").await?;
+    browser
+        .find(".trip[data-key='kiwi'][data-to='items']")
+        .await?;
+    browser
+        .script("document.getElementById('ranges').focus()")
+        .await?;
+    let nearest = |css: &str| {
+        format!(
+            "(() => {{ const at = e => {{ const r = e.getBoundingClientRect(); \
+                 return [r.x + r.width / 2, r.y + r.height / 2] }}; \
+             const [x, y] = at(document.querySelector('[data-key=kiwi] rect')); \
+             const far = e => Math.hypot(at(e)[0] - x, at(e)[1] - y); \
+             return [...document.querySelectorAll('{css}')].sort((a, b) => far(a) - far(b))[0].textContent \
+             }})()"
+        )
+    };
+    press_until(
+        &browser,
+        ".",
+        "document.querySelector('[data-row=items].written')",
+    )
+    .await?;
+    browser
+        .wait_for(&format!("return {} === 'k'", nearest(".letter")))
+        .await?;
+    let copies = "document.querySelectorAll('[data-key=kiwi] .copy').length === 2";
+    press_until(&browser, ".", copies).await?;
+    let leader = "document.querySelector('[data-row=items] td:has(.is-leader)').dataset.on";
+    browser
+        .wait_for(&format!(
+            "return {} === 'S' + {leader}",
+            nearest(".holder text")
+        ))
+        .await?;
+    let before = position(&browser).await?;
+    browser.click("#back").await?;
+    ensure!(position(&browser).await? == before - 1);
+    let terms =
+        "return document.querySelectorAll('#ranges :is(.t1, .t2, .t3, .t4, .t5, .t6)').length";
+    ensure!(
+        browser.script(terms).await? == 0,
+        "a range has the colour of a term"
+    );
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn speed_help_present_and_embed_are_those_of_the_playground() -> Result<()> {
+    let (mut browser, server) = stopped().await?;
+    browser.press("=").await?;
+    browser.wait_for_text(".ratio", "1:4").await?;
+    browser.press("?").await?;
+    browser
+        .wait_for_text(".dialog", "all keys in order")
+        .await?;
+    browser.press("Escape").await?;
+    browser.click("#ranges-join").await?;
+    browser.click("#present").await?;
+    browser.find(".wall #ranges [data-holder='4']").await?;
+    browser.press("PageDown").await?;
+    browser
+        .wait_for_text("#told", "S4 becomes a learner")
+        .await?;
+    browser.press("Escape").await?;
+    browser.find("#decisions").await?;
+    browser
+        .goto(&format!("{}?ranges&view=embed", server.url()))
+        .await?;
+    browser.find(".article #ranges .trip").await?;
+    browser.find("#whole-page").await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn the_raft_of_a_range_names_the_nodes_that_hold_it() -> Result<()> {
+    let (mut browser, _server) = at("ranges=partitioned-store").await?;
+    press_until(
+        &browser,
+        "PageDown",
+        "document.querySelector('[data-standing=over]')",
+    )
+    .await?;
+    let held = "return [...document.querySelectorAll('[data-row=orders] td:has(svg)')]\
+        .map(cell => cell.dataset.on).join()";
+    let held = text(&browser, held).await?;
+    ensure!(held.len() == 5 && !held.contains('1'), "{held}");
+    let leader = "return document.querySelector('[data-row=orders] td:has(.is-leader)').dataset.on";
+    let leader = text(&browser, leader).await?;
+    browser.click("[data-range='orders']").await?;
+    let staged = format!(
+        "return [...document.querySelectorAll('[data-role][data-node]')].map(n => n.dataset.node).join() \
+         === '{held}' && location.search.includes('group=orders')"
+    );
+    browser.wait_for(&staged).await?;
+    browser
+        .script("window.old = true; location.reload()")
+        .await?;
+    browser.wait_for("return !window.old").await?;
+    browser.wait_for(&staged).await?;
+    browser
+        .wait_for_text("#leader", &format!("S{leader} leads"))
+        .await?;
+    browser.press(&leader).await?;
+    // S1 held a replica once, so the log and the timeline may name it.
+    let named = "return [...new Set(document.querySelector('main').innerText.match(/\\bS\\d/g))]\
+        .map(name => name[1]).filter(id => id !== '1').sort().join()";
+    ensure!(text(&browser, named).await? == held);
+    browser.press("x").await?;
+    browser
+        .find(&format!("[data-node='{leader}'][data-condition='crashed']"))
+        .await?;
+    browser.click("#range-notice button").await?;
+    browser.find("#ranges").await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn its_lesson_asks_for_deeds_and_is_german_on_its_whole_screen() -> Result<()> {
+    let (mut browser, _server) = at("lesson=partitioned-store").await?;
+    browser.find(".figure #lesson").await?;
+    browser.click("#language").await?;
+    browser
+        .wait_for_text("#lesson-do", "Schreibe den Schlüssel zebra")
+        .await?;
+    browser.click("#lesson-do").await?;
+    browser
+        .find(".trip[data-key='zebra'][data-to='main']")
+        .await?;
+    browser
+        .wait_for_text("#lesson-do", "Lege den Bereich carts an")
+        .await?;
+    browser.click("#lesson-do").await?;
+    browser.find("[data-range='carts']").await?;
+    let english = "const labels = [...document.querySelectorAll('.app [aria-label], .app [title]')]\
+        .map(e => `${e.ariaLabel} ${e.title}`).join(' '); \
+        return (document.querySelector('.app').innerText + labels)\
+        .match(/\\b(the|keys?|range|nodes?|learner|leaving|write|show)\\b/gi)?.join() ?? ''";
+    let english = text(&browser, english).await?;
+    ensure!(english.is_empty(), "{english}");
+    browser.press("3").await?;
+    browser.press("x").await?;
+    browser.click("#lesson-back").await?;
+    browser
+        .wait_for("return !document.querySelector('.holder.down')")
+        .await?;
+    browser.click("#workbench").await?;
+    browser.find("#decisions").await?;
+    browser.find("#lesson").await?;
     browser.must_be_quiet().await
 }
 
@@ -40,10 +262,11 @@ async fn on_a_phone_a_range_is_added_unless_it_overlaps() -> Result<()> {
     browser.script(add).await?;
     browser.find("[data-range='zoo']").await?;
     browser
-        .wait_for("return document.querySelector('.overview').scrollWidth <= innerWidth")
+        .wait_for("return document.getElementById('ranges').scrollWidth <= innerWidth")
         .await?;
-    browser.press("Escape").await?;
-    browser.press("Escape").await?;
+    browser
+        .script("document.getElementById('ranges-close').click()")
+        .await?;
     browser.find("#ranges-tool").await?;
     browser.must_be_quiet().await
 }

@@ -82,6 +82,7 @@ impl Open {
         let Some(film) = &self.film else {
             return Vec::new();
         };
+        let node_of = |replica| crate::replicas::shown().node(replica);
         let select = |selection| vec![Action::Play(false), Action::Select(selection)];
         match thing {
             Thing::Message(id) => {
@@ -102,15 +103,20 @@ impl Open {
                 let mut events = film.messages.events();
                 let event = events.find(|event| event.step == step);
                 let mut all = vec![Action::Seek(step)];
-                all.extend(event.map(|event| Action::Select(Selection::Node(event.event.node.0))));
+                all.extend(
+                    event.map(|event| Action::Select(Selection::Node(node_of(event.event.node.0)))),
+                );
                 all
             }
             Thing::Node(node) => {
                 let mut all: Vec<Action> = time.map(Action::SeekTime).into_iter().collect();
-                all.push(Action::Select(Selection::Node(node)));
+                all.push(Action::Select(Selection::Node(node_of(node))));
                 all
             }
-            Thing::Entry { node, index } => select(Selection::Entry { node, index }),
+            Thing::Entry { node, index } => select(Selection::Entry {
+                node: node_of(node),
+                index,
+            }),
         }
     }
 

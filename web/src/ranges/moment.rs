@@ -1,0 +1,166 @@
+//! The simulated cluster at one tick. It follows from the start and the deeds alone, so every tick can
+//! be played again: with the same writes on their way, and the same step of a lesson.
+
+use super::script::Lesson;
+use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_wire::view::NodeCondition;
+
+/// What the clients write, in turn: a word for most letters, far from the one before.
+const WORDS: [&str; 19] = [
+    "hat", "tea", "bike", "pen", "lamp", "yarn", "egg", "rope", "vase", "kite", "drum", "map",
+    "soap", "ink", "zip", "cup", "nail", "jam", "fan",
+];
+/// They begin a write every so many ticks.
+const EVERY: u64 = 14;
+/// A write is drawn slower than it is. At these ages, in ticks, it reaches its letter on the ring,
+/// leaves it, and reaches the leader; its copies then take `COPIED` ticks.
+pub const AT_RING: u64 = 4;
+pub const LEAVES_RING: u64 = 6;
+pub const AT_LEADER: u64 = 10;
+pub const COPIED: u64 = 4;
+/// A client of the simulator has given up after so many ticks.
+const GIVEN_UP: u64 = 210;
+
+/// A write on its way.
+#[derive(Clone, Default, PartialEq)]
+pub struct Write {
+    pub key: String,
+    /// Ticks since it began.
+    pub age: u64,
+    /// Its age when it had reached the leader and was acknowledged.
+    pub done: Option<u64>,
+    /// The revision of the last write to this key before it.
+    pub before: Option<u64>,
+}
+
+/// How far a lesson is.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub struct Progress {
+    /// The scene whose text is shown, and the tick at which it began.
+    pub scene: usize,
+    pub since: u64,
+    /// The tick at which its deed was done.
+    pub done: Option<u64>,
+    /// The tick at which the reader did something else.
+    pub aside: Option<u64>,
+}
+
+#[derive(Clone)]
+pub struct Moment {
+    pub cluster: Cluster,
+    pub tick: u64,
+    pub writes: Vec<Write>,
+    pub progress: Progress,
+    /// The nodes that reach only each other.
+    pub cut_off: Vec<u64>,
+}
+
+impl Moment {
+    pub fn first(lesson: Option<&Lesson>) -> Moment {
+        let (nodes, ranges) = lesson.map_or((3, 4), |lesson| lesson.start);
+        let mut cluster = Cluster::playground(nodes, ranges);
+        // From here on, every write is one that can be seen.
+        cluster.after_rest(vec![Event::Load(0)]);
+        (0..AT_LEADER).for_each(|_| cluster.tick());
+        Moment {
+            cluster,
+            tick: 0,
+            writes: Vec::new(),
+            progress: Progress::default(),
+            cut_off: Vec::new(),
+        }
+    }
+
+    /// Carries out a deed, or says why that is not possible.
+    pub fn act(&mut self, event: &Event) -> Result<(), &'static str> {
+        let mut event = event.clone();
+        // A client finds a node that runs by itself.
+        if let Event::Write { node, .. } = &mut event {
+            let runs = |(id, condition): &(u64, NodeCondition)| {
+                *condition == NodeCondition::Up && !self.cut_off.contains(id)
+            };
+            *node = self.cluster.nodes().find(runs).ok_or("No node runs.")?.0;
+        }
+        self.cluster.act(event.clone())?;
+        match event {
+            Event::CutOff(nodes) => self.cut_off = nodes,
+            Event::Write { key, .. } => self.writes.push(Write {
+                before: self.cluster.receipt(&key).map(|receipt| receipt.revision),
+                key,
+                age: 0,
+                done: None,
+            }),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Plays one tick, which begins with this deed.
+    pub fn step(&mut self, deed: Option<&Event>, lesson: Option<&Lesson>) {
+        let progress = &mut self.progress;
+        if let Some((deed, lesson)) = deed.zip(lesson).filter(|_| progress.aside.is_none()) {
+            let asked = lesson.deed(progress.scene);
+            if progress.done.is_none() && asked.as_ref() == Some(deed) {
+                progress.done = Some(self.tick);
+            } else {
+                progress.aside = Some(self.tick);
+            }
+        }
+        let scene = self.progress.scene;
+        match deed {
+            // It was possible when it was first done, but a link may have been made up.
+            Some(deed) => _ = self.act(deed),
+            None if lesson.is_none_or(|lesson| scene >= lesson.busy_from) => self.load(),
+            None => {}
+        }
+        self.cluster.tick();
+        self.tick += 1;
+        self.follow_writes();
+        let is_over = |since| self.tick >= since + AT_LEADER + COPIED && self.cluster.is_at_rest();
+        if self.progress.aside.is_none() && self.progress.done.is_some_and(is_over) {
+            self.progress = Progress {
+                scene: scene + 1,
+                since: self.tick,
+                ..Progress::default()
+            };
+        }
+    }
+
+    /// The clients write only to ranges, because a key of `main` stands in the way of a later range.
+    /// One client stays free for the reader.
+    fn load(&mut self) {
+        let key = WORDS[(self.tick / EVERY) as usize % WORDS.len()];
+        let owner = |key: &str| Some(self.cluster.map().range_of(key.as_bytes())?.group);
+        let waiting = || self.writes.iter().filter(|write| write.done.is_none());
+        let is_free = waiting().count() < 2 && waiting().all(|one| owner(&one.key) != owner(key));
+        if self.tick.is_multiple_of(EVERY) && owner(key).is_some() && is_free {
+            _ = self.act(&write(key));
+        }
+    }
+
+    fn follow_writes(&mut self) {
+        let cluster = &self.cluster;
+        self.writes.retain_mut(|write| {
+            write.age += 1;
+            let revision = cluster.receipt(&write.key).map(|receipt| receipt.revision);
+            if write.done.is_none() && write.age >= AT_LEADER && revision != write.before {
+                write.done = Some(write.age);
+            }
+            write.age < write.done.map_or(GIVEN_UP, |done| done + COPIED)
+        });
+    }
+
+    /// Equal moments have equal hashes.
+    pub fn hash(&self) -> u64 {
+        let groups = 0..=self.cluster.map().ranges.len() as u32;
+        groups.fold(self.tick, |hash, group| {
+            hash.rotate_left(7) ^ self.cluster.world(group).hash()
+        })
+    }
+}
+
+/// A client writes a key.
+pub fn write(key: &str) -> Event {
+    let key = key.to_string();
+    Event::Write { node: 0, key }
+}

@@ -1,0 +1,134 @@
+//! A run in the forms that the rest of the page knows: the timeline, a lesson, nodes that keys act on.
+
+use super::{LONGEST, Run};
+use crate::lessons::words::Words;
+use crate::ranges::Scene;
+use crate::ranges::words::{deed, sentence};
+use crate::replicas::Replicas;
+use raftwerk_sim::ranges::{Event, TICK};
+use raftwerk_sim::scenario::{Deed, LessonView, Standing};
+use raftwerk_sim::{Intervention, Recording, Timeline};
+use raftwerk_wire::view::{ClusterView, NodeCard};
+use std::rc::Rc;
+
+impl Run {
+    pub fn timeline(&self) -> Timeline {
+        self.track.timeline()
+    }
+
+    /// What happened last that matters.
+    pub fn newest(&self) -> Option<&str> {
+        let decided = self.now.cluster.map().decisions.last();
+        let marked = self.track.newest(self.now.tick);
+        marked.or(decided.map(String::as_str))
+    }
+
+    pub fn scene(&self) -> Scene {
+        let cluster = &self.now.cluster;
+        Scene {
+            view: Rc::new(cluster.view().clone()),
+            nodes: cluster.nodes().collect(),
+            cut_off: self.now.cut_off.clone(),
+            writes: self.now.writes.clone(),
+            pace: if self.playing {
+                self.tick_length() as u32
+            } else {
+                0
+            },
+            status: self.status(),
+            ..Scene::default()
+        }
+    }
+
+    fn status(&self) -> String {
+        let cluster = &self.now.cluster;
+        let state = match cluster.violation() {
+            Some(violation) => return format!("A check is violated: {violation}."),
+            None if self.now.tick >= LONGEST => "This run is full: start again.",
+            None if cluster.is_out_of_ids() => {
+                "A range has used all ids of the simulator: start again."
+            }
+            None if cluster.view().leader.is_none() => {
+                "main has no leader, so the map cannot change."
+            }
+            None => "",
+        };
+        state.to_string()
+    }
+
+    /// The nodes and their cuts, which is all that keys need to know.
+    pub fn outline(&self) -> ClusterView {
+        let (mut nodes, mut cuts, cut_off) = (Vec::new(), Vec::new(), &self.now.cut_off);
+        for (id, condition) in self.now.cluster.nodes() {
+            nodes.push(NodeCard {
+                id,
+                condition,
+                view: None,
+                age: 0,
+                last_event: None,
+            });
+            let others = self.now.cluster.nodes().map(|(other, _)| (id, other));
+            cuts.extend(others.filter(|(_, to)| cut_off.contains(&id) != cut_off.contains(to)));
+        }
+        ClusterView {
+            now: self.now.tick * TICK,
+            nodes,
+            cuts,
+            ..ClusterView::default()
+        }
+    }
+
+    /// What a key of the playground does to a whole node; `None`: it acts within one group.
+    pub fn event(what: &Intervention) -> Option<Event> {
+        Some(match *what {
+            Intervention::Crash(node) => Event::Crash(node),
+            Intervention::Freeze(node) => Event::Freeze(node),
+            Intervention::Restart(node) | Intervention::Thaw(node) => Event::Start(node),
+            Intervention::Isolate(node) => Event::CutOff(vec![node]),
+            Intervention::Reconnect(_) | Intervention::Heal => Event::CutOff(Vec::new()),
+            _ => return None,
+        })
+    }
+
+    /// The lesson under way, as every lesson is shown.
+    pub fn lesson_view(&self, words: &Words) -> Option<LessonView> {
+        let (lesson, progress) = (self.lesson()?, self.now.progress);
+        let place = (progress.scene + 1, lesson.scenes.len());
+        // No intervention in one group stands for a deed among many.
+        let request = |event| Deed {
+            text: sentence(words, &deed(&event)),
+            what: Intervention::Calm,
+        };
+        Some(LessonView {
+            id: lesson.id.to_string(),
+            title: words.pick(lesson.title).to_string(),
+            sections: Vec::new(),
+            place,
+            text: words.pick(lesson.scenes[progress.scene].text).to_string(),
+            fresh: progress.done.is_none(),
+            question: None,
+            deed: self.asked().map(request),
+            standing: if place.0 == place.1 {
+                Standing::Over
+            } else {
+                Standing::Going
+            },
+            here: progress.aside.is_none() || place.0 == place.1,
+            ways: Vec::new(),
+        })
+    }
+
+    /// The run of a group up to now, and the nodes of its replicas.
+    pub fn group(&self, name: &str) -> (Recording, Replicas) {
+        let cluster = &self.now.cluster;
+        let Some(range) = cluster.map().named(name) else {
+            return (cluster.run_of(0).into(), Replicas::default());
+        };
+        // The map has forgotten the replicas that have moved away; earlier maps have not.
+        let mut replicas = Replicas::of(name);
+        for index in 0..=cluster.world(0).committed() {
+            replicas.learn(cluster.map_at(index));
+        }
+        (cluster.run_of(range.group).into(), replicas)
+    }
+}

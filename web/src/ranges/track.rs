@@ -1,0 +1,144 @@
+//! The run at a glance, as the timeline draws it: each node's part in `main`, and a mark for every deed,
+//! every decision and every new leader of a range.
+
+use super::moment::Moment;
+use super::words::{deed, with_names};
+use raftwerk_core::trace::Role;
+use raftwerk_sim::ranges::{Event, TICK};
+use raftwerk_sim::{Landmark, LandmarkKind, Lane, Span, Timeline};
+use raftwerk_wire::view::NodeCondition;
+
+/// Later marks, and later stretches of a lane, are left out.
+const MOST: usize = 1_024;
+
+pub struct Track {
+    /// The last tick that was played.
+    pub end: u64,
+    lanes: Vec<Lane>,
+    marks: Vec<Landmark>,
+    /// For each tick at which they changed: the generation of the map, and the elections of each range.
+    known: Vec<(u64, u64, Vec<u64>)>,
+}
+
+impl Track {
+    pub fn new(first: &Moment) -> Track {
+        let mut track = Track {
+            end: 0,
+            lanes: Vec::new(),
+            marks: Vec::new(),
+            known: Vec::new(),
+        };
+        track.add(first, None);
+        track
+    }
+
+    /// Adds the next tick, which began with this deed.
+    pub fn add(&mut self, now: &Moment, done: Option<&Event>) {
+        self.end = now.tick;
+        if let Some(event) = done {
+            self.mark(LandmarkKind::Fault, &deed(event));
+        }
+        for (node, _) in now.cluster.nodes() {
+            self.extend(node, now);
+        }
+        let (cluster, map) = (&now.cluster, now.cluster.map());
+        let elections = |group| cluster.world(group).counts().elections;
+        let elections: Vec<u64> = (1..=map.ranges.len() as u32).map(elections).collect();
+        let Some((_, generation, before)) = self.known.last().cloned() else {
+            return self.known.push((now.tick, map.generation, elections));
+        };
+        if let Some(reason) = map.decisions.last().filter(|_| map.generation > generation) {
+            self.mark(LandmarkKind::Commit, reason);
+        }
+        for range in &map.ranges {
+            let at = range.group as usize - 1;
+            let leader = cluster.world(range.group).newest_leader();
+            if let Some(node) = leader.and_then(|replica| range.node_of(replica))
+                && elections[at] > before.get(at).copied().unwrap_or(0)
+            {
+                let text = format!("Node {node} leads {}.", range.name);
+                self.mark(LandmarkKind::Leader, &text);
+            }
+        }
+        if (generation, &before) != (map.generation, &elections) {
+            self.known.push((now.tick, map.generation, elections));
+        }
+    }
+
+    fn mark(&mut self, kind: LandmarkKind, text: &str) {
+        if self.marks.len() < MOST {
+            self.marks.push(Landmark {
+                time: self.end * TICK,
+                position: self.end,
+                kind,
+                text: with_names(text),
+                what: None,
+            });
+        }
+    }
+
+    fn extend(&mut self, node: u64, now: &Moment) {
+        if self.lanes.len() < node as usize {
+            let spans = Vec::new();
+            self.lanes.push(Lane { node, spans });
+        }
+        let seen = now.cluster.world(0).glance(node);
+        let (role, term, condition) = seen.unwrap_or((Role::Follower, 0, NodeCondition::Up));
+        let (spans, time) = (&mut self.lanes[node as usize - 1].spans, now.tick * TICK);
+        if let Some(last) = spans.last_mut() {
+            last.to = time;
+            if (last.role, last.term, last.condition) == (role, term, condition) {
+                return;
+            }
+        }
+        if spans.len() < MOST {
+            spans.push(Span {
+                from: time,
+                to: time,
+                position: now.tick,
+                term,
+                role,
+                condition,
+            });
+        }
+    }
+
+    /// Forgets what came after a tick.
+    pub fn cut(&mut self, tick: u64) {
+        self.end = tick;
+        self.marks.retain(|mark| mark.position <= tick);
+        self.known.retain(|known| known.0 <= tick);
+        self.lanes.retain_mut(|lane| {
+            lane.spans.retain(|span| span.position <= tick);
+            let last = lane.spans.last_mut();
+            last.map(|last| last.to = last.to.min(tick * TICK))
+                .is_some()
+        });
+    }
+
+    /// The tick of the last mark before this one, or the start.
+    pub fn mark_before(&self, tick: u64) -> u64 {
+        let found = self.marks.iter().rfind(|mark| mark.position < tick);
+        found.map_or(0, |mark| mark.position)
+    }
+
+    /// The tick of the first mark after this one.
+    pub fn mark_after(&self, tick: u64) -> Option<u64> {
+        let found = self.marks.iter().find(|mark| mark.position > tick);
+        found.map(|mark| mark.position)
+    }
+
+    /// What happened last, up to a tick.
+    pub fn newest(&self, tick: u64) -> Option<&str> {
+        let found = self.marks.iter().rfind(|mark| mark.position <= tick);
+        found.map(|mark| mark.text.as_str())
+    }
+
+    pub fn timeline(&self) -> Timeline {
+        Timeline {
+            end_time: self.end * TICK,
+            lanes: self.lanes.clone(),
+            marks: self.marks.clone(),
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Writes on their way: from the middle to their letter on the ring, from there to the leader of that
+//! range, and as copies to its followers. Where a write is follows from its age alone, so it also
+//! travels backwards. It waits at the ring while its range has no leader, and at the leader until it is
+//! acknowledged.
+
+use super::moment::{AT_LEADER, AT_RING, COPIED, LEAVES_RING, Write};
+use super::ring::{Arc, RING, point, shortened};
+use super::{Board, Owner, name_of};
+use yew::prelude::*;
+
+type Point = (f64, f64);
+
+impl Board {
+    fn owner_of(&self, write: &Write) -> Owner<'_> {
+        self.scene.view.map.range_of(write.key.as_bytes())
+    }
+
+    /// Whether a write has just found this group.
+    pub(super) fn is_written(&self, owner: Owner) -> bool {
+        let mut writes = self.scene.writes.iter();
+        writes.any(|write| write.age >= AT_RING && self.owner_of(write) == owner)
+    }
+
+    pub(super) fn trips(&self, arcs: &[Arc]) -> Html {
+        let mut writes: Vec<&Write> = Vec::new();
+        // Two writes to one key would be drawn as one element.
+        for write in &self.scene.writes {
+            writes.retain(|other| other.key != write.key);
+            writes.push(write);
+        }
+        html! {
+            <g style={format!("--pace:{}ms", if self.calm { 0 } else { self.scene.pace })}>
+                { for writes.into_iter().filter_map(|write| self.trip(write, arcs)) }
+            </g>
+        }
+    }
+
+    fn trip(&self, write: &Write, arcs: &[Arc]) -> Option<Html> {
+        let owner = self.owner_of(write);
+        let turn = arcs.iter().rev().find_map(|arc| arc.turn_of(&write.key))?;
+        let (ring, leader) = (point(RING - 28.0, turn), self.scene.leader(owner));
+        let end = leader.and_then(|node| self.rim(node)).unwrap_or(ring);
+        let at = match write.age {
+            age @ ..LEAVES_RING => self.between((0.0, 0.0), ring, age, AT_RING),
+            age => self.between(ring, end, age - LEAVES_RING, AT_LEADER - LEAVES_RING),
+        };
+        let copy = |(node, _): &(u64, _)| {
+            self.scene
+                .part(owner, *node)
+                .filter(|_| self.scene.answers(*node))?;
+            let to = self.rim(*node).filter(|_| leader != Some(*node))?;
+            let at = self.between(end, to, write.age - write.done?, COPIED - 1);
+            Some(html! { <circle key={*node} class="copy" r="6" style={moved(at)} /> })
+        };
+        // A live cluster reports that a range was written, not which key.
+        let label = shortened(if self.scene.is_live { "" } else { &write.key }, 12);
+        let width = 10.0 * label.chars().count() as f64 + 16.0;
+        let height = width.min(24.0);
+        Some(html! {
+            <g key={write.key.clone()} class="trip" data-key={label.clone()}
+                data-to={name_of(owner).to_string()}>
+                <g>{ for self.scene.nodes.iter().filter_map(copy) }</g>
+                <g class={classes!("written-key", write.done.is_some_and(|done| write.age > done).then_some("arrived"))}
+                    style={moved(at)}>
+                    <rect x={format!("{:.1}", -width / 2.0)} y={format!("{:.1}", -height / 2.0)}
+                        width={format!("{width:.1}")} height={format!("{height:.1}")} rx="12" />
+                    <text>{ label }</text>
+                </g>
+            </g>
+        })
+    }
+
+    /// The inner edge of a node, where a write does not cover its name.
+    fn rim(&self, node: u64) -> Option<Point> {
+        let (x, y) = self.place(node)?;
+        let part = 1.0 - self.node_radius() / x.hypot(y);
+        Some((x * part, y * part))
+    }
+
+    /// With reduced motion, a write is at one end of its way or at the other.
+    fn between(&self, from: Point, to: Point, ticks: u64, of: u64) -> Point {
+        let part = (ticks as f64 / of as f64).min(1.0);
+        let part = if self.calm { part.round() } else { part };
+        (
+            from.0 + (to.0 - from.0) * part,
+            from.1 + (to.1 - from.1) * part,
+        )
+    }
+}
+
+fn moved((x, y): Point) -> String {
+    format!("transform:translate({x:.1}px,{y:.1}px)")
+}

@@ -1,0 +1,270 @@
+//! Where pictures, events and interventions name a member of their group.
+
+use super::Replicas;
+use crate::order::in_order;
+use raftwerk_core::trace::{
+    Cause, CommitReason, Event, FallBack, FollowerReason, Held, Kind, ReadProof, VoteRefusal,
+};
+use raftwerk_core::{Abort, Members, NodeId, Refusal};
+use raftwerk_sim::Intervention;
+use raftwerk_wire::view::{ClusterView, MessageView, NodeView};
+
+/// Leaves out all other members.
+pub fn keep(view: &mut ClusterView, members: &[u64]) {
+    let joins = |from: u64, to: u64| members.contains(&from) && members.contains(&to);
+    view.nodes.retain(|card| members.contains(&card.id));
+    view.flights.retain(|one| joins(one.from, one.to));
+    view.client_flights
+        .retain(|one| members.contains(&one.node));
+    view.cuts.retain(|(from, to)| joins(*from, *to));
+    view.clogs.retain(|one| joins(one.from, one.to));
+    view.groups.retain_mut(|group| {
+        group.nodes.retain(|id| members.contains(id));
+        !group.nodes.is_empty()
+    });
+}
+
+pub fn of_view(view: &mut ClusterView, replicas: &Replicas) {
+    let mut ids: Vec<&mut u64> = Vec::new();
+    for card in &mut view.nodes {
+        ids.push(&mut card.id);
+        if let Some(state) = &mut card.view {
+            of_node(state, replicas);
+        }
+        if let Some(last) = &mut card.last_event {
+            of_event(&mut last.event, replicas);
+        }
+    }
+    for flight in &mut view.flights {
+        ids.extend([&mut flight.from, &mut flight.to]);
+        of_message(&mut flight.content, replicas);
+    }
+    for flight in &mut view.client_flights {
+        ids.push(&mut flight.node);
+        of_message(&mut flight.content, replicas);
+    }
+    for (from, to) in &mut view.cuts {
+        ids.extend([from, to]);
+    }
+    for clog in &mut view.clogs {
+        ids.extend([&mut clog.from, &mut clog.to]);
+    }
+    for group in &mut view.groups {
+        ids.extend(&mut group.nodes);
+    }
+    for client in &mut view.clients {
+        ids.extend(&mut client.leader);
+        for operation in client.current.iter_mut().chain(&mut client.done) {
+            ids.push(&mut operation.node);
+            operation.answer = operation.answer.as_deref().map(|it| replicas.text(it));
+        }
+    }
+    ids.into_iter().for_each(|id| *id = replicas.node(*id));
+    for (ends, _) in view.settings.iter_mut().flat_map(|it| &mut it.own_links) {
+        let (one, other) = (replicas.node(ends.0), replicas.node(ends.1));
+        *ends = (one.min(other), one.max(other));
+    }
+    if let Some(violation) = &mut view.violation {
+        violation.detail = replicas.text(&violation.detail);
+    }
+}
+
+fn of_message(message: &mut MessageView, replicas: &Replicas) {
+    for (_, value) in &mut message.fields {
+        *value = replicas.text(value);
+    }
+}
+
+fn of_node(view: &mut NodeView, replicas: &Replicas) {
+    let mut ids = vec![&mut view.id];
+    let mut lists = vec![
+        &mut view.voters,
+        &mut view.learners,
+        &mut view.outgoing,
+        &mut view.demote_later,
+    ];
+    lists.extend(&mut view.confirmed);
+    for id in [&mut view.vote, &mut view.leader, &mut view.disk.vote] {
+        ids.extend(id);
+    }
+    ids.extend(view.votes.iter_mut().map(|vote| &mut vote.node));
+    ids.extend(view.peers.iter_mut().map(|peer| &mut peer.id));
+    ids.extend(view.transfer.as_mut().map(|transfer| &mut transfer.to));
+    if let Some(change) = &mut view.change {
+        lists.extend([&mut change.voters, &mut change.learners]);
+        ids.extend(change.rounds.iter_mut().map(|round| &mut round.0));
+    }
+    ids.into_iter().for_each(|id| *id = replicas.node(*id));
+    for list in lists {
+        *list = in_order(list.iter().map(|id| replicas.node(*id)), |node| *node);
+    }
+    let entries = view
+        .log
+        .entries
+        .iter_mut()
+        .filter(|entry| entry.kind == "members");
+    let texts = entries.map(|entry| &mut entry.text).chain(&mut view.held);
+    for text in texts.chain(&mut view.outside).chain(&mut view.suspect) {
+        *text = replicas.text(text);
+    }
+}
+
+/// A range has no autopilot, so the decisions of one are left as they are.
+pub fn of_event(event: &mut Event, replicas: &Replicas) {
+    let mut ids = vec![&mut event.node];
+    if let Cause::Message { from: id } | Cause::Link(id) = &mut event.cause {
+        ids.push(id);
+    }
+    match &mut event.kind {
+        Kind::Booted { vote: id, .. }
+        | Kind::ElectionTimedOut { leader: id, .. }
+        | Kind::Trimmed { kept_for: id, .. }
+        | Kind::ReadFailed {
+            why: Refusal::NotLeader { hint: id, .. },
+            ..
+        } => ids.extend(id),
+        Kind::BecameFollower {
+            reason:
+                FollowerReason::HigherTerm { from: id, .. }
+                | FollowerReason::LeaderSpoke { leader: id }
+                | FollowerReason::Voted { to: id },
+            ..
+        }
+        | Kind::HeldForDisk {
+            what: Held::Vote(id) | Held::Acknowledgement { to: id, .. },
+        }
+        | Kind::Released {
+            what: Held::Vote(id) | Held::Acknowledgement { to: id, .. },
+        }
+        | Kind::Committed {
+            reason: CommitReason::Leader(id),
+            ..
+        }
+        | Kind::ReadFellBack {
+            why: FallBack::NewerMembership { named_by: id, .. },
+            ..
+        }
+        | Kind::ChangeAborted {
+            why: Abort::NotCaughtUp(id) | Abort::CalledOff(id),
+        }
+        | Kind::GrantedVote { to: id, .. }
+        | Kind::CountedVote { from: id, .. }
+        | Kind::FoundLeader { leader: id }
+        | Kind::AcceptedAppend { leader: id, .. }
+        | Kind::RefusedAppend { leader: id, .. }
+        | Kind::Backtracked { peer: id, .. }
+        | Kind::ChangedPace { peer: id, .. }
+        | Kind::Matched { peer: id, .. }
+        | Kind::LeaseSurrendered { to: id, .. }
+        | Kind::ToldMark { to: id, .. }
+        | Kind::TransferStarted { to: id, .. }
+        | Kind::SentTimeoutNow { to: id, .. }
+        | Kind::LearnerCaughtUp { peer: id, .. }
+        | Kind::MetOutsider { peer: id }
+        | Kind::Parted { peer: id, .. }
+        | Kind::Ignored { from: id, .. }
+        | Kind::SnapshotSent { peer: id, .. }
+        | Kind::SnapshotUnsent { peer: id, .. }
+        | Kind::PeerSuspect { peer: id, .. }
+        | Kind::PeerTrusted { peer: id } => ids.push(id),
+        Kind::RefusedVote { to, reason, .. } => {
+            ids.push(to);
+            if let VoteRefusal::LeaderAlive { leader: id, .. } | VoteRefusal::VotedFor(id) = reason
+            {
+                ids.push(id);
+            }
+        }
+        Kind::TransferAborted { to, why } => {
+            ids.push(to);
+            if let Abort::NotCaughtUp(id) = why {
+                ids.push(id);
+            }
+        }
+        Kind::BecameLeader { votes } => ids.extend(votes),
+        Kind::Committed {
+            reason: CommitReason::Quorum { matched: list },
+            ..
+        }
+        | Kind::ReadConfirmed {
+            proof: ReadProof::Marks { marks: list, .. },
+            ..
+        } => {
+            ids.extend(list.iter_mut().map(|(id, _)| id));
+        }
+        Kind::MembershipInForce { members, .. } => ids.extend(of_members(members)),
+        Kind::ChangeStarted {
+            target, new_voters, ..
+        } => ids.extend(of_members(target).chain(new_voters)),
+        _ => {}
+    }
+    ids.into_iter().for_each(|id| id.0 = replicas.node(id.0));
+}
+
+fn of_members(members: &mut Members) -> impl Iterator<Item = &mut NodeId> {
+    let Members {
+        voters,
+        outgoing,
+        learners,
+        demote_later,
+    } = members;
+    [voters, outgoing, learners, demote_later]
+        .into_iter()
+        .flatten()
+}
+
+pub fn of_intervention(what: &mut Intervention) -> Vec<&mut u64> {
+    use Intervention as I;
+    match what {
+        I::Crash(node)
+        | I::Restart(node)
+        | I::Freeze(node)
+        | I::Thaw(node)
+        | I::TimeOut(node)
+        | I::Beat(node)
+        | I::CompleteWrite(node)
+        | I::StallDisk(node)
+        | I::ResumeDisk(node)
+        | I::FailDisk(node)
+        | I::MendDisk(node)
+        | I::FreeDisk(node)
+        | I::Isolate(node)
+        | I::Reconnect(node)
+        | I::Wipe(node)
+        | I::LoseWrite(node)
+        | I::RotVote(node)
+        | I::RotSnapshot(node)
+        | I::Join(node)
+        | I::Ask { node, .. }
+        | I::RunClock { node, .. }
+        | I::JumpClock { node, .. }
+        | I::FillDisk { node, .. }
+        | I::Rot { node, .. }
+        | I::Misdirect { node, .. } => vec![node],
+        I::Cut { from, to }
+        | I::Restore { from, to }
+        | I::Clog { from, to }
+        | I::Unclog { from, to }
+        | I::Link {
+            ends: Some((from, to)),
+            ..
+        } => vec![from, to],
+        I::Transfer { node, to } => [node].into_iter().chain(to).collect(),
+        I::Reconfigure {
+            node,
+            voters,
+            learners,
+        } => [node].into_iter().chain(voters).chain(learners).collect(),
+        I::Partition(groups) => groups.iter_mut().flatten().collect(),
+        I::CutOff(nodes) | I::Rejoin(nodes) => nodes.iter_mut().collect(),
+        I::Heal
+        | I::Calm
+        | I::CalmButGone
+        | I::Timeouts(_)
+        | I::Link { ends: None, .. }
+        | I::Drop(_)
+        | I::Deliver(_)
+        | I::Duplicate(_)
+        | I::Hold(_)
+        | I::Release(_) => Vec::new(),
+    }
+}
