@@ -8,7 +8,7 @@ use crate::driver::real_now;
 use crate::live::http::send_to_range;
 use crate::live::requests::{Reply, Request, encode_bytes, words};
 use serde::Deserialize;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 use yew::Callback;
 use yew::platform::time::sleep;
@@ -125,6 +125,8 @@ pub struct Question {
     key: Option<Vec<u8>>,
     cursor: Option<String>,
     range: Option<String>,
+    /// Alive while somebody follows it.
+    follower: Weak<()>,
 }
 
 impl Question {
@@ -184,7 +186,8 @@ impl Question {
     pub async fn ask(&self) -> Answer {
         let mut page = self.read(self.cursor.as_deref()).await?;
         for _ in 1..ROUNDS {
-            if page.next.is_none() || page.is_plain || page.entries.len() >= PAGE {
+            let is_short = page.next.is_some() && !page.is_plain && page.entries.len() < PAGE;
+            if !is_short || !self.is_followed() {
                 break;
             }
             let mut rest = self.read(page.next.as_deref()).await?;
@@ -192,6 +195,10 @@ impl Question {
             (page.more, page.next) = (rest.more, rest.next);
         }
         Ok(Rc::new(page))
+    }
+
+    fn is_followed(&self) -> bool {
+        self.follower.strong_count() > 0
     }
 
     async fn read(&self, cursor: Option<&str>) -> Result<Page, Failure> {
@@ -234,14 +241,14 @@ impl Question {
     /// Reads it after so many milliseconds, and then again and again, but never so often that this
     /// takes more than a tenth of the time.
     #[must_use]
-    pub fn follow(self, delay: f64, tell: Callback<Answer>) -> Following {
+    pub fn follow(mut self, delay: f64, tell: Callback<Answer>) -> Following {
         let following = Following(Rc::new(()));
-        let wanted = Rc::downgrade(&following.0);
+        self.follower = Rc::downgrade(&following.0);
         wasm_bindgen_futures::spawn_local(async move {
             let (mut pause, mut is_first) = (delay, true);
             loop {
                 sleep(Duration::from_millis(pause as u64)).await;
-                if wanted.strong_count() == 0 {
+                if !self.is_followed() {
                     return;
                 }
                 let document = web_sys::window().and_then(|window| window.document());
@@ -250,16 +257,14 @@ impl Question {
                 }
                 let asked = real_now();
                 let answer = self.ask().await;
-                if wanted.strong_count() == 0 {
+                if !self.is_followed() {
                     return;
                 }
                 let ends = answer.as_ref().is_err_and(Failure::is_final);
-                (pause, is_first) = match &answer {
-                    Ok(page) if page.stale.is_none() => (REST * (real_now() - asked), false),
-                    // That time was spent waiting, not working.
-                    _ => (0.0, false),
-                };
-                pause = pause.max(PAUSE);
+                // Without a majority, the time was spent waiting and not working.
+                let has_worked = answer.as_ref().is_ok_and(|page| page.stale.is_none());
+                let took = if has_worked { real_now() - asked } else { 0.0 };
+                (pause, is_first) = (PAUSE.max(REST * took), false);
                 tell.emit(answer);
                 if ends {
                     return;

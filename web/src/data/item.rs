@@ -280,7 +280,11 @@ impl Item {
     /// Shows a newest version, unless the key has been deleted or a later one has arrived meanwhile.
     fn take(&mut self, ctx: &Context<Item>, now: Rc<Entry>) {
         let newest = self.history.as_ref().and_then(|page| page.entries.first());
-        if newest.is_none_or(|newest| newest.deleted > 0) || now.mod_revision < self.revision() {
+        let is_due = |newest: &Rc<Entry>| {
+            let (own, listed) = (now.mod_revision, newest.mod_revision);
+            newest.deleted == 0 && (own == listed || own > self.revision())
+        };
+        if !newest.is_some_and(is_due) {
             return;
         }
         if now.lease != self.lease.as_ref().map(|lease| lease.0) {

@@ -180,6 +180,9 @@ impl Item {
         html! {
             <section id="data-versions">
                 <h3>{ "Versions" }</h3>
+                if self.history.as_ref().is_some_and(|newest| newest.entries.first() != history.entries.first()) {
+                    <p class="soft">{ "There are newer versions. They appear when you close the open one." }</p>
+                }
                 <ol>{ for rows.map(|(at, entry)| self.version(ctx, at, entry)) }</ol>
                 if !end.is_empty() {
                     <p class="soft">{ end }</p>
