@@ -4,12 +4,21 @@ mod changes;
 
 use crate::late::{cli, cluster, fault, leader};
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, until_true};
+use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, free_port, until_true};
 use serde_json::{Value, json};
 
-/// A cluster that has a leader, its address, and a browser on its page Data.
+/// A cluster of one node, its address, and a browser on its page Data.
 async fn opened() -> Result<(Raftwerk, String, Browser)> {
-    let (play, url) = cluster()?;
+    let address = format!("127.0.0.1:{}", free_port()?);
+    let line = format!(
+        "node --id 1 --data {{dir}}/data --cluster beef --listen {address} --initial-cluster \
+         1=http://{address}"
+    );
+    let node = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
+    open((node, format!("http://{address}"))).await
+}
+
+async fn open((play, url): (Raftwerk, String)) -> Result<(Raftwerk, String, Browser)> {
     cli(&url, &["put", "city", "Basel"])?;
     let browser = Browser::open(Viewport::DESK).await?;
     browser.goto(&format!("{url}/?mode=live&data")).await?;
@@ -246,7 +255,7 @@ async fn of_a_hundred_thousand_keys_the_page_fetches_a_hundred() -> Result<()> {
 
 #[tokio::test]
 async fn a_user_sees_only_what_it_may_read() -> Result<()> {
-    let (_play, url, browser) = opened().await?;
+    let (_play, url, browser) = open(cluster()?).await?;
     for key in ["team/ada/1", "team/bob/1", "team/bob/2"] {
         cli(&url, &["put", key, "x"])?;
     }
@@ -285,7 +294,7 @@ async fn a_user_sees_only_what_it_may_read() -> Result<()> {
 
 #[tokio::test]
 async fn an_older_node_and_a_missing_majority_are_named() -> Result<()> {
-    let (_play, url, browser) = opened().await?;
+    let (_play, url, browser) = open(cluster()?).await?;
     cli(&url, &["put", "user/1", "Ada"])?;
     // An older node has no such routes, and answers as this one does for a path that it lacks.
     let older = "window.real = fetch; \

@@ -137,7 +137,11 @@ impl Component for Item {
                 self.follow(ctx);
             }
             Msg::Choose(at) => self.choose(ctx, at),
-            Msg::Chosen(chosen) => (self.chosen, self.compare) = (Some(chosen), None),
+            Msg::Chosen(chosen) => {
+                (self.chosen, self.compare) = (Some(chosen), None);
+                // That scrolls it into view. A version of a deleted key also opens without a click.
+                self.focus = self.now.as_ref().map(|_| "#data-chosen");
+            }
             Msg::Compare(compare) => self.compare = Some(compare),
             Msg::Edit(read) => {
                 let name = self.draft.take().map(|draft| draft.name);

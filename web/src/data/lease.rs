@@ -10,12 +10,18 @@ use yew::prelude::*;
 /// Most other keys that are listed.
 const LISTED: usize = 100;
 
+/// A time in its two greatest units.
 fn time(seconds: u64) -> String {
-    match seconds {
-        0..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min {} s", seconds / 60, seconds % 60),
-        7_200..172_800 => format!("{} h {} min", seconds / 3_600, seconds / 60 % 60),
-        _ => counted(seconds / 86_400, "day"),
+    let (large, small, names) = match seconds {
+        0..120 => return format!("{seconds} s"),
+        120..7_200 => (60, 1, ["min", "s"]),
+        7_200..172_800 => (3_600, 60, ["h", "min"]),
+        _ => (86_400, 3_600, ["days", "h"]),
+    };
+    let whole = format!("{} {}", seconds / large, names[0]);
+    match seconds % large / small {
+        0 => whole,
+        rest => format!("{whole} {rest} {}", names[1]),
     }
 }
 
@@ -33,12 +39,13 @@ pub fn view(props: &DataProps, id: i64, key: &[u8], answer: Option<&Answer>) -> 
             others.extend(lease.entries.iter().filter(|entry| entry.name != key));
             more = if lease.more { "more than " } else { "" };
             let (left, all) = (time(lease.seconds), time(lease.granted_seconds));
-            format!(
-                "{left} of {all} are left. Unless the lease is kept alive, the key is then removed"
-            ) + &match others.len() as u64 {
+            let with = match others.len() as u64 {
                 0 => ".".to_string(),
                 count => format!(", with {more}{}:", counted(count, "other key")),
-            }
+            };
+            format!(
+                "It ends in {left} unless it is kept alive for another {all}. This key is then removed{with}"
+            )
         }
     };
     let link = |entry: &&Rc<Entry>| {

@@ -9,6 +9,8 @@ use yew::prelude::*;
 
 /// Bytes of a value on a row.
 const PREVIEW: usize = 160;
+/// Bytes of it before a difference.
+const LEAD: usize = 12;
 /// Most folders in the path. A key may consist of a thousand slashes.
 const DEEPEST: usize = 12;
 
@@ -79,24 +81,28 @@ pub fn path(props: &DataProps) -> Html {
     }
 }
 
-/// The beginning of a value, on one line.
-pub fn preview(entry: &Entry) -> Html {
-    let data = &entry.data;
-    let (class, text) = if data.is_empty() {
-        (
-            "preview none",
-            if entry.version > 0 { "empty" } else { "" }.to_string(),
-        )
-    } else if is_binary(data) {
-        ("preview hex", hex(&data[..data.len().min(PREVIEW / 3)]))
+/// The beginning of a value, on one line. Versions often begin alike, so with the one `before` it, the
+/// line begins shortly before their first difference.
+pub fn preview(entry: &Entry, before: Option<&Rc<Entry>>) -> Html {
+    let data = &entry.data[..entry.data.len().min(PREVIEW)];
+    let differs = |before: &Rc<Entry>| data.iter().zip(&before.data).position(|(a, b)| a != b);
+    let from = before.and_then(differs).unwrap_or(0);
+    let from = if from > 2 * LEAD { from - LEAD } else { 0 };
+    let dots = if from > 0 { "\u{2026}" } else { "" };
+    let (class, text) = if entry.version == 0 {
+        ("preview", String::new())
+    } else if data.is_empty() {
+        ("preview none", "empty".to_string())
+    } else if is_binary(&entry.data) {
+        ("preview hex", hex(&data[from..]))
     } else {
         let text = String::from_utf8_lossy(data);
         (
             "preview",
-            text[..text.floor_char_boundary(PREVIEW)].to_string(),
+            text[text.floor_char_boundary(from)..].to_string(),
         )
     };
-    html! { <span {class}>{ text }</span> }
+    html! { <span {class}>{ dots }{ text }</span> }
 }
 
 /// Says that a page may be out of date, if it may.
@@ -182,7 +188,7 @@ impl Listed {
         let to = to.unwrap_or_else(|| props.spot.with(Some(&entry.name)));
         let inner = html! { <>
             { self.name(&entry.name) }
-            { preview(entry) }
+            { preview(entry, None) }
             <span class="fact">
                 if entry.lease.is_some() { <span class="badge">{ "lease" }</span> }
                 { fact }

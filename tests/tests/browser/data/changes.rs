@@ -130,7 +130,9 @@ async fn saving_changes_only_what_was_edited() -> Result<()> {
     browser
         .wait_for_text("#data-lease", &format!("Lease {lease}"))
         .await?;
-    browser.wait_for_text("#data-lease", "of 10 min").await?;
+    browser
+        .wait_for_text("#data-lease", "another 10 min")
+        .await?;
     shows(&browser, "#data-lease a", &[key]).await?;
     browser.click("#data-lease a").await?;
     shows(&browser, "#data-lease a", &["u2"]).await?;

@@ -123,6 +123,7 @@ impl Item {
             (Some(now), None) => html! { <>
                 if text_of(now).is_some() { { button("data-edit", "Edit", edit) } }
                 { button("data-delete", "Delete", self.may(ctx, Msg::Delete)) }
+                { button("data-disarm", "Disarm", Some(ctx.props().act.reform(|_| Action::Arm(false)))) }
             </> },
             (None, _) if is_read => button("data-edit", "Create it", edit),
             (None, _) => return html! {},

@@ -125,7 +125,8 @@ impl Item {
         </> }
     }
 
-    fn version(&self, ctx: &Context<Item>, at: usize, entry: &Entry) -> Html {
+    fn version(&self, ctx: &Context<Item>, all: &[Rc<Entry>], at: usize) -> Html {
+        let entry = &all[at];
         let revision = entry.mod_revision.max(entry.deleted);
         let fact = html! { <span class="fact">{ format!("revision {revision}") }</span> };
         if entry.deleted > 0 {
@@ -147,11 +148,11 @@ impl Item {
                         { format!("Version {}", entry.version) }
                         if is_current { <span class="badge">{ "now" }</span> }
                     </b>
-                    { list::preview(entry) }
+                    { list::preview(entry, all.get(at + 1)) }
                     { fact }
                 </button>
                 if let Some(chosen) = chosen {
-                    <div id="data-chosen">
+                    <div id="data-chosen" tabindex="-1">
                         { self.drawn.1.clone() }
                         if !is_current && chosen.values.is_ok() {
                             <div class="row">{ Item::guarded(ctx, "data-arm-back", back) }</div>
@@ -176,14 +177,14 @@ impl Item {
         if history.entries.is_empty() && end.is_empty() {
             return html! {};
         }
-        let rows = history.entries.iter().take(self.listed()).enumerate();
+        let rows = 0..history.entries.len().min(self.listed());
         html! {
             <section id="data-versions">
                 <h3>{ "Versions" }</h3>
                 if self.history.as_ref().is_some_and(|newest| newest.entries.first() != history.entries.first()) {
                     <p class="soft">{ "There are newer versions. They appear when you close the open one." }</p>
                 }
-                <ol>{ for rows.map(|(at, entry)| self.version(ctx, at, entry)) }</ol>
+                <ol>{ for rows.map(|at| self.version(ctx, &history.entries, at)) }</ol>
                 if !end.is_empty() {
                     <p class="soft">{ end }</p>
                 } else if has_more {
