@@ -141,6 +141,9 @@ fn a_preview_is_text_unless_the_value_is_not() {
 #[test]
 fn versions_reach_across_deletions_back_to_the_compaction() {
     let mut store = Store::new();
+    // A store keeps versions from its first request of a newer format on, such as this one.
+    let (lease, seconds) = (1, 60);
+    apply(&mut store, Command::GrantLease { lease, seconds });
     let key = Payload::from(&b"k"[..]);
     for value in ["a", "b", "", "c", ""] {
         apply(&mut store, Command::put("other", value));
