@@ -197,5 +197,5 @@ async fn send_after(to: &mut Subscriber<'_>, observer: &Observer, mut at: u64) -
 
 async fn feed(to: &mut Subscriber<'_>, report: &Report) -> Result<(), End> {
     let text = || serde_json::to_string(report).unwrap_or_default().into();
-    to.feed(|| Class::of(report), text).await
+    to.feed(|| (Class::of(report), report.clock), text).await
 }

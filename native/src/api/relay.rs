@@ -13,6 +13,7 @@ use super::subscriber::{Class, End, Subscriber, reason};
 use super::websocket::{GOING, hang_up};
 use super::{Answer, Server, closed};
 use crate::client::{Stream, connect::Patience};
+use crate::clock;
 use crate::limits::{
     HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_ITEM_BYTES, PEER_CONNECT, PEER_READ_BYTES, REQUEST,
 };
@@ -134,11 +135,12 @@ async fn copy(
     mut to: Subscriber<'_>,
 ) -> Result<(), End> {
     let mut theirs = pin!(theirs.peekable());
+    let mut clocks = Clocks::default();
     loop {
         tokio::select! {
             item = theirs.next() => match item {
                 Some(Ok(Message::Text(text))) => {
-                    to.feed(|| class(&text), || text.as_str().into()).await?;
+                    to.feed(|| clocks.label(&text), || text.as_str().into()).await?;
                     // What has arrived together leaves together.
                     let next = theirs.as_mut().peek().now_or_never();
                     if matches!(next, Some(Some(Ok(Message::Text(_))))) {
@@ -158,7 +160,24 @@ async fn copy(
     }
 }
 
-/// Of what a newer version says and this one cannot read, the page gets a sample, and says so.
-fn class(text: &str) -> Class {
-    serde_json::from_str::<Report>(text).map_or(Class::Routine(0), |report| Class::of(&report))
+/// How far this clock is ahead of the other node's, at the least, and when that was found.
+#[derive(Default)]
+struct Clocks(Option<(i128, u64)>);
+
+impl Clocks {
+    /// The class of an item, and when it was made by this clock.
+    fn label(&mut self, text: &str) -> (Class, u64) {
+        let now = clock::now().0;
+        let Ok(report) = serde_json::from_str::<Report>(text) else {
+            // It is of a newer version. The page gets a sample, and says so.
+            return (Class::Routine(0), now);
+        };
+        let seen = i128::from(now) - i128::from(report.clock);
+        // Clocks drift by far less than a hundredth. More than that is delay.
+        let drifted = |(ahead, then): (i128, u64)| ahead + i128::from((now - then) / 100);
+        let ahead = self.0.map_or(seen, drifted).min(seen);
+        self.0 = Some((ahead, now));
+        let made = u64::try_from(i128::from(report.clock) + ahead);
+        (Class::of(&report), made.unwrap_or(0))
+    }
 }

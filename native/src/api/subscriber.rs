@@ -41,16 +41,17 @@ impl<'a> Subscriber<'a> {
         }
     }
 
-    /// Adds an item. Call [`Subscriber::flush`] afterwards, once for any number of items.
+    /// Adds an item. A batch needs its class, and when it was made by the clock of this machine: it may
+    /// have waited on its way here. Call [`Subscriber::flush`] afterwards, once for any number of items.
     pub async fn feed(
         &mut self,
-        class: impl FnOnce() -> Class,
+        label: impl FnOnce() -> (Class, u64),
         text: impl FnOnce() -> Utf8Bytes,
     ) -> Result<(), End> {
         let Some(batch) = &mut self.batch else {
             return write(self.socket.feed(Message::Text(text()))).await;
         };
-        batch.add(clock::now().0, class(), text);
+        batch.add(clock::now().0, label(), text);
         if batch.is_overfull() {
             return Err(reason(TOO_SLOW, "too slow: too much waits; connect again"));
         }

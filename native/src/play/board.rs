@@ -28,8 +28,8 @@ use tokio::time::Instant;
 /// Items that wait for a page before it counts as too slow.
 const WAITING: usize = 4_096;
 
-/// An item as JSON, with its class.
-pub type Item = (Class, Utf8Bytes);
+/// An item as JSON, after its class and the time at which it was made.
+pub type Item = ((Class, u64), Utf8Bytes);
 
 /// Collects the streams of all nodes and passes them to the pages.
 pub struct Board {
@@ -253,5 +253,10 @@ pub async fn past(State(board): State<Arc<Board>>) -> Result<Response<Body>, Tro
 fn text(item: &FromSupervisor) -> Item {
     let text = serde_json::to_string(item);
     let text = text.expect("the items of the stream have text keys only");
-    (Class::of_item(item), text.into())
+    let label = match item {
+        // The nodes run on this machine, and have its clock.
+        FromSupervisor::Node(report) => (Class::of(report), report.clock),
+        _ => (Class::Landmark, clock::now().0),
+    };
+    (label, text.into())
 }

@@ -78,14 +78,14 @@ async fn serve_range(board: &Board, query: &str, socket: &mut WebSocket) -> End 
 async fn serve(board: &Board, socket: &mut WebSocket) -> Result<(), End> {
     let mut to = Subscriber::new(socket);
     let (first, mut next) = board.subscribe();
-    for (class, text) in first {
-        to.feed(|| class, || text).await?;
+    for (label, text) in first {
+        to.feed(|| label, || text).await?;
     }
     loop {
         to.flush().await?;
         tokio::select! {
             item = next.recv() => match item {
-                Ok((class, text)) => to.feed(|| class, || text).await?,
+                Ok((label, text)) => to.feed(|| label, || text).await?,
                 Err(RecvError::Lagged(missed)) => {
                     let why = format!("too slow: {missed} items missed; connect again");
                     return Err(Some((TRY_AGAIN, why.into())));

@@ -1,8 +1,8 @@
 //! What waits for a subscriber that asks for batches. Its size depends on the number of nodes and
 //! not on their load: every landmark, the newest state of each node, and a sample of the rest.
 //!
-//! A batch is one text with a line for each item: a time, a space, and the item as JSON. The time is
-//! in microseconds since the `next` arrived, negative for what waited before. So the subscriber knows
+//! A batch is one text with a line for each item: a time, a space, and the item as JSON. The time is when
+//! the item was made, in microseconds since the `next` arrived, or negative. So the subscriber knows
 //! the age of each item without comparing clocks, even if it reads the batch late.
 
 use crate::limits::{
@@ -11,7 +11,7 @@ use crate::limits::{
 };
 use axum::extract::ws::Utf8Bytes;
 use raftwerk_core::trace::Kind;
-use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
+use raftwerk_wire::observe::{Report, ReportKind};
 use raftwerk_wire::past::{Worth, worth};
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -70,15 +70,6 @@ impl Class {
             }
         }
     }
-
-    /// The class of an item of the supervisor.
-    #[must_use]
-    pub fn of_item(item: &FromSupervisor) -> Class {
-        match item {
-            FromSupervisor::Node(report) => Class::of(report),
-            _ => Class::Landmark,
-        }
-    }
 }
 
 fn number(of: impl Hash) -> u64 {
@@ -92,6 +83,8 @@ fn number(of: impl Hash) -> u64 {
 pub struct Batch {
     items: Vec<(u64, Class, Utf8Bytes)>,
     bytes: usize,
+    /// Since when something waits. The oldest item does not say that: it may have been replaced.
+    waiting: Option<u64>,
     /// When the last `next` arrived, and whether it has been answered.
     asked: u64,
     is_answered: bool,
@@ -106,8 +99,8 @@ impl Batch {
         (self.asked, self.is_answered) = (now, false);
     }
 
-    /// Adds an item, or leaves it out.
-    pub fn add(&mut self, now: u64, class: Class, text: impl FnOnce() -> Utf8Bytes) {
+    /// Adds an item with the time at which it was made, or leaves it out.
+    pub fn add(&mut self, now: u64, (class, made): (Class, u64), text: impl FnOnce() -> Utf8Bytes) {
         if self.pulse != now / OBSERVE_PULSE {
             self.pulse = now / OBSERVE_PULSE;
             self.taken.clear();
@@ -115,7 +108,8 @@ impl Batch {
         if self.admits(class) {
             let text = text();
             self.bytes += text.len();
-            self.items.push((now, class, text));
+            self.waiting.get_or_insert(now);
+            self.items.push((made.min(now), class, text));
         }
     }
 
@@ -153,8 +147,7 @@ impl Batch {
     /// page with a socket for each node draws once for all of them.
     #[must_use]
     pub fn due(&self) -> Option<u64> {
-        let (first, ..) = self.items.first().filter(|_| !self.is_answered)?;
-        let since = self.asked.max(*first);
+        let since = self.waiting.filter(|_| !self.is_answered)?.max(self.asked);
         Some((since + 1).next_multiple_of(OBSERVE_BATCH_PAUSE))
     }
 
@@ -166,7 +159,7 @@ impl Batch {
             // Writing to a String cannot fail.
             let _ = writeln!(lines, "{} {text}", i128::from(at) - i128::from(self.asked));
         }
-        (self.bytes, self.is_answered) = (0, true);
+        (self.bytes, self.waiting, self.is_answered) = (0, None, true);
         Some(lines)
     }
 
@@ -194,12 +187,18 @@ mod tests {
     fn busy_second(batch: &mut Batch, begin: u64, rounds: u64) {
         for round in 0..rounds {
             let now = begin + round * SECOND / rounds;
-            batch.add(now, Class::Sent(1, 100 + now), || "sent".into());
-            batch.add(now, Class::Dropped(100 + now), || "dropped".into());
-            batch.add(now, Class::Routine(2), || "routine".into());
-            batch.add(now, Class::Newest(3), || format!("state{now}").into());
+            batch.add(now, (Class::Sent(1, 100 + now), now), || "sent".into());
+            batch.add(now, (Class::Dropped(100 + now), now), || "dropped".into());
+            batch.add(now, (Class::Routine(2), now), || "routine".into());
+            batch.add(now, (Class::Newest(3), now), || {
+                format!("state{now}").into()
+            });
         }
-        batch.add(begin + SECOND - 1, Class::Landmark, || "leads".into());
+        batch.add(
+            begin + SECOND - 1,
+            (Class::Landmark, begin + SECOND - 1),
+            || "leads".into(),
+        );
     }
 
     #[test]
@@ -217,9 +216,18 @@ mod tests {
     }
 
     #[test]
+    fn a_newer_state_does_not_put_the_batch_off() {
+        let mut batch = Batch::default();
+        for now in [1, OBSERVE_BATCH_PAUSE] {
+            batch.add(now, (Class::Newest(1), now), || "state".into());
+        }
+        assert!(batch.take(OBSERVE_BATCH_PAUSE).is_some());
+    }
+
+    #[test]
     fn a_subscriber_that_sleeps_misses_no_landmark_and_gets_the_present() {
         let mut batch = Batch::default();
-        batch.add(0, Class::Landmark, || "hello".into());
+        batch.add(0, (Class::Landmark, 0), || "hello".into());
         assert_eq!(batch.take(OBSERVE_BATCH_PAUSE - 1), None, "not due yet");
         assert!(batch.take(OBSERVE_BATCH_PAUSE).is_some());
         for second in 1..600 {
