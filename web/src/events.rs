@@ -93,7 +93,8 @@ fn empty(props: &PanelProps) -> &'static str {
     match (props.events.is_empty(), props.mode) {
         (true, Mode::Playground) => "Nothing has happened yet. Press play, or step forward.",
         (true, Mode::Live) => "No node has reported an event yet.",
-        (false, _) => "No recent events on this node.",
+        (false, Mode::Playground) => "No recent events on this node.",
+        (false, Mode::Live) => "Nothing but routine has happened lately.",
     }
 }
 
@@ -133,6 +134,15 @@ fn lines<'a>(
         } else {
             lines.push(Line::Folded(1));
         }
+    }
+    // A calm cluster may have had nothing but routine before a fault.
+    if shown == Shown::Notable && lines.len() < MOST_LINES && faults.peek().is_some() {
+        if lines.is_empty() {
+            lines.push(Line::Term(
+                events.last().map_or(0, |last| last.event.term.0),
+            ));
+        }
+        lines.extend(faults.map(Line::Fault));
     }
     lines
 }
@@ -342,6 +352,8 @@ mod tests {
                 Line::Event(_)
             ]
         ));
+        let alone = lines(&[], &faults, None, Shown::Notable);
+        assert!(matches!(alone.as_slice(), [Line::Term(_), Line::Fault(_)]));
         assert_eq!(sentence(&faults[0].text), "S1 to S2 is clogged.");
     }
 }
