@@ -259,7 +259,7 @@ fn cell(
     let look = &props.look;
     let text = command(entry).filter(|_| look.values);
     let is_value = text.is_some_and(|text| look.names_value(text));
-    let terms = !look.values || look.terms && (text.is_some() || look.details);
+    let terms = !look.values || look.terms && (text.is_some() || look.details || !look.faint);
     let named = is_value || !look.values && look.names(&Name::Term(entry.term));
     let class = classes!(
         "cell",
