@@ -3,7 +3,7 @@
 mod signs;
 
 use crate::action::{Action, Mode};
-use crate::keys::{KEYS, Row};
+use crate::keys::{Does, KEYS, Row};
 use yew::prelude::*;
 
 /// Props of [`Help`].
@@ -35,6 +35,9 @@ pub fn Help(props: &HelpProps) -> Html {
     let mode = props.mode;
     let works = |row: &Row| !props.ranges || row.keys[0].1.is_for_ranges();
     let key = |row: &Row| match row.what(mode).filter(|_| works(row)) {
+        Some(_) if props.ranges && mode == Mode::Playground && row.keys[0].1 == Does::BackTime => {
+            html! { <><dt>{ row.caps() }</dt><dd>{ "back, forward 250 ms" }</dd></> }
+        }
         Some(what) => html! { <><dt>{ row.caps() }</dt><dd>{ what }</dd></> },
         None => html! {},
     };

@@ -19,6 +19,7 @@ use std::rc::Rc;
 const MOST: usize = 64;
 /// How long the streams of a live range may take to open (microseconds).
 const OPENING: u64 = 15_000_000;
+const CRASHES: &str = " crashes";
 const NO_REPLICA: &str =
     "That node holds no replica of this range. Ranges decides where replicas go.";
 
@@ -171,6 +172,11 @@ impl Replicas {
                 .map(|replica| self.node(replica))
             {
                 Some(0) => (named, rest) = (named + "(gone)", tail),
+                // The simulator also stops a replica that is deleted or not yet made, while its node runs.
+                Some(node) if tail.starts_with(CRASHES) => {
+                    named = format!("{named}S{node}'s replica stops");
+                    rest = &tail[CRASHES.len()..];
+                }
                 Some(node) => (named, rest) = (format!("{named}S{node}"), tail),
                 None => (named, rest) = (named + "S", after),
             }
@@ -355,6 +361,7 @@ mod tests {
     #[test]
     fn what_a_client_wrote_stays_as_it_is() {
         let replicas = Replicas::parse("r.3.1", 2).unwrap();
+        assert_eq!(replicas.text("S1 crashes."), "S3's replica stops.");
         assert_eq!(replicas.to_text().unwrap(), "r.3.1");
         assert_eq!(
             replicas.text("S1 asks S2's help (S5): put S1=S2, DNS1, S"),
