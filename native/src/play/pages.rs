@@ -15,6 +15,7 @@ use axum::extract::ws::WebSocket;
 use axum::response::{IntoResponse, Response};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, broadcast::error::RecvError};
+use tokio::task::unconstrained;
 
 /// How many pages may be connected at the same time.
 const PAGES: usize = 64;
@@ -84,7 +85,8 @@ async fn serve(board: &Board, socket: &mut WebSocket) -> Result<(), End> {
     loop {
         to.flush().await?;
         tokio::select! {
-            item = next.recv() => match item {
+            // A task is put aside after 128 items. Among hundreds of clients it would fall behind.
+            item = unconstrained(next.recv()) => match item {
                 Ok((label, text)) => to.feed(|| label, || text).await?,
                 Err(RecvError::Lagged(missed)) => {
                     let why = format!("too slow: {missed} items missed; connect again");
