@@ -44,6 +44,8 @@ pub async fn figures(State(server): State<Arc<Server>>, request: Request<Body>) 
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let (wanted, viewer) = (wanted_seconds(&call)?, server.viewer(&call).await);
     let asked = wanted.max(RATE_SECONDS as u64) + 2;
+    // Before the parts are taken: the wait for a silent node must not move it.
+    let end = End::now().date.saturating_sub(SETTLE) / 1_000;
     let status = server.status().await?;
     let settings = server.settings();
     let token = viewer.as_ref();
@@ -53,7 +55,12 @@ pub async fn figures(State(server): State<Arc<Server>>, request: Request<Body>) 
     let others = status.members.iter().filter(|one| one.id != server.id);
     let others = others.map(|one| server.part_of(one.id, asked, headers.clone()));
     let (own, mut parts) = join(server.part(asked, viewer.is_some()), join_all(others)).await;
-    parts.push(own?);
+    let mut own = own?;
+    // Every node has `main`, whose leader may be gone or of an older version.
+    if viewer.is_some() {
+        server.add_leases(&mut own).await;
+    }
+    parts.push(own);
     parts.sort_by_key(|part| part.node.id);
 
     let mut figures = Figures {
@@ -68,7 +75,6 @@ pub async fn figures(State(server): State<Arc<Server>>, request: Request<Body>) 
         let url = server.url(part.node.id).unwrap_or_default();
         figures.nodes.push(NodeFigures { url, ..part.node });
     }
-    let end = figures.taken.saturating_sub(SETTLE) / 1_000;
     samples.retain(|sample| sample.at < end);
     let mut samples = by_second(samples);
     figures.ranges = server.range_figures(&settings, &samples);

@@ -34,7 +34,7 @@ pub struct Part {
     /// Its own samples, and the copies that it keeps.
     pub samples: Vec<Sample>,
     pub node: NodeFigures,
-    /// The leases of the groups that it leads.
+    /// The leases of the ranges that it leads.
     pub lease_count: u64,
     pub leases: Vec<LeaseFigures>,
     pub watched: BTreeMap<String, u64>,
@@ -124,7 +124,11 @@ impl Server {
         for server in [self].into_iter().chain(replicas.iter().map(Arc::as_ref)) {
             part.node.watches += server.metrics.watches.load(Relaxed);
             if with_names {
-                server.add_names(&mut part).await;
+                server.add_watched(&mut part);
+            }
+            let leads = server.leader.borrow().leader == Some(self.id);
+            if with_names && leads && server.range.is_some() {
+                server.add_leases(&mut part).await;
             }
         }
         part.sent = End::now().date;
@@ -133,8 +137,8 @@ impl Server {
         Ok(part)
     }
 
-    /// Adds what is watched in this store, and its leases if this node leads it.
-    async fn add_names(&self, part: &mut Part) {
+    /// Adds what is watched in this store.
+    fn add_watched(&self, part: &mut Part) {
         let watches = self.metrics.open_watches.get();
         for keys in watches.iter().flat_map(|all| all.keys(WATCHERS)) {
             let label = label(&keys);
@@ -142,9 +146,10 @@ impl Server {
                 *part.watched.entry(label).or_default() += 1;
             }
         }
-        if self.leader.borrow().leader != Some(self.id) {
-            return;
-        }
+    }
+
+    /// Adds the leases of this store.
+    pub(super) async fn add_leases(&self, part: &mut Part) {
         self.metrics.console_reads.fetch_add(1, Relaxed);
         if let Ok(Ok(store)) = timeout(FIGURES_WAIT / 2, self.store(false)).await {
             part.add_leases(&store, self.range.as_ref().map(|range| range.name.as_str()));
