@@ -42,7 +42,9 @@ const BROKEN_RULE: [(&str, &str); 4] = [
     ("#lesson-do", "#lesson-on"),
     ("#workbench", "#banner-rule"),
 ];
-const LIVE: [(&str, &str); 10] = [
+const LIVE: [(&str, &str); 12] = [
+    ("#load", "#drill-curve"),
+    ("#load", "#drill[data-state='kept']"),
     ("#tab-data", "[data-key='city']"),
     ("[data-key='city']", "#data-arm"),
     ("#data-arm", "#data-delete:enabled"),

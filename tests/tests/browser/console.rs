@@ -147,6 +147,7 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     browser.goto(&format!("{url}/?mode=live")).await?;
     cli(&url, &["access", "enable"])?;
     browser.wait_for_text("#signed-out", "Sign in").await?;
+    browser.find("#drill .sign-in + #load:disabled").await?;
     has_risen(&browser, "#curve-requests").await?;
     let answer = "return fetch('v1/figures').then(answer => answer.text())";
     let answer = browser.script(answer).await?.to_string();

@@ -105,6 +105,7 @@ impl App {
         };
         let is_current = !past && known.too_old().is_none();
         let figures = known.figures.as_ref().filter(|_| is_current);
+        let signed_out = known.figures.as_ref().is_some_and(|figures| figures.hidden);
         let has_spare = Members::of(&self.view).is_some_and(|all| all.spare() != Some(0));
         let health = health::line(
             &self.view,
@@ -113,11 +114,11 @@ impl App {
             act,
         );
         html! { <>
-            <main class={classes!("console", (self.tab == Tab::Kv).then_some("with-clients"))}>
+            <main class={classes!("console", self.is_recorded().then_some("recorded"), (self.tab == Tab::Kv).then_some("with-clients"))}>
                 { health }
                 <div class="numbers">
                     if is_main && status.total > 0 {
-                        <Drill {can_kill} armed={self.armed} {past} {has_spare} {act} />
+                        <Drill {can_kill} armed={self.armed} {past} {has_spare} {signed_out} {act} />
                     }
                     <Console view={self.view.clone()} reel={self.reel.clone()} {known} {act} />
                 </div>

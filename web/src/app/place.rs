@@ -184,7 +184,8 @@ impl App {
         self.turn(ctx, Page::Workbench);
         self.ranges = false;
         self.set_mode(ctx, Mode::Playground);
-        (self.mode, self.selection) = (Mode::Live, Selection::Nothing);
+        (self.mode, self.selection, self.tab) =
+            (Mode::Live, Selection::Nothing, super::Tab::Events);
         {
             let mut shared = self.shared.borrow_mut();
             let news = ctx.link().callback(|()| Msg::LiveNews);

@@ -17,7 +17,7 @@ const NEWEST: u64 = 4_000_000;
 
 /// How numbers become heights.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Scale {
+enum Scale {
     /// From 0 to this number.
     Linear(u64),
     /// Between two powers of ten, since one slow request may take a thousand times longer than the rest.
@@ -27,8 +27,7 @@ pub enum Scale {
 
 impl Scale {
     /// From 0 to a round number.
-    #[must_use]
-    pub fn up_to(most: u64) -> Scale {
+    fn up_to(most: u64) -> Scale {
         let unit = 10_u64.pow(most.max(10).ilog10());
         let mut round = [1, 2, 5]
             .into_iter()
@@ -50,8 +49,7 @@ impl Scale {
     }
 
     /// As a part of the whole height.
-    #[must_use]
-    pub fn height(self, value: u64) -> Option<f64> {
+    fn height(self, value: u64) -> Option<f64> {
         match self {
             Scale::Linear(top) => Some(value as f64 / top as f64),
             Scale::Powers(..) if value == 0 => None,
@@ -63,8 +61,7 @@ impl Scale {
     }
 
     /// Its two ends.
-    #[must_use]
-    pub fn ends(self) -> (u64, u64) {
+    fn ends(self) -> (u64, u64) {
         match self {
             Scale::Linear(top) => (0, top),
             Scale::Powers(low, top) => (10_u64.pow(low), 10_u64.pow(top)),

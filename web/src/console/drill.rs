@@ -3,8 +3,8 @@
 
 mod load;
 
-use super::curves::{Scale, line};
-use super::figures;
+use super::curves::line;
+use super::figures::{self, sign_in};
 use crate::action::{Action, ONLY_NOW};
 use crate::driver::real_now;
 use crate::panel::span;
@@ -32,6 +32,8 @@ pub struct DrillProps {
     pub past: bool,
     /// Whether a majority is left without the leader.
     pub has_spare: bool,
+    /// Whether the cluster has users, and the viewer has not signed in.
+    pub signed_out: bool,
     /// What to do.
     pub act: Callback<Action>,
 }
@@ -91,7 +93,7 @@ impl Component for Drill {
             let (writes, armed) = (run.phase == Phase::Writing, props.armed);
             let is_ready = writes && run.leader.is_some() && run.killed.is_none() && run.pause.is_none();
             let may_kill = is_ready && armed && props.has_spare && !props.past;
-            let may_load = writes || run.phase != Phase::Checking && !props.past;
+            let may_load = writes || run.phase != Phase::Checking && !props.past && !props.signed_out;
             let (result, remark) = words(run, props);
             let state = match &run.phase {
                 Phase::Checked(missing, _) if missing.is_empty() => "kept",
@@ -103,6 +105,7 @@ impl Component for Drill {
                 <section id="drill" data-state={state} aria-label="Kill the leader under load">
                     <div>
                         <div class="row">
+                            if props.signed_out { { sign_in(&props.act) } }
                             <button id="load" class={classes!((!writes).then_some("primary"))} disabled={!may_load}
                                 onclick={ctx.link().callback(|_| Msg::Load)}>
                                 { if writes { "Stop load" } else { "Start load" } }</button>
@@ -147,8 +150,13 @@ fn words(run: &Run, props: &DrillProps) -> (String, String) {
         let time = span(((pause.to - pause.from) * 1_000.0) as u64);
         format!("S{old} {fate}, and S{new} took over. Writes paused for {time}. ")
     });
+    let refused = run
+        .trouble
+        .as_ref()
+        .map(|why| format!("The last write failed: {why}. "));
+    let refused = refused.unwrap_or_default();
     let remark = match (&run.phase, run.killed) {
-        (Phase::Failed(why), _) => return (paused + why, String::new()),
+        (Phase::Failed(why), _) => return (paused + why, refused),
         (Phase::Checked(missing, deleted), _) => {
             let remark = match deleted {
                 true => "The keys of the load are deleted again.".to_string(),
@@ -156,10 +164,16 @@ fn words(run: &Run, props: &DrillProps) -> (String, String) {
                     "Their lease deletes the keys of the load within {LEASE_MINUTES} minutes."
                 ),
             };
-            return (paused + &verdict(run.acknowledged.len(), missing), remark);
+            return (
+                paused + &verdict(run.acknowledged.len(), missing),
+                refused + &remark,
+            );
         }
         (Phase::Checking, _) => "Reading every acknowledged write back\u{2026}".to_string(),
         _ if props.past => ONLY_NOW.to_string(),
+        (Phase::Idle, _) if props.signed_out => {
+            "This cluster has users. Sign in to put load on it.".to_string()
+        }
         (Phase::Idle, _) => format!(
             "What does the death of the leader cost? The page writes up to 50 keys a second below {PREFIX}, \
              reads them all back, and deletes them."
@@ -224,13 +238,17 @@ fn curve(run: &Run) -> Html {
         .pause
         .map_or(to, |pause| pause.from - SHOWN.1)
         .min(to - SHOWN.0);
-    let (first, scale) = (run.acknowledged[0], Scale::Linear(60));
-    let mut points = (0..=((to - from) / step) as u32).map(|back| {
+    let rate = |back: u32| {
         let end = to - f64::from(back) * step;
         let done = done_by(&run.acknowledged, end) - done_by(&run.acknowledged, end - step);
-        let height = scale.height((done * 1_000.0 / step).round() as u64)?;
-        (end - step >= first).then_some(((end - step / 2.0 - from) / (to - from), height.min(1.0)))
-    });
+        let part = (end - step / 2.0 - from) / (to - from);
+        (end - step >= run.acknowledged[0]).then_some((part, done * 1_000.0 / step))
+    };
+    let rates = || (0..=((to - from) / step) as u32).filter_map(rate);
+    let most = rates().map(|(_, rate)| rate as u64).max().unwrap_or(0);
+    // In steps of ten, since a slow machine writes less.
+    let top = (most + 5).next_multiple_of(10);
+    let mut points = rates().map(|(part, rate)| Some((part, rate / top as f64)));
     let percent = |time: f64| 100.0 * time / (to - from);
     html! {
         <figure id="drill-curve">
@@ -240,7 +258,7 @@ fn curve(run: &Run) -> Html {
             </figcaption>
             <div class="plot">
                 { line("filled", &mut points) }
-                <small>{ grouped(scale.ends().1) }</small>
+                <small>{ grouped(top) }</small>
                 if let Some(pause) = run.pause {
                     <i class="pause" style={format!("left:{:.2}%;width:{:.2}%",
                         percent(pause.from - from), percent(pause.to - pause.from))} />

@@ -1,6 +1,7 @@
 //! What the nodes have measured. The page asks once a second for as long as somebody looks, and only
 //! for the seconds that it lacks.
 
+use crate::action::Action;
 use crate::driver::real_now;
 use crate::live::http::send;
 use crate::live::page_now;
@@ -9,6 +10,9 @@ use crate::panel::coarse;
 use raftwerk_wire::figures::{Figures, SECONDS, Second};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use wasm_bindgen_futures::JsFuture;
+use web_sys::Response;
+use yew::prelude::*;
 
 /// From one request to the next (milliseconds).
 const PAUSE: f64 = 1_000.0;
@@ -134,6 +138,28 @@ async fn ask(known: Rc<Known>) {
         },
     }));
     DUE.set(due);
+}
+
+/// A button that sends a request for which the server wants a user. The browser then asks for the
+/// password, and sends it with all later requests.
+pub fn sign_in(act: &Callback<Action>) -> Html {
+    let act = act.clone();
+    let onclick = Callback::from(move |_| {
+        // Without the usual time limit, which would close the browser's dialog.
+        let asked = web_sys::window().map(|window| window.fetch_with_str("v1/access"));
+        let (Some(asked), act) = (asked, act.clone()) else {
+            return;
+        };
+        wasm_bindgen_futures::spawn_local(async move {
+            let answer = JsFuture::from(asked).await;
+            if answer.is_ok_and(|answer| Response::from(answer).status() == 403) {
+                act.emit(Action::Toast(
+                    "This user does not have the role root.".to_string(),
+                ));
+            }
+        });
+    });
+    html! { <button class="sign-in" {onclick}>{ "Sign in" }</button> }
 }
 
 #[cfg(test)]

@@ -130,7 +130,8 @@ impl<'a> Members<'a> {
         let remedy = match (self.spare(), first.condition) {
             (None, _) => "Start them again. If their data is lost, see raftwerk help recover.",
             (_, NodeCondition::Frozen) => "Let its process go on.",
-            _ => "Start what is down again, or replace it: see raftwerk help member.",
+            _ if absent.len() == 1 => "Start it again, or replace it.",
+            _ => "Start them again, or replace them.",
         };
         let button = match first.condition {
             NodeCondition::Crashed => Some(("Restart", Intervention::Restart(first.id))),

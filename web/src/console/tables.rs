@@ -1,6 +1,7 @@
 //! The table of nodes, and the lists of alarms, ranges, leases, watchers and users.
 
 use super::ConsoleProps;
+use super::figures::sign_in;
 use super::health::{Members, findings};
 use crate::action::{Action, Selection};
 use crate::data::Spot;
@@ -8,8 +9,6 @@ use crate::units::{DASH, counted, grouped, size};
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::figures::{COUNTED, Figures, LeaseFigures, NodeFigures, RangeFigures};
 use raftwerk_wire::view::{NodeCard, NodeCondition};
-use wasm_bindgen_futures::JsFuture;
-use web_sys::Response;
 use yew::prelude::*;
 
 /// A table whose first column names its rows.
@@ -42,6 +41,8 @@ pub fn nodes(props: &ConsoleProps) -> Html {
         return html! {};
     };
     let unknown = NodeFigures::default();
+    // Role and lag come from the picture, and all else from the figures.
+    let is_shown = |column: usize| props.known.figures.is_some() || matches!(column, 0 | 1 | 4);
     let one = |card: &NodeCard| {
         let mut all = props
             .known
@@ -72,13 +73,14 @@ pub fn nodes(props: &ConsoleProps) -> Html {
             known(node.disk_free),
             known(node.memory),
         ];
-        let cells = cells.map(|cell| {
+        let cells = (1..).zip(cells).filter(|(column, _)| is_shown(*column));
+        let cells = Vec::from_iter(cells.map(|(_, cell)| {
             if cell.is_empty() {
                 DASH.to_string()
             } else {
                 cell
             }
-        });
+        }));
         let select = Action::Select(Selection::Node(card.id));
         row(
             class,
@@ -89,6 +91,11 @@ pub fn nodes(props: &ConsoleProps) -> Html {
     let heads = [
         "Node", "Role", "Address", "Version", "Lag", "Disk", "Free", "Memory",
     ];
+    let heads = Vec::from_iter(
+        (0..heads.len())
+            .filter(|column| is_shown(*column))
+            .map(|column| heads[column]),
+    );
     html! {
         <section class="node-table" aria-label="Nodes" tabindex="0">
             { table("nodes", &heads, props.view.nodes.iter().map(one).collect()) }
@@ -164,12 +171,16 @@ pub fn lists(props: &ConsoleProps, figures: &Figures) -> Html {
         (false, 0) => "off".to_string(),
         (false, count) => format!("{}, not enabled", grouped(count)),
     };
+    let signed_out = html! { <>
+        <p class="soft">{ "This cluster has users. Sign in as one with the role root to see these." }</p>
+        { sign_in(&props.act) }
+    </> };
     html! {
         <div class="lists">
             { ranges(props, &figures.ranges) }
             { alarms(props, figures) }
             if figures.hidden {
-                { list("signed-out", "Leases, watchers and users", String::new(), sign_in(props)) }
+                { list("signed-out", "Leases, watchers and users", String::new(), signed_out) }
             } else {
                 { list("leases", "Leases", at_least(figures.lease_count), leases) }
                 { list("watchers", "Watchers", grouped(watches), watched) }
@@ -229,28 +240,4 @@ fn alarms(props: &ConsoleProps, figures: &Figures) -> Html {
         count,
         lines(all.collect(), "Nothing needs attention.", None),
     )
-}
-
-/// The browser asks for the password when the server refuses a request, and sends it from then on.
-fn sign_in(props: &ConsoleProps) -> Html {
-    let act = props.act.clone();
-    let onclick = Callback::from(move |_| {
-        // Without the usual time limit, which would close the browser's dialog.
-        let asked = web_sys::window().map(|window| window.fetch_with_str("v1/access"));
-        let (Some(asked), act) = (asked, act.clone()) else {
-            return;
-        };
-        wasm_bindgen_futures::spawn_local(async move {
-            let answer = JsFuture::from(asked).await;
-            if answer.is_ok_and(|answer| Response::from(answer).status() == 403) {
-                act.emit(Action::Toast(
-                    "This user does not have the role root.".to_string(),
-                ));
-            }
-        });
-    });
-    html! { <>
-        <p class="soft">{ "This cluster has users. Sign in as one with the role root to see these." }</p>
-        <button id="sign-in" {onclick}>{ "Sign in" }</button>
-    </> }
 }

@@ -16,12 +16,14 @@ use wasm_bindgen_futures::JsFuture;
 pub const PREFIX: &str = ".raftwerk-load/";
 /// From one write to the next (milliseconds).
 const PACE: f64 = 20.0;
+/// Before a write that has failed is sent again (milliseconds).
+const AGAIN: f64 = 50.0;
 /// The load ends after this time, or so long after writes have returned (milliseconds).
 const LONGEST: f64 = 120_000.0;
 const AFTERWARDS: f64 = 4_000.0;
 /// The lease of the keys.
 pub const LEASE_MINUTES: u64 = 5;
-/// How often a request before or after the load is tried, and the pause between two tries.
+/// How often a page of keys is asked for, and the pause between two tries.
 const TRIES: (usize, f64) = (20, 500.0);
 
 thread_local! {
@@ -66,7 +68,7 @@ pub struct Run {
     /// The node that the page has killed.
     pub killed: Option<u64>,
     pub pause: Option<Pause>,
-    /// Why the write under way has not succeeded yet.
+    /// Why the last write has not succeeded.
     pub trouble: Option<String>,
     /// When the load ended.
     pub ended: Option<f64>,
@@ -119,7 +121,7 @@ impl Load {
         let lease = self.open("leases", Some(lease)).await.map_err(not_begun)?;
         let session = self.open("sessions", None).await.map_err(not_begun)?;
         let folder = format!("{PREFIX}{lease}/");
-        let written = self.write(&folder, &lease, &session).await;
+        self.write(&folder, &lease, &session).await;
         let count = RUN.with_borrow_mut(|run| {
             (run.phase, run.ended) = (Phase::Checking, Some(real_now()));
             run.acknowledged.len()
@@ -132,20 +134,20 @@ impl Load {
             .send("DELETE", format!("sessions/{session}"), None, &[])
             .await;
         let deleted = deleted.map_or(0, |reply| reply.status);
-        match (written, missing) {
-            (Err(why), _) if count == 0 => Err(format!("No write was acknowledged: {why}.")),
+        match missing {
+            _ if count == 0 => Err("No write was acknowledged.".to_string()),
             _ if deleted == 404 => {
                 Err("The lease of the keys has ended early, so they cannot be checked.".into())
             }
-            (_, Ok(missing)) => Ok(Phase::Checked(missing, deleted == 204)),
-            (_, Err(why)) => Err(format!(
+            Ok(missing) => Ok(Phase::Checked(missing, deleted == 204)),
+            Err(why) => Err(format!(
                 "The writes could not be read back, so nothing is known of them: {why}."
             )),
         }
     }
 
     /// Writes until it is time to stop, or a write is refused for good.
-    async fn write(&self, folder: &str, lease: &str, session: &str) -> Result<(), String> {
+    async fn write(&self, folder: &str, lease: &str, session: &str) {
         let (began, mut number) = (real_now(), 1_usize);
         let mut sent = began;
         while RUN.with_borrow(|run| run.goes_on(began, real_now())) {
@@ -158,18 +160,23 @@ impl Load {
                 Ok(reply) if reply.status == 200 => {
                     let leader = reply.node.and_then(|node| node.parse().ok());
                     RUN.with_borrow_mut(|run| run.acknowledge(sent, real_now(), leader));
-                    sleep(sent + PACE - real_now()).await;
+                    // On a busy page, even a timer without delay takes a frame.
+                    if real_now() < sent + PACE {
+                        sleep(sent + PACE - real_now()).await;
+                    }
                     (number, sent) = (number + 1, real_now());
                 }
-                Ok(reply) if reply.status < 500 => return Err(words(&reply)),
                 other => {
+                    let is_final = other.as_ref().is_ok_and(|reply| reply.status < 500);
                     let why = other.map_or_else(|why| why, |reply| words(&reply));
                     RUN.with_borrow_mut(|run| run.trouble = Some(why));
-                    sleep(PACE).await;
+                    if is_final {
+                        return;
+                    }
+                    sleep(AGAIN).await;
                 }
             }
         }
-        RUN.with_borrow(|run| run.trouble.clone().map_or(Ok(()), Err))
     }
 
     /// The numbers of the writes that a linearizable read does not find with their value.
@@ -204,7 +211,7 @@ impl Load {
         Ok(id.ok_or("reload the page")?.to_string())
     }
 
-    /// The body of a successful answer; waits for a cluster that has no leader just now.
+    /// The body of a successful answer. A read waits for a cluster that has no leader just now.
     async fn insist(
         &self,
         method: &'static str,
@@ -215,9 +222,12 @@ impl Load {
         for _ in 0..TRIES.0 {
             why = match self.send(method, path.clone(), body.clone(), &[]).await {
                 Ok(reply) if reply.status < 300 => return Ok(reply.body),
-                Ok(reply) if reply.status < 500 || method != "GET" => return Err(words(&reply)),
+                Ok(reply) if reply.status < 500 => return Err(words(&reply)),
                 other => other.map_or_else(|why| why, |reply| words(&reply)),
             };
+            if method != "GET" {
+                break;
+            }
             sleep(TRIES.1).await;
         }
         Err(why)
