@@ -45,7 +45,7 @@ async fn holds(browser: &Browser, script: &str) -> Result<()> {
 }
 
 async fn shows_story(browser: &Browser) -> Result<()> {
-    let figure = "return document.querySelector('[data-chapter] .lesson')?.checkVisibility()";
+    let figure = "return document.querySelector('[data-chapter] .said')?.checkVisibility()";
     browser.wait_for(figure).await.map(drop)
 }
 
