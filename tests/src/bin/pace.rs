@@ -36,6 +36,8 @@ const RECORD: &str = "window.shown = []; \
 struct Bench {
     browser: Browser,
     address: String,
+    /// That of a node: at the port of `play`, a question would wait in line with the load.
+    node: String,
     seconds: u64,
 }
 
@@ -44,12 +46,16 @@ async fn main() -> Result<()> {
     let seconds = std::env::args().nth(1).context("how many seconds?")?;
     let port = free_port()?.to_string();
     let _play = Raftwerk::start(&["play", "--no-open", "--port", &port, "--data", "{dir}/data"])?;
-    let bench = Bench {
+    let mut bench = Bench {
         browser: Browser::open(Viewport::DESK).await?,
         address: format!("127.0.0.1:{port}"),
+        node: String::new(),
         seconds: seconds.parse()?,
     };
     ensure!(bench.command("put city Basel")?.output()?.status.success());
+    let status: Value = serde_json::from_slice(&bench.command("status --json")?.output()?.stdout)?;
+    let from = status["from"].as_str().context("a node answers")?;
+    bench.node = from.trim_start_matches("http://").to_string();
     let mut rows = Vec::new();
     for (name, flags, panel) in LOADS {
         rows.push(bench.row(name, flags, panel, None).await?);
@@ -132,16 +138,18 @@ impl Bench {
     async fn follow(&self, range: Option<&str>, time: Duration) -> Result<Vec<(u64, u64)>> {
         let (begin, mut commits) = (std::time::Instant::now(), Vec::new());
         let header = range.map_or_else(String::new, |range| format!("Raftwerk-Range: {range}\r\n"));
+        // No route has the commit index of a range. Its revision is only a few entries lower.
+        let (path, field) = range.map_or(("cluster", "commit"), |_| ("kv?limit=1", "revision"));
         while begin.elapsed() < time {
             let (asked, mut text) = (now()?, String::new());
-            let mut stream = TcpStream::connect(&self.address)?;
+            let mut stream = TcpStream::connect(&self.node)?;
             stream.set_read_timeout(Some(Duration::from_secs(10)))?;
-            let request = format!("GET /v1/cluster HTTP/1.0\r\nHost: localhost\r\n{header}\r\n");
+            let request = format!("GET /v1/{path} HTTP/1.0\r\nHost: localhost\r\n{header}\r\n");
             stream.write_all(request.as_bytes())?;
             stream.read_to_string(&mut text)?;
             let (_, body) = text.split_once("\r\n\r\n").context("an answer")?;
             let status: Value = serde_json::from_str(body)?;
-            commits.extend(status["commit"].as_u64().map(|commit| (asked, commit)));
+            commits.extend(status[field].as_u64().map(|commit| (asked, commit)));
             tokio::time::sleep(PAUSE).await;
         }
         ensure!(!commits.is_empty(), "the cluster reports no commit index");
