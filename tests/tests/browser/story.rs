@@ -60,6 +60,11 @@ async fn play(browser: &Browser, lesson: &str) -> Result<()> {
     browser.wait_for(&script).await.map(drop)
 }
 
+async fn listens(port: u16) -> Result<()> {
+    let connects = async || Ok(TcpStream::connect(("127.0.0.1", port)).is_ok());
+    until_true("the server listens", connects).await
+}
+
 fn chapter(id: &str) -> String {
     format!("[data-chapter='{id}'] .lesson")
 }
@@ -194,8 +199,7 @@ async fn play_opens_the_story_and_a_node_its_cluster() -> Result<()> {
     let port = free_port()?;
     let line = format!("play --no-open --nodes 3 --port {port} --data {{dir}}/data");
     let play = Raftwerk::start(&Vec::from_iter(line.split(' ')))?;
-    let listens = async || Ok(TcpStream::connect(("127.0.0.1", port)).is_ok());
-    until_true("play listens", listens).await?;
+    listens(port).await?;
     let browser = Browser::open(Viewport::DESK).await?;
     browser.goto(&format!("http://127.0.0.1:{port}/")).await?;
     shows_story(&browser).await?;
@@ -204,6 +208,7 @@ async fn play_opens_the_story_and_a_node_its_cluster() -> Result<()> {
     drop(play);
 
     let (_nodes, ports) = cluster()?;
+    listens(ports[0]).await?;
     let node = format!("http://127.0.0.1:{}/", ports[0]);
     browser.goto(&node).await?;
     browser.find(".is-live").await?;
