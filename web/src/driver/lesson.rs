@@ -83,10 +83,9 @@ impl Driver {
         self.play(true);
     }
 
-    /// Plays fast up to the next text.
+    /// Plays fast up to the next text. A press that comes just after that text must not skip it, too.
     fn hurry(&mut self) {
-        self.play(true);
-        self.hurried = true;
+        self.hurried = self.playing;
     }
 
     /// Goes back to where another way of the lesson leaves, and along it.
