@@ -38,8 +38,6 @@ pub struct Words {
     pub ranges: &'static str,
     /// This lesson was played to its end.
     pub done: &'static str,
-    /// The lesson under way.
-    pub lesson: &'static str,
     /// What it illustrates, from the English name of the places.
     pub sections: fn(String) -> String,
     /// Which text of how many is shown.

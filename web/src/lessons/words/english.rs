@@ -22,7 +22,6 @@ pub const WORDS: Words = Words {
     ],
     ranges: "Many groups",
     done: "done",
-    lesson: "Lesson",
     sections: |places| places,
     place: |(text, all)| format!("{text} of {all}"),
     leave: "Leave the lesson",

@@ -22,7 +22,6 @@ pub const WORDS: Words = Words {
     ],
     ranges: "Viele Gruppen",
     done: "geschafft",
-    lesson: "Lektion",
     sections: |places| {
         let words = [
             ("Raft paper", "Raft-Artikel"),
