@@ -395,6 +395,14 @@ async fn press_button(browser: &Browser, name: &str) -> Result<()> {
 async fn indexes_above_a_thousand_are_read_whole() -> Result<()> {
     let live = Live::start()?;
     live.writes("city", "Basel").await?;
+    let mut written = 0;
+    until_true("a thousand entries", async || {
+        let (_, said) = live.cli(&["bench", "--clients", "64", "--seconds", "1"])?;
+        let answered = said.split_whitespace().next().map(str::parse::<u64>);
+        written += answered.and_then(Result::ok).unwrap_or(0);
+        Ok(written > 1_000)
+    })
+    .await?;
     let mut browser = Browser::open(Viewport::DESK).await?;
     browser.goto(&format!("{}/?mode=live", live.url())).await?;
     leader(&browser).await?;
@@ -402,11 +410,7 @@ async fn indexes_above_a_thousand_are_read_whole() -> Result<()> {
         .script("document.getElementById('tab-logs')?.click()")
         .await?;
     let long = "return document.querySelector('.commit-line')?.dataset.committed > 1000";
-    until_true("a thousand entries", async || {
-        live.cli(&["bench", "--clients", "16", "--seconds", "1"])?;
-        Ok(browser.script(long).await? == true)
-    })
-    .await?;
+    browser.wait_for(long).await?;
     // A word is whole if nothing else lies on its first and on its last letter.
     let whole = "const all = [...document.querySelectorAll('.log-ruler .tick, .log-ruler .committed')]; \
         all[0]?.scrollIntoView({block: 'nearest'}); \
