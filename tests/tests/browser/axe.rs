@@ -42,9 +42,11 @@ const BROKEN_RULE: [(&str, &str); 4] = [
     ("#lesson-do", "#lesson-on"),
     ("#workbench", "#banner-rule"),
 ];
-const LIVE: [(&str, &str); 12] = [
+const DRILL: [(&str, &str); 2] = [
     ("#load", "#drill-curve"),
     ("#load", "#drill[data-state='kept']"),
+];
+const LIVE: [(&str, &str); 10] = [
     ("#tab-data", "[data-key='city']"),
     ("[data-key='city']", "#data-arm"),
     ("#data-arm", "#data-delete:enabled"),
@@ -197,6 +199,10 @@ async fn no_state_of_a_live_cluster_shuts_people_out() -> Result<()> {
         inspector.browser.find("#recorded").await?;
         inspector.look(&format!("{theme}, a recording")).await?;
     }
+    // Last, since its load leaves deleted keys behind.
+    let live = format!("{url}/?mode=live");
+    inspector.open(&live, "#curves").await?;
+    inspector.click_through("the drill", &DRILL).await?;
     ensure!(inspector.found.is_empty(), "{}", inspector.found.join("\n"));
     Ok(())
 }
