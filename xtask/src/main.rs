@@ -16,6 +16,7 @@ mod installed;
 mod pack;
 mod package;
 mod page;
+mod pictures;
 mod play;
 mod sabotage;
 mod server;
@@ -53,6 +54,7 @@ Build and test commands of Raftwerk
                                page, which is bigger, into target/quick-page
   cargo xtask site [address]   build target/site, the page for any web server, without a cluster;
                                with the address of the site, shared links get a preview picture
+  cargo xtask pictures         film the page for the README, and take the preview picture of links
   cargo xtask size [--json] [--check]
                                print the size of the page; --check fails above the budget
   cargo xtask bench core [--quick] [--json]
@@ -142,6 +144,10 @@ fn run(args: &[String]) -> Result<()> {
             }
             _ => bail!("`cargo xtask ui` takes --dev or --into DIR"),
         },
+        "pictures" => {
+            only(rest, &[])?;
+            pictures::run(&workspace)
+        }
         "site" => {
             let address = match rest {
                 [] => None,

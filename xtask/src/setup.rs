@@ -72,6 +72,7 @@ pub const ETCD_SOURCE: Need = Need::Debian(
     Sign::Path("/usr/share/gocode/src/go.etcd.io/etcd"),
     &["golang-etcd-server-dev"],
 );
+pub const FFMPEG: Need = program("ffmpeg", &["ffmpeg"]);
 pub const FUSE: Need = program("fusermount3", &["fuse3"]);
 pub const GO: Need = program("go", &["golang-go"]);
 /// `ip` and `ss`.

@@ -1,0 +1,20 @@
+//! `cargo xtask pictures`: the README's moving picture and the preview of shared links, from the real
+//! page. `tests/src/bin/pictures.rs` drives the browser.
+
+use anyhow::Result;
+
+use crate::setup::{self, Missing};
+use crate::steps::{SABOTAGE, browser};
+use crate::ui::{self, Profile};
+use crate::workspace::{Workspace, must};
+
+/// Writes `docs/leader-dies.gif` and `static/social.png`.
+pub fn run(workspace: &Workspace) -> Result<()> {
+    let needs = [browser::NEEDS, &[setup::FFMPEG]].concat();
+    Missing::find(workspace, &needs)?.install(workspace)?;
+    ui::build(workspace, Profile::Quick)?;
+    let mut cargo = workspace.cargo();
+    cargo.arg("run").args(SABOTAGE.split_whitespace());
+    cargo.env("RAFTWERK_DIST", Profile::Quick.folder(workspace));
+    must(cargo.args(["--bin", "pictures"]))
+}
