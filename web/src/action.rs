@@ -35,7 +35,7 @@ pub enum Mode {
 
 /// A page of Live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Page {
+pub enum LivePage {
     /// The console.
     Cluster,
     /// Keys and values.
@@ -182,7 +182,7 @@ pub enum Action {
     /// Open or close the screen of ranges.
     Ranges(bool),
     /// Go to a page of Live.
-    Page(Page),
+    LivePage(LivePage),
     /// Show a folder or a key on the page Data.
     Browse(crate::data::Spot),
     /// Do something to the cluster with ranges.

@@ -82,7 +82,7 @@ impl App {
             }
             Action::SpaceTime => self.toggle_spacetime(),
             Action::Ranges(open) => self.show_ranges(ctx, open),
-            Action::Page(page) => self.turn_to(ctx, page),
+            Action::LivePage(page) => self.turn_to(ctx, page),
             Action::Browse(spot) => self.browse(ctx, spot),
             Action::Group(name) => self.show_group(ctx, name),
             Action::Show(screen) => self.show(ctx, screen),

@@ -2,7 +2,7 @@
 
 use super::refresh::RIGHT;
 use super::{App, Room, Tab};
-use crate::action::{Action, Mode, Page};
+use crate::action::{Action, LivePage, Mode};
 use crate::console::drill::Drill;
 use crate::console::health::{self, Members};
 use crate::console::{Console, figures};
@@ -38,19 +38,19 @@ impl App {
             return html! {};
         }
         let shown = match (self.ranges, self.data) {
-            (true, _) => Page::Ranges,
-            (_, true) => Page::Data,
-            _ => Page::Cluster,
+            (true, _) => LivePage::Ranges,
+            (_, true) => LivePage::Data,
+            _ => LivePage::Cluster,
         };
-        let tab = |id: &'static str, name: &'static str, page: Page| {
-            let onclick = self.wires.act.reform(move |_| Action::Page(page));
+        let tab = |id: &'static str, name: &'static str, page: LivePage| {
+            let onclick = self.wires.act.reform(move |_| Action::LivePage(page));
             html! { <button {id} aria-current={(page == shown).then_some("page")} {onclick}>{ name }</button> }
         };
         html! {
             <nav class="tabs pages" aria-label="Pages of Live">
-                { tab("tab-cluster", "Cluster", Page::Cluster) }
-                { tab("tab-data", "Data", Page::Data) }
-                { tab("tab-ranges", "Ranges", Page::Ranges) }
+                { tab("tab-cluster", "Cluster", LivePage::Cluster) }
+                { tab("tab-data", "Data", LivePage::Data) }
+                { tab("tab-ranges", "Ranges", LivePage::Ranges) }
                 if !self.is_recorded() {
                     <a id="to-poll" href="poll" target="_blank" rel="noopener"
                         title="An example app: vote from phones while the leader is killed">{ "Poll" }</a>
@@ -60,13 +60,13 @@ impl App {
     }
 
     /// Goes to another page of Live.
-    pub(super) fn turn_to(&mut self, ctx: &Context<Self>, page: Page) {
-        if self.ranges != (page == Page::Ranges) {
+    pub(super) fn turn_to(&mut self, ctx: &Context<Self>, page: LivePage) {
+        if self.ranges != (page == LivePage::Ranges) {
             self.show_ranges(ctx, !self.ranges);
-        } else if self.data != (page == Page::Data) {
+        } else if self.data != (page == LivePage::Data) {
             self.leave(ctx);
         }
-        self.data = page == Page::Data;
+        self.data = page == LivePage::Data;
     }
 
     /// Goes to a folder or a key.
