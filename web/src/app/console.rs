@@ -106,7 +106,9 @@ impl App {
         let is_current = !past && known.too_old().is_none();
         let figures = known.figures.as_ref().filter(|_| is_current);
         let signed_out = known.figures.as_ref().is_some_and(|figures| figures.hidden);
-        let has_spare = Members::of(&self.view).is_some_and(|all| all.spare() != Some(0));
+        let members = Members::of(&self.view);
+        let has_spare = members.as_ref().and_then(Members::spare) > Some(0);
+        let is_opening = !past && members.is_some_and(|all| all.is_opening());
         let health = health::line(
             &self.view,
             figures,
@@ -115,7 +117,7 @@ impl App {
         );
         html! { <>
             <main class={classes!("console", self.is_recorded().then_some("recorded"), (self.tab == Tab::Kv).then_some("with-clients"))}>
-                { health }
+                if !is_opening { { health } }
                 <div class="numbers">
                     if is_main && status.total > 0 {
                         <Drill {can_kill} armed={self.armed} {past} {has_spare} {signed_out} {act} />

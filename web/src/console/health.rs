@@ -52,8 +52,13 @@ impl<'a> Members<'a> {
     /// `None`: no node has reported yet.
     #[must_use]
     pub fn of(view: &'a ClusterView) -> Option<Members<'a>> {
-        let reports = view.nodes.iter().filter_map(|card| card.view.as_ref());
-        let newest = reports.max_by_key(|one| (one.term, one.role == Role::Leader, one.commit))?;
+        let all = view.nodes.iter();
+        let reports = all.filter_map(|card| Some((card.condition, card.view.as_ref()?)));
+        // A node may have stopped in a term of which no other has heard.
+        let (_, newest) = reports.max_by_key(|(condition, one)| {
+            let counts = (!one.voters.is_empty(), *condition == NodeCondition::Up);
+            (counts, one.term, one.role == Role::Leader, one.commit)
+        })?;
         Some(Members { view, newest })
     }
 
@@ -92,6 +97,14 @@ impl<'a> Members<'a> {
         spare.min().flatten()
     }
 
+    /// Whether the page has only just opened, and still waits for the first report of a member.
+    #[must_use]
+    pub fn is_opening(&self) -> bool {
+        let is_unknown = |card: &&NodeCard| card.condition == NodeCondition::Unknown;
+        let mut unknown = self.cards().filter(is_unknown);
+        unknown.any(|card| card.view.is_none() && card.age < UNHEARD)
+    }
+
     /// Whether a node is a learner.
     #[must_use]
     pub fn is_learner(&self, id: u64) -> bool {
@@ -127,7 +140,12 @@ impl<'a> Members<'a> {
             Some(0) => ". One more failure stops all writes.".to_string(),
             Some(spare) => format!(". {} may still fail.", counted(spare as u64, "voter")),
         };
+        let may_run = |card: &&NodeCard| card.condition != NodeCondition::Crashed;
         let remedy = match (self.spare(), first.condition) {
+            // They may well be working without this node, and a recovery would then lose their writes.
+            (None, _) if absent.iter().any(may_run) => {
+                "Start them again. If they run, check the network, and open the page of one of them."
+            }
             (None, _) => "Start them again. If their data is lost, see raftwerk help recover.",
             (_, NodeCondition::Frozen) => "Let its process go on.",
             _ if absent.len() == 1 => "Start it again, or replace it.",
@@ -165,7 +183,7 @@ impl<'a> Members<'a> {
                 button: Some(("Heal".to_string(), Intervention::Heal)),
                 ..finding(grave, what, "Heal the network.")
             });
-        } else if self.leader().is_none() && self.spare().is_some() {
+        } else if self.leader().is_none() && !all.iter().any(|one| one.grave) {
             let remedy =
                 "An election takes a moment. If it lasts, check the network between the nodes.";
             all.push(finding(
@@ -183,6 +201,7 @@ impl<'a> Members<'a> {
     fn of_node(&self, card: &NodeCard) -> Option<Finding> {
         let (own, id) = (card.view.as_ref()?, card.id);
         let peer = self.newest.peers.iter().find(|peer| peer.id == id);
+        let peer = peer.filter(|_| id != self.newest.id && self.view.cuts.is_empty());
         let heard = peer.and_then(|peer| peer.heard);
         let unheard = heard.map_or(0, |heard| self.newest.clock.saturating_sub(heard));
         let lag = self.lag(card).unwrap_or(0);
@@ -194,7 +213,10 @@ impl<'a> Members<'a> {
                 what,
                 "It recovers from the leader by itself. Check its disk.",
             )
-        } else if unheard > UNHEARD && self.view.cuts.is_empty() {
+        } else if peer.is_some() && heard.is_none() {
+            let what = format!("S{id} runs, but the leader has not heard it in this term.");
+            (what, "If that lasts, check the network between them.")
+        } else if unheard > UNHEARD {
             let what = format!(
                 "S{id} runs, but the leader has not heard it for {}.",
                 coarse(unheard)
@@ -334,11 +356,18 @@ pub fn line(
                 _ => "no voter may fail".to_string(),
             };
             let (leader, count) = (members.newest.id, members.cards().count() as u64);
-            let facts = format!("S{leader} leads {}; {spare}.", counted(count, "node"));
-            (
-                "well",
-                finding(false, "The cluster is well.".to_string(), &facts),
-            )
+            let (what, unknown) = match figures {
+                Some(_) => ("The cluster is well.", ""),
+                None => (
+                    "The nodes have a leader.",
+                    " Alarms and disks are not known.",
+                ),
+            };
+            let facts = format!(
+                "S{leader} leads {}; {spare}.{unknown}",
+                counted(count, "node")
+            );
+            ("well", finding(false, what.to_string(), &facts))
         }
     };
     let button = first.button.filter(|_| can_act).map(|(name, deed)| {
@@ -358,7 +387,9 @@ pub fn line(
 mod tests {
     use super::*;
     use NodeCondition::{Crashed, Unknown, Up};
+    use raftwerk_core::trace::Pace;
     use raftwerk_wire::figures::{NodeFigures, RangeFigures};
+    use raftwerk_wire::view::PeerView;
 
     /// S1 has led last.
     fn cluster(conditions: &[NodeCondition]) -> ClusterView {
@@ -410,6 +441,51 @@ mod tests {
     #[test]
     fn a_node_that_was_removed_is_not_missed() {
         assert_eq!(first(&cluster(&[Up, Up, Up, Crashed]), None), None);
+    }
+
+    #[test]
+    fn the_term_of_a_dead_candidate_hides_no_leader() {
+        let mut view = cluster(&[Up, Up, Crashed]);
+        view.nodes[2].view.as_mut().unwrap().term = 9;
+        let (grave, what) = first(&view, None).unwrap();
+        assert!(!grave && what.starts_with("S3 is down"), "{what}");
+    }
+
+    #[test]
+    fn a_node_that_the_leader_has_never_heard_is_not_well() {
+        let mut view = cluster(&[Up, Up, Up]);
+        let peer = |id, heard| PeerView {
+            id,
+            heard,
+            pace: Pace::Probe,
+            next: 1,
+            matched: 0,
+            in_flight: 0,
+            full: false,
+            round: 0,
+            snapshot: None,
+            suspect: false,
+        };
+        view.nodes[0].view.as_mut().unwrap().peers = vec![peer(2, Some(0)), peer(3, None)];
+        let what = "S3 runs, but the leader has not heard it in this term.";
+        assert_eq!(first(&view, None), Some((false, what.to_string())));
+    }
+
+    #[test]
+    fn a_follower_alone_is_not_well_even_if_the_page_knows_no_other_node() {
+        let mut view = cluster(&[Up, Up]);
+        view.nodes.remove(0);
+        assert!(first(&view, None).unwrap().0);
+    }
+
+    #[test]
+    fn silence_is_no_reason_to_recover_and_none_to_warn_while_the_page_opens() {
+        let mut view = cluster(&[Up, Unknown, Unknown]);
+        let members = Members::of(&view).unwrap();
+        assert!(!findings(&members, None)[0].remedy.contains("recover"));
+        assert!(!members.is_opening());
+        (view.nodes[1].view, view.nodes[1].age) = (None, UNHEARD - 1);
+        assert!(Members::of(&view).unwrap().is_opening());
     }
 
     #[test]
