@@ -335,6 +335,16 @@ impl Fold {
         self.supervisor
     }
 
+    /// Gets to know the members that a node names. Its hello lacks those that have joined since.
+    pub fn meet_members_of(&mut self, id: u64) {
+        let Some(said) = self.nodes.get(&id).and_then(Node::said) else {
+            return;
+        };
+        for member in [&said.voters[..], &said.outgoing, &said.learners].concat() {
+            let _ = self.node(member);
+        }
+    }
+
     /// Ids of all nodes known of.
     #[must_use]
     pub fn members(&self) -> Vec<u64> {

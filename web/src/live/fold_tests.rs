@@ -66,6 +66,14 @@ fn event(id: u64, cause: Option<u64>) -> ReportKind {
 }
 
 #[test]
+fn a_member_that_joins_later_is_known_from_the_state_of_another() {
+    let mut fold = Fold::default();
+    fold.report(10, report(1, 7, 1_000, says(1, 2, Role::Leader)));
+    fold.meet_members_of(1);
+    assert_eq!(fold.members(), [1, 2, 3]);
+}
+
+#[test]
 fn two_leaders_of_different_terms_stay_two_leaders() {
     let mut fold = Fold::default();
     fold.report(10, report(1, 7, 1_000, says(1, 2, Role::Leader)));

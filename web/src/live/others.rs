@@ -35,6 +35,7 @@ pub fn follow(inner: &Rc<Inner>) {
         Some(own) if !inner.fold.borrow().supervisor() => own,
         _ => return,
     };
+    inner.fold.borrow_mut().meet_members_of(own);
     let known = inner.fold.borrow().members();
     for node in known.into_iter().filter(|node| *node != own) {
         if !inner.others.0.borrow().contains_key(&node) {
