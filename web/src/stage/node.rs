@@ -117,8 +117,8 @@ impl Face {
                 .filter(|_| up && look.details)
                 .map(|view| badges(view, live))
                 .unwrap_or_default(),
-            age: live.then(|| age_text(card.age)),
-            old: live && card.age > OLD_NEWS,
+            age: live.then(|| view.map_or("no report".to_string(), |_| age_text(card.age))),
+            old: live && (view.is_none() || card.age > OLD_NEWS),
         }
     }
 

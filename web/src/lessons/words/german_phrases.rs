@@ -34,6 +34,7 @@ pub const PHRASES: &[(&str, &str)] = &[
     ("# reads", "# Anfragen"),
     ("now", "jetzt"),
     ("# s ago", "vor # s"),
+    ("no report", "kein Bericht"),
     // Outlines and links.
     ("# of #", "# von #"),
     ("majority", "Mehrheit"),
