@@ -210,7 +210,10 @@ impl Question {
             match (reply.status, &self.plain) {
                 (200, _) => break reply,
                 (404 | 409, Some(plain)) if !is_plain => (path, is_plain) = (plain, true),
-                (503 | 504, Some(_)) if !is_stale => is_stale = true,
+                // A node that is busy says nothing about a majority.
+                (503 | 504, Some(_)) if !is_stale && !reply.body.contains("\"overloaded\"") => {
+                    is_stale = true;
+                }
                 (status, _) => {
                     let why = words(&reply);
                     return Err(Failure { status, why });
