@@ -121,8 +121,8 @@ impl<'a> Members<'a> {
         Some(self.newest.commit.saturating_sub(has))
     }
 
-    /// The members that do not run.
-    fn absent(&self) -> Option<Finding> {
+    /// The members that do not run. `whose` is from [`whose_voters`].
+    fn absent(&self, whose: &str) -> Option<Finding> {
         let absent = Vec::from_iter(self.cards().filter(|card| !self.runs(card.id)));
         let first = absent.first()?;
         let names = nodes(&Vec::from_iter(absent.iter().map(|card| card.id)));
@@ -138,7 +138,10 @@ impl<'a> Members<'a> {
         what += &match self.spare() {
             None => ". Without a majority, nothing can be written.".to_string(),
             Some(0) => ". One more failure stops all writes.".to_string(),
-            Some(spare) => format!(". {} may still fail.", counted(spare as u64, "voter")),
+            Some(spare) => format!(
+                ". {}{whose} may still fail.",
+                counted(spare as u64, "voter")
+            ),
         };
         let may_run = |card: &&NodeCard| card.condition != NodeCondition::Crashed;
         let remedy = match (self.spare(), first.condition) {
@@ -163,7 +166,7 @@ impl<'a> Members<'a> {
     }
 
     /// What the reports of the nodes show.
-    fn findings(&self) -> Vec<Finding> {
+    fn findings(&self, whose: &str) -> Vec<Finding> {
         if !self
             .cards()
             .any(|card| card.condition != NodeCondition::Unknown)
@@ -172,7 +175,7 @@ impl<'a> Members<'a> {
             let remedy = "Check that its server runs, or open the page of another node.";
             return vec![finding(true, what, remedy)];
         }
-        let mut all = Vec::from_iter(self.absent());
+        let mut all = Vec::from_iter(self.absent(whose));
         if !self.view.cuts.is_empty() {
             let cuts = "Links between nodes are cut";
             let (what, grave) = match self.leader() {
@@ -232,6 +235,20 @@ impl<'a> Members<'a> {
             return None;
         };
         Some(finding(false, what, remedy))
+    }
+}
+
+fn is_range_shown() -> bool {
+    crate::replicas::shown().range().is_some()
+}
+
+/// Names the group whose voters are counted, if there are others: a range with fewer replicas bears
+/// fewer failures.
+fn whose_voters(figures: Option<&Figures>) -> &'static str {
+    match figures {
+        _ if is_range_shown() => " of this range",
+        Some(figures) if figures.ranges.len() > 1 => " of main",
+        _ => "",
     }
 }
 
@@ -332,7 +349,7 @@ fn of_figures(figures: &Figures) -> Vec<Finding> {
 /// All that is wrong, the gravest first.
 #[must_use]
 pub fn findings(members: &Members, figures: Option<&Figures>) -> Vec<Finding> {
-    let mut all = members.findings();
+    let mut all = members.findings(whose_voters(figures));
     all.extend(figures.map(of_figures).unwrap_or_default());
     crate::order::in_order(all, |one| !one.grave)
 }
@@ -352,11 +369,16 @@ pub fn line(
         Some(first) => (if first.grave { "grave" } else { "warning" }, first),
         None => {
             let spare = match members.spare() {
-                Some(spare @ 1..) => format!("{} may fail", counted(spare as u64, "voter")),
+                Some(spare @ 1..) => format!(
+                    "{}{} may fail",
+                    counted(spare as u64, "voter"),
+                    whose_voters(figures)
+                ),
                 _ => "no voter may fail".to_string(),
             };
             let (leader, count) = (members.newest.id, members.cards().count() as u64);
             let (what, unknown) = match figures {
+                Some(_) if is_range_shown() => ("This range is well.", ""),
                 Some(_) => ("The cluster is well.", ""),
                 None => (
                     "The nodes have a leader.",
