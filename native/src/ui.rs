@@ -311,12 +311,17 @@ mod tests {
                 .unwrap()
                 .metadata,
         };
-        let first = respond("x.html", &file, &HeaderMap::new());
+        let first = respond("x.html", &file, &HeaderMap::new(), NODE);
         assert_eq!(first.status(), StatusCode::OK);
         let tag = first.headers()[header::ETAG].to_str().unwrap().to_string();
-        let again = respond("x.html", &file, &asked(header::IF_NONE_MATCH, &tag));
+        let again = respond("x.html", &file, &asked(header::IF_NONE_MATCH, &tag), NODE);
         assert_eq!(again.status(), StatusCode::NOT_MODIFIED);
-        let other = respond("x.html", &file, &asked(header::IF_NONE_MATCH, "\"other\""));
+        let other = respond(
+            "x.html",
+            &file,
+            &asked(header::IF_NONE_MATCH, "\"other\""),
+            NODE,
+        );
         assert_eq!(other.status(), StatusCode::OK);
     }
 

@@ -136,7 +136,7 @@ impl Rights<'_> {
         // The first key that no part has reached yet.
         let (mut parts, mut open) = (Vec::new(), Vec::new());
         for one in permissions.iter().filter(|one| one.right != Right::Write) {
-            let first = Payload::from(&one.key.as_slice().max(&open)[..]);
+            let first = Payload::from(one.key.as_slice().max(&open));
             let end = match one.end[..] {
                 [] => [&one.key[..], &[0]].concat(),
                 [0] => {

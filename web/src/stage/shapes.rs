@@ -26,8 +26,7 @@ pub fn outline(content: &MessageView) -> (&'static str, &'static str) {
         "Get" => (LONG_PILL, "get"),
         "Delete" => (LONG_PILL, "del"),
         "CompareAndSet" => (LONG_PILL, "cas"),
-        "OpenSession" => (LONG_PILL, "open"),
-        "Request" => (LONG_PILL, ""),
+        "OpenSession" | "Request" => (LONG_PILL, ""),
         _ => (DISC, "?"),
     }
 }

@@ -16,7 +16,7 @@ async fn browse(fleet: &Fleet, node: u64, user: &str, query: &str) -> String {
         let headers = [("authorization", user.to_string())];
         let answer = fleet.send(node, Method::GET, &path, &headers, "").await;
         let page: Value = serde_json::from_slice(&answer.unwrap().body).unwrap();
-        for item in page["items"].as_array().expect(&page.to_string()) {
+        for item in page["items"].as_array().unwrap_or_else(|| panic!("{page}")) {
             let more = item.get("keys").unwrap_or(&item["value"]);
             words += &format!("{}={more} ", item["key"]).replace('"', "");
         }

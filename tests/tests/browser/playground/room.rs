@@ -2,7 +2,7 @@
 //! can be resized and closed.
 
 use super::present::turn_to;
-use super::visit::{faster, leader, opened, opened_with};
+use super::visit::{faster, leader, opened, opened_at, opened_with};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
@@ -202,7 +202,7 @@ async fn panels_are_resized_and_closed_and_stay_so() -> Result<()> {
 
 #[tokio::test]
 async fn a_sum_stands_in_no_other_outline() -> Result<()> {
-    let (mut browser, _server) = opened_with(Viewport::DESK, "&lesson=two-leaders").await?;
+    let (mut browser, _server) = opened_at(Viewport::DESK, "?lesson=two-leaders").await?;
     turn_to(&browser, "reach only each other").await?;
     let astray = "return new Promise(done => setTimeout(() => done( \
         [...document.querySelectorAll('.hull')].flatMap((hull, _, all) => { \
@@ -237,7 +237,7 @@ async fn figure_seven_has_a_ring_and_no_clients() -> Result<()> {
         height: 768,
         mobile: false,
     };
-    let (mut browser, _server) = opened_with(laptop, "&lesson=figure-7").await?;
+    let (mut browser, _server) = opened_at(laptop, "?lesson=figure-7").await?;
     // Between any two nodes there is room for half of a third.
     let ring = "const discs = [...document.querySelectorAll('.node .body')].map(e => e.getBoundingClientRect()); \
         return !document.querySelector('.client') && discs.length === 7 && discs.every(a => a.width >= 40 \

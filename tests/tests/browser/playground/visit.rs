@@ -10,10 +10,14 @@ pub async fn opened(viewport: Viewport) -> Result<(Browser, FileServer)> {
 
 /// The same with more in the address, such as `&lies=2`.
 pub async fn opened_with(viewport: Viewport, more: &str) -> Result<(Browser, FileServer)> {
+    opened_at(viewport, &format!("?mode=playground&seed=7{more}")).await
+}
+
+/// Any address that shows a stage.
+pub async fn opened_at(viewport: Viewport, query: &str) -> Result<(Browser, FileServer)> {
     let server = FileServer::start(&dist())?;
     let browser = Browser::open(viewport).await?;
-    let url = format!("{}?mode=playground&seed=7{more}", server.url());
-    browser.goto(&url).await?;
+    browser.goto(&(server.url() + query)).await?;
     browser.find("[data-node='1']").await?;
     Ok((browser, server))
 }
