@@ -5,7 +5,7 @@ mod change;
 mod majorities;
 
 pub use change::{Part, add_node, leader, offers, part, request};
-pub use majorities::{Half, confirmed, halves};
+pub use majorities::{Half, confirmed, halves, sides};
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 

@@ -251,7 +251,9 @@ impl Component for Stage {
             })
         };
         let (look, outside) = (&props.look, membership::outside(&props.view));
-        let halves = membership::halves(&props.view);
+        let mut halves = membership::halves(&props.view);
+        // A plain picture has one kind of outline at a time.
+        halves.retain(|_| look.details || props.view.groups.is_empty());
         let confirmed = membership::confirmed(&halves);
         let size = format!("0 0 {width:.1} {height:.1}");
         let class = classes!(
@@ -360,14 +362,15 @@ impl Stage {
             Selection::Link(from, to) => Some((from, to)),
             _ => None,
         };
+        let groups = membership::sides(view);
         html! { <>
             <Beliefs geometry={self.geometry.clone()} pairs={beliefs(props)} />
-            <Outlines geometry={self.geometry.clone()} groups={view.groups.clone()} {words} {tools} />
+            <Outlines geometry={self.geometry.clone()} groups={groups.clone()} {words} {tools} />
             <Links geometry={self.geometry.clone()} cuts={view.cuts.clone()} used={links::used(view)}
                 clogs={view.clogs.clone()} settings={view.settings.clone()} {selected}
                 outside={outside.to_vec()} {words} />
             // Above the links, which lead from one half to the other.
-            <Outlines geometry={self.geometry.clone()} {halves} {words} {tools} />
+            <Outlines geometry={self.geometry.clone()} {groups} {halves} above=true {words} {tools} />
         </> }
     }
 

@@ -1,7 +1,8 @@
-//! The majorities that the newest change of members needs, and who has confirmed it.
+//! The majorities that the newest change of members needs, and who has confirmed it; and those on the
+//! sides of a partition.
 
 use super::in_force;
-use raftwerk_wire::view::ClusterView;
+use raftwerk_wire::view::{ClusterView, Group, NodeCondition};
 use std::fmt;
 
 /// Voters of whom a majority must have the change on disk.
@@ -63,4 +64,33 @@ pub fn confirmed(halves: &[Half]) -> Vec<u64> {
     all.sort_unstable();
     all.dedup();
     all
+}
+
+/// The groups that cannot hear each other, each counted by the members in its own newest log: a change
+/// that has reached only another group decides nothing here.
+#[must_use]
+pub fn sides(view: &ClusterView) -> Vec<Group> {
+    let mut groups = view.groups.clone();
+    for group in &mut groups {
+        let running = view
+            .nodes
+            .iter()
+            .filter(|card| card.condition == NodeCondition::Up && group.nodes.contains(&card.id));
+        let nodes = running.clone().filter_map(|card| card.view.as_ref());
+        let knowing = nodes.filter(|node| !node.voters.is_empty());
+        let Some(newest) = knowing.max_by_key(|node| (node.log.last_term, node.log.last)) else {
+            continue;
+        };
+        let among = |ids: &[u64]| {
+            running
+                .clone()
+                .filter(|card| ids.contains(&card.id))
+                .count()
+        };
+        let decides = |ids: &[u64]| ids.is_empty() || among(ids) > ids.len() / 2;
+        let quorum = decides(&newest.voters) && decides(&newest.outgoing);
+        (group.voters, group.of, group.quorum) =
+            (among(&newest.voters), newest.voters.len(), quorum);
+    }
+    groups
 }

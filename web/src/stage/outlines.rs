@@ -12,6 +12,8 @@ use yew::prelude::*;
 /// Height of the pill with the arithmetic, and its width for each letter, in CSS pixels.
 const PILL: f64 = 22.0;
 const LETTER: f64 = 6.4;
+/// What the bold letters of a majority add.
+const BOLD: f64 = 10.0;
 /// A sum that would be taken for that of another group is worse than any that covers something.
 const ASTRAY: f64 = 20_000.0;
 /// It keeps this far from another outline if it can; each pixel less is as bad as so much covered.
@@ -27,12 +29,14 @@ const INSIDE: f64 = 7.0;
 pub struct OutlinesProps {
     /// Where things stand.
     pub geometry: Geometry,
-    /// The groups, as the host reports them.
-    #[prop_or_default]
+    /// The groups that cannot hear each other.
     pub groups: Vec<Group>,
     /// The majorities that the newest change of members needs.
     #[prop_or_default]
     pub halves: Vec<Half>,
+    /// Whether these are drawn instead of the groups, whose sums keep their room.
+    #[prop_or_default]
+    pub above: bool,
     /// Whether buttons lie on the stage.
     pub tools: bool,
     /// The language.
@@ -53,6 +57,9 @@ struct Outline {
 /// All outlines.
 #[function_component]
 pub fn Outlines(props: &OutlinesProps) -> Html {
+    if props.above && props.halves.is_empty() {
+        return html! { <g class="hulls" /> };
+    }
     let margin = margin(&props.geometry);
     let groups = props.groups.iter().filter(|_| props.groups.len() > 1);
     let groups = groups.map(|group| {
@@ -80,7 +87,10 @@ pub fn Outlines(props: &OutlinesProps) -> Html {
     // Asking for the buttons costs a layout, so only when there is a sum to place.
     let asks = props.tools && !all.is_empty();
     let mut sums = asks.then(buttons).flatten().unwrap_or_default();
-    let all = all.iter().map(|outline| one(props, outline, &mut sums));
+    let all = all.iter().filter_map(|outline| {
+        let drawn = one(props, outline, &mut sums);
+        (outline.half.is_some() == props.above).then_some(drawn)
+    });
     html! { <g class="hulls">{ for all }</g> }
 }
 
@@ -116,12 +126,13 @@ fn one(props: &OutlinesProps, outline: &Outline, sums: &mut Vec<Area>) -> Html {
     let others = props
         .groups
         .iter()
-        .filter(|other| other.nodes != outline.nodes);
+        .filter(|other| outline.half.is_none() && other.nodes != outline.nodes);
     let others: Vec<Vec<Point>> = others
         .map(|other| corners(geometry, &other.nodes))
         .collect();
     let sum = props.words.say(&outline.sum);
-    let (width, height) = (pill_width(&sum), PILL);
+    let bold = if outline.quorum { BOLD } else { 0.0 };
+    let (width, height) = (pill_width(&sum) + bold, PILL);
     let at = label_place(geometry, (&points, &others), outline.margin, width, sums);
     sums.push(sum_area(at, width));
     let class = classes!(
