@@ -13,6 +13,7 @@ use crate::action::{Mode, Selection};
 use crate::data::Spot;
 use crate::driver::real_now;
 use crate::host::Host;
+use crate::lessons;
 use crate::page::Page;
 use crate::ranges::{self, Link, lesson_named};
 use crate::rules;
@@ -87,6 +88,8 @@ pub enum Start {
     Recorded(Box<Recording>),
     /// As the page's first one, because the link is wrong; here is why.
     Wrong(String),
+    /// Not at all, because the link names no lesson or rule; this is said.
+    Unknown(&'static str),
 }
 
 impl Place {
@@ -117,7 +120,11 @@ impl Place {
         let run = match (recorded.or(damaged), lesson) {
             (Some(Ok(recording)), _) => Start::Recorded(Box::new(recording)),
             (Some(Err(why)), _) => Start::Wrong(why),
-            (None, Some(lesson)) => Start::Lesson(lesson),
+            (None, Some(id)) if lessons::find(&id).is_ok() => Start::Lesson(id),
+            (None, Some(_)) => Start::Unknown("There is no lesson of that name."),
+            (None, None) if ranges.is_none() && get("break").is_some_and(|id| !id.is_empty()) => {
+                Start::Unknown("There is no rule of that name.")
+            }
             (None, None) => Start::New(Box::new(setup(get))),
         };
         let live = get("mode").map_or(hosted, |mode| mode == "live");
@@ -129,16 +136,18 @@ impl Place {
             _ if live || ranges.is_some() || get("mode").is_some() => Page::Workbench,
             Start::Lesson(_) => Page::Figure,
             Start::Recorded(recording) => Page::of(recording),
+            Start::Wrong(_) => Page::Workbench,
             _ if has_view => Page::Workbench,
-            _ if get("lessons").is_some() => Page::Lessons,
+            _ if get("lessons").or(get("lesson")).is_some() => Page::Lessons,
             _ if get("break").is_some() => Page::Rules,
             _ if plain || get("story").is_some() => Page::Story,
             _ => Page::Workbench,
         };
+        let begins = page.has_run() || matches!(run, Start::Unknown(_));
         Place {
             page,
             mode: if live { Mode::Live } else { Mode::Playground },
-            run: (!live && page.has_run()).then_some(run),
+            run: (!live && begins).then_some(run),
             ranges,
             group: get("group"),
             data: Spot::read(get("data"), get("key")).filter(|_| live),

@@ -91,7 +91,7 @@ pub fn TopBar(props: &TopBarProps) -> Html {
                 <span class="grow" />
                 { language(props) }
                 { theme(props) }
-                if props.page == Page::Figure { { present(props) } }
+                if props.page == Page::Figure { { link(props) }{ present(props) } }
             }
         </header>
     }
@@ -134,6 +134,18 @@ fn language(props: &TopBarProps) -> Html {
     html! {
         <button id="language" class="quiet" lang={other.code} aria-label={other.name} {onclick}>
             <span class="word">{ other.name }</span><span class="code">{ other.code }</span></button>
+    }
+}
+
+/// Copies the address of a figure: its run, at this moment.
+fn link(props: &TopBarProps) -> Html {
+    let onclick = props.act.reform(|_: MouseEvent| Action::CopyLink);
+    let name = words().bar.link;
+    html! {
+        <button class="icon" id="figure-link" aria-label={name} {onclick} title={keys::tip(name, Does::CopyLink)}>
+            <svg viewBox="0 0 24 24" aria-hidden="true">
+                <path class="hollow" d="M10 7.5H7.5a4.5 4.5 0 0 0 0 9H10M14 7.5h2.5a4.5 4.5 0 0 1 0 9H14M8 12H16" />
+            </svg></button>
     }
 }
 

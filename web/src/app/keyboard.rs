@@ -86,7 +86,7 @@ impl App {
             Wish::Ask(_) | Wish::ReadMode if self.is_large() => {
                 self.say(
                     ctx,
-                    "Clients are not shown here; Esc ends that.".to_string(),
+                    "Requests are sent from the workbench.".to_string(),
                     None,
                 );
             }

@@ -89,9 +89,9 @@ impl App {
         if before != marks {
             page::mark(self.page, words.code);
         }
-        // So that the keys which scroll work at once.
+        // So that the keys which scroll work at once, and Tab does not begin again in the top bar.
         if before.map(|(page, _)| page) != Some(self.page) {
-            super::focus("main.sheet");
+            super::focus("main.sheet, .app.reader .lesson h2");
         }
     }
 

@@ -6,7 +6,7 @@ use crate::driver::Undo;
 use crate::help::Help;
 use crate::host;
 use crate::lessons::LessonStrip;
-use crate::lessons::words::words;
+use crate::lessons::words::{english, words};
 use crate::live::bar::LiveBar;
 use crate::panes::{Edge, Pane};
 use crate::partition::PartitionDialog;
@@ -151,13 +151,14 @@ impl App {
         };
         let close = ctx.link().callback(|_: MouseEvent| Msg::ToastGone);
         let undo = |undo| ctx.link().callback(move |_: MouseEvent| Msg::Undo(undo));
+        let words = if self.is_large() { words() } else { english() };
         html! {
             <div class="toast" role="status">
-                <span>{ &toast.text }</span>
+                <span>{ words.say(&toast.text) }</span>
                 if let Some(way) = toast.undo {
                     <button id="undo" onclick={undo(way)}>{ "Undo" }</button>
                 }
-                <button class="quiet" aria-label="Close" onclick={close}>{ "\u{00d7}" }</button>
+                <button class="quiet" aria-label={words.close} onclick={close}>{ "\u{00d7}" }</button>
             </div>
         }
     }

@@ -142,6 +142,7 @@ impl App {
                 return begun.err();
             }
             Start::Recorded(recording) => return driver.open(&recording),
+            Start::Unknown(why) => return Some(why.to_string()),
             Start::Wrong(why) => {
                 driver.restart(address::first_run());
                 return Some(format!("{why} Here is a new run."));

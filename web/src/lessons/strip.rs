@@ -88,7 +88,7 @@ fn head(props: &StripProps, words: &Words) -> Html {
     let sections = (words.sections)(section(&lesson.sections.join(", ")));
     html! {
         <div class="head">
-            <h2>{ &lesson.title }</h2>
+            <h2 tabindex="-1">{ &lesson.title }</h2>
             <span class="soft">{ if lesson.sections.is_empty() { place } else { format!("{place} \u{b7} {sections}") } }</span>
             <button id="lesson-leave" class="quiet" aria-label={words.leave} title={words.leave}
                 onclick={props.course(Course::Leave)}>{ "\u{00d7}" }</button>

@@ -111,6 +111,8 @@ pub struct Bar {
     pub playground: &'static str,
     /// Takes the run of a figure to all panels.
     pub workbench: &'static str,
+    /// Copies the link to a figure.
+    pub link: &'static str,
     /// Begins a presentation.
     pub present: &'static str,
     /// Ends it.

@@ -104,7 +104,11 @@ fn one(props: &ClientsProps, client: &Face) -> Html {
 /// What was asked; beside values, a write is spelled as in the logs.
 fn asked(operation: &OperationView, look: &Look) -> String {
     let short = operation.text.strip_prefix("put ").filter(|_| look.values);
-    short.unwrap_or(&operation.text).to_string()
+    let text = short.unwrap_or(&operation.text);
+    match text.rsplit_once(" if =") {
+        Some((write, before)) => format!("{write} {} ={before}", look.say("if")),
+        None => text.to_string(),
+    }
 }
 
 /// What it waits for; in steps of 10 ms, because faster changes cannot be read.
@@ -121,7 +125,9 @@ fn waits(operation: &OperationView, now: u64, look: &Look) -> String {
 fn ended(operation: &OperationView, outcome: &str, look: &Look) -> String {
     match (outcome, &operation.mode, &operation.answer) {
         ("ok", Some(_), Some(found)) => {
-            let found = answer(found, look);
+            // A plain picture has not explained revisions.
+            let plain = found.rsplit_once(" at revision ").filter(|_| !look.details);
+            let found = plain.map_or_else(|| answer(found, look), |(pair, _)| pair.to_string());
             shortened(&found).unwrap_or(found)
         }
         ("ok", ..) => format!("{} \u{2713}", asked(operation, look)),
@@ -138,6 +144,9 @@ fn whole(operation: &OperationView, look: &Look) -> String {
 
 /// An answer in the reader's language. That of a read begins with a user's text, which stays.
 fn answer(text: &str, look: &Look) -> String {
+    if let Some(found) = text.strip_prefix("not as expected: ") {
+        return format!("{}: {}", look.say("not as expected"), answer(found, look));
+    }
     let ours = text.rfind("at revision ").or(text.rfind("is not set"));
     let (theirs, ours) = text.split_at(ours.unwrap_or(0));
     theirs.to_string() + &look.say(ours)

@@ -98,8 +98,16 @@ async fn every_card_leads_to_a_check_that_fails() -> Result<()> {
 async fn a_link_opens_its_rule_also_in_german() -> Result<()> {
     let (mut browser, server) = opened(Viewport::PHONE, "?break=no-such-rule").await?;
     browser.find("#rules").await?;
+    browser.wait_for_text(".toast", "no rule of that").await?;
+    let cut = format!("{}?break=r14-half#run=2BA", server.url());
+    browser.goto(&cut).await?;
+    browser.wait_for_text(".toast", "damaged").await?;
     let german = "localStorage.setItem('raftwerk-language', 'de')";
     browser.script(german).await?;
+    let unknown = format!("{}?lesson=no-such-lesson", server.url());
+    browser.goto(&unknown).await?;
+    browser.find("#lessons").await?;
+    browser.wait_for_text(".toast", "Eine Lektion").await?;
     browser.goto(&format!("{}?break", server.url())).await?;
     browser.wait_for_text("#rules h1", "eine Zeile").await?;
     let link = format!("{}?break=r14-half", server.url());
@@ -109,5 +117,25 @@ async fn a_link_opens_its_rule_also_in_german() -> Result<()> {
     to_the_end(&browser).await?;
     browser.wait_for_text("#verdict", "gescheitert").await?;
     browser.wait_for_text("#rule-keep", "mit der Regel").await?;
+    browser.must_be_quiet().await
+}
+
+/// The two sides disagree about who the members are, and that is the harm.
+#[tokio::test]
+async fn each_side_of_a_partition_is_counted_by_its_own_members() -> Result<()> {
+    let (mut browser, _server) = opened(Viewport::DESK, "?break").await?;
+    browser.click("[data-rule='m4-direct']").await?;
+    let focused = "return document.activeElement.matches('#lesson h2')";
+    browser.wait_for(focused).await?;
+    to_the_end(&browser).await?;
+    for (group, sum) in [("12", "2 of 2"), ("345", "3 of 5")] {
+        let outline = format!("[data-group='{group}'][data-quorum='true']");
+        browser.wait_for_text(&outline, sum).await?;
+    }
+    let clipboard = "navigator.clipboard.writeText = async text => { window.copied = text }";
+    browser.script(clipboard).await?;
+    browser.click("#figure-link").await?;
+    let copied = "return !!window.copied?.includes('?break=m4-direct#run=')";
+    browser.wait_for(copied).await?;
     browser.must_be_quiet().await
 }

@@ -47,6 +47,7 @@ pub const WORDS: Words = Words {
         rules: "Break a rule",
         playground: "Playground",
         workbench: "Open in the workbench",
+        link: "Copy a link to this moment",
         present: "Present",
         end: "End",
         yourself: "Try it yourself",

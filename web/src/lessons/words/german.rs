@@ -59,6 +59,7 @@ pub const WORDS: Words = Words {
         rules: "Regel brechen",
         playground: "Spielwiese",
         workbench: "In der Werkbank öffnen",
+        link: "Link zu diesem Moment kopieren",
         present: "Vorführen",
         end: "Beenden",
         yourself: "Selbst ausprobieren",
