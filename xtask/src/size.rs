@@ -13,6 +13,9 @@ use crate::workspace::Workspace;
 /// Largest size of the whole page as sent with Brotli, in bytes.
 pub const BUDGET: u64 = 900_000;
 
+/// The picture for previews of shared links. No browser loads it with the page.
+const PREVIEW: &str = "social.png";
+
 /// One file of the page.
 struct File {
     name: String,
@@ -74,7 +77,7 @@ pub fn measure(dist: &Path) -> Result<Sizes> {
     let files = bundle::list(dist)?;
     let mut sizes = Vec::new();
     for (name, path) in &files {
-        if bundle::is_packed(name) {
+        if bundle::is_packed(name) || name == PREVIEW {
             continue;
         }
         let bytes = path.metadata()?.len();
