@@ -229,11 +229,11 @@ impl Recording {
             return Err(newer());
         }
         let recording = if file.get("branches").is_some() {
-            let file: Recording<Value> = serde_json::from_value(file).map_err(wrong)?;
+            let file: Recording<Value> = serde_json::from_str(text).map_err(wrong)?;
             let setup = changes::from_json(&file.setup)?;
             file.with(setup)
         } else {
-            first::from_json(file)?
+            first::from_json(text)?
         };
         recording.validate()?;
         Ok(recording)

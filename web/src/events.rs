@@ -267,7 +267,7 @@ fn fault(props: &PanelProps, mark: &Landmark) -> Html {
 /// Words as a sentence.
 pub fn sentence(words: &str) -> String {
     let mut rest = words.chars();
-    let first = rest.next().map(|c| c.to_uppercase().to_string());
+    let first = rest.next().map(|c| c.to_ascii_uppercase().to_string());
     format!("{}{}.", first.unwrap_or_default(), rest.as_str())
 }
 

@@ -7,6 +7,7 @@
 use crate::action::Mode;
 use crate::driver::{Driver, real_now};
 use crate::live::Live;
+use crate::order::in_order;
 use crate::ranges::Source;
 use crate::spacetime::Diagram;
 use crate::stage::SharedLayer;
@@ -63,8 +64,7 @@ impl Stats {
     /// The work that a part of the kept frames did not exceed (milliseconds).
     #[must_use]
     pub fn quantile(&self, part: f64) -> f64 {
-        let mut sorted = self.work.clone();
-        sorted.sort_by(f64::total_cmp);
+        let sorted = in_order(self.work.iter().copied(), |work| *work);
         let at = ((sorted.len() as f64 * part).ceil() as usize).max(1) - 1;
         sorted.get(at).copied().unwrap_or(0.0)
     }

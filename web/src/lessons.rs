@@ -12,6 +12,7 @@ pub use strip::LessonStrip;
 
 use crate::action::{Action, Course};
 use crate::media::storage;
+use crate::order::in_order;
 use crate::page::Page;
 use crate::ranges::LESSONS;
 use raftwerk_sim::scenario::{File, Topic};
@@ -34,14 +35,8 @@ const BETWEEN: usize = 5;
 thread_local! {
     static ALL: Vec<Arc<File>> = {
         let files = SCENARIOS.iter().filter_map(|text| File::trusted(text).ok());
-        let mut files: Vec<Arc<File>> = files.map(Arc::new).collect();
-        files.sort_by(|one, other| key(one).cmp(&key(other)));
-        files
+        in_order(files.map(Arc::new), |file| (file.topic, file.order, file.id.clone()))
     };
-}
-
-fn key(file: &File) -> (Topic, u8, &str) {
-    (file.topic, file.order, &file.id)
 }
 
 /// Every lesson, in the order in which they build on each other.

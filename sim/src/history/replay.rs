@@ -60,7 +60,7 @@ impl History {
             history.play_to(line.end.min(last));
             let remarks = line.remarks.iter();
             let remarks = remarks.map(|remark| (remark.event, remark.text.clone()));
-            history.branches[history.current].remarks = remarks.collect();
+            history.branches[history.current].remarks.extend(remarks);
         }
         let here = &recording.here;
         history.switch(here.branch);

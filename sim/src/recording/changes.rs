@@ -69,7 +69,8 @@ fn difference(base: &Value, value: &Value) -> Option<Value> {
         let changed = difference(base.get(name).unwrap_or(&Value::Null), value)?;
         Some((name.clone(), changed))
     };
-    let changed: Map<String, Value> = value.iter().filter_map(field).collect();
+    let mut changed = Map::new();
+    changed.extend(value.iter().filter_map(field));
     (!changed.is_empty()).then_some(Value::Object(changed))
 }
 
@@ -78,7 +79,8 @@ fn read(nodes: u64, seed: u64, changes: &Value) -> Result<Setup, String> {
     if !changes.is_null() {
         apply(&mut wanted, changes);
     }
-    let setup: Setup = serde_json::from_value(wanted.clone()).map_err(wrong)?;
+    // By way of its text: a second reader of all these types would make the page larger.
+    let setup: Setup = serde_json::from_str(&wanted.to_string()).map_err(wrong)?;
     let got = serde_json::to_value(&setup).map_err(wrong)?;
     match difference(&got, &wanted) {
         None => Ok(setup),

@@ -47,9 +47,9 @@ pub fn from_word(word: &str) -> Result<Recording, String> {
 }
 
 /// Reads the content of a file.
-pub fn from_json(file: Value) -> Result<Recording, String> {
+pub fn from_json(text: &str) -> Result<Recording, String> {
     let wrong = |why| format!("This is not a run of Raftwerk: {why}.");
-    let file: File = serde_json::from_value(file).map_err(wrong)?;
+    let file: File = serde_json::from_str(text).map_err(wrong)?;
     let run = Run {
         setup: changes::from_json(&file.setup)?,
         acts: file.acts,

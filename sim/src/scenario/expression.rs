@@ -409,7 +409,7 @@ fn peer(view: &NodeView, id: &str, rest: &[Part]) -> Result<Value, String> {
         "next" => Value::Number(peer.next),
         "match" => Value::Number(peer.matched),
         "in_flight" => count(peer.in_flight),
-        "pace" => text(&format!("{:?}", peer.pace).to_lowercase()),
+        "pace" => text(&format!("{:?}", peer.pace).to_ascii_lowercase()),
         name => return Err(format!("a peer has no {name:?}; the names are: {PEER}")),
     })
 }

@@ -83,7 +83,7 @@ impl App {
         let one = |tab: &Tab| {
             let tab = *tab;
             html! {
-                <button role="tab" id={format!("tab-{}", tab.name().to_lowercase())}
+                <button role="tab" id={format!("tab-{}", tab.name().to_ascii_lowercase())}
                     aria-selected={(tab == shown).to_string()} title={keys::tip("Next panel", Does::Panel)}
                     onclick={ctx.link().callback(move |_: MouseEvent| Msg::Tab(tab))}>
                     { tab.name() }</button>

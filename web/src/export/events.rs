@@ -44,9 +44,7 @@ pub fn json(events: &[EventView]) -> String {
             "rule": words.rule,
         })
     };
-    let all: Vec<Value> = events.iter().map(one).collect();
-    // Only numbers and texts: this cannot fail.
-    serde_json::to_string_pretty(&all).unwrap_or_default()
+    format!("{:#}", events.iter().map(one).collect::<Value>())
 }
 
 /// The log format of ShiViz: a line with the event, and one with its node and vector clock. Its field

@@ -32,7 +32,7 @@ pub fn ExportMenu(props: &ExportProps) -> Html {
             act.emit(Action::Export(export));
         });
         html! {
-            <button id={format!("export-{}", name.to_lowercase())} {title} {onclick}>{ name }</button>
+            <button id={format!("export-{}", name.to_ascii_lowercase())} {title} {onclick}>{ name }</button>
         }
     };
     let onkeydown = {

@@ -4,7 +4,6 @@ use crate::panel::{node_or_dash, span};
 use raftwerk_core::trace::Role;
 use raftwerk_wire::explain::role_name;
 use raftwerk_wire::view::{NodeCondition, NodeView, TimerView};
-use std::collections::BTreeMap;
 
 /// One fact.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -181,13 +180,16 @@ fn count(number: usize, noun: &str) -> String {
     }
 }
 
+/// The group and name of a field, and its value.
+type Shown = ((u8, &'static str), String);
+
 /// Remembers what a node looked like before its last event, to mark what changed.
 #[derive(Default)]
 pub struct Memory {
     node: u64,
     step: u64,
-    before: BTreeMap<(u8, &'static str), String>,
-    now: BTreeMap<(u8, &'static str), String>,
+    before: Vec<Shown>,
+    now: Vec<Shown>,
 }
 
 impl Memory {
@@ -199,7 +201,7 @@ impl Memory {
                 .iter()
                 .map(move |field| ((group, field.name), field.value.clone()))
         });
-        let shown: BTreeMap<(u8, &'static str), String> = fields.collect();
+        let shown: Vec<Shown> = fields.collect();
         if node != self.node || step < self.step {
             self.before = shown.clone();
         } else if step > self.step {
@@ -211,7 +213,10 @@ impl Memory {
     /// What a field was before the node's last event, if that differs.
     #[must_use]
     pub fn was(&self, group: u8, field: &Field) -> Option<&str> {
-        let before = self.before.get(&(group, field.name))?;
+        let (_, before) = self
+            .before
+            .iter()
+            .find(|(key, _)| *key == (group, field.name))?;
         (field.marked && *before != field.value).then_some(before.as_str())
     }
 }

@@ -102,9 +102,9 @@ fn buttons(props: &PanelProps, flight: &Message) -> Html {
 fn spaced(kind: &str) -> String {
     let mut out = String::new();
     for (at, letter) in kind.chars().enumerate() {
-        if at > 0 && letter.is_uppercase() {
+        if at > 0 && letter.is_ascii_uppercase() {
             out.push(' ');
-            out.extend(letter.to_lowercase());
+            out.push(letter.to_ascii_lowercase());
         } else {
             out.push(letter);
         }

@@ -47,7 +47,7 @@ pub fn LinkKnobs(props: &LinkKnobsProps) -> Html {
         let to = props
             .act
             .reform(move |value: u64| set(Some(with(now, value))));
-        let id = format!("{prefix}-{}", name.to_lowercase());
+        let id = format!("{prefix}-{}", name.to_ascii_lowercase());
         html! { <Choice {id} label={name} {options} now={value} {to} /> }
     };
     let times = |of: &[u64]| -> Vec<(u64, String)> {

@@ -29,7 +29,7 @@ impl Search {
     /// Looks for events that contain all words of a text; for none if it is empty.
     #[must_use]
     pub fn new(text: &str) -> Search {
-        let wanted = text.to_lowercase();
+        let wanted = text.to_ascii_lowercase();
         let wanted = wanted.split_whitespace().map(ToString::to_string);
         Search {
             wanted: wanted.collect(),
@@ -59,7 +59,7 @@ impl Search {
             };
             let compared = explain(&event.event).compared.unwrap_or_default();
             let text = format!("{} {compared}", words(history, &event));
-            let text = crate::replicas::shown().text(&text).to_lowercase();
+            let text = crate::replicas::shown().text(&text).to_ascii_lowercase();
             if self.wanted.iter().all(|word| text.contains(word)) {
                 let (step, event) = (event.step, event.event);
                 if self.hits.last().is_none_or(|last| last.step != step) {

@@ -55,7 +55,9 @@ impl Layout {
             let fits = numbers.next().is_none() && x <= WHOLE && y <= WHOLE;
             fits.then_some((u64::from(node), (x, y)))
         };
-        Layout(text.split('-').take(MOST).filter_map(one).collect())
+        let mut layout = Layout::default();
+        layout.0.extend(text.split('-').take(MOST).filter_map(one));
+        layout
     }
 }
 

@@ -117,7 +117,7 @@ pub fn title(content: &MessageView) -> String {
         ("Answer", _) => "Reply to a client".to_string(),
         ("CompareAndSet", _) => "Request: compare and set".to_string(),
         ("OpenSession", _) => "Request: open a session".to_string(),
-        ("Put" | "Get" | "Delete", _) => format!("Request: {}", content.kind.to_lowercase()),
+        ("Put" | "Get" | "Delete", _) => format!("Request: {}", content.kind.to_ascii_lowercase()),
         (other, _) => other.to_string(),
     }
 }

@@ -6,6 +6,7 @@
 use std::io::{self, Read, Write};
 
 use brotli::enc::BrotliEncoderParams;
+use brotli::enc::backward_references::BrotliEncoderMode;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
@@ -34,6 +35,8 @@ fn brotli(mut content: &[u8]) -> io::Result<Vec<u8>> {
         quality: 11,
         // The largest window that browsers take.
         lgwin: 24,
+        // In WebAssembly, the low bits of a byte say most about the next one.
+        mode: BrotliEncoderMode::BROTLI_FORCE_LSB_PRIOR,
         ..BrotliEncoderParams::default()
     };
     let mut small = Vec::new();
