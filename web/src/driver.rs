@@ -19,6 +19,9 @@ use raftwerk_wire::view::{ClusterView, StoreView, ViolationView};
 use std::rc::Rc;
 use web_sys::Performance;
 
+/// Up to so many committed entries, the stage of a lesson gets the logs, too.
+const SHORT_LOG: u64 = 16;
+
 /// Milliseconds since the page was opened.
 #[must_use]
 pub fn real_now() -> f64 {
@@ -207,6 +210,10 @@ impl Driver {
             if let Some(store) = self.history.world().store(view.id) {
                 view.store = StoreView::of(store);
             }
+        }
+        // In a short lesson, a node that has applied nothing is drawn with what its log holds.
+        if self.lesson.is_some() && stage.committed <= SHORT_LOG {
+            stage.nodes = self.history.view(self.playhead as u64).nodes;
         }
         self.view = Rc::new(self.judged(stage));
     }

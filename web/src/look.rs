@@ -12,7 +12,7 @@ pub use names::Name;
 
 use crate::lessons::words::{Words, english};
 use crate::palette::term_class;
-use raftwerk_wire::view::{EntryView, ItemView, NodeCard, NodeCondition};
+use raftwerk_wire::view::{EntryView, ItemView, NodeCard, NodeCondition, NodeView};
 use std::rc::Rc;
 
 /// How a cluster is drawn. The default is the workbench: terms, every detail, in English.
@@ -24,7 +24,7 @@ pub struct Look {
     pub terms: bool,
     /// Timers have been explained, so nodes have their rings.
     pub timers: bool,
-    /// Committing has been explained, so the logs have their line.
+    /// The logs have the line up to which entries are committed, and mark what is not on disk.
     pub commits: bool,
     /// What no first lesson explains is drawn: applied, next and match, what a node is busy with.
     pub details: bool,
@@ -84,10 +84,29 @@ impl Look {
     #[must_use]
     pub fn value(&self, card: &NodeCard) -> Option<String> {
         let runs = self.values && card.condition != NodeCondition::Crashed;
-        let items = card.view.as_ref().filter(|_| runs)?.store.items.iter();
+        let view = card.view.as_ref().filter(|_| runs)?;
+        let items = view.store.items.iter();
         let wanted = |item: &&ItemView| self.key.as_ref().is_none_or(|key| **key == item.key);
-        let item = items.filter(wanted).max_by_key(|item| item.mod_revision)?;
-        Some(format!("{}={}", item.key, item.value))
+        match items.filter(wanted).max_by_key(|item| item.mod_revision) {
+            Some(item) => Some(format!("{}={}", item.key, item.value)),
+            None => self.on_disk(view).map(str::to_string),
+        }
+    }
+
+    /// The last plain write of the key on a node's disk. A beginner knows nothing of applying, and
+    /// would take a node that has applied nothing yet, as after a restart, for one that lost its data.
+    fn on_disk<'a>(&self, view: &'a NodeView) -> Option<&'a str> {
+        let key = self.key.as_deref().filter(|_| !self.details)?;
+        let entries = view.log.entries.iter().rev();
+        let durable = entries.filter(|entry| entry.index <= view.disk.durable);
+        let mut commands = durable.filter_map(command);
+        commands.find(|text| text.split('=').next() == Some(key) && !text.contains(' '))
+    }
+
+    /// Whether a leader keeps the votes that elected it: only while elections are being explained.
+    #[must_use]
+    pub fn keeps_votes(&self) -> bool {
+        self.timers && !self.terms
     }
 
     /// The class that colours a node, and its name in a sentence.

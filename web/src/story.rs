@@ -23,6 +23,10 @@ use wasm_bindgen::prelude::Closure;
 use web_sys::Element;
 use yew::prelude::*;
 
+/// When longer words push a figure's button below the screen, the page follows this far (CSS pixels).
+/// A reader who is farther away has scrolled there.
+const NUDGE: f64 = 200.0;
+
 /// Every figure, each drawn into its place in the text.
 pub fn figures(lang: &'static str, calm: bool) -> Html {
     let document = web_sys::window().and_then(|window| window.document());
@@ -65,6 +69,8 @@ struct Chapter {
     driver: Driver,
     /// Whether the reader has pressed anything.
     begun: bool,
+    /// How far the page may scroll after the next drawing, to show the end of the figure (CSS pixels).
+    reach: f64,
     /// The whole picture as of the last event.
     picture: Rc<ClusterView>,
     layer: SharedLayer,
@@ -86,6 +92,7 @@ impl Component for Chapter {
         let mut chapter = Chapter {
             driver: driver.expect("the lessons of the page are valid"),
             begun: false,
+            reach: 0.0,
             picture: Rc::default(),
             layer: SharedLayer::default(),
             layout: Rc::default(),
@@ -159,6 +166,15 @@ impl Component for Chapter {
         html! { <>{ code }if self.begun || rule.is_none() { { figure.view() } }</> }
     }
 
+    fn rendered(&mut self, ctx: &Context<Self>, _: bool) {
+        let (place, reach) = (&ctx.props().place, std::mem::take(&mut self.reach));
+        if reach > 0.0
+            && (1.0..reach).contains(&(place.get_bounding_client_rect().bottom() - screen_height()))
+        {
+            place.scroll_into_view_with_bool(false);
+        }
+    }
+
     fn destroy(&mut self, _: &Context<Self>) {
         if let (Some(asked), Some(window)) = (self.asked, web_sys::window()) {
             let _ = window.cancel_animation_frame(asked);
@@ -187,6 +203,9 @@ impl Chapter {
 
     fn follow(&mut self, course: &Course) -> bool {
         self.begun = true;
+        // The figure of a rule appears below its button.
+        let appears = matches!(course, Course::Begin(id) if rules::about(id).is_some());
+        self.reach = if appears { f64::INFINITY } else { NUDGE };
         self.driver.follow(course).is_ok()
     }
 
@@ -200,6 +219,9 @@ impl Chapter {
         let passed = time - self.last.replace(time).unwrap_or(time);
         self.driver.set_calm(props.calm);
         let happened = self.driver.frame(passed);
+        if !self.driver.playing() {
+            self.reach = NUDGE;
+        }
         if !happened {
             self.layer.0.borrow_mut().place(self.driver.playhead());
         }
@@ -212,8 +234,12 @@ impl Chapter {
     }
 }
 
-fn is_on_screen(element: &Element) -> bool {
+fn screen_height() -> f64 {
     let height = web_sys::window().and_then(|window| window.inner_height().ok()?.as_f64());
+    height.unwrap_or(f64::INFINITY)
+}
+
+fn is_on_screen(element: &Element) -> bool {
     let rect = element.get_bounding_client_rect();
-    rect.bottom() > 0.0 && rect.top() < height.unwrap_or(f64::INFINITY)
+    rect.bottom() > 0.0 && rect.top() < screen_height()
 }

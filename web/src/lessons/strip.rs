@@ -111,8 +111,8 @@ fn ask(props: &StripProps, words: &Words, question: &Question) -> Html {
         let right = question.right.map(|right| right == at);
         let chosen = question.chosen == Some(at);
         let word = match right {
-            Some(true) => format!(" \u{2713} {}", words.right),
-            Some(false) if chosen => format!(" \u{2717} {}", words.wrong),
+            Some(true) => format!(" \u{2713}\u{a0}{}", words.right),
+            Some(false) if chosen => format!(" \u{2717}\u{a0}{}", words.wrong),
             _ => String::new(),
         };
         html! {
@@ -126,6 +126,9 @@ fn ask(props: &StripProps, words: &Words, question: &Question) -> Html {
         <div class="ask" role="group" aria-label={question.text.clone()}>
             <b>{ props.look.sentence(&question.text, &props.view) }</b>
             { for question.choices.iter().enumerate().map(choice) }
+            if question.chosen.is_some() && question.right.is_none() {
+                <span class="soft">{ words.pending }</span>
+            }
             if let Some(why) = &question.why {
                 <p class="why">{ props.look.sentence(why, &props.view) }</p>
             }

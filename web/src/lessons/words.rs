@@ -60,6 +60,8 @@ pub struct Words {
     pub next: fn(&str) -> String,
     /// The lesson cannot go on, and why.
     pub stuck: fn(&str) -> String,
+    /// An answer is chosen, and the run has not shown the right one yet.
+    pub pending: &'static str,
     /// This answer is right.
     pub right: &'static str,
     /// This answer is wrong.

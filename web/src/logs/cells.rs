@@ -231,11 +231,14 @@ fn name(props: &PanelProps, card: &NodeCard) -> Html {
     }
 }
 
-/// Whether any node knows this entry to be committed. A beginner need not learn who knows it.
+/// Whether this entry is committed. A beginner need not learn who knows it, nor that a restart makes
+/// a node forget it.
 fn is_committed(cluster: &ClusterView, entry: &EntryView) -> bool {
-    let mut nodes = cluster.nodes.iter().filter_map(|card| card.view.as_ref());
+    let nodes = cluster.nodes.iter().filter_map(|card| card.view.as_ref());
+    let mut holders = nodes.filter(|node| node.log.entries.contains(entry));
     entry.term == 0
-        || nodes.any(|node| node.commit >= entry.index && node.log.entries.contains(entry))
+        || entry.index <= cluster.committed && 2 * holders.clone().count() > cluster.nodes.len()
+        || holders.any(|node| node.commit >= entry.index)
 }
 
 fn cell(

@@ -68,7 +68,7 @@ impl Look {
             values,
             terms: shows("term"),
             timers: !first || says(texts(file), "timer"),
-            commits: shows("commit"),
+            commits: !first,
             details: !first,
             faint: values,
             logs: !first || says(texts(file), "log"),

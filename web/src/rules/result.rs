@@ -58,7 +58,7 @@ pub fn ending(lesson: &LessonView, view: &ClusterView) -> Html {
     let promise = known.map_or(&*violation.check, |known| say(known.1, known.2));
     html! {
         <p id="verdict" data-holds="false" data-check={violation.check.clone()}>
-            <b>{ say("A check has failed: ", "Eine Prüfung ist gescheitert: ") }</b>
+            <b>{ say("This promise is broken: ", "Dieses Versprechen ist gebrochen: ") }</b>
             <q>{ promise }</q>
         </p>
     }

@@ -131,6 +131,9 @@ fn ended(operation: &OperationView, outcome: &str, look: &Look) -> String {
             shortened(&found).unwrap_or(found)
         }
         ("ok", ..) => format!("{} \u{2713}", asked(operation, look)),
+        ("unknown", ..) if !look.details => {
+            format!("{}: {}", asked(operation, look), look.say("no answer"))
+        }
         _ => format!("{}: {}", look.say(outcome), asked(operation, look)),
     }
 }

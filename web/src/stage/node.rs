@@ -95,7 +95,7 @@ impl Face {
             learner: view.is_some_and(|view| view.learners.contains(&card.id)),
             outside: false,
             votes: view
-                .filter(|_| campaign)
+                .filter(|_| campaign || leads && look.keeps_votes())
                 .map(|view| view.votes.clone())
                 .unwrap_or_default(),
             tone: look.tone(card),

@@ -34,6 +34,7 @@ pub const WORDS: Words = Words {
     back: "Back to the lesson",
     next: |title| format!("Next lesson: {title}"),
     stuck: |why| format!("The lesson cannot go on: {why}"),
+    pending: "The run will show.",
     right: "right",
     wrong: "wrong",
     break_rule: "Now break this rule",

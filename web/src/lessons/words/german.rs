@@ -46,6 +46,7 @@ pub const WORDS: Words = Words {
     back: "Zurück zur Lektion",
     next: |title| format!("Nächste Lektion: {title}"),
     stuck: |why| format!("Die Lektion kommt nicht weiter: {why}"),
+    pending: "Der Lauf wird es zeigen.",
     right: "richtig",
     wrong: "falsch",
     break_rule: "Brich jetzt diese Regel",
