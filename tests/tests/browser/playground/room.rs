@@ -2,7 +2,7 @@
 //! can be resized and closed.
 
 use super::present::turn_to;
-use super::visit::{faster, leader, opened, opened_at, opened_with};
+use super::visit::{faster, leader, opened, opened_at, opened_with, put};
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact, until_true};
 use serde_json::json;
@@ -263,6 +263,8 @@ async fn the_inspector_and_the_diagram_have_room_for_what_matters() -> Result<()
     }
     // A follower holds its acknowledgement back while it writes.
     let follower = (leader % 5 + 1).to_string();
+    put(&browser, 1, leader, "x", "1").await?;
+    browser.script("document.activeElement.blur()").await?;
     browser.press(&follower).await?;
     let writes = "if (document.querySelector('[data-field=\"held back\"]')) return true; \
         document.getElementById('forward').click()";
