@@ -4,7 +4,7 @@
 use anyhow::Result;
 
 use crate::setup::{self, Missing};
-use crate::steps::{SABOTAGE, browser};
+use crate::steps::browser;
 use crate::ui::{self, Profile};
 use crate::workspace::{Workspace, must};
 
@@ -14,7 +14,6 @@ pub fn run(workspace: &Workspace) -> Result<()> {
     Missing::find(workspace, &needs)?.install(workspace)?;
     ui::build(workspace, Profile::Quick)?;
     let mut cargo = workspace.cargo();
-    cargo.arg("run").args(SABOTAGE.split_whitespace());
     cargo.env("RAFTWERK_DIST", Profile::Quick.folder(workspace));
-    must(cargo.args(["--bin", "pictures"]))
+    must(cargo.args("run -p raftwerk-tests --bin pictures".split(' ')))
 }

@@ -7,7 +7,6 @@ use serde_json::json;
 
 use super::{describe, last_line, list, machine, number};
 use crate::chart::grouped;
-use crate::steps::SABOTAGE;
 use crate::workspace::Workspace;
 use crate::{page, server};
 
@@ -15,9 +14,8 @@ pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
     let machine = machine();
     let mut pace = workspace.cargo();
     pace.env("RAFTWERK_BIN", server::build(workspace)?);
-    // It only drives the browser, so the build of the checks will do.
-    pace.arg("run").args(SABOTAGE.split_whitespace());
-    pace.args(["--quiet", "--bin", "pace", "--"]);
+    // It only drives the browser, so it need not be optimised.
+    pace.args("run --quiet -p raftwerk-tests --bin pace --".split(' '));
     let rows = last_line(pace.arg(if quick { "5" } else { "30" }))?;
     let mut text = format!(
         "{}\n\n| load | writes/s | median age, ms | highest age, ms | thread idle, % |\n\
