@@ -154,15 +154,15 @@ pub const STEPS: &[Step] = &[
     step(
         "browser",
         When::Full,
-        "a real browser: the start of the page, and Live on real processes",
-        |workspace| browser::run(workspace, &["--skip", "playground::"]),
+        "a real browser: the start of the page, the story, and Live on real processes",
+        |workspace| browser::run(workspace, &PANELS.map(|tests| ["--skip", tests]).concat()),
     )
     .needing(&[browser::NEEDS]),
     step(
         "playground",
         When::Changed(&["web/", "static/", "sim/", "tests/src/", "tests/tests/"]),
-        "a real browser: every panel of the playground, and every lesson",
-        |workspace| browser::run(workspace, &["playground::"]),
+        "a real browser: every panel of the page, every lesson, and a Live that falls behind",
+        |workspace| browser::run(workspace, &PANELS),
     )
     .needing(&[browser::NEEDS]),
     step(
@@ -335,6 +335,9 @@ pub const STEPS: &[Step] = &[
     )
     .needing(&[&[setup::ACTIONLINT]]),
 ];
+
+/// The browser tests that look at single parts of the page.
+const PANELS: [&str; 3] = ["playground::", "data::", "pace::"];
 
 // Cargo chooses the features of dependencies by the crates that a command names. So commands share a
 // build only if they name the same crates, and all steps use one of these three sets.
