@@ -245,7 +245,10 @@ impl App {
 
     pub(super) fn begin(&mut self, ctx: &Context<Self>, setup: Setup) {
         self.leave(ctx);
-        self.turn(ctx, Page::Workbench);
+        // The settings stay open, so that several can be changed.
+        if self.page != Page::Workbench {
+            self.turn(ctx, Page::Workbench);
+        }
         self.names = Rc::default();
         self.shared.borrow_mut().driver.restart(setup);
         self.selection = Selection::Nothing;
