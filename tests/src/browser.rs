@@ -151,14 +151,19 @@ impl Browser {
 
     /// Waits until there is such an element.
     pub async fn find(&self, css: &str) -> Result<Element> {
-        until(css, async || {
+        let found = until(css, async || {
             match self.client.find(Locator::Css(css)).await {
                 Ok(element) => Ok(Some(element)),
                 Err(error) if error.is_no_such_element() => Ok(None),
                 Err(error) => Err(error.into()),
             }
         })
-        .await
+        .await;
+        if found.is_err() {
+            let shown = self.script("return location.href + ': ' + document.body.innerText");
+            return found.context(format!("the page shows {}", shown.await?));
+        }
+        found
     }
 
     /// Waits until a script returns something true, and returns that.

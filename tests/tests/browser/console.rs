@@ -11,10 +11,7 @@ const LOAD: &str = ".raftwerk-load/";
 async fn open(url: &str, viewport: Viewport) -> Result<Browser> {
     let browser = Browser::open(viewport).await?;
     browser.goto(&format!("{url}/?mode=live")).await?;
-    if let Err(error) = browser.find("#health[data-state='well']").await {
-        let shown = browser.script("return document.body.innerText").await?;
-        return Err(error.context(format!("the page says: {shown}")));
-    }
+    browser.find("#health[data-state='well']").await?;
     Ok(browser)
 }
 
