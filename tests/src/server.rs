@@ -29,8 +29,8 @@ pub fn binary() -> Result<PathBuf> {
 }
 
 /// The ports of these tests. The system gives none of them to other sockets, and the server's own tests
-/// take higher ones.
-const PORTS: Range<u16> = 10_000..21_000;
+/// take higher ones. Browsers refuse 10080.
+const PORTS: Range<u16> = 10_120..21_000;
 /// The distance between two of them: `play` gives its nodes ports a little above its own.
 const PORT_STEP: usize = 40;
 
