@@ -411,10 +411,11 @@ async fn indexes_above_a_thousand_are_read_whole() -> Result<()> {
         .await?;
     let long = "return document.querySelector('.commit-line')?.dataset.committed > 1000";
     browser.wait_for(long).await?;
-    // A word is whole if nothing else lies on its first and on its last letter.
+    // A word is whole if nothing else lies on its first and on its last letter. Only every fifth index
+    // has a label, so how many are in sight depends on where the log ends.
     let whole = "const all = [...document.querySelectorAll('.log-ruler .tick, .log-ruler .committed')]; \
         all[0]?.scrollIntoView({block: 'nearest'}); \
-        return all.length > 3 && all.every(word => { \
+        return all.length > 1 && all.every(word => { \
             const range = document.createRange(); range.selectNodeContents(word); \
             const r = range.getBoundingClientRect(); \
             return [r.left + 1, r.right - 1].every(x => \
