@@ -39,12 +39,11 @@ mod chosen;
 pub(crate) mod connection;
 mod cors;
 mod dns;
-pub(crate) mod door;
-mod errands;
 pub(crate) mod etcd;
 mod figures;
 pub(crate) mod forward;
 mod forwarded;
+mod forwarding;
 mod hangup;
 mod kv;
 mod layer;
@@ -53,8 +52,10 @@ pub(crate) mod listener;
 mod members;
 mod observe;
 mod openapi;
+mod parse_errors;
 pub(crate) mod past;
-pub(crate) mod places;
+pub(crate) mod permits;
+pub(crate) mod policy;
 pub mod query;
 mod ranges;
 mod reads;
@@ -65,7 +66,6 @@ mod socket;
 mod status;
 pub mod subscriber;
 mod txn;
-mod unread;
 mod uplinks;
 pub(crate) mod users;
 mod watch;
@@ -82,15 +82,15 @@ use crate::guard::Guard;
 use crate::inbox::Inbox;
 use crate::leadership::Leaderships;
 use crate::limits::{FORWARDED_REQUESTS, GRPC_STREAMS, HTTP_REQUESTS, PEER_READ_BYTES};
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use crate::metrics::Metrics;
 use crate::observe::Observer;
 use crate::open_files::Shares;
 use crate::options::{NodeOptions, PageFn, ValidOptions};
 use crate::peer_url::PeerUrl;
 use crate::peers::Peers;
-use crate::problem::Trouble;
-use crate::stage::{Stage, Stages, reached};
+use crate::problem::ApiError;
+use crate::shutdown::{ShutdownPhase, Stages, reached};
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
@@ -119,7 +119,7 @@ pub struct Shared {
     /// The leader, as the event loop reports it.
     pub leader: Leaderships,
     /// How far the shutdown has come.
-    pub stages: Stages,
+    pub phases: Stages,
 }
 
 /// The HTTP side of one node, for one group. Routes get that of `main`, which finds the others (`ranges`).
@@ -168,10 +168,10 @@ pub struct Server {
     reserved_requests: Arc<Semaphore>,
     /// Permits for streams of other nodes that are relayed.
     relays: Arc<Semaphore>,
-    stages: Stages,
+    phases: Stages,
 }
 
-type Answer = Result<Response<Body>, Trouble>;
+type Answer = Result<Response<Body>, ApiError>;
 
 /// All routes. A new one also belongs in `openapi` and docs/http-api.md; a test compares them.
 fn table() -> Vec<(&'static str, MethodRouter<Arc<Server>>)> {
@@ -227,7 +227,7 @@ impl Server {
             observer,
             metrics,
             leader,
-            stages,
+            phases,
         } = shared;
         let shares = Shares::now();
         let most_streams = options
@@ -272,7 +272,7 @@ impl Server {
             requests: Arc::new(Semaphore::new(HTTP_REQUESTS)),
             reserved_requests: Arc::new(Semaphore::new(FORWARDED_REQUESTS as usize)),
             relays: Arc::new(Semaphore::new(shares.relays)),
-            stages,
+            phases,
         }
     }
 
@@ -281,13 +281,13 @@ impl Server {
         self: Arc<Self>,
         listeners: Vec<listener::Listener>,
         dns: Option<crate::dns::Sockets>,
-        log: Logbook,
+        log: Logger,
     ) {
-        let stages = self.stages.clone();
+        let phases = self.phases.clone();
         let server = self;
         let routes = Server::routes(Arc::clone(&server));
         tokio::select! {
-            () = listener::serve(listeners, routes, Some(Arc::clone(&server)), stages) => {}
+            () = listener::serve(listeners, routes, Some(Arc::clone(&server)), phases) => {}
             () = server.keep_member_list(&log) => {}
             () = server.keep_placement(&log) => {}
             () = server.keep_figures() => {}
@@ -352,9 +352,9 @@ struct ApiCall {
 
 impl ApiCall {
     /// Reads the whole body.
-    async fn read(request: Request<Body>, limit: usize) -> Result<ApiCall, Trouble> {
+    async fn read(request: Request<Body>, limit: usize) -> Result<ApiCall, ApiError> {
         let (parts, body) = request.into_parts();
-        let body = crate::intake::whole(body, limit).await?;
+        let body = crate::request_body::read_limited(body, limit).await?;
         let target = parts
             .uri
             .path_and_query()
@@ -384,7 +384,7 @@ impl ApiCall {
     }
 
     /// Its parameters. `accepted` has refused those that its route does not have.
-    fn parameters(&self) -> Result<query::Query, Trouble> {
+    fn parameters(&self) -> Result<query::Query, ApiError> {
         query::Query::read(self.query())
     }
 
@@ -417,7 +417,7 @@ impl ApiCall {
 async fn peer(State(server): State<Arc<Server>>, headers: HeaderMap, upgrade: Upgrade) -> Answer {
     if headers.contains_key(header::ORIGIN) {
         let why = "this route is for other nodes, not for browsers";
-        return Err(Trouble::new(StatusCode::FORBIDDEN, "foreign_origin", why));
+        return Err(ApiError::new(StatusCode::FORBIDDEN, "foreign_origin", why));
     }
     let upgrade = websocket::open(upgrade)?;
     let upgrade = upgrade
@@ -428,7 +428,7 @@ async fn peer(State(server): State<Arc<Server>>, headers: HeaderMap, upgrade: Up
     let mut response = upgrade.on_upgrade(async move |socket| {
         tokio::select! {
             () = crate::peers::accept::serve(&server.peers, headers, socket) => {}
-            () = reached(server.stages.clone(), Stage::Over) => {}
+            () = reached(server.phases.clone(), ShutdownPhase::Over) => {}
         }
     });
     peers.add_level(response.headers_mut());
@@ -437,7 +437,7 @@ async fn peer(State(server): State<Arc<Server>>, headers: HeaderMap, upgrade: Up
 
 /// Returns when the connections of clients have to close, or the replica that serves them has ended.
 async fn closed(server: &Server) {
-    let closing = reached(server.stages.clone(), Stage::Closing);
+    let closing = reached(server.phases.clone(), ShutdownPhase::Closing);
     let Some(mut ended) = server.replica().map(|replica| replica.ended.clone()) else {
         return closing.await;
     };
@@ -456,7 +456,7 @@ async fn elsewhere(State(server): State<Arc<Server>>, request: Request<Body>) ->
     };
     let Some(page) = page else {
         let detail = format!("there is nothing at {path}; the API begins with /v1/");
-        return Err(Trouble::new(StatusCode::NOT_FOUND, "no_such_path", detail));
+        return Err(ApiError::new(StatusCode::NOT_FOUND, "no_such_path", detail));
     };
     if matches!(*request.method(), Method::GET | Method::HEAD) {
         return Ok(page);
@@ -468,19 +468,19 @@ async fn elsewhere(State(server): State<Arc<Server>>, request: Request<Body>) ->
 }
 
 /// 405, in the form of all errors.
-pub(crate) async fn wrong_method(request: Request<Body>) -> Trouble {
+pub(crate) async fn wrong_method(request: Request<Body>) -> ApiError {
     let (method, path) = (request.method(), request.uri().path());
     let detail = format!("{path} does not support {method}; the header Allow lists what it does");
-    Trouble::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", detail)
+    ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", detail)
 }
 
 /// Reserves memory for an answer of at most this length.
-async fn room(bytes: usize) -> Result<Part, Trouble> {
+async fn room(bytes: usize) -> Result<Part, ApiError> {
     let part = ANSWERS.take(bytes).await;
     part.ok_or_else(|| {
         let why = "too many large answers are still being sent to clients. Nothing was done; try \
                    again shortly";
-        Trouble::later("overloaded", why)
+        ApiError::later("overloaded", why)
     })
 }
 
@@ -501,7 +501,7 @@ fn json_in<T: serde::Serialize>(part: Part, status: StatusCode, value: &T) -> Re
         }
         Err(error) => {
             let status = StatusCode::INTERNAL_SERVER_ERROR;
-            Trouble::new(status, "internal", error.to_string()).into_response()
+            ApiError::new(status, "internal", error.to_string()).into_response()
         }
     }
 }

@@ -13,7 +13,7 @@
 //!
 //! A request without `Host` (HTTP/1.0, and what nodes forward to each other) is not from a browser.
 
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use std::net::IpAddr;
@@ -38,7 +38,7 @@ impl Guard {
     ///
     /// # Errors
     /// It may come from a page that must not send it.
-    pub fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), Trouble> {
+    pub fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), ApiError> {
         let host = text(headers, &header::HOST);
         if let Some(host) = host
             && !self.answers_to(host, headers)
@@ -47,7 +47,7 @@ impl Guard {
                 "this server does not answer to the name {host:?}; use its address, or start the \
                  node with --allowed-hosts and this name"
             );
-            return Err(Trouble::new(StatusCode::FORBIDDEN, "foreign_host", why));
+            return Err(ApiError::new(StatusCode::FORBIDDEN, "foreign_host", why));
         }
         let stream = headers.contains_key(header::UPGRADE);
         let reads = matches!(*method, Method::GET | Method::HEAD);
@@ -56,7 +56,7 @@ impl Guard {
             && !same_origin(origin, host)
         {
             let why = format!("a page of {origin:?} must not do this; use the page of this server");
-            return Err(Trouble::new(StatusCode::FORBIDDEN, "foreign_origin", why));
+            return Err(ApiError::new(StatusCode::FORBIDDEN, "foreign_origin", why));
         }
         Ok(())
     }
@@ -143,7 +143,7 @@ mod tests {
     /// The kind of the refusal, if there is one.
     fn refused(guard: &Guard, method: &Method, headers: &HeaderMap) -> Option<String> {
         let refusal = guard.check(method, headers).err();
-        refusal.map(|trouble| trouble.kind().to_string())
+        refusal.map(|error| error.kind().to_string())
     }
 
     #[test]

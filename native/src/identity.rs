@@ -26,7 +26,7 @@
 //! `records` keeps these files up to date while the node runs. `place` says where a new one may be.
 
 pub mod applied;
-pub mod place;
+pub mod location;
 pub mod private;
 mod records;
 mod small_file;

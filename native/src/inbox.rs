@@ -11,7 +11,7 @@ use crate::limits::{
     REQUESTS_PER_TURN,
 };
 use crate::snapshots::Report;
-use answer::{OrderReply, ReadReply, StatusReply, ViewReply, WriteReply};
+use answer::{AdminReply, ReadReply, StatusReply, ViewReply, WriteReply};
 use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Payload, ReadPath, Streamed};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::frame::Frame;
@@ -92,17 +92,17 @@ pub enum Request {
         reply: ReadReply,
     },
     /// A change of the cluster itself, for the leader.
-    Order {
+    Admin {
         /// What.
-        what: Order,
+        what: AdminRequest,
         /// Where its outcome goes.
-        reply: OrderReply,
+        reply: AdminReply,
     },
 }
 
 /// A change of the cluster itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Order {
+pub enum AdminRequest {
     /// Change the members.
     Change(MemberChange),
     /// Give a range these members.
@@ -277,7 +277,7 @@ impl Request {
     fn bytes(&self) -> u64 {
         match self {
             Request::Write { command, .. } => 64 + command.len() as u64,
-            Request::Read { .. } | Request::Order { .. } => 64,
+            Request::Read { .. } | Request::Admin { .. } => 64,
         }
     }
 }

@@ -12,7 +12,7 @@
 //! | log             | `flusher`              | log files                               |
 //! | snapshots       | `snapshots`            | snapshot files                          |
 //! | sockets         | tokio's threads        | connections; each queue has a limit     |
-//! | log lines       | `logbook`              | standard error                          |
+//! | log lines       | `logger`              | standard error                          |
 
 // What every part may need.
 pub mod access;
@@ -24,18 +24,18 @@ pub mod error;
 pub mod figures;
 pub mod grpc;
 pub mod guard;
-pub mod intake;
 pub mod leadership;
 mod leases;
 pub mod limits;
-pub mod logbook;
+pub mod logger;
 pub mod metrics;
 pub mod open_files;
 pub mod peer_url;
 pub mod problem;
+pub mod request_body;
 pub mod settings;
+pub mod shutdown;
 pub mod signals;
-pub mod stage;
 pub mod watches;
 
 // The disk.
@@ -50,7 +50,7 @@ pub mod wal;
 // The parts of a node, and how they reach its event loop.
 pub mod client;
 pub mod dns;
-pub mod errands;
+pub mod forwarding;
 pub mod inbox;
 pub mod members;
 pub mod observe;

@@ -135,7 +135,7 @@ pub const REQUEST: Duration = Duration::from_secs(5);
 pub const FORWARD: Duration = Duration::from_millis(4_500);
 
 /// Pause before a request that a leader refused is sent to the same leader again.
-pub const AGAIN: Duration = Duration::from_millis(200);
+pub const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// A request that needs a leader waits this long if none is known when it arrives: one may be about
 /// to be elected, or to be heard again.
@@ -179,11 +179,11 @@ pub const CONNECTIONS_RESERVED: usize = 256;
 pub const IDLE_CLOSED_AFTER: Duration = Duration::from_secs(1);
 
 /// A client waits this long for a place before it is refused.
-pub const PLACE_WAIT: Duration = Duration::from_millis(200);
+pub const PERMIT_WAIT: Duration = Duration::from_millis(200);
 
 /// When all places of clients are taken, a new connection must send its first request within this
 /// time.
-pub const FIRST_WORD: Duration = Duration::from_secs(1);
+pub const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection to a port with TLS is closed unless its handshake ends within this time.
 pub const TLS_HANDSHAKE: Duration = Duration::from_secs(5);
@@ -222,11 +222,11 @@ pub const FORWARD_LIVE: Duration = Duration::from_secs(1);
 /// The other side must answer a ping within this time.
 pub const FORWARD_SILENCE: Duration = Duration::from_secs(2);
 
-/// Errands, or replies to them, that are sent with one write.
-pub const ERRAND_BATCH: usize = 256;
+/// Forwarded requests, or replies to them, that are sent with one write.
+pub const FORWARDED_BATCH: usize = 256;
 
-/// Longest reply to an errand; the answer of the store in it has half of that at most.
-pub const ERRAND_REPLY_BYTES: usize = 512 << 20;
+/// Longest reply to a forwarded request; the answer of the store in it has half of that at most.
+pub const FORWARDED_REPLY_BYTES: usize = 512 << 20;
 
 /// Calls in progress on one gRPC connection.
 pub const GRPC_STREAMS: usize = 32_768;

@@ -20,7 +20,7 @@ pub use start::Node;
 use crate::client::Client;
 use crate::error::NodeError;
 use crate::limits::LAST_LINES;
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use crate::open_files;
 use crate::options::{DEFAULT_LISTEN, NodeOptions};
 use crate::signals::Signals;
@@ -125,7 +125,7 @@ fn check_early(options: &NodeOptions) -> Result<(), NodeError> {
 
 /// Logs a line for a node whose own log is not open.
 async fn say(id: u64, line: String) {
-    let (log, lines) = Logbook::start(id);
+    let (log, lines) = Logger::start(id);
     log.line(line);
     let _ = timeout(LAST_LINES, spawn_blocking(|| lines.finish())).await;
 }

@@ -28,6 +28,7 @@
 //! | `seek`         | asks other nodes for members that cannot be reached        |
 
 pub mod accept;
+mod address;
 pub mod bulk;
 mod cluster_flags;
 pub mod contacts;
@@ -36,21 +37,20 @@ pub mod dial;
 pub mod greet;
 pub mod groups;
 pub mod level;
-mod place;
 pub mod queue;
 pub mod seek;
 
 use crate::client::Client;
 use crate::identity::{Addresses, PeerDisks};
 use crate::inbox::Inbox;
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use crate::metrics::Metrics;
 use crate::observe::Observer;
 use crate::peer_url::PeerUrl;
 use crate::snapshots::ChunkQueue;
+use address::PeerAddress;
 pub use cluster_flags::flags;
 use contacts::Contacts;
-use place::Place;
 use queue::{Outgoing, Queue};
 use raftwerk_core::{Membership, Message, Timing};
 use raftwerk_wire::frame::PeerHello;
@@ -93,7 +93,7 @@ pub struct Peers {
     inbox: Arc<Inbox>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
-    log: Logbook,
+    log: Logger,
     /// Incoming connections that are open.
     incoming: tokio::sync::Semaphore,
     /// The last refusal of an incoming connection that was logged.
@@ -112,7 +112,7 @@ struct Dialers {
 /// The outgoing connection to one peer.
 pub struct Link {
     id: u64,
-    place: Mutex<Place>,
+    place: Mutex<PeerAddress>,
     queue: Mutex<Queue>,
     bulk: Mutex<bulk::Bulk>,
     /// Held while a snapshot is sent: the chunks of several would push each other out.
@@ -120,7 +120,7 @@ pub struct Link {
     filled: Notify,
     up: AtomicBool,
     /// Why there is no connection; `None` before the first try.
-    trouble: Mutex<Option<String>>,
+    error: Mutex<Option<String>>,
     /// The reasons logged since the last connection: two reasons may alternate for ever.
     logged: Mutex<BTreeSet<String>>,
     /// How its flags differ from this node's, if they do.
@@ -152,7 +152,7 @@ pub struct Parts {
     /// Counts messages.
     pub metrics: Arc<Metrics>,
     /// Receives log lines.
-    pub log: Logbook,
+    pub log: Logger,
 }
 
 impl Peers {
@@ -175,7 +175,7 @@ impl Peers {
         let me = hello.node.0;
         let levels = disks.levels();
         let link = |(id, url): (u64, PeerUrl)| {
-            let link = Link::new(id, Place::new(url, moved.remove(&id)));
+            let link = Link::new(id, PeerAddress::new(url, moved.remove(&id)));
             let level = levels.get(&id).copied().unwrap_or_default();
             link.level.store(level, SeqCst);
             (id, Arc::new(link))
@@ -326,7 +326,7 @@ impl Peers {
         let link = {
             let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
             room_in(&links, id)?;
-            let new = || Arc::new(Link::new(id, Place::new(url.clone(), None)));
+            let new = || Arc::new(Link::new(id, PeerAddress::new(url.clone(), None)));
             Arc::clone(links.entry(id).or_insert_with(new))
         };
         self.dial(&link);
@@ -413,18 +413,18 @@ impl Peers {
             let why = "this node does not know its address";
             return (false, Some(why.to_string()));
         };
-        let (up, trouble) = (link.up.load(SeqCst), link.trouble().clone());
-        let trouble = trouble.or_else(|| match (up, link.known_level()) {
+        let (up, error) = (link.up.load(SeqCst), link.error().clone());
+        let error = error.or_else(|| match (up, link.known_level()) {
             (true, _) => link.other_flags(),
             (false, Some(_)) => Some("not connected yet".to_string()),
             (false, None) => Some("not met yet".to_string()),
         });
-        (up, trouble)
+        (up, error)
     }
 
     /// Notes why there is no connection, and logs each reason once.
     fn refuse(&self, link: &Link, why: &str) {
-        *link.trouble() = Some(why.to_string());
+        *link.error() = Some(why.to_string());
         let mut logged = link.logged.lock().unwrap_or_else(PoisonError::into_inner);
         if logged.len() < MAX_REASONS && logged.insert(why.to_string()) {
             self.log
@@ -433,7 +433,7 @@ impl Peers {
     }
 
     fn went_up(&self, link: &Link) {
-        *link.trouble() = None;
+        *link.error() = None;
         link.logged
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -452,7 +452,7 @@ impl Peers {
         self.count_connected();
         self.log
             .line(format!("connection to node {} ended: {why}", link.id));
-        *link.trouble() = Some(why.to_string());
+        *link.error() = Some(why.to_string());
         for outgoing in link.queue().clear() {
             self.dropped(&outgoing, "the connection ended");
         }
@@ -482,7 +482,7 @@ fn ids(membership: &Membership) -> BTreeSet<u64> {
 }
 
 impl Link {
-    fn new(id: u64, place: Place) -> Link {
+    fn new(id: u64, place: PeerAddress) -> Link {
         Link {
             id,
             place: Mutex::new(place),
@@ -491,7 +491,7 @@ impl Link {
             sending: tokio::sync::Mutex::default(),
             filled: Notify::new(),
             up: AtomicBool::new(false),
-            trouble: Mutex::default(),
+            error: Mutex::default(),
             logged: Mutex::default(),
             other_flags: Mutex::default(),
             level: AtomicU8::new(0),
@@ -502,7 +502,7 @@ impl Link {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn trouble(&self) -> std::sync::MutexGuard<'_, Option<String>> {
-        self.trouble.lock().unwrap_or_else(PoisonError::into_inner)
+    fn error(&self) -> std::sync::MutexGuard<'_, Option<String>> {
+        self.error.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -32,11 +32,11 @@ pub use folder::{Cluster, DEFAULT_NODES, MAX_NODES};
 #[doc(hidden)]
 pub use forward::take_node;
 
-use crate::api::{door::Door, listener};
+use crate::api::{listener, policy::ListenerPolicy};
 use crate::client::Client;
 use crate::open_files;
+use crate::shutdown::ShutdownPhase;
 use crate::signals::Signals;
-use crate::stage::Stage;
 use board::Board;
 use fleet::{Fleet, FleetError, Launch};
 use folder::Folder;
@@ -86,21 +86,21 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
     }
     relay::start(&board);
     let routes = server::routes(&board, &client);
-    let (stage, stages) = tokio::sync::watch::channel(Stage::default());
-    let listeners = vec![(listener, Door::OPEN)];
-    let mut serving = tokio::spawn(listener::serve(listeners, routes, None, stages.clone()));
+    let (phase, phases) = tokio::sync::watch::channel(ShutdownPhase::default());
+    let listeners = vec![(listener, ListenerPolicy::OPEN)];
+    let mut serving = tokio::spawn(listener::serve(listeners, routes, None, phases.clone()));
     say(&describe(&fleet, &folder, port, new));
     if let Some((listener, address)) = shared {
         let routes = server::shared_routes(&board, &client, address.ip());
-        let door = Door {
+        let policy = ListenerPolicy {
             nodes: false,
-            ..Door::OPEN
+            ..ListenerPolicy::OPEN
         };
         tokio::spawn(listener::serve(
-            vec![(listener, door)],
+            vec![(listener, policy)],
             routes,
             None,
-            stages,
+            phases,
         ));
         say(&format!(
             "The poll is at http://{address}/poll\nWARNING: that address has no TLS. Unless users are \
@@ -117,7 +117,7 @@ pub async fn run(flags: PlayFlags) -> Result<(), String> {
         _ = signals.next() => None,
         served = &mut serving => Some(format!("the server on port {port} ended: {served:?}")),
     };
-    stage.send_replace(Stage::Closing);
+    phase.send_replace(ShutdownPhase::Closing);
     say("Stopping all nodes.");
     fleet.stop(signals.next()).await;
     if failed.is_none() {

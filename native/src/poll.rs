@@ -2,7 +2,7 @@
 //! server knows nothing else about it: the app uses the public API.
 
 use crate::api::query::Query;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::Router;
 use axum::extract::RawQuery;
 use axum::http::header;
@@ -60,12 +60,12 @@ fn file(kind: &str, text: impl IntoResponse) -> Response {
 }
 
 /// `GET /poll/code.svg?text=`.
-async fn code(RawQuery(query): RawQuery) -> Result<Response, Trouble> {
+async fn code(RawQuery(query): RawQuery) -> Result<Response, ApiError> {
     let query = Query::parse(query.as_deref().unwrap_or_default(), &["text"])?;
     let text = query.bytes("text").filter(|text| text.len() <= LINK_BYTES);
     let Some(Ok(code)) = text.map(|text| QrCode::encode_binary(text, QrCodeEcc::Low)) else {
         let why = format!("text is required, and has at most {LINK_BYTES} bytes");
-        return Err(Trouble::bad("bad_parameter", why));
+        return Err(ApiError::bad("bad_parameter", why));
     };
     let size = code.size();
     let squares = (0..size * size).map(|at| (at % size, at / size));

@@ -11,15 +11,15 @@ use raftwerk_wire::client::Problem;
 
 /// An error with its HTTP headers.
 #[derive(Clone, Debug)]
-pub struct Trouble {
+pub struct ApiError {
     problem: Problem,
     retry_after: bool,
     revision: Option<u64>,
 }
 
-impl Trouble {
+impl ApiError {
     /// An error of this status and kind.
-    pub fn new(status: StatusCode, kind: &str, detail: impl Into<String>) -> Trouble {
+    pub fn new(status: StatusCode, kind: &str, detail: impl Into<String>) -> ApiError {
         let (status, kind, detail) = (status.as_u16(), kind.to_string(), detail.into());
         let problem = Problem {
             status,
@@ -28,7 +28,7 @@ impl Trouble {
             leader: None,
             revision: None,
         };
-        Trouble {
+        ApiError {
             problem,
             retry_after: false,
             revision: None,
@@ -36,32 +36,32 @@ impl Trouble {
     }
 
     /// 400.
-    pub fn bad(kind: &str, detail: impl Into<String>) -> Trouble {
-        Trouble::new(StatusCode::BAD_REQUEST, kind, detail)
+    pub fn bad(kind: &str, detail: impl Into<String>) -> ApiError {
+        ApiError::new(StatusCode::BAD_REQUEST, kind, detail)
     }
 
     /// 400: a body that is not a fault.
-    pub fn bad_fault(error: &serde_json::Error) -> Trouble {
+    pub fn bad_fault(error: &serde_json::Error) -> ApiError {
         let like = r#"{"fault":"cut","from":1,"to":2} or {"fault":"crash","node":1}"#;
-        Trouble::bad(
+        ApiError::bad(
             "bad_fault",
             format!("this is not a fault: {error}. Examples: {like}"),
         )
     }
 
     /// 503 with `Retry-After`; nothing was done.
-    pub fn later(kind: &str, detail: impl Into<String>) -> Trouble {
-        let trouble = Trouble::new(StatusCode::SERVICE_UNAVAILABLE, kind, detail);
-        Trouble {
+    pub fn later(kind: &str, detail: impl Into<String>) -> ApiError {
+        let error = ApiError::new(StatusCode::SERVICE_UNAVAILABLE, kind, detail);
+        ApiError {
             retry_after: true,
-            ..trouble
+            ..error
         }
     }
 
     /// Returns the error of another node unchanged.
-    pub fn from_problem(problem: Problem) -> Trouble {
+    pub fn from_problem(problem: Problem) -> ApiError {
         let retry_after = problem.status == StatusCode::SERVICE_UNAVAILABLE.as_u16();
-        Trouble {
+        ApiError {
             problem,
             retry_after,
             revision: None,
@@ -69,33 +69,33 @@ impl Trouble {
     }
 
     /// 500: the result of a read does not fit its query.
-    pub fn wrong_result() -> Trouble {
+    pub fn wrong_result() -> ApiError {
         let why = "a bug: the store returned another kind of result";
-        Trouble::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", why)
+        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", why)
     }
 
     /// 503: this node is stopping.
-    pub fn stopping() -> Trouble {
-        Trouble::later("stopping", "this node is stopping; ask another node")
+    pub fn stopping() -> ApiError {
+        ApiError::later("stopping", "this node is stopping; ask another node")
     }
 
     /// 503: there is no leader.
-    pub fn no_leader() -> Trouble {
-        Trouble::later(
+    pub fn no_leader() -> ApiError {
+        ApiError::later(
             "no_leader",
             "there is no leader at the moment. Nothing was done; try again shortly",
         )
     }
 
     /// 503: this node takes no part in the cluster.
-    pub fn outside(why: &Outside) -> Trouble {
+    pub fn outside(why: &Outside) -> ApiError {
         let detail = format!("{why}. Nothing was done; ask another node");
-        Trouble::new(StatusCode::SERVICE_UNAVAILABLE, why.kind(), detail)
+        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, why.kind(), detail)
     }
 
     /// 503: a stale read at a node that has not caught up with its own past yet.
-    pub fn starting() -> Trouble {
-        Trouble::later(
+    pub fn starting() -> ApiError {
+        ApiError::later(
             "starting",
             "this node has just started, and does not know yet which entries of its log are \
              committed; it learns that from the leader. Try again shortly, or ask another node. If \
@@ -104,8 +104,8 @@ impl Trouble {
     }
 
     /// 504: a write that may or may not happen.
-    pub fn outcome_unknown(why: &str) -> Trouble {
-        Trouble::new(
+    pub fn outcome_unknown(why: &str) -> ApiError {
+        ApiError::new(
             StatusCode::GATEWAY_TIMEOUT,
             "outcome_unknown",
             format!(
@@ -117,17 +117,17 @@ impl Trouble {
     }
 
     /// 504: a change of the cluster that may or may not happen.
-    pub fn change_unknown(why: &str) -> Trouble {
+    pub fn change_unknown(why: &str) -> ApiError {
         let detail = format!(
             "outcome unknown: {why}, so the change may or may not happen. GET /v1/cluster/members \
              shows the result; repeating the request does no harm"
         );
-        Trouble::new(StatusCode::GATEWAY_TIMEOUT, "outcome_unknown", detail)
+        ApiError::new(StatusCode::GATEWAY_TIMEOUT, "outcome_unknown", detail)
     }
 
     /// 504: a read that took too long.
-    pub fn read_timeout() -> Trouble {
-        Trouble::new(
+    pub fn read_timeout() -> ApiError {
+        ApiError::new(
             StatusCode::GATEWAY_TIMEOUT,
             "timeout",
             "it could not be confirmed in time that the value is current. Nothing was changed; try \
@@ -136,8 +136,8 @@ impl Trouble {
     }
 
     /// 421: this node does not lead, and must not forward the request.
-    pub fn not_leader() -> Trouble {
-        Trouble::new(
+    pub fn not_leader() -> ApiError {
+        ApiError::new(
             StatusCode::MISDIRECTED_REQUEST,
             "not_leader",
             "this node is not the leader, and the request was already forwarded once. Nothing was \
@@ -146,14 +146,14 @@ impl Trouble {
     }
 
     /// 412, with the current revision of the key.
-    pub fn precondition(detail: impl Into<String>, revision: u64) -> Trouble {
-        let mut trouble = Trouble::new(
+    pub fn precondition(detail: impl Into<String>, revision: u64) -> ApiError {
+        let mut error = ApiError::new(
             StatusCode::PRECONDITION_FAILED,
             "precondition_failed",
             detail,
         );
-        trouble.problem.revision = Some(revision);
-        trouble
+        error.problem.revision = Some(revision);
+        error
     }
 
     /// Its short name.
@@ -175,27 +175,27 @@ impl Trouble {
     }
 
     /// The same under another kind.
-    pub fn of_kind(mut self, kind: &str) -> Trouble {
+    pub fn of_kind(mut self, kind: &str) -> ApiError {
         self.problem.kind = kind.to_string();
         self
     }
 
     /// Adds the URL of the leader.
     #[must_use]
-    pub fn leader(mut self, url: Option<String>) -> Trouble {
+    pub fn leader(mut self, url: Option<String>) -> ApiError {
         self.problem.leader = url;
         self
     }
 
     /// Adds the revision of the store as a header.
     #[must_use]
-    pub fn at_revision(mut self, revision: u64) -> Trouble {
+    pub fn at_revision(mut self, revision: u64) -> ApiError {
         self.revision = Some(revision);
         self
     }
 }
 
-impl IntoResponse for Trouble {
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response<Body> {
         let mut response = Response::new(Body::from(self.json()));
         *response.status_mut() =

@@ -5,7 +5,7 @@
 //! authority. Everyone else gets the certificate for clients.
 //!
 //! `options` names the files, `files` reads them, `authority` makes certificates that are not given,
-//! and `configs` hands them to rustls. `api::door` and `client::dial` shake hands.
+//! and `configs` hands them to rustls. `api::policy` and `client::dial` shake hands.
 
 mod authority;
 mod configs;
@@ -18,7 +18,7 @@ pub use configs::{Configs, client_config};
 pub use name::common_name;
 pub use options::{ClientTlsOptions, TlsOptions};
 
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -87,7 +87,7 @@ impl Tls {
     }
 
     /// Follows changes of the files for as long as the certificates are in use.
-    pub fn follow(self: &Arc<Self>, log: &Logbook) {
+    pub fn follow(self: &Arc<Self>, log: &Logger) {
         if self.sources.need_authority() {
             let ca = self.sources.folder.join(authority::CERTIFICATE);
             log.line(format!(
@@ -124,7 +124,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-async fn follow(tls: Weak<Tls>, log: Logbook) {
+async fn follow(tls: Weak<Tls>, log: Logger) {
     let mut logged = None;
     while let Some(tls) = tls.upgrade() {
         let Ok(reloaded) = spawn_blocking(move || tls.reload()).await else {

@@ -27,7 +27,7 @@ pub fn sign(headers: &mut HeaderMap) {
 
 /// For a node: whether a request comes from its supervisor.
 #[must_use]
-pub fn has_sent(headers: &HeaderMap) -> bool {
+pub fn is_from_supervisor(headers: &HeaderMap) -> bool {
     let Some(shown) = headers.get(HEADER).and_then(|key| key.to_str().ok()) else {
         return false;
     };

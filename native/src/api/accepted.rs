@@ -8,9 +8,9 @@
 use super::openapi::Inputs;
 use super::query::Query;
 use crate::access::supervisor;
-use crate::intake;
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
+use crate::request_body;
 use axum::body::{Body, HttpBody};
 use axum::http::Request;
 use raftwerk_wire::client::HEADER_FORWARDED;
@@ -23,7 +23,7 @@ const OF_CACHES: [&str; 3] = ["if-none-match", "if-modified-since", "if-range"];
 ///
 /// # Errors
 /// Names the part that would be ignored.
-pub async fn check(request: Request<Body>) -> Result<Request<Body>, Trouble> {
+pub async fn check(request: Request<Body>) -> Result<Request<Body>, ApiError> {
     let path = request.uri().path();
     if path.starts_with("/v3") || path.starts_with("/ranges/") {
         check_headers(&request, |name| name == HEADER_RANGE)?;
@@ -45,19 +45,22 @@ pub async fn check(request: Request<Body>) -> Result<Request<Body>, Trouble> {
         return Ok(request);
     }
     let (head, body) = request.into_parts();
-    match intake::whole(body, JSON_BODY_BYTES).await?.trim_ascii() {
+    match request_body::read_limited(body, JSON_BODY_BYTES)
+        .await?
+        .trim_ascii()
+    {
         // Some libraries cannot post without a body.
         b"" | b"{}" | b"null" => Ok(Request::from_parts(head, Body::empty())),
         _ => {
             let why =
                 "this route takes no body; its parameters belong in the URL. Nothing was done";
-            Err(Trouble::bad("bad_parameter", why))
+            Err(ApiError::bad("bad_parameter", why))
         }
     }
 }
 
 /// Checks the conditions, and the headers that begin with `Raftwerk-`.
-fn check_headers(request: &Request<Body>, takes: impl Fn(&str) -> bool) -> Result<(), Trouble> {
+fn check_headers(request: &Request<Body>, takes: impl Fn(&str) -> bool) -> Result<(), ApiError> {
     let headers = request.headers();
     // The first node has checked it, and has added headers of its own.
     if headers.contains_key(HEADER_FORWARDED) {
@@ -71,7 +74,7 @@ fn check_headers(request: &Request<Body>, takes: impl Fn(&str) -> bool) -> Resul
                     "the header {name} is not supported here. Nothing was done. A write of a key \
                      supports If-Match: \"REVISION\" and If-None-Match: *"
                 );
-                return Err(Trouble::bad("bad_condition", why));
+                return Err(ApiError::bad("bad_condition", why));
             }
         } else if name.starts_with("raftwerk-") {
             let wrong = match headers.get_all(name).iter().count() {
@@ -80,7 +83,7 @@ fn check_headers(request: &Request<Body>, takes: impl Fn(&str) -> bool) -> Resul
                 _ => "was sent twice",
             };
             let why = format!("the header {name} {wrong}. Nothing was done");
-            return Err(Trouble::bad("bad_parameter", why));
+            return Err(ApiError::bad("bad_parameter", why));
         }
     }
     Ok(())

@@ -4,7 +4,7 @@
 //! quota a little. An alarm stays until an operator disarms it.
 
 use super::Server;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use crate::settings::{Alarm, Settings};
 use raftwerk_kv::{Command, Operation, Request, Transaction};
 use std::sync::atomic::Ordering::Relaxed;
@@ -20,11 +20,11 @@ impl Server {
     ///
     /// # Errors
     /// An alarm forbids it.
-    pub(super) async fn check_alarms(&self, request: &[u8]) -> Result<(), Trouble> {
+    pub(super) async fn check_alarms(&self, request: &[u8]) -> Result<(), ApiError> {
         let settings = self.settings();
         let raised = |wanted| settings.alarms.iter().any(|(_, alarm)| *alarm == wanted);
         if raised(Alarm::Corrupt) {
-            return Err(Trouble::later("corrupt", CORRUPT));
+            return Err(ApiError::later("corrupt", CORRUPT));
         }
         let exceeds = |quota| self.metrics.bytes.load(Relaxed) + request.len() as u64 > quota;
         let full = raised(Alarm::NoSpace) || self.quota_bytes.is_some_and(exceeds);
@@ -33,12 +33,12 @@ impl Server {
         }
         if !raised(Alarm::NoSpace) {
             let raise = |settings: &mut Settings| {
-                Ok::<_, Trouble>(settings.alarms.insert((self.id, Alarm::NoSpace)))
+                Ok::<_, ApiError>(settings.alarms.insert((self.id, Alarm::NoSpace)))
             };
             // If this fails, the next write tries again. Boxed to keep the future of a write small.
             let _ = Box::pin(self.main().change_settings(raise)).await;
         }
-        Err(Trouble::later("no_space", FULL))
+        Err(ApiError::later("no_space", FULL))
     }
 }
 

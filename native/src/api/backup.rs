@@ -10,7 +10,7 @@ use crate::backup::{Copy, Head, Unapplied};
 use crate::inbox;
 use crate::inbox::answer::QueryResult;
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
@@ -36,7 +36,7 @@ const LONGEST: Duration = Duration::from_secs(3_600);
 /// Pieces that wait for the client, a quarter of a MiB each unless a value is longer.
 const PIECES: usize = 4;
 
-static PLACES: Semaphore = Semaphore::const_new(BACKUPS);
+static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
 
 /// What a backup is made of.
 pub(super) struct Source {
@@ -55,32 +55,32 @@ impl Source {
     }
 
     /// Takes it from the result of that query.
-    pub fn of(result: QueryResult) -> Result<Source, Trouble> {
+    pub fn of(result: QueryResult) -> Result<Source, ApiError> {
         let (store, unapplied) = match result {
             QueryResult::All(store) => (*store, Unapplied::default()),
             QueryResult::AllWithLog(Some((store, unapplied))) => (*store, unapplied),
             QueryResult::AllWithLog(None) => {
                 let why = "this node is installing a snapshot; try again shortly";
-                return Err(Trouble::later("starting", why));
+                return Err(ApiError::later("starting", why));
             }
-            _ => return Err(Trouble::wrong_result()),
+            _ => return Err(ApiError::wrong_result()),
         };
         Ok(Source { store, unapplied })
     }
 
     /// Applies the rest of the log to this copy of the store.
-    async fn with_uncommitted(mut self, is_main: bool) -> Result<Source, Trouble> {
+    async fn with_uncommitted(mut self, is_main: bool) -> Result<Source, ApiError> {
         let applied = tokio::task::spawn_blocking(move || {
             self.unapplied
                 .apply(&mut self.store, is_main)
                 .map(|()| self)
         });
-        applied.await.map_err(|_| Trouble::stopping())?.map_err(|why| {
+        applied.await.map_err(|_| ApiError::stopping())?.map_err(|why| {
             let why = format!(
                 "the end of the log cannot be applied: {why}. Ask another node, or take the backup \
                  without uncommitted entries"
             );
-            Trouble::new(StatusCode::CONFLICT, "not_possible", why)
+            ApiError::new(StatusCode::CONFLICT, "not_possible", why)
         })
     }
 }
@@ -93,7 +93,7 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
     let uncommitted = query.widens("uncommitted")?;
     if uncommitted && path.is_some() {
         let why = "uncommitted needs read=stale: every other backup has all acknowledged writes";
-        return Err(Trouble::bad("bad_parameter", why));
+        return Err(ApiError::bad("bad_parameter", why));
     }
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let server = server.route(&call, || vec![Keys::prefix(&prefix)]).await?;
@@ -130,12 +130,12 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
 }
 
 /// The right to make a backup.
-pub(super) fn place() -> Result<SemaphorePermit<'static>, Trouble> {
-    PLACES.try_acquire().map_err(|_| {
+pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
+    PERMITS.try_acquire().map_err(|_| {
         let why = format!(
             "this node is already making {BACKUPS} backups; try again later, or ask another"
         );
-        Trouble::later("overloaded", why)
+        ApiError::later("overloaded", why)
     })
 }
 
@@ -144,7 +144,7 @@ pub(super) async fn copy(
     server: &Server,
     source: Source,
     prefix: Payload,
-) -> Result<Copy, Trouble> {
+) -> Result<Copy, ApiError> {
     let Source { store, unapplied } = source;
     let head = Head {
         cluster: server.cluster.clone(),
@@ -156,7 +156,7 @@ pub(super) async fn copy(
         ..Head::default()
     };
     let copy = tokio::task::spawn_blocking(move || Copy::new(store, prefix, head)).await;
-    copy.map_err(|_| Trouble::stopping())
+    copy.map_err(|_| ApiError::stopping())
 }
 
 /// The pieces of a backup, made no faster than the client reads them.

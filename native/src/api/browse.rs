@@ -18,7 +18,7 @@ use crate::access::Right;
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -48,7 +48,7 @@ pub async fn browse(State(main): State<Arc<Server>>, request: Request<Body>) -> 
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
     let query = call.parameters()?;
     let path = own_path(&query, "browsing")?;
-    let bad = |why: &str| Trouble::bad("bad_parameter", why);
+    let bad = |why: &str| ApiError::bad("bad_parameter", why);
     let contains = query.bytes("contains").unwrap_or_default();
     if contains.len() > MAX_KEY_BYTES {
         return Err(bad("contains must not be longer than a key: 1 KiB"));
@@ -91,7 +91,7 @@ async fn routed(
     let part = |name: String| async move {
         let server = main.named(name.as_bytes(), false).await?;
         let response = page(&server, &call.part(&name), path, listing).await?;
-        Ok::<_, Trouble>((name, response))
+        Ok::<_, ApiError>((name, response))
     };
     let mut parts = stream::iter(names).map(part).buffered(RANGES);
     let mut whole = BrowsePage::default();
@@ -104,7 +104,7 @@ async fn routed(
         let part = serde_json::from_slice(&text.unwrap_or_default());
         whole.join(
             name,
-            part.map_err(|_| Trouble::wrong_result())?,
+            part.map_err(|_| ApiError::wrong_result())?,
             listing.limit,
         );
     }
@@ -176,7 +176,7 @@ async fn look<T, W>(
     server: &Server,
     call: &ApiCall,
     path: Option<ReadPath>,
-    prepare: impl FnOnce() -> Result<W, Trouble>,
+    prepare: impl FnOnce() -> Result<W, ApiError>,
 ) -> Answer
 where
     T: Serialize + Send + 'static,
@@ -191,27 +191,27 @@ where
                 "the leader of range {range} runs an older version, which has no folders, search \
                  or versions: upgrade it, or list the keys with /v1/kv"
             );
-            return Err(Trouble::new(StatusCode::CONFLICT, "too_old", why));
+            return Err(ApiError::new(StatusCode::CONFLICT, "too_old", why));
         }
         ServedBy::Leader(response) => return Ok(response),
     };
     let QueryResult::All(store) = found.result else {
-        return Err(Trouble::wrong_result());
+        return Err(ApiError::wrong_result());
     };
     let work = prepare()?;
     let turn = timeout(PATIENCE, TURNS.acquire()).await.map_err(|_| {
         let why = "this node is busy with other searches; try again shortly, or ask another";
-        Trouble::later("overloaded", why)
+        ApiError::later("overloaded", why)
     })?;
     let done = tokio::task::spawn_blocking(move || {
         // Held here, since the work goes on when a client leaves.
         let _turn = turn;
         work(&store)
     });
-    let (bytes, body) = done.await.map_err(|_| Trouble::stopping())?;
+    let (bytes, body) = done.await.map_err(|_| ApiError::stopping())?;
     let part = room(bytes.min(LIST_BYTES)).await?;
     let encode = tokio::task::spawn_blocking(move || json_in(part, StatusCode::OK, &body));
-    let response = encode.await.map_err(|_| Trouble::stopping())?;
+    let response = encode.await.map_err(|_| ApiError::stopping())?;
     let response = stamped(response, server.id, found.term, found.revision);
     Ok(aged(response, found.age_ms.filter(|_| path.is_none())))
 }

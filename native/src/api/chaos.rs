@@ -9,7 +9,7 @@ use super::{Answer, ApiCall, Server, body};
 use crate::client::{Client, Limits};
 use crate::inbox::Urgent;
 use crate::limits::{CHAOS_PASSED_ON, JSON_BODY_BYTES};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Method, Request, Response, StatusCode};
@@ -24,10 +24,10 @@ use tokio::task::JoinSet;
 pub async fn chaos(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     if !server.chaos {
         let why = "fault injection is disabled; start the node with --enable-chaos to allow it";
-        return Err(Trouble::new(StatusCode::FORBIDDEN, "chaos_disabled", why));
+        return Err(ApiError::new(StatusCode::FORBIDDEN, "chaos_disabled", why));
     }
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let fault: Chaos = body::read(&call.body).map_err(|error| Trouble::bad_fault(&error))?;
+    let fault: Chaos = body::read(&call.body).map_err(|error| ApiError::bad_fault(&error))?;
     if call.parameters()?.widens("everywhere")? {
         server.spread(&fault, &call).await?;
     } else {
@@ -39,7 +39,7 @@ pub async fn chaos(State(server): State<Arc<Server>>, request: Request<Body>) ->
 }
 
 impl Server {
-    fn carry_out(&self, fault: &Chaos) -> Result<(), Trouble> {
+    fn carry_out(&self, fault: &Chaos) -> Result<(), ApiError> {
         let me = self.id;
         match fault {
             Chaos::Cut { from, to } => {
@@ -60,7 +60,7 @@ impl Server {
                 if named.is_empty() || BTreeSet::from_iter(&named).len() < named.len() {
                     let why = "a partition must name at least one node, and each only once. \
                                Nothing was done";
-                    return Err(Trouble::bad("bad_fault", why));
+                    return Err(ApiError::bad("bad_fault", why));
                 }
                 let mine = |id: &u64| groups.iter().position(|group| group.contains(id));
                 let others: Vec<u64> = self
@@ -81,14 +81,14 @@ impl Server {
             | Chaos::Thaw { .. } => {
                 let why = "a node cannot do this to itself; only `raftwerk play` can, for its own \
                            nodes";
-                return Err(Trouble::bad("not_here", why));
+                return Err(ApiError::bad("not_here", why));
             }
         }
         Ok(())
     }
 
     /// Injects a fault into all nodes that it concerns.
-    async fn spread(&self, fault: &Chaos, call: &ApiCall) -> Result<(), Trouble> {
+    async fn spread(&self, fault: &Chaos, call: &ApiCall) -> Result<(), ApiError> {
         let only = match fault {
             Chaos::Cut { from, to } | Chaos::Restore { from, to } => {
                 self.known(&[*from, *to])?;
@@ -121,32 +121,36 @@ impl Server {
             "the fault was not injected everywhere: {}",
             missing.join("; ")
         );
-        Err(Trouble::new(StatusCode::BAD_GATEWAY, "not_everywhere", why))
+        Err(ApiError::new(
+            StatusCode::BAD_GATEWAY,
+            "not_everywhere",
+            why,
+        ))
     }
 
     /// Only the sender can cut a link.
-    fn check_link(&self, from: u64, to: u64) -> Result<(), Trouble> {
+    fn check_link(&self, from: u64, to: u64) -> Result<(), ApiError> {
         self.known(&[from, to])?;
         if from == to {
             let why = "a node has no link to itself. Nothing was done";
-            return Err(Trouble::bad("bad_fault", why));
+            return Err(ApiError::bad("bad_fault", why));
         }
         self.check_own(from)
     }
 
-    fn check_own(&self, node: u64) -> Result<(), Trouble> {
+    fn check_own(&self, node: u64) -> Result<(), ApiError> {
         let me = self.id;
         if node == me {
             return Ok(());
         }
         let why =
             format!("this is node {me}, not node {node}; ask that node, or add ?everywhere=true");
-        Err(Trouble::bad("wrong_node", why))
+        Err(ApiError::bad("wrong_node", why))
     }
 
-    fn known(&self, ids: &[u64]) -> Result<(), Trouble> {
+    fn known(&self, ids: &[u64]) -> Result<(), ApiError> {
         match ids.iter().find(|id| self.url(**id).is_none()) {
-            Some(id) => Err(Trouble::bad(
+            Some(id) => Err(ApiError::bad(
                 "unknown_node",
                 format!("there is no node {id}"),
             )),

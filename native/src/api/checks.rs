@@ -11,7 +11,7 @@ use super::{ApiCall, Server};
 use crate::access::{AccessError, Caller, Credentials, Logins, ROOT, Right, Rights, supervisor};
 use crate::inbox::Query;
 use crate::inbox::answer::ReadResult;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use crate::tls::Remote;
 use axum::body::Body;
 use axum::http::request::Parts;
@@ -68,11 +68,11 @@ pub(super) fn proxy_headers(request: &HeaderMap) -> HeaderMap {
 impl Server {
     /// Checks a request, adds its [`Caller`] as an extension, and replaces its credentials by a token:
     /// a certificate cannot be passed on, and a password should not.
-    pub(super) async fn admit(&self, request: Request<Body>) -> Result<Request<Body>, Trouble> {
+    pub(super) async fn admit(&self, request: Request<Body>) -> Result<Request<Body>, ApiError> {
         let (mut request, body) = request.into_parts();
         let remote = request.extensions.get::<Arc<Remote>>().map(Arc::as_ref);
         let need = need(request.uri.path(), remote);
-        if supervisor::has_sent(&request.headers) {
+        if supervisor::is_from_supervisor(&request.headers) {
             request.extensions.insert(Caller::Supervisor);
         } else if need != Need::Anybody {
             self.refresh_settings(!works_without_leader(&request))
@@ -88,15 +88,13 @@ impl Server {
     }
 
     /// Makes sure that the settings are current: `always`, or if they are known not to be.
-    pub(super) async fn refresh_settings(&self, always: bool) -> Result<(), Trouble> {
+    pub(super) async fn refresh_settings(&self, always: bool) -> Result<(), ApiError> {
         if always || self.peers.settings.is_behind() {
             // After a 504, a client would not know that its write was never begun.
-            self.store(true)
-                .await
-                .map_err(|trouble| match trouble.kind() {
-                    "timeout" => Trouble::no_leader(),
-                    _ => trouble,
-                })?;
+            self.store(true).await.map_err(|error| match error.kind() {
+                "timeout" => ApiError::no_leader(),
+                _ => error,
+            })?;
         }
         Ok(())
     }
@@ -127,7 +125,7 @@ impl Server {
     }
 
     /// The same for a check that depends on the keys of leases.
-    pub(super) async fn check_with_store<E: From<Trouble> + From<AccessError>>(
+    pub(super) async fn check_with_store<E: From<ApiError> + From<AccessError>>(
         &self,
         caller: &Caller,
         check: impl FnOnce(Rights, &Store) -> Result<(), AccessError>,
@@ -145,7 +143,7 @@ impl Server {
     }
 
     /// Checks a write.
-    pub(super) async fn check_command<E: From<Trouble> + From<AccessError>>(
+    pub(super) async fn check_command<E: From<ApiError> + From<AccessError>>(
         &self,
         caller: &Caller,
         command: &Command,
@@ -160,9 +158,9 @@ impl Server {
         call: &ApiCall,
         path: Option<ReadPath>,
         what: Query,
-    ) -> Result<ServedBy<ReadResult>, Trouble> {
+    ) -> Result<ServedBy<ReadResult>, ApiError> {
         let check = || {
-            self.check_with_store::<Trouble>(&call.caller, |rights, store| match &what {
+            self.check_with_store::<ApiError>(&call.caller, |rights, store| match &what {
                 Query::Get(key) => rights.key(Right::Read, key),
                 Query::List { prefix, .. } => rights.keys(Right::Read, &Keys::prefix(prefix)),
                 Query::Range(range) => rights.keys(Right::Read, &range.keys),

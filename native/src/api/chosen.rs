@@ -9,7 +9,7 @@ use super::{Answer, ApiCall, Server};
 use crate::client::{ClientError, Limits};
 use crate::limits::{LIST_BYTES, REQUEST};
 use crate::play::forward::{pass_back, passed, take_node};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use raftwerk_kv::MAX_VALUE_BYTES;
@@ -19,7 +19,7 @@ use raftwerk_wire::client::HEADER_FORWARDED;
 ///
 /// # Errors
 /// There is no such node, or the request cannot be passed on.
-pub fn other_node(server: &Server, request: &Request<Body>) -> Result<Option<String>, Trouble> {
+pub fn other_node(server: &Server, request: &Request<Body>) -> Result<Option<String>, ApiError> {
     let (path, query) = (request.uri().path(), request.uri().query());
     let Some(query) = query.filter(|query| query.contains("node")) else {
         return Ok(None);
@@ -35,12 +35,12 @@ pub fn other_node(server: &Server, request: &Request<Body>) -> Result<Option<Str
     };
     let Some(url) = server.url(node) else {
         let why = format!("there is no node {node}. Nothing was done");
-        return Err(Trouble::new(StatusCode::NOT_FOUND, "no_such_node", why));
+        return Err(ApiError::new(StatusCode::NOT_FOUND, "no_such_node", why));
     };
     if !path.starts_with("/v1/kv/") {
         let me = server.id;
         let why = format!("this is node {me}, not node {node}. Nothing was done; ask {url}");
-        return Err(Trouble::bad("wrong_node", why));
+        return Err(ApiError::bad("wrong_node", why));
     }
     Ok(Some(url))
 }
@@ -66,9 +66,9 @@ pub async fn ask(server: &Server, url: String, request: Request<Body>) -> Answer
     answer.await.map(pass_back).map_err(|error| match error {
         ClientError::NotSent(why) | ClientError::Invalid(why) => {
             let why = format!("cannot reach {url}: {why}. Nothing was done; ask another node");
-            Trouble::later("unreachable", why)
+            ApiError::later("unreachable", why)
         }
-        _ if call.reads() => Trouble::read_timeout(),
+        _ if call.reads() => ApiError::read_timeout(),
         error => unknown(call.path(), &error.to_string()),
     })
 }

@@ -1,19 +1,21 @@
 //! Serves one connection: its requests one after the other, each admitted by the rules of
-//! [`places`].
+//! [`permits`].
 //!
-//! [`places`]: super::places
+//! [`permits`]: super::permits
 
-use super::door::Door;
 use super::hangup::Hangup;
-use super::places::{Place, Places, Seat};
-use super::unread::{ExplainErrors, Phase};
+use super::parse_errors::{ExplainErrors, Phase};
+use super::permits::{ConnectionPermit, ConnectionState, Permits};
+use super::policy::ListenerPolicy;
 use super::{Server, etcd, figures, forwarded};
 use crate::client::line;
-use crate::limits::{FIRST_WORD, LAST_REQUEST, PLACE_WAIT, REQUEST_HEAD, REQUEST_HEAD_BYTES};
-use crate::problem::Trouble;
-use crate::stage::{Stage, Stages, reached};
+use crate::limits::{
+    FIRST_REQUEST_TIMEOUT, LAST_REQUEST, PERMIT_WAIT, REQUEST_HEAD, REQUEST_HEAD_BYTES,
+};
+use crate::problem::ApiError;
+use crate::shutdown::{ShutdownPhase, Stages, reached};
 use crate::tls::Remote;
-use crate::{errands, grpc};
+use crate::{forwarding, grpc};
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
@@ -56,10 +58,10 @@ const RESERVED: [&str; 12] = [
 /// The paths and protocols with which other nodes pass requests on.
 const UPGRADES: [(&str, &str); 2] = [
     (line::PATH, line::PROTOCOL),
-    (errands::PATH, errands::PROTOCOL),
+    (forwarding::PATH, forwarding::PROTOCOL),
 ];
 
-/// Whether a reserved place may serve this request.
+/// Whether a reserved permit may serve this request.
 pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
     let path = request.uri().path();
     let below = |reserved: &str| {
@@ -79,50 +81,50 @@ fn is_for_nodes<T>(request: &Request<T>) -> bool {
 
 /// What the requests of one connection share.
 struct Context {
-    places: Arc<Places>,
-    seat: Arc<Seat>,
+    permits: Arc<Permits>,
+    activity: Arc<ConnectionState>,
     remote: Arc<Remote>,
     hangup: Hangup,
-    /// All places of clients were taken when it was opened.
+    /// All permits of clients were taken when it was opened.
     crowded: bool,
     routes: Router,
-    stages: Stages,
+    phases: Stages,
     /// Another node has upgraded this connection, to forward requests over it.
     forwards: Mutex<Option<(&'static str, OnUpgrade)>>,
 }
 
-/// Serves a connection until it ends, its place is needed for another one, or the node stops.
+/// Serves a connection until it ends, its permit is needed for another one, or the node stops.
 pub async fn connection(
     stream: TcpStream,
-    place: Place,
-    door: Door,
+    permit: ConnectionPermit,
+    policy: ListenerPolicy,
     routes: Router,
     node: Option<Arc<Server>>,
-    stages: Stages,
+    phases: Stages,
 ) {
-    let seat = Arc::clone(place.seat());
-    let places = Arc::clone(place.places());
-    let Some((stream, remote)) = door.enter(stream, place, &stages).await else {
+    let activity = Arc::clone(permit.activity());
+    let permits = Arc::clone(permit.permits());
+    let Some((stream, remote)) = policy.enter(stream, permit, &phases).await else {
         return;
     };
     let context = Context {
-        places,
+        permits,
         remote,
         hangup: match &stream {
             Either::Left(socket) => socket.hangup(),
             Either::Right(tls) => tls.get_ref().0.hangup(),
         },
-        crowded: seat.is_reserved(),
-        seat: Arc::clone(&seat),
+        crowded: activity.is_reserved(),
+        activity: Arc::clone(&activity),
         routes,
-        stages: stages.clone(),
+        phases: phases.clone(),
         forwards: Mutex::default(),
     };
     let phase = Phase::default();
     let mut http = Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(if context.crowded {
-            FIRST_WORD
+            FIRST_REQUEST_TIMEOUT
         } else {
             REQUEST_HEAD
         })
@@ -137,7 +139,7 @@ pub async fn connection(
         .with_upgrades();
     let (mut connection, mut is_grpc) = (Pin::new(&mut http), false);
     let closing = async {
-        reached(stages.clone(), Stage::Closing).await;
+        reached(phases.clone(), ShutdownPhase::Closing).await;
         sleep(LAST_REQUEST).await;
     };
     // Errors are the other side's: it went away or does not speak HTTP.
@@ -147,26 +149,26 @@ pub async fn connection(
             connection.as_mut().graceful_shutdown();
             drop(connection.await);
         }
-        () = seat.dismissed() => {
+        () = activity.dismissed() => {
             connection.as_mut().graceful_shutdown();
             // A request that came at the last moment is finished.
-            while timeout(LEAVE, connection.as_mut()).await.is_err() && seat.is_used() {}
+            while timeout(LEAVE, connection.as_mut()).await.is_err() && activity.is_used() {}
         }
     }
     let upgrade = context.forwards().take();
     match (upgrade, node, http.into_parts()) {
         (Some((line::PROTOCOL, upgrade)), ..) => {
-            forwarded::serve(upgrade, context.routes.clone(), &context.remote, stages).await;
+            forwarded::serve(upgrade, context.routes.clone(), &context.remote, phases).await;
         }
-        (Some((_, upgrade)), Some(server), _) => drop(server.serve_errands(upgrade).await),
+        (Some((_, upgrade)), Some(server), _) => drop(server.serve_forwarded(upgrade).await),
         (None, node, Some(parts)) if is_grpc => {
-            if context.crowded && !context.places.make_room(&seat).await {
+            if context.crowded && !context.permits.make_room(&activity).await {
                 return;
             }
             let closing = async {
                 tokio::select! {
-                    () = reached(stages, Stage::Closing) => {}
-                    () = seat.dismissed() => {}
+                    () = reached(phases, ShutdownPhase::Closing) => {}
+                    () = activity.dismissed() => {}
                 }
             };
             let socket = parts.io.into_inner().into_inner();
@@ -177,7 +179,7 @@ pub async fn connection(
             let service = etcd::Connection {
                 remote: Arc::clone(&context.remote),
                 server,
-                seat: Arc::clone(&seat),
+                activity: Arc::clone(&activity),
             };
             let _ = grpc::serve(socket, input, service, closing).await;
         }
@@ -191,20 +193,21 @@ impl Context {
     }
 
     async fn answer(&self, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
-        self.seat.set_busy(true);
+        self.activity.set_busy(true);
         request.extensions_mut().insert(Arc::clone(&self.remote));
         // Only etcd's gateway needs it, and it would cost every other request an allocation.
         if !request.uri().path().starts_with("/v1/") {
             request.extensions_mut().insert(self.hangup.clone());
         }
-        let welcome =
-            !self.crowded || is_reserved_for(&request) || self.places.make_room(&self.seat).await;
+        let welcome = !self.crowded
+            || is_reserved_for(&request)
+            || self.permits.make_room(&self.activity).await;
         let mut response = if !welcome {
             refuse(request).await
         } else if !self.remote.node_routes && is_for_nodes(&request) {
             let why = "only nodes may send this request: to the port of --listen and, with TLS, \
                        with the certificate of a node. Nothing was done";
-            Trouble::new(StatusCode::FORBIDDEN, "nodes_only", why).into_response()
+            ApiError::new(StatusCode::FORBIDDEN, "nodes_only", why).into_response()
         } else if let Some((_, protocol)) = UPGRADES
             .iter()
             .find(|(path, to)| forwarded::is_wanted(&request, path, to))
@@ -215,7 +218,7 @@ impl Context {
             let routes = TowerToHyperService::new(self.routes.clone());
             routes.call(request).await?
         };
-        // A WebSocket keeps its place and is never idle.
+        // A WebSocket keeps its permit and is never idle.
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
             let form = response.headers().get(header::CONTENT_TYPE);
             let has_events = form.is_some_and(|form| form == EVENT_STREAM);
@@ -227,13 +230,13 @@ impl Context {
                     .extensions()
                     .get::<etcd::gateway::Endless>()
                     .is_some();
-            self.seat.set_busy(watch);
+            self.activity.set_busy(watch);
             if watch {
-                self.places.begin_stream(&self.seat);
+                self.permits.begin_stream(&self.activity);
             }
             // The next request then goes to a server that stays, and none meets a connection that is just
             // being closed.
-            let leaving = *self.stages.borrow() >= Stage::Leaving;
+            let leaving = *self.phases.borrow() >= ShutdownPhase::Leaving;
             if self.crowded || watch || leaving {
                 let close = HeaderValue::from_static("close");
                 response.headers_mut().insert(header::CONNECTION, close);
@@ -244,12 +247,12 @@ impl Context {
 }
 
 /// Answers 503 after reading the body: an error that arrives while the client is still sending is
-/// lost. A long body is not waited for, since this connection uses a place that is reserved for
+/// lost. A long body is not waited for, since this connection uses a permit that is reserved for
 /// others.
 async fn refuse(request: Request<Incoming>) -> Response<Body> {
-    let body = crate::intake::whole(Body::new(request.into_body()), 0);
-    let _ = timeout(PLACE_WAIT, body).await;
-    Trouble::later(
+    let body = crate::request_body::read_limited(Body::new(request.into_body()), 0);
+    let _ = timeout(PERMIT_WAIT, body).await;
+    ApiError::later(
         "overloaded",
         "all connections for clients are in use. Nothing was done; try again shortly, or ask \
          another node",

@@ -5,7 +5,7 @@ use crate::dns::{NodeUrls, Sockets, Source};
 use crate::inbox::answer::{QueryResult, ReadOutcome};
 use crate::inbox::{Query, Request};
 use crate::limits::HEALTH;
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use crate::peer_url::PeerUrl;
 use raftwerk_kv::Store;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// Runs as long as the node does.
-pub async fn serve(server: &Arc<Server>, sockets: Option<Sockets>, log: &Logbook) {
+pub async fn serve(server: &Arc<Server>, sockets: Option<Sockets>, log: &Logger) {
     match sockets {
         Some(sockets) => sockets.serve(Arc::clone(server), log).await,
         None => std::future::pending().await,

@@ -28,14 +28,14 @@ pub(crate) mod proto {
 
 pub(super) use profile::Profile;
 
-use super::places::Seat;
+use super::permits::ConnectionState;
 use super::{Server, forward};
 use crate::access::Caller;
 use crate::grpc::{self, Head, Messages, Status};
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
-use crate::limits::{AGAIN, ETCD_PATIENCE, LIST_MAX};
-use crate::problem::Trouble;
+use crate::limits::{ETCD_PATIENCE, LIST_MAX, RETRY_DELAY};
+use crate::problem::ApiError;
 use crate::tls::Remote;
 use crate::watches::{WatchRefusal, Watcher};
 use proto::etcdserverpb as pb;
@@ -53,7 +53,7 @@ pub(super) const VERSION: &str = "3.5.21";
 /// A connection of a gRPC client.
 pub(super) struct Connection {
     pub server: Arc<Server>,
-    pub seat: Arc<Seat>,
+    pub activity: Arc<ConnectionState>,
     pub remote: Arc<Remote>,
 }
 
@@ -72,7 +72,7 @@ impl grpc::Service for Connection {
     }
 
     fn set_busy(&self, busy: bool) {
-        self.seat.set_busy(busy);
+        self.activity.set_busy(busy);
     }
 }
 
@@ -144,7 +144,7 @@ impl Call {
             Request::from(command).encode_with(Detail::Revisions).into();
         self.server.check_alarms(&request).await?;
         let anonymous = self.caller.is_anonymous();
-        let applied = self.patiently(|| self.server.submit(request.clone(), anonymous));
+        let applied = self.retry_during_election(|| self.server.submit(request.clone(), anonymous));
         match applied.await?.answer {
             Answer::Refused(error) => Err(error.into()),
             answer => Ok(answer),
@@ -153,7 +153,9 @@ impl Call {
 
     /// A copy of the store; if `fresh`, it has every write that ended before this call.
     async fn store(&self, fresh: bool) -> Result<Store, Status> {
-        let store = self.patiently(|| self.server.store(fresh)).await?;
+        let store = self
+            .retry_during_election(|| self.server.store(fresh))
+            .await?;
         self.check_again()?;
         Ok(store)
     }
@@ -207,7 +209,7 @@ impl Call {
         self.check_range(&watch.keys)?;
         let query = Query::Watch { watch, from_now };
         let found = self
-            .patiently(|| self.server.read_here(false, query.clone()))
+            .retry_during_election(|| self.server.read_here(false, query.clone()))
             .await?;
         let watcher = match found.result {
             QueryResult::Watcher(Ok(watcher)) => Ok(watcher),
@@ -220,23 +222,23 @@ impl Call {
 
     /// Repeats what was not executed. The clients of etcd never repeat a write: they expect the
     /// server to wait for an election.
-    async fn patiently<T, F: Future<Output = Result<T, Trouble>>>(
+    async fn retry_during_election<T, F: Future<Output = Result<T, ApiError>>>(
         &self,
         attempt: impl Fn() -> F,
     ) -> Result<T, Status> {
         let began = Instant::now();
         loop {
-            let trouble = match attempt().await {
+            let error = match attempt().await {
                 Ok(done) => return Ok(done),
-                Err(trouble) => trouble,
+                Err(error) => error,
             };
-            if !forward::may_pass(&trouble) || began.elapsed() >= ETCD_PATIENCE {
-                return Err(trouble.into());
+            if !forward::may_pass(&error) || began.elapsed() >= ETCD_PATIENCE {
+                return Err(error.into());
             }
             if self.head.needs_leader && !self.has_leader() {
                 return Err(errors::NO_LEADER);
             }
-            sleep(AGAIN / 10).await;
+            sleep(RETRY_DELAY / 10).await;
         }
     }
 }

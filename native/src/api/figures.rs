@@ -17,7 +17,7 @@ use crate::client::Limits;
 use crate::figures::{GroupSample, Sample, by_second, groups, seconds, total};
 use crate::limits::{FIGURES_BYTES, FIGURES_WAIT, JSON_BODY_BYTES};
 use crate::past::End;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use crate::settings::{Alarm, Settings};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
@@ -83,7 +83,7 @@ pub async fn figures(State(server): State<Arc<Server>>, request: Request<Body>) 
     Ok(json(StatusCode::OK, &figures))
 }
 
-fn wanted_seconds(call: &ApiCall) -> Result<u64, Trouble> {
+fn wanted_seconds(call: &ApiCall) -> Result<u64, ApiError> {
     let wanted = call.parameters()?.number("seconds")?;
     Ok(wanted.map_or(SECONDS, |wanted| wanted.min(SECONDS)))
 }

@@ -16,7 +16,7 @@
 //!   leader as soon as its own core knows a leader of a later term: a frozen or disconnected leader
 //!   would keep the client waiting for nothing. [`GRACE`] is for an answer that is on its way.
 //! - Once an attempt may have been executed, no later refusal turns that into "nothing was done".
-//! - *Try again*: at once when a leader of a later term is known, and after [`AGAIN`] in any case,
+//! - *Try again*: at once when a leader of a later term is known, and after [`RETRY_DELAY`] in any case,
 //!   since the same leader may accept the request now: a transfer of leadership was abandoned, or a
 //!   connection works again. The last attempt starts [`FORWARD`] after the request arrived, or
 //!   [`LEADERLESS`] after it if no leader was known until then: 503.
@@ -28,16 +28,16 @@
 
 mod refusal;
 
-pub(super) use refusal::trouble;
+pub(super) use refusal::error;
 
 use super::ranges::{HEADER_ROUTED, address};
 use super::{ApiCall, Server};
 use crate::client::{ClientError, Limits, Response as Reply};
-use crate::inbox::answer::{AppliedWrite, EndedOrder, OrderOutcome, WriteOutcome};
-use crate::inbox::{Order, Request};
+use crate::inbox::answer::{AdminEnd, AdminOutcome, AppliedWrite, WriteOutcome};
+use crate::inbox::{AdminRequest, Request};
 use crate::leadership::{self, Leadership, Leaderships};
-use crate::limits::{AGAIN, FORWARD, GRACE, LEADERLESS, LIST_BYTES, REQUEST};
-use crate::problem::Trouble;
+use crate::limits::{FORWARD, GRACE, LEADERLESS, LIST_BYTES, REQUEST, RETRY_DELAY};
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use raftwerk_core::{Payload, Refusal};
@@ -61,13 +61,13 @@ pub enum ServedBy<T> {
 /// How one attempt ended.
 pub(super) enum Attempt<T> {
     /// With an answer, good or bad.
-    Answered(Result<T, Trouble>),
+    Answered(Result<T, ApiError>),
     /// This node does not lead. With the leader that it knows, and the term of that belief.
     NotLeader { leader: Option<u64>, term: u64 },
     /// Certainly not executed.
-    NotExecuted(Trouble),
+    NotExecuted(ApiError),
     /// It may have been executed.
-    Unknown(Trouble),
+    Unknown(ApiError),
 }
 
 impl<T> Attempt<T> {
@@ -75,12 +75,12 @@ impl<T> Attempt<T> {
         self.and_then(|answer| Ok(change(answer)))
     }
 
-    pub fn and_then<U>(self, change: impl FnOnce(T) -> Result<U, Trouble>) -> Attempt<U> {
+    pub fn and_then<U>(self, change: impl FnOnce(T) -> Result<U, ApiError>) -> Attempt<U> {
         match self {
             Attempt::Answered(answer) => Attempt::Answered(answer.and_then(change)),
             Attempt::NotLeader { leader, term } => Attempt::NotLeader { leader, term },
-            Attempt::NotExecuted(trouble) => Attempt::NotExecuted(trouble),
-            Attempt::Unknown(trouble) => Attempt::Unknown(trouble),
+            Attempt::NotExecuted(error) => Attempt::NotExecuted(error),
+            Attempt::Unknown(error) => Attempt::Unknown(error),
         }
     }
 }
@@ -144,7 +144,7 @@ impl Server {
         &self,
         call: &ApiCall,
         command: Payload,
-    ) -> Result<ServedBy<(Answer, u64)>, Trouble> {
+    ) -> Result<ServedBy<(Answer, u64)>, ApiError> {
         self.check_alarms(&command).await?;
         let until = Instant::now() + REQUEST;
         let here = || async {
@@ -154,12 +154,12 @@ impl Server {
         self.at_leader(call, here).await
     }
 
-    /// The same for one key. Its answer is short, so it can go to the leader as an errand.
+    /// The same for one key. Its answer is short, so it can go to the leader as a forwarded request.
     pub(super) async fn write_key(
         &self,
         call: &ApiCall,
         command: Payload,
-    ) -> Result<ServedBy<AppliedWrite>, Trouble> {
+    ) -> Result<ServedBy<AppliedWrite>, ApiError> {
         self.check_alarms(&command).await?;
         let (command, until) = (&command, Instant::now() + REQUEST);
         let here = || async {
@@ -173,7 +173,7 @@ impl Server {
                 && self
                     .authorize(&call.caller, |rights| rights.root())
                     .is_err();
-            if unchecked || self.peers.level(leader) < Some(crate::errands::LEVEL) {
+            if unchecked || self.peers.level(leader) < Some(crate::forwarding::LEVEL) {
                 return Box::pin(self.forward(call, leader, term, until)).await;
             }
             self.propose_at(
@@ -196,11 +196,11 @@ impl Server {
     pub(super) async fn order(
         &self,
         call: &ApiCall,
-        what: Order,
-    ) -> Result<ServedBy<EndedOrder>, Trouble> {
+        what: AdminRequest,
+    ) -> Result<ServedBy<AdminEnd>, ApiError> {
         let until = Instant::now() + REQUEST;
         let here = || async {
-            let outcome = self.give_order(what.clone(), until).await;
+            let outcome = self.administer(what.clone(), until).await;
             outcome.map_or_else(|ended| ended, ordered)
         };
         self.at_leader(call, here).await
@@ -210,11 +210,11 @@ impl Server {
     ///
     /// # Errors
     /// Why it does not. A node that took this one for the leader gets 421, and looks for another.
-    pub(super) fn takes_part(&self, forwarded: bool) -> Result<(), Trouble> {
+    pub(super) fn takes_part(&self, forwarded: bool) -> Result<(), ApiError> {
         match self.peers.outside() {
             None => Ok(()),
-            Some(_) if forwarded => Err(Trouble::not_leader()),
-            Some(why) => Err(Trouble::outside(&why)),
+            Some(_) if forwarded => Err(ApiError::not_leader()),
+            Some(why) => Err(ApiError::outside(&why)),
         }
     }
 
@@ -223,7 +223,7 @@ impl Server {
         &self,
         call: &ApiCall,
         here: impl Fn() -> F,
-    ) -> Result<ServedBy<T>, Trouble> {
+    ) -> Result<ServedBy<T>, ApiError> {
         let here = || async { here().await.map(ServedBy::ThisNode) };
         let there = |leader, term, until| Box::pin(self.forward(call, leader, term, until));
         self.by_rule(Rule::of(call), here, there).await
@@ -236,7 +236,7 @@ impl Server {
         rule: Rule,
         here: impl Fn() -> H,
         there: impl Fn(u64, u64, Instant) -> L,
-    ) -> Result<T, Trouble>
+    ) -> Result<T, ApiError>
     where
         H: Future<Output = Attempt<T>>,
         L: Future<Output = Attempt<T>>,
@@ -268,33 +268,33 @@ impl Server {
                 Attempt::NotLeader { leader, term } => match leader.filter(is_elsewhere) {
                     other if rule.forwarded => {
                         let url = other.and_then(|id| self.url(id));
-                        Attempt::NotExecuted(Trouble::not_leader().leader(url))
+                        Attempt::NotExecuted(ApiError::not_leader().leader(url))
                     }
                     Some(other) => {
                         tried = tried.max(term);
                         there(other, tried, until).await
                     }
-                    None => Attempt::NotExecuted(Trouble::no_leader()),
+                    None => Attempt::NotExecuted(ApiError::no_leader()),
                 },
                 ended => {
                     tried = tried.max(term);
                     ended
                 }
             };
-            let trouble = match ended {
+            let error = match ended {
                 Attempt::Answered(Ok(answer)) => return Ok(answer),
                 // A refusal proves nothing about an earlier attempt.
-                Attempt::Answered(Err(trouble)) => return Err(unknown.unwrap_or(trouble)),
-                Attempt::Unknown(trouble) if !rule.repeatable => return Err(trouble),
-                Attempt::Unknown(trouble) => unknown.get_or_insert(trouble).clone(),
-                Attempt::NotExecuted(trouble) => unknown.clone().unwrap_or(trouble),
-                Attempt::NotLeader { .. } => Trouble::no_leader(),
+                Attempt::Answered(Err(error)) => return Err(unknown.unwrap_or(error)),
+                Attempt::Unknown(error) if !rule.repeatable => return Err(error),
+                Attempt::Unknown(error) => unknown.get_or_insert(error).clone(),
+                Attempt::NotExecuted(error) => unknown.clone().unwrap_or(error),
+                Attempt::NotLeader { .. } => ApiError::no_leader(),
             };
             let end = if tried == 0 { soon } else { until };
             if rule.forwarded || Instant::now() >= end {
-                return Err(trouble);
+                return Err(error);
             }
-            let pause = end.min(Instant::now() + AGAIN);
+            let pause = end.min(Instant::now() + RETRY_DELAY);
             let _ = timeout_at(pause, leadership::after(&mut self.leader.clone(), tried)).await;
         }
     }
@@ -302,18 +302,18 @@ impl Server {
     /// An attempt of a write at this node's core.
     pub(super) async fn propose(&self, command: Payload, until: Instant) -> Attempt<AppliedWrite> {
         let (reply, answer) = oneshot::channel();
-        if let Err(trouble) = self.enqueue(Request::Write { command, reply }) {
-            return Attempt::Answered(Err(trouble));
+        if let Err(error) = self.enqueue(Request::Write { command, reply }) {
+            return Attempt::Answered(Err(error));
         }
         match timeout_at(until, answer).await {
             Ok(Ok(WriteOutcome::Applied(applied))) => Attempt::Answered(Ok(applied)),
             Ok(Ok(WriteOutcome::Refused(why))) => refused(why),
             // These bytes stay damaged: the client has to send them again.
-            Ok(Ok(WriteOutcome::Damaged)) => Attempt::Answered(Err(Trouble::later(
+            Ok(Ok(WriteOutcome::Damaged)) => Attempt::Answered(Err(ApiError::later(
                 "damaged",
                 "the write was damaged in the memory of this node. Nothing was done; try again",
             ))),
-            Ok(Ok(WriteOutcome::NoSpace)) => Attempt::Answered(Err(Trouble::later(
+            Ok(Ok(WriteOutcome::NoSpace)) => Attempt::Answered(Err(ApiError::later(
                 "no_space",
                 format!(
                     "the disk of the leader, node {}, is full, so it refuses writes. Nothing was \
@@ -321,7 +321,7 @@ impl Server {
                     self.id
                 ),
             ))),
-            Ok(Ok(WriteOutcome::TooOld(member))) => Attempt::Answered(Err(Trouble::new(
+            Ok(Ok(WriteOutcome::TooOld(member))) => Attempt::Answered(Err(ApiError::new(
                 StatusCode::CONFLICT,
                 "too_old",
                 format!(
@@ -330,53 +330,53 @@ impl Server {
                 ),
             ))),
             Ok(Ok(WriteOutcome::OldMap)) => Attempt::Answered(Err(super::ranges::old_map())),
-            Ok(Ok(WriteOutcome::Lost)) => Attempt::NotExecuted(Trouble::later(
+            Ok(Ok(WriteOutcome::Lost)) => Attempt::NotExecuted(ApiError::later(
                 "lost",
                 "the leader changed before the write was committed. The write did not happen; try \
                  again",
             )),
-            Ok(Ok(WriteOutcome::Unknown)) => Attempt::Unknown(Trouble::outcome_unknown(
+            Ok(Ok(WriteOutcome::Unknown)) => Attempt::Unknown(ApiError::outcome_unknown(
                 "the leader changed before the write was known to be committed",
             )),
             // The node is stopping, so it does not wait for the next leader.
-            Ok(Err(_)) => Attempt::Answered(Err(Trouble::outcome_unknown("this node stopped"))),
-            Err(_) => Attempt::Unknown(Trouble::outcome_unknown(
+            Ok(Err(_)) => Attempt::Answered(Err(ApiError::outcome_unknown("this node stopped"))),
+            Err(_) => Attempt::Unknown(ApiError::outcome_unknown(
                 "the write was not committed within the time limit",
             )),
         }
     }
 
-    /// Passes an order to this node's core, and waits for its end.
+    /// Passes an admin request to this node's core, and waits for its end.
     ///
     /// # Errors
     /// How the attempt ended without an outcome.
-    pub(super) async fn give_order(
+    pub(super) async fn administer(
         &self,
-        what: Order,
+        what: AdminRequest,
         until: Instant,
-    ) -> Result<OrderOutcome, Attempt<EndedOrder>> {
+    ) -> Result<AdminOutcome, Attempt<AdminEnd>> {
         let (reply, answer) = oneshot::channel();
-        self.enqueue(Request::Order { what, reply })
-            .map_err(|trouble| Attempt::Answered(Err(trouble)))?;
+        self.enqueue(Request::Admin { what, reply })
+            .map_err(|error| Attempt::Answered(Err(error)))?;
         match timeout_at(until, answer).await {
             Ok(Ok(outcome)) => Ok(outcome),
             Ok(Err(_)) => {
-                let stopped = Trouble::change_unknown("this node stopped");
+                let stopped = ApiError::change_unknown("this node stopped");
                 Err(Attempt::Answered(Err(stopped)))
             }
-            Err(_) => Err(Attempt::Unknown(Trouble::change_unknown(
+            Err(_) => Err(Attempt::Unknown(ApiError::change_unknown(
                 "the change was not complete within the time limit",
             ))),
         }
     }
 
-    pub(super) fn enqueue(&self, request: Request) -> Result<(), Trouble> {
+    pub(super) fn enqueue(&self, request: Request) -> Result<(), ApiError> {
         self.inbox.request(request).map_err(|_| {
             // etcd's clients try another node after the first, but give up after the second.
             if self.inbox.is_closed() {
-                Trouble::stopping()
+                ApiError::stopping()
             } else {
-                trouble(Refusal::Overloaded)
+                error(Refusal::Overloaded)
             }
         })
     }
@@ -413,7 +413,7 @@ impl Server {
         until: Instant,
     ) -> Attempt<ServedBy<T>> {
         let Some(url) = self.url(leader) else {
-            return Attempt::NotExecuted(Trouble::no_leader());
+            return Attempt::NotExecuted(ApiError::no_leader());
         };
         self.metrics.forwarded.fetch_add(1, Relaxed);
         let (headers, uplink) = (self.forwarded_headers(call), self.uplink(leader));
@@ -459,8 +459,8 @@ fn judge(call: &ApiCall, answer: Result<Reply, ClientError>) -> Attempt<Response
         }
         Err(error @ ClientError::TooLarge { .. }) => {
             let kind = "answer_too_large";
-            let trouble = Trouble::new(StatusCode::BAD_GATEWAY, kind, error.to_string());
-            return Attempt::Answered(Err(trouble));
+            let error = ApiError::new(StatusCode::BAD_GATEWAY, kind, error.to_string());
+            return Attempt::Answered(Err(error));
         }
     };
     if reply.status.is_server_error() || reply.status == StatusCode::MISDIRECTED_REQUEST {
@@ -491,13 +491,13 @@ fn leader_error<T>(call: &ApiCall, reply: &Reply) -> Attempt<T> {
 /// The end of an attempt of which not a byte was sent.
 pub(super) fn unreachable<T>(why: &str) -> Attempt<T> {
     let why = format!("cannot reach the leader ({why}). Nothing was done; try again");
-    Attempt::NotExecuted(Trouble::later("no_leader", why))
+    Attempt::NotExecuted(ApiError::later("no_leader", why))
 }
 
 /// Whether a request had no effect, and this node may be able to serve it soon.
-pub(super) fn may_pass(trouble: &Trouble) -> bool {
+pub(super) fn may_pass(error: &ApiError) -> bool {
     matches!(
-        trouble.kind(),
+        error.kind(),
         "leader_lost" | "lost" | "no_leader" | "starting" | "too_old" | "transferring"
     )
 }
@@ -506,19 +506,19 @@ pub(super) fn may_pass(trouble: &Trouble) -> bool {
 pub(super) fn meaning<T>(problem: Problem) -> Attempt<T> {
     match StatusCode::from_u16(problem.status).unwrap_or_default() {
         // The leader has changed, and this node did not know.
-        StatusCode::MISDIRECTED_REQUEST => Attempt::NotExecuted(Trouble::no_leader()),
-        StatusCode::GATEWAY_TIMEOUT => Attempt::Unknown(Trouble::from_problem(problem)),
+        StatusCode::MISDIRECTED_REQUEST => Attempt::NotExecuted(ApiError::no_leader()),
+        StatusCode::GATEWAY_TIMEOUT => Attempt::Unknown(ApiError::from_problem(problem)),
         _ if NOT_EXECUTED.contains(&problem.kind.as_str()) => {
-            Attempt::NotExecuted(Trouble::from_problem(problem))
+            Attempt::NotExecuted(ApiError::from_problem(problem))
         }
-        _ => Attempt::Answered(Err(Trouble::from_problem(problem))),
+        _ => Attempt::Answered(Err(ApiError::from_problem(problem))),
     }
 }
 
 /// The error if the leader has not answered.
-fn silent(call: &ApiCall, why: &str) -> Trouble {
+fn silent(call: &ApiCall, why: &str) -> ApiError {
     if call.reads() {
-        Trouble::read_timeout()
+        ApiError::read_timeout()
     } else {
         unknown(call.path(), why)
     }
@@ -534,20 +534,20 @@ pub(crate) fn is_idempotent(method: &Method, path: &str, headers: &HeaderMap) ->
 }
 
 /// The error if a request for this path may or may not have been executed.
-pub(crate) fn unknown(path: &str, why: &str) -> Trouble {
+pub(crate) fn unknown(path: &str, why: &str) -> ApiError {
     if path.starts_with("/v1/cluster/") {
-        Trouble::change_unknown(why)
+        ApiError::change_unknown(why)
     } else {
-        Trouble::outcome_unknown(why)
+        ApiError::outcome_unknown(why)
     }
 }
 
-/// What the outcome of an order at this node's core means.
-pub(super) fn ordered(outcome: OrderOutcome) -> Attempt<EndedOrder> {
+/// What the outcome of an admin request at this node's core means.
+pub(super) fn ordered(outcome: AdminOutcome) -> Attempt<AdminEnd> {
     match outcome {
-        OrderOutcome::Ended(ended) => Attempt::Answered(Ok(ended)),
-        OrderOutcome::Refused(why) => refused(why),
-        OrderOutcome::Impossible(why) => Attempt::Answered(Err(super::members::objection(why))),
+        AdminOutcome::Ended(ended) => Attempt::Answered(Ok(ended)),
+        AdminOutcome::Refused(why) => refused(why),
+        AdminOutcome::Impossible(why) => Attempt::Answered(Err(super::members::objection(why))),
     }
 }
 
@@ -558,8 +558,8 @@ pub(super) fn refused<T>(why: Refusal) -> Attempt<T> {
             leader: hint.map(|node| node.0),
             term: term.0,
         },
-        Refusal::LeaderLost | Refusal::Transferring => Attempt::NotExecuted(trouble(why)),
-        _ => Attempt::Answered(Err(trouble(why))),
+        Refusal::LeaderLost | Refusal::Transferring => Attempt::NotExecuted(error(why)),
+        _ => Attempt::Answered(Err(error(why))),
     }
 }
 

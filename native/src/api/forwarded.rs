@@ -3,7 +3,7 @@
 use crate::limits::{
     FORWARD_LIVE, FORWARD_SILENCE, FORWARD_WINDOW_BYTES, FORWARDED_REQUESTS, REQUEST_HEAD_BYTES,
 };
-use crate::stage::{Stage, Stages, reached};
+use crate::shutdown::{ShutdownPhase, Stages, reached};
 use crate::tls::Remote;
 use axum::Router;
 use axum::body::Body;
@@ -43,7 +43,7 @@ pub fn agree(protocol: &'static str) -> Response<Body> {
 }
 
 /// Serves its requests until the other side or this node stops. Those in progress are finished.
-pub async fn serve(upgrade: OnUpgrade, routes: Router, remote: &Arc<Remote>, stages: Stages) {
+pub async fn serve(upgrade: OnUpgrade, routes: Router, remote: &Arc<Remote>, phases: Stages) {
     let Ok(upgraded) = upgrade.await else {
         return;
     };
@@ -74,7 +74,7 @@ pub async fn serve(upgrade: OnUpgrade, routes: Router, remote: &Arc<Remote>, sta
     tokio::pin!(connection);
     tokio::select! {
         ended = connection.as_mut() => drop(ended),
-        () = reached(stages, Stage::Closing) => {
+        () = reached(phases, ShutdownPhase::Closing) => {
             connection.as_mut().graceful_shutdown();
             // The other side has to confirm. If it hangs, wait only while a request is in progress.
             loop {

@@ -15,7 +15,7 @@ use crate::access::Right;
 use crate::inbox;
 use crate::inbox::answer::{AppliedWrite, QueryResult};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
@@ -61,12 +61,12 @@ async fn read(server: &Server, call: &ApiCall, key: Payload) -> Answer {
     let item = match found.result {
         QueryResult::Item(item) => item,
         QueryResult::Range(past) => past.map_err(refused)?.items.pop(),
-        _ => return Err(Trouble::wrong_result()),
+        _ => return Err(ApiError::wrong_result()),
     };
     let Some(item) = item else {
-        let trouble = Trouble::new(StatusCode::NOT_FOUND, "not_found", "there is no such key");
+        let error = ApiError::new(StatusCode::NOT_FOUND, "not_found", "there is no such key");
         return Ok(aged(
-            stamp(server.id, trouble.at_revision(found.revision), found.term),
+            stamp(server.id, error.at_revision(found.revision), found.term),
             age,
         ));
     };
@@ -79,9 +79,9 @@ async fn read(server: &Server, call: &ApiCall, key: Payload) -> Answer {
 }
 
 /// `/v1/kv/`: a key is missing.
-pub async fn no_key() -> Trouble {
+pub async fn no_key() -> ApiError {
     let list = "to list keys, use /v1/kv without the last slash";
-    Trouble::bad("bad_key", format!("{}; {list}", CommandError::EmptyKey))
+    ApiError::bad("bad_key", format!("{}; {list}", CommandError::EmptyKey))
 }
 
 /// `PUT /v1/kv/{key}`.
@@ -149,7 +149,7 @@ async fn write(server: &Server, call: &mut ApiCall, command: Command, prev: bool
         _ => None,
     };
     server
-        .check_command::<Trouble>(&call.caller, &command)
+        .check_command::<ApiError>(&call.caller, &command)
         .await?;
     if prev {
         let key = checked_key(call)?;
@@ -190,13 +190,13 @@ async fn write(server: &Server, call: &mut ApiCall, command: Command, prev: bool
             revision,
             current,
         } => {
-            let trouble = not_as_expected(current.as_ref()).at_revision(revision);
-            return Ok(stamp(leader, trouble, term));
+            let error = not_as_expected(current.as_ref()).at_revision(revision);
+            return Ok(stamp(leader, error, term));
         }
         Stored::StaleSequence { last } if session.is_some_and(|tag| tag.sequence == last) => {
             let why = "this write was already executed, but its answer is no longer kept: too many \
                        later answers held large values";
-            return Err(Trouble::new(StatusCode::CONFLICT, "stale_sequence", why));
+            return Err(ApiError::new(StatusCode::CONFLICT, "stale_sequence", why));
         }
         Stored::Refused(error) => return Err(refused(error)),
         other => return Err(of_session(&other)),
@@ -215,7 +215,7 @@ async fn write(server: &Server, call: &mut ApiCall, command: Command, prev: bool
     ))
 }
 
-fn not_as_expected(current: Option<&KeyValue>) -> Trouble {
+fn not_as_expected(current: Option<&KeyValue>) -> ApiError {
     let (detail, revision) = match current {
         None => (
             "the condition does not hold: the key does not exist. Nothing was changed".to_string(),
@@ -232,20 +232,20 @@ fn not_as_expected(current: Option<&KeyValue>) -> Trouble {
             )
         }
     };
-    Trouble::precondition(detail, revision)
+    ApiError::precondition(detail, revision)
 }
 
 /// The error for an answer that only sessions give.
-pub(super) fn of_session(answer: &Stored) -> Trouble {
+pub(super) fn of_session(answer: &Stored) -> ApiError {
     match answer {
-        Stored::UnknownSession => Trouble::new(
+        Stored::UnknownSession => ApiError::new(
             StatusCode::CONFLICT,
             "unknown_session",
             "there is no such session: it was never opened, was closed, or was replaced by newer \
              ones. Nothing was done now, but an earlier attempt of this write may have been \
              executed. Open a new session with POST /v1/sessions",
         ),
-        Stored::StaleSequence { last } => Trouble::new(
+        Stored::StaleSequence { last } => ApiError::new(
             StatusCode::CONFLICT,
             "stale_sequence",
             format!(
@@ -253,7 +253,7 @@ pub(super) fn of_session(answer: &Stored) -> Trouble {
                  attempt of this write may have been executed"
             ),
         ),
-        _ => Trouble::new(
+        _ => ApiError::new(
             StatusCode::INTERNAL_SERVER_ERROR,
             "internal",
             "a bug: the store returned an answer that does not fit the request",
@@ -265,8 +265,8 @@ pub(super) fn of_session(answer: &Stored) -> Trouble {
 ///
 /// # Errors
 /// One of them is missing, or is not a number from 1.
-pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, Trouble> {
-    let number = |name: &str| -> Result<Option<u64>, Trouble> {
+pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, ApiError> {
+    let number = |name: &str| -> Result<Option<u64>, ApiError> {
         let Some(value) = headers.get(name) else {
             return Ok(None);
         };
@@ -276,7 +276,7 @@ pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, Trouble> {
             .and_then(|text| text.parse().ok())
             .filter(|n| *n > 0);
         number.map(Some).ok_or_else(|| {
-            Trouble::bad(
+            ApiError::bad(
                 "bad_session",
                 format!("the header {name} must be a number from 1"),
             )
@@ -285,7 +285,7 @@ pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, Trouble> {
     match (number(HEADER_SESSION)?, number(HEADER_SEQUENCE)?) {
         (None, None) => Ok(None),
         (Some(session), Some(sequence)) => Ok(Some(SessionTag { session, sequence })),
-        _ => Err(Trouble::bad(
+        _ => Err(ApiError::bad(
             "bad_session",
             format!("set both {HEADER_SESSION} and {HEADER_SEQUENCE}, or neither"),
         )),
@@ -299,9 +299,9 @@ struct WriteQuery {
     lease: Option<Option<i64>>,
 }
 
-fn write_query(call: &mut ApiCall) -> Result<WriteQuery, Trouble> {
+fn write_query(call: &mut ApiCall) -> Result<WriteQuery, ApiError> {
     let query = call.parameters()?;
-    let bad = |why| Err(Trouble::bad("bad_parameter", why));
+    let bad = |why| Err(ApiError::bad("bad_parameter", why));
     let lease = query.text("lease")?.map(leased::parameter).transpose()?;
     let prev = query.flag("prev")?;
     let mut expect = match (query.number("if_revision")?, query.bytes("if_value")) {
@@ -329,29 +329,29 @@ fn write_query(call: &mut ApiCall) -> Result<WriteQuery, Trouble> {
     })
 }
 
-fn path_of(query: &Query) -> Result<Option<ReadPath>, Trouble> {
+fn path_of(query: &Query) -> Result<Option<ReadPath>, ApiError> {
     match query.text("read")? {
         None => Ok(Some(ReadPath::Leader)),
         Some(name) => match ReadMode::parse(name) {
             Some(mode) => Ok(mode.path()),
             None => {
                 let why = format!("read must be {}, not {name:?}", ReadMode::NAMES);
-                Err(Trouble::bad("bad_parameter", why))
+                Err(ApiError::bad("bad_parameter", why))
             }
         },
     }
 }
 
 /// The parameter `limit` of a list.
-pub(super) fn limit_of(query: &Query) -> Result<usize, Trouble> {
+pub(super) fn limit_of(query: &Query) -> Result<usize, ApiError> {
     match query.number("limit")? {
         None => Ok(LIST_DEFAULT),
-        Some(0) => Err(Trouble::bad("bad_parameter", "limit must be at least 1")),
+        Some(0) => Err(ApiError::bad("bad_parameter", "limit must be at least 1")),
         Some(limit) => Ok(usize::try_from(limit).unwrap_or(LIST_MAX).min(LIST_MAX)),
     }
 }
 
-fn checked_key(call: &ApiCall) -> Result<Payload, Trouble> {
+fn checked_key(call: &ApiCall) -> Result<Payload, ApiError> {
     let key = query::key(call.path())?;
     // Deleting has no other limits than those of the key.
     Command::delete(&key)
@@ -361,22 +361,22 @@ fn checked_key(call: &ApiCall) -> Result<Payload, Trouble> {
 }
 
 /// The error for a command that breaks a limit.
-pub(super) fn limit(error: &CommandError) -> Trouble {
+pub(super) fn limit(error: &CommandError) -> ApiError {
     match error {
         CommandError::EmptyKey | CommandError::KeyTooLong { .. } => {
-            Trouble::bad("bad_key", error.to_string())
+            ApiError::bad("bad_key", error.to_string())
         }
         CommandError::ValueTooLong { .. } | CommandError::TransactionTooLong { .. } => {
-            Trouble::new(
+            ApiError::new(
                 StatusCode::PAYLOAD_TOO_LARGE,
                 "too_large",
                 error.to_string(),
             )
         }
         CommandError::TooManyOperations | CommandError::KeyChangedTwice => {
-            Trouble::bad("bad_txn", format!("{error}. Nothing was done"))
+            ApiError::bad("bad_txn", format!("{error}. Nothing was done"))
         }
-        CommandError::BadLeaseTime => Trouble::bad("bad_lease", error.to_string()),
+        CommandError::BadLeaseTime => ApiError::bad("bad_lease", error.to_string()),
     }
 }
 
@@ -441,9 +441,9 @@ fn json_length(item: &Item) -> usize {
 }
 
 /// An error, with node and term in its headers.
-fn stamp(node: u64, trouble: Trouble, term: u64) -> Response<Body> {
+fn stamp(node: u64, error: ApiError, term: u64) -> Response<Body> {
     use axum::response::IntoResponse;
-    let mut response = trouble.into_response();
+    let mut response = error.into_response();
     for (name, value) in [
         (raftwerk_wire::client::HEADER_NODE, node),
         (raftwerk_wire::client::HEADER_TERM, term),

@@ -3,7 +3,7 @@
 
 use super::{Server, accepted, chosen, connection::is_reserved_for, cors, figures};
 use crate::access::supervisor;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -31,23 +31,23 @@ pub async fn layer(
     let has_token = shown.is_some_and(|shown| shown.as_bytes().starts_with(b"Bearer"));
     let checked = server.guard.check(request.method(), request.headers());
     let mut response = match checked {
-        Err(trouble) => trouble.into_response(),
+        Err(error) => error.into_response(),
         Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => Response::default(),
         Ok(()) => match server.turnstile(&request).try_acquire() {
             Ok(_permit)
                 if server.peers.settings.may_need_users()
-                    || supervisor::has_sent(request.headers()) =>
+                    || supervisor::is_from_supervisor(request.headers()) =>
             {
                 match Box::pin(server.admit(request)).await {
                     Ok(request) => route(&server, request, next).await,
-                    Err(trouble) => trouble.into_response(),
+                    Err(error) => error.into_response(),
                 }
             }
             Ok(_permit) => route(&server, request, next).await,
             Err(_) => {
                 let why = "this node has too many requests in progress. Nothing was done; try \
                            again shortly";
-                Trouble::later("overloaded", why).into_response()
+                ApiError::later("overloaded", why).into_response()
             }
         },
     };
@@ -84,14 +84,14 @@ pub async fn layer(
 async fn route(server: &Server, request: Request<Body>, next: Next) -> Response<Body> {
     let request = match accepted::check(request).await {
         Ok(request) => request,
-        Err(trouble) => return trouble.into_response(),
+        Err(error) => return error.into_response(),
     };
     match chosen::other_node(server, &request) {
         Ok(None) => next.run(request).await,
         Ok(Some(url)) => Box::pin(chosen::ask(server, url, request))
             .await
             .into_response(),
-        Err(trouble) => trouble.into_response(),
+        Err(error) => error.into_response(),
     }
 }
 

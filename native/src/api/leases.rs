@@ -1,14 +1,14 @@
 //! `/v1/leases`: grant, show, keep alive and end leases. A key that is put under a lease is removed
 //! with it.
 
-use super::forward::{ServedBy, trouble};
+use super::forward::{ServedBy, error};
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::txn::refused;
 use super::{Answer, ApiCall, Server, json, json_in, room, stamped};
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
@@ -23,11 +23,11 @@ pub async fn grant(State(server): State<Arc<Server>>, request: Request<Body>) ->
     let server = server.route(&call, Vec::new).await?;
     let NewLease { seconds, id } = super::body::object(&call.body).map_err(|error| {
         let why = format!("this is not a lease: {error}. Example: {{\"seconds\":30}}");
-        Trouble::bad("bad_lease", why)
+        ApiError::bad("bad_lease", why)
     })?;
     if id.is_some_and(|id| id < 1) {
         let why = "the id of a lease is 1 or more; without one, the store chooses it";
-        return Err(Trouble::bad("bad_lease", why));
+        return Err(ApiError::bad("bad_lease", why));
     }
     let lease = id.unwrap_or(0);
     let command = Command::GrantLease { lease, seconds };
@@ -55,7 +55,7 @@ pub async fn keep(State(server): State<Arc<Server>>, request: Request<Body>) -> 
         && server.has_store()
         && server.store(true).await?.lease(id).is_some()
     {
-        return Err(trouble(Refusal::LeaderLost));
+        return Err(error(Refusal::LeaderLost));
     }
     Ok(response)
 }
@@ -104,7 +104,7 @@ async fn ask_leader(server: &Server, call: &ApiCall, what: Query) -> Answer {
             };
             json_in(part, StatusCode::OK, &details)
         }
-        _ => return Err(Trouble::wrong_result()),
+        _ => return Err(ApiError::wrong_result()),
     };
     Ok(stamped(response, server.id, found.term, found.revision))
 }
@@ -116,7 +116,7 @@ pub async fn revoke(State(server): State<Arc<Server>>, request: Request<Body>) -
     let leases = vec![id(&call)?];
     let command = Command::RevokeLeases { leases };
     server
-        .check_command::<Trouble>(&call.caller, &command)
+        .check_command::<ApiError>(&call.caller, &command)
         .await?;
     let command = raftwerk_kv::Request::from(command).encode();
     match server.write(&call, command.into()).await? {
@@ -131,17 +131,17 @@ pub async fn revoke(State(server): State<Arc<Server>>, request: Request<Body>) -
     }
 }
 
-fn id(call: &ApiCall) -> Result<i64, Trouble> {
+fn id(call: &ApiCall) -> Result<i64, ApiError> {
     parse(call.path().rsplit('/').next().unwrap_or_default())
 }
 
 /// The id of a lease.
-pub(super) fn parse(text: &str) -> Result<i64, Trouble> {
+pub(super) fn parse(text: &str) -> Result<i64, ApiError> {
     let id = text.parse();
-    id.map_err(|_| Trouble::bad("bad_lease", "the id of a lease must be a number"))
+    id.map_err(|_| ApiError::bad("bad_lease", "the id of a lease must be a number"))
 }
 
-fn unknown() -> Trouble {
+fn unknown() -> ApiError {
     let why = "there is no such lease: it has ended, and its keys are removed";
-    Trouble::new(StatusCode::NOT_FOUND, "unknown_lease", why)
+    ApiError::new(StatusCode::NOT_FOUND, "unknown_lease", why)
 }

@@ -1,11 +1,11 @@
-//! The listening sockets: each connection gets a place (`places`) and is served (`connection`).
+//! The listening sockets: each connection gets a permit (`permits`) and is served (`connection`).
 
 use super::Server;
 use super::connection::connection;
-use super::door::Door;
-use super::places::Places;
+use super::permits::Permits;
+use super::policy::ListenerPolicy;
 use crate::open_files::Shares;
-use crate::stage::{Stage, Stages, reached};
+use crate::shutdown::{ShutdownPhase, Stages, reached};
 use axum::Router;
 use futures_util::future::join_all;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use tokio::time::sleep;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// A listening socket with its rules.
-pub type Listener = (TcpListener, Door);
+pub type Listener = (TcpListener, ListenerPolicy);
 
 /// Serves until the node stops, then lets the requests in progress finish. `node` serves what is
 /// not HTTP/1; the supervisor of `raftwerk play` has none.
@@ -26,41 +26,41 @@ pub async fn serve(
     listeners: Vec<Listener>,
     routes: Router,
     node: Option<Arc<Server>>,
-    stages: Stages,
+    phases: Stages,
 ) {
-    let places = Arc::new(Places::new(Shares::now()));
-    let accept = |listener| accept(listener, &places, &routes, node.as_ref(), &stages);
+    let permits = Arc::new(Permits::new(Shares::now()));
+    let accept = |listener| accept(listener, &permits, &routes, node.as_ref(), &phases);
     join_all(listeners.into_iter().map(accept)).await;
 }
 
 async fn accept(
-    (listener, door): Listener,
-    places: &Arc<Places>,
+    (listener, policy): Listener,
+    permits: &Arc<Permits>,
     routes: &Router,
     node: Option<&Arc<Server>>,
-    stages: &Stages,
+    phases: &Stages,
 ) {
-    let serve = |stream, place| {
+    let serve = |stream, permit| {
         connection(
             stream,
-            place,
-            door.clone(),
+            permit,
+            policy.clone(),
             routes.clone(),
             node.cloned(),
-            stages.clone(),
+            phases.clone(),
         )
     };
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
-            () = reached(stages.clone(), Stage::Closing) => break,
+            () = reached(phases.clone(), ShutdownPhase::Closing) => break,
         };
         while connections.try_join_next().is_some() {}
         match accepted {
             Ok((stream, _)) => {
-                let place = places.enter().await;
-                connections.spawn(serve(stream, place));
+                let permit = permits.enter().await;
+                connections.spawn(serve(stream, permit));
             }
             Err(_) => sleep(PAUSE).await,
         }
@@ -71,8 +71,8 @@ async fn accept(
         while let Ok((stream, _)) = listener.accept() {
             let adopted = stream.set_nonblocking(true);
             if let Ok(stream) = adopted.and_then(|()| TcpStream::from_std(stream)) {
-                let place = places.enter().await;
-                connections.spawn(serve(stream, place));
+                let permit = permits.enter().await;
+                connections.spawn(serve(stream, permit));
             }
         }
     }

@@ -11,13 +11,13 @@ mod words;
 
 use super::forward::{Attempt, ServedBy, ordered};
 use super::{Answer, ApiCall, Server, body, json, stamped};
-use crate::inbox::answer::{EndedOrder, OrderOutcome};
-use crate::inbox::{Order, Urgent};
+use crate::inbox::answer::{AdminEnd, AdminOutcome};
+use crate::inbox::{AdminRequest, Urgent};
 use crate::limits::{HEALTH, JSON_BODY_BYTES, REQUEST};
 use crate::members::{ChangeRequest, Objection};
 use crate::options::MAX_NODE_ID;
 use crate::peer_url::PeerUrl;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -53,7 +53,7 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let wish = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","id":4,"url":"http://host:port"}, {"do":"promote","id":4}, {"do":"demote","id":4}, {"do":"remove","id":4} or {"do":"replace","id":2,"by":4}"#;
-        Trouble::bad(
+        ApiError::bad(
             "bad_change",
             format!("this is not a membership change: {error}. Examples: {like}"),
         )
@@ -65,7 +65,7 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
 pub async fn remove(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let Some(id) = call.id() else {
-        return Err(Trouble::bad("bad_node", "a node id must be a number"));
+        return Err(ApiError::bad("bad_node", "a node id must be a number"));
     };
     let force = call.parameters()?.widens("force")?;
     let change = MemberChange::Remove { id };
@@ -82,32 +82,32 @@ pub async fn transfer(State(server): State<Arc<Server>>, request: Request<Body>)
     };
     let TransferTo { to } = body::read(text).map_err(|error| {
         let detail = format!(r#"this is not a transfer: {error}. Example: {{"to":2}}"#);
-        Trouble::bad("bad_transfer", detail)
+        ApiError::bad("bad_transfer", detail)
     })?;
     server.transfer(&call, to).await
 }
 
 impl Server {
     /// The status of this node, if it knows the members of its cluster.
-    pub(super) async fn status_with_members(&self) -> Result<Status, Trouble> {
+    pub(super) async fn status_with_members(&self) -> Result<Status, ApiError> {
         let status = self.status().await?;
         if let Some(why) = self.peers.outside()
             && self.peers.has_forgotten()
         {
             // It would list the members of a new cluster.
-            return Err(Trouble::outside(&why));
+            return Err(ApiError::outside(&why));
         }
         if status.members.is_empty() {
             let why =
                 "this node does not know the members yet; try again shortly, or ask another node";
-            return Err(Trouble::later("starting", why));
+            return Err(ApiError::later("starting", why));
         }
         Ok(status)
     }
 
     async fn transfer(&self, call: &ApiCall, to: Option<u64>) -> Answer {
         self.check_transfer(to).await?;
-        match self.order(call, Order::Transfer(to)).await? {
+        match self.order(call, AdminRequest::Transfer(to)).await? {
             ServedBy::Leader(response) => Ok(response),
             ServedBy::ThisNode(ended) => match ended.outcome {
                 Outcome::HandedOver(leader) => {
@@ -148,21 +148,21 @@ impl Server {
     }
 
     /// An attempt at this node's core, which refuses the change if this node does not lead.
-    async fn try_change(&self, wish: &ChangeRequest, until: Instant) -> Attempt<EndedOrder> {
+    async fn try_change(&self, wish: &ChangeRequest, until: Instant) -> Attempt<AdminEnd> {
         let asked = Instant::now();
         loop {
             if let Err(why) = self.examine(wish, asked).await {
                 return Attempt::Answered(Err(words::objection(why)));
             }
-            let what = Order::Change(wish.change.clone());
-            let outcome = match self.give_order(what, until).await {
+            let what = AdminRequest::Change(wish.change.clone());
+            let outcome = match self.administer(what, until).await {
                 Ok(outcome) => outcome,
                 Err(ended) => return ended,
             };
             // Another change came first, or this leader has only just been elected.
             let passes = matches!(
                 outcome,
-                OrderOutcome::Refused(Refusal::ChangePending | Refusal::NotReady)
+                AdminOutcome::Refused(Refusal::ChangePending | Refusal::NotReady)
             );
             if !passes || asked.elapsed() >= PATIENCE {
                 return ordered(outcome);
@@ -206,7 +206,7 @@ impl Server {
     }
 
     /// At the leader: whether the node `to` can lead, or any other node if none is named.
-    async fn check_transfer(&self, to: Option<u64>) -> Result<(), Trouble> {
+    async fn check_transfer(&self, to: Option<u64>) -> Result<(), ApiError> {
         let Some(leader) = self.leading().await else {
             return Ok(());
         };
@@ -225,7 +225,7 @@ impl Server {
             None => StatusCode::CONFLICT,
             Some(_) => StatusCode::BAD_REQUEST,
         };
-        Err(Trouble::new(status, kind, why))
+        Err(ApiError::new(status, kind, why))
     }
 
     /// The state of this node, if it leads.
@@ -244,7 +244,7 @@ impl Server {
     }
 
     /// The checks that do not depend on the current members.
-    fn check(&self, change: &MemberChange) -> Result<(), Trouble> {
+    fn check(&self, change: &MemberChange) -> Result<(), ApiError> {
         let ids = match change {
             MemberChange::Add { id, .. }
             | MemberChange::Promote { id }
@@ -254,23 +254,23 @@ impl Server {
         };
         if ids.iter().any(|id| !(1..=MAX_NODE_ID).contains(id)) {
             let why = format!("a node id must be a number from 1 to {MAX_NODE_ID}");
-            return Err(Trouble::bad("bad_node", why));
+            return Err(ApiError::bad("bad_node", why));
         }
         let MemberChange::Add { id, url } = change else {
             return Ok(());
         };
         let url = self
             .member_url(url)
-            .map_err(|why| Trouble::bad("bad_url", why))?;
+            .map_err(|why| ApiError::bad("bad_url", why))?;
         if let Some(known) = self.url(*id).filter(|known| *known != url.to_string()) {
             let why = format!(
                 "there already is a node {id}, at {known}; a new node needs an id that was never \
                  used. Nothing was changed"
             );
-            return Err(Trouble::new(StatusCode::CONFLICT, "id_in_use", why));
+            return Err(ApiError::new(StatusCode::CONFLICT, "id_in_use", why));
         }
         let room = self.peers.has_room_for(*id);
-        room.map_err(|why| Trouble::later("overloaded", why))
+        room.map_err(|why| ApiError::later("overloaded", why))
     }
 
     /// The members as the API returns them.

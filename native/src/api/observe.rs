@@ -8,7 +8,7 @@
 //! A subscriber may ask for batches instead (see `subscriber`).
 
 use super::query::Query;
-use super::relay::{Place, relay};
+use super::relay::{Position, relay};
 use super::subscriber::{Class, End, Subscriber, reason};
 use super::websocket::{self, GOING, TOO_SLOW, TRY_AGAIN, Upgrade, hang_up};
 use super::{Answer, Server, closed};
@@ -16,7 +16,7 @@ use crate::access::{Caller, Logins};
 use crate::inbox::Urgent;
 use crate::limits::{HEALTH, OBSERVE_INCOMING_BYTES};
 use crate::observe::{After, Observer};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::extract::{Extension, RawQuery, State};
 use axum::http::{HeaderMap, StatusCode, header::AUTHORIZATION};
 use raftwerk_wire::observe::{Report, ReportKind};
@@ -42,13 +42,13 @@ pub async fn observe(
         query.as_deref().unwrap_or(""),
         &["after", "boot", "node", "range"],
     )?;
-    let place = match (query.number("boot")?, query.number("after")?) {
-        (Some(boot), Some(after)) => Place(Some((boot, after))),
-        (None, None) => Place(None),
+    let position = match (query.number("boot")?, query.number("after")?) {
+        (Some(boot), Some(after)) => Position(Some((boot, after))),
+        (None, None) => Position(None),
         _ => {
             let why = "after and boot must be given together: items are numbered anew after each \
                        start";
-            return Err(Trouble::bad("bad_parameter", why));
+            return Err(ApiError::bad("bad_parameter", why));
         }
     };
     let (name, member) = (
@@ -65,10 +65,12 @@ pub async fn observe(
             let token = Logins::proxy_token(access, &access.root()).ok();
             headers.extend(token.and_then(|token| Some((AUTHORIZATION, token.parse().ok()?))));
         }
-        return relay(server, node, place, &headers, upgrade).await;
+        return relay(server, node, position, &headers, upgrade).await;
     }
     // Numbers of an earlier run mean nothing in this one.
-    let own = place.0.filter(|(boot, _)| *boot == server.observer.boot());
+    let own = position
+        .0
+        .filter(|(boot, _)| *boot == server.observer.boot());
     let after = own.map(|(_, after)| after);
     let upgrade = upgrade
         .read_buffer_size(OBSERVE_INCOMING_BYTES)
@@ -118,7 +120,7 @@ async fn stream(server: &Server, mut to: Subscriber<'_>, after: Option<u64>) -> 
 
 impl Server {
     /// The node of a member of the group, or of any.
-    fn observed_node(&self, member: Option<u64>) -> Result<u64, Trouble> {
+    fn observed_node(&self, member: Option<u64>) -> Result<u64, ApiError> {
         let settings = self.settings();
         let node = match (member, settings.ranges.group(self.group())) {
             (None, _) if self.has_store() => Some(self.id),
@@ -127,7 +129,7 @@ impl Server {
             (node, None) => node,
         };
         let gone = || {
-            Trouble::new(
+            ApiError::new(
                 StatusCode::NOT_FOUND,
                 "no_such_node",
                 "the range has no such replica now",

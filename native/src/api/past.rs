@@ -8,7 +8,7 @@ use super::{Answer, ApiCall, Server, room};
 use crate::client::Limits;
 use crate::limits::{HEALTH, JSON_BODY_BYTES, OBSERVE_ITEM_BYTES, PAST_BYTES, PAST_WAIT, PASTS};
 use crate::past::{End, in_order};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 
 /// Answers under way that hold the past of all nodes.
-static PLACES: Semaphore = Semaphore::const_new(PASTS);
+static PERMITS: Semaphore = Semaphore::const_new(PASTS);
 
 /// `GET /v1/past?own=`.
 pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
@@ -28,8 +28,8 @@ pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> 
     let (mut others, mut place) = (JoinSet::new(), None);
     if !own {
         let why = "this node is already collecting the past for others; try again shortly";
-        let taken = PLACES.try_acquire();
-        place = Some(taken.map_err(|_| Trouble::later("overloaded", why))?);
+        let taken = PERMITS.try_acquire();
+        place = Some(taken.map_err(|_| ApiError::later("overloaded", why))?);
         others = ask_others(&server, &call);
     }
     let end = End::now();
@@ -48,7 +48,7 @@ pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> 
         items.extend(in_order(kept));
         encode(cluster, end, items)
     });
-    let stopping = |_| Trouble::stopping();
+    let stopping = |_| ApiError::stopping();
     let text = text.await.map_err(stopping)?;
     drop(place);
     answer(text).await

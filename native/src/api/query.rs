@@ -5,7 +5,7 @@
 
 pub mod bytes;
 
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 
 /// Most parameters of one request.
 const MAX_PARAMETERS: usize = 16;
@@ -24,7 +24,7 @@ impl Query {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn parse(query: &str, names: &[&str]) -> Result<Query, Trouble> {
+    pub fn parse(query: &str, names: &[&str]) -> Result<Query, ApiError> {
         let query = Query::read(query)?;
         let mut given = query.parameters.iter().map(|(name, _)| name.as_str());
         let Some(name) = given.find(|name| *name != "node" && !names.contains(name)) else {
@@ -35,16 +35,16 @@ impl Query {
             _ => names.join(", "),
         };
         let why = format!("unknown parameter {name:?}; this route has {known}. Nothing was done");
-        Err(Trouble::bad("bad_parameter", why))
+        Err(ApiError::bad("bad_parameter", why))
     }
 
     /// Reads a query string whose names were checked before.
-    pub(super) fn read(query: &str) -> Result<Query, Trouble> {
+    pub(super) fn read(query: &str) -> Result<Query, ApiError> {
         let mut parameters: Vec<(String, Vec<u8>)> = Vec::new();
         let mut blank = Vec::new();
         for part in query.split('&').filter(|part| !part.is_empty()) {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            let bad = |why: String| Trouble::bad("bad_parameter", why);
+            let bad = |why: String| ApiError::bad("bad_parameter", why);
             if parameters.iter().any(|(seen, _)| seen == name) {
                 return Err(bad(format!("the parameter {name:?} is given twice")));
             }
@@ -76,21 +76,21 @@ impl Query {
     ///
     /// # Errors
     /// It is not valid UTF-8.
-    pub fn text(&self, name: &str) -> Result<Option<&str>, Trouble> {
+    pub fn text(&self, name: &str) -> Result<Option<&str>, ApiError> {
         let text = self.bytes(name).map(std::str::from_utf8).transpose();
-        text.map_err(|_| Trouble::bad("bad_parameter", format!("{name} is not valid UTF-8")))
+        text.map_err(|_| ApiError::bad("bad_parameter", format!("{name} is not valid UTF-8")))
     }
 
     /// A parameter as a number.
     ///
     /// # Errors
     /// It is not a number.
-    pub fn number(&self, name: &str) -> Result<Option<u64>, Trouble> {
+    pub fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
         let Some(text) = self.text(name)? else {
             return Ok(None);
         };
         text.parse().map(Some).map_err(|_| {
-            Trouble::bad(
+            ApiError::bad(
                 "bad_parameter",
                 format!(
                     "{name} must be a whole number up to {}, not {text:?}",
@@ -104,11 +104,11 @@ impl Query {
     ///
     /// # Errors
     /// It has another value.
-    pub fn flag(&self, name: &str) -> Result<bool, Trouble> {
+    pub fn flag(&self, name: &str) -> Result<bool, ApiError> {
         match self.text(name)? {
             None | Some("false" | "0") => Ok(false),
             Some("" | "true" | "1") => Ok(true),
-            Some(other) => Err(Trouble::bad(
+            Some(other) => Err(ApiError::bad(
                 "bad_parameter",
                 format!("{name} must be true or false, not {other:?}"),
             )),
@@ -120,10 +120,10 @@ impl Query {
     ///
     /// # Errors
     /// It is neither true nor false.
-    pub fn widens(&self, name: &str) -> Result<bool, Trouble> {
+    pub fn widens(&self, name: &str) -> Result<bool, ApiError> {
         if self.blank.iter().any(|blank| blank == name) {
             let why = format!("{name} must be true or false. Nothing was done");
-            return Err(Trouble::bad("bad_parameter", why));
+            return Err(ApiError::bad("bad_parameter", why));
         }
         self.flag(name)
     }
@@ -133,10 +133,10 @@ impl Query {
 ///
 /// # Errors
 /// It has an invalid percent sequence.
-pub fn key(path: &str) -> Result<Vec<u8>, Trouble> {
+pub fn key(path: &str) -> Result<Vec<u8>, ApiError> {
     let encoded = path.strip_prefix("/v1/kv/").unwrap_or_default();
     decode(encoded).ok_or_else(|| {
-        Trouble::bad(
+        ApiError::bad(
             "bad_key",
             "the key has an invalid %-sequence; write % itself as %25",
         )

@@ -19,7 +19,7 @@ pub use servers::{RangeScope, Servers};
 use super::{Answer, ApiCall, Server, body, json};
 use crate::limits::{JSON_BODY_BYTES, REQUEST};
 use crate::members::ChangeRequest;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use crate::settings::Settings;
 use axum::body::Body;
 use axum::extract::State;
@@ -39,7 +39,7 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let change = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
-        Trouble::bad(
+        ApiError::bad(
             "bad_change",
             format!("this is not a change of ranges: {error}. Example: {like}"),
         )
@@ -47,7 +47,7 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
     if let RangeChange::Move { from, .. } = change
         && !(1..=crate::options::MAX_NODE_ID).contains(&from)
     {
-        return Err(Trouble::bad("bad_node", "from is not the id of a node"));
+        return Err(ApiError::bad("bad_node", "from is not the id of a node"));
     }
     server.change_ranges(&change).await?;
     // The client may want to write to it next.
@@ -61,7 +61,7 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
 }
 
 impl Server {
-    async fn change_ranges(&self, change: &RangeChange) -> Result<(), Trouble> {
+    async fn change_ranges(&self, change: &RangeChange) -> Result<(), ApiError> {
         self.change_map(|view| view.request(change)).await.map(drop)
     }
 
@@ -69,9 +69,9 @@ impl Server {
     async fn change_map(
         &self,
         decide: impl Fn(&RangesView) -> Result<Option<Decision>, String>,
-    ) -> Result<Option<Decision>, Trouble> {
+    ) -> Result<Option<Decision>, ApiError> {
         let refused = |why| {
-            Trouble::new(
+            ApiError::new(
                 StatusCode::CONFLICT,
                 "not_possible",
                 format!("{why}. Nothing was changed"),
@@ -93,11 +93,11 @@ impl Server {
             }
             let entered = self.change_settings(|settings: &mut Settings| {
                 let is_current = settings.ranges.generation == view.map.generation;
-                Ok::<_, Trouble>(is_current.then(|| settings.ranges.apply(&decision)))
+                Ok::<_, ApiError>(is_current.then(|| settings.ranges.apply(&decision)))
             });
             match entered.await {
                 Ok(Some(())) => return Ok(Some(decision)),
-                Err(trouble) if trouble.kind() != "old_map" => return Err(trouble),
+                Err(error) if error.kind() != "old_map" => return Err(error),
                 _ => {}
             }
         }
@@ -105,7 +105,7 @@ impl Server {
     }
 
     /// A removed node takes its replicas with it for good, so two removals could destroy a majority.
-    pub(super) fn check_removal(&self, wish: &ChangeRequest) -> Result<(), Trouble> {
+    pub(super) fn check_removal(&self, wish: &ChangeRequest) -> Result<(), ApiError> {
         let (MemberChange::Remove { id } | MemberChange::Replace { id, .. }) = wish.change else {
             return Ok(());
         };
@@ -115,7 +115,7 @@ impl Server {
         let why = format!(
             "node {id} holds replicas of ranges. Nothing was changed; run `raftwerk drain {id}` first"
         );
-        Err(Trouble::new(StatusCode::CONFLICT, "not_possible", why))
+        Err(ApiError::new(StatusCode::CONFLICT, "not_possible", why))
     }
 
     /// The names of the ranges whose leader was not heard lately.

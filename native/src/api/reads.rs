@@ -11,13 +11,13 @@
 //! - when a leader is known again, if there was none. If none was known when the read arrived, this
 //!   waits only for [`LEADERLESS`].
 
-use super::forward::{Attempt, ServedBy, refused, trouble};
+use super::forward::{Attempt, ServedBy, error, refused};
 use super::{ApiCall, Server};
 use crate::inbox::answer::{QueryResult, ReadOutcome, ReadResult};
 use crate::inbox::{Query, Request};
 use crate::leadership::{self, Leaderships};
 use crate::limits::{FORWARD, LEADERLESS, REQUEST};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use raftwerk_core::{ReadPath, Refusal};
 use raftwerk_kv::Store;
 use std::sync::atomic::Ordering::Relaxed;
@@ -34,7 +34,7 @@ impl Server {
         call: &ApiCall,
         path: Option<ReadPath>,
         what: Query,
-    ) -> Result<ServedBy<ReadResult>, Trouble> {
+    ) -> Result<ServedBy<ReadResult>, ApiError> {
         self.takes_part(call.forwarded())?;
         if self.has_store() && !matches!(path, Some(ReadPath::Leader | ReadPath::Lease)) {
             let look = || self.look(path, what.clone());
@@ -57,19 +57,19 @@ impl Server {
         match timeout_at(until, self.look(path, what)).await {
             Ok(Ok(ReadOutcome::Served(found))) => Attempt::Answered(Ok(found)),
             Ok(Ok(ReadOutcome::Refused(why))) => refused(why),
-            Ok(Ok(ReadOutcome::Starting)) => Attempt::Answered(Err(Trouble::starting())),
+            Ok(Ok(ReadOutcome::Starting)) => Attempt::Answered(Err(ApiError::starting())),
             // The replica has left this node, and another one leads its range.
-            Ok(Err(trouble)) if self.range.is_some() && self.inbox.is_closed() => {
-                Attempt::NotExecuted(trouble)
+            Ok(Err(error)) if self.range.is_some() && self.inbox.is_closed() => {
+                Attempt::NotExecuted(error)
             }
-            Ok(Err(trouble)) => Attempt::Answered(Err(trouble)),
-            Err(_) => Attempt::Unknown(Trouble::read_timeout()),
+            Ok(Err(error)) => Attempt::Answered(Err(error)),
+            Err(_) => Attempt::Unknown(ApiError::read_timeout()),
         }
     }
 
     /// Reads the store of this node. If `fresh`, it has every write that ended before this call, and
     /// otherwise those that this node has acknowledged.
-    pub(super) async fn read_here(&self, fresh: bool, what: Query) -> Result<ReadResult, Trouble> {
+    pub(super) async fn read_here(&self, fresh: bool, what: Query) -> Result<ReadResult, ApiError> {
         self.takes_part(false)?;
         if !fresh {
             self.catch_up().await;
@@ -79,10 +79,10 @@ impl Server {
     }
 
     /// A copy of the store, as [`Server::read_here`] reads it.
-    pub(super) async fn store(&self, fresh: bool) -> Result<Store, Trouble> {
+    pub(super) async fn store(&self, fresh: bool) -> Result<Store, ApiError> {
         match self.read_here(fresh, Query::All).await?.result {
             QueryResult::All(store) => Ok(*store),
-            _ => Err(Trouble::wrong_result()),
+            _ => Err(ApiError::wrong_result()),
         }
     }
 
@@ -95,10 +95,10 @@ impl Server {
     }
 
     /// One attempt of a read at this node's core.
-    async fn look(&self, path: Option<ReadPath>, what: Query) -> Result<ReadOutcome, Trouble> {
+    async fn look(&self, path: Option<ReadPath>, what: Query) -> Result<ReadOutcome, ApiError> {
         let (reply, answer) = oneshot::channel();
         self.enqueue(Request::Read { path, what, reply })?;
-        answer.await.map_err(|_| Trouble::stopping())
+        answer.await.map_err(|_| ApiError::stopping())
     }
 }
 
@@ -106,7 +106,7 @@ impl Server {
 pub(super) fn own_path(
     query: &super::query::Query,
     what: &str,
-) -> Result<Option<ReadPath>, Trouble> {
+) -> Result<Option<ReadPath>, ApiError> {
     Ok(match query.text("read")? {
         None | Some("follower") => Some(ReadPath::Follower),
         Some("quorum") => Some(ReadPath::Quorum),
@@ -116,16 +116,16 @@ pub(super) fn own_path(
                 "read must be follower, quorum or stale for {what}, not {other:?}: the node that \
                  gets the request reads its own store"
             );
-            return Err(Trouble::bad("bad_parameter", why));
+            return Err(ApiError::bad("bad_parameter", why));
         }
     })
 }
 
 /// Repeats a read that only this node can serve; `look` is one attempt at its core.
-async fn again<F: Future<Output = Result<ReadOutcome, Trouble>>>(
+async fn again<F: Future<Output = Result<ReadOutcome, ApiError>>>(
     mut news: Leaderships,
     look: impl Fn() -> F,
-) -> Result<ReadResult, Trouble> {
+) -> Result<ReadResult, ApiError> {
     let (until, soon) = (Instant::now() + FORWARD, Instant::now() + LEADERLESS);
     // Why the last attempt ended without an answer.
     let mut ended = None;
@@ -133,24 +133,24 @@ async fn again<F: Future<Output = Result<ReadOutcome, Trouble>>>(
         let why = match timeout_at(until, look()).await {
             Ok(Ok(ReadOutcome::Served(found))) => return Ok(found),
             Ok(Ok(ReadOutcome::Refused(why))) => why,
-            Ok(Ok(ReadOutcome::Starting)) => return Err(Trouble::starting()),
-            Ok(Err(trouble)) => return Err(trouble),
-            Err(_) => return Err(ended.unwrap_or_else(Trouble::read_timeout)),
+            Ok(Ok(ReadOutcome::Starting)) => return Err(ApiError::starting()),
+            Ok(Err(error)) => return Err(error),
+            Err(_) => return Err(ended.unwrap_or_else(ApiError::read_timeout)),
         };
         match why {
             Refusal::LeaderLost | Refusal::TimedOut => {}
             Refusal::NotLeader { .. } => {
                 let end = if ended.is_some() { until } else { soon };
                 let known = timeout_at(end, leadership::any(&mut news)).await;
-                known.map_err(|_| trouble(why))?;
+                known.map_err(|_| error(why))?;
                 // The node may know the leader of a range before its replica does.
                 if ended.is_some() {
-                    tokio::time::sleep(crate::limits::AGAIN / 20).await;
+                    tokio::time::sleep(crate::limits::RETRY_DELAY / 20).await;
                 }
             }
-            _ => return Err(trouble(why)),
+            _ => return Err(error(why)),
         }
-        ended = Some(trouble(why));
+        ended = Some(error(why));
     }
 }
 

@@ -17,7 +17,7 @@ use crate::clock;
 use crate::limits::{
     HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_ITEM_BYTES, PEER_CONNECT, PEER_READ_BYTES, REQUEST,
 };
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::extract::ws::{WebSocket, WebSocketUpgrade};
 use axum::http::{HeaderMap, StatusCode};
 use futures_util::{FutureExt, StreamExt};
@@ -35,21 +35,21 @@ type Theirs = WebSocketStream<Stream>;
 
 /// Where a stream continues: a run of the process, and the number of its last item that is known.
 #[derive(Clone, Copy, Debug)]
-pub struct Place(pub Option<(u64, u64)>);
+pub struct Position(pub Option<(u64, u64)>);
 
 /// Opens the stream of another node, and passes it on.
 pub(super) async fn relay(
     server: Arc<Server>,
     node: u64,
-    place: Place,
+    position: Position,
     headers: &HeaderMap,
     upgrade: WebSocketUpgrade,
 ) -> Answer {
     let Ok(permit) = Arc::clone(&server.relays).try_acquire_owned() else {
         let why = "this node is relaying too many streams of other nodes; try again shortly";
-        return Err(Trouble::later("overloaded", why));
+        return Err(ApiError::later("overloaded", why));
     };
-    let mut theirs = dial(&server, node, place, headers).await?;
+    let mut theirs = dial(&server, node, position, headers).await?;
     let upgrade = upgrade
         .read_buffer_size(OBSERVE_INCOMING_BYTES)
         .max_message_size(OBSERVE_INCOMING_BYTES)
@@ -68,9 +68,9 @@ pub(super) async fn relay(
 async fn dial(
     server: &Server,
     node: u64,
-    place: Place,
+    position: Position,
     headers: &HeaderMap,
-) -> Result<Theirs, Trouble> {
+) -> Result<Theirs, ApiError> {
     let Some(url) = server.peers.url(node) else {
         let known: Vec<String> = server
             .known_nodes()
@@ -81,10 +81,10 @@ async fn dial(
             "there is no node {node}; the known nodes are {}",
             known.join(", ")
         );
-        return Err(Trouble::new(StatusCode::NOT_FOUND, "no_such_node", why));
+        return Err(ApiError::new(StatusCode::NOT_FOUND, "no_such_node", why));
     };
     let mut query = Vec::from_iter(
-        place
+        position
             .0
             .map(|(boot, after)| format!("boot={boot}&after={after}")),
     );
@@ -119,7 +119,7 @@ async fn dial(
         }
     };
     let why = format!("cannot reach node {node} at {url}: {why}");
-    Err(Trouble::new(StatusCode::BAD_GATEWAY, "unreachable", why))
+    Err(ApiError::new(StatusCode::BAD_GATEWAY, "unreachable", why))
 }
 
 /// Relays everything until one of the two is gone. The reason is the other node's if it gave one.

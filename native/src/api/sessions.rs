@@ -4,7 +4,7 @@ use super::forward::ServedBy;
 use super::kv::{of_session, session};
 use super::{Answer, ApiCall, Server, json, stamped};
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
@@ -33,7 +33,10 @@ pub async fn close(State(server): State<Arc<Server>>, request: Request<Body>) ->
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let server = server.route(&call, Vec::new).await?;
     let Some(session) = call.id() else {
-        return Err(Trouble::bad("bad_session", "a session id must be a number"));
+        return Err(ApiError::bad(
+            "bad_session",
+            "a session id must be a number",
+        ));
     };
     let session = server.settings().access.find_session(&call.caller, session);
     let command = raftwerk_kv::Request::from(Command::CloseSession { session }).encode();
@@ -46,7 +49,7 @@ pub async fn close(State(server): State<Arc<Server>>, request: Request<Body>) ->
         }
         ServedBy::ThisNode((Stored::UnknownSession, _)) => {
             let why = "there is no such session; it may have been closed before";
-            Err(Trouble::new(StatusCode::NOT_FOUND, "unknown_session", why))
+            Err(ApiError::new(StatusCode::NOT_FOUND, "unknown_session", why))
         }
         ServedBy::ThisNode((other, _)) => Err(of_session(&other)),
     }
@@ -54,7 +57,7 @@ pub async fn close(State(server): State<Arc<Server>>, request: Request<Body>) ->
 
 impl Server {
     /// The session of a request, as the store knows it.
-    pub(super) fn session_of(&self, call: &ApiCall) -> Result<Option<SessionTag>, Trouble> {
+    pub(super) fn session_of(&self, call: &ApiCall) -> Result<Option<SessionTag>, ApiError> {
         let find = |number| self.settings().access.find_session(&call.caller, number);
         Ok(session(&call.headers)?.map(|tag| SessionTag {
             session: find(tag.session),

@@ -2,7 +2,7 @@
 
 use super::Server;
 use crate::limits::REQUEST;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use crate::settings::Settings;
 use axum::http::StatusCode;
 use raftwerk_kv::{Answer, Command};
@@ -21,7 +21,7 @@ impl Server {
     ///
     /// # Errors
     /// That of `change`, or of the cluster.
-    pub async fn change_settings<T, E: From<Trouble>>(
+    pub async fn change_settings<T, E: From<ApiError>>(
         &self,
         change: impl Fn(&mut Settings) -> Result<T, E>,
     ) -> Result<T, E> {
@@ -42,7 +42,7 @@ impl Server {
             if command.validate().is_err() {
                 let why = "users, roles and other settings would exceed 1.5 MiB. Nothing was changed; \
                            delete some";
-                return Err(Trouble::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", why).into());
+                return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", why).into());
             }
             if let Answer::Compared {
                 succeeded: true, ..
@@ -52,6 +52,6 @@ impl Server {
             }
         }
         let why = "others keep changing the settings. Nothing was changed; try again shortly";
-        Err(Trouble::later("overloaded", why).into())
+        Err(ApiError::later("overloaded", why).into())
     }
 }

@@ -1,8 +1,8 @@
-//! The socket of one connection. It owns the connection's place, and closes the connection of a
+//! The socket of one connection. It owns the connection's permit, and closes the connection of a
 //! client that does not read its answer.
 
 use super::hangup::{Hangup, Input};
-use super::places::{Place, Seat};
+use super::permits::{ConnectionPermit, ConnectionState};
 use crate::budget::ANSWERS;
 use crate::limits::{SLOW_BYTES, SLOW_TIME, SLOW_TIME_SHORT};
 use std::io::{self, IoSlice};
@@ -18,11 +18,11 @@ use tokio::time::{Instant, sleep};
 /// Pause before the next check whether memory is short.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// See the module. A connection that becomes a WebSocket keeps its socket, and with it its place.
+/// See the module. A connection that becomes a WebSocket keeps its socket, and with it its permit.
 pub struct Socket {
     input: Input,
     output: OwnedWriteHalf,
-    place: Place,
+    permit: ConnectionPermit,
     /// Runs while the other side has something to read.
     slow: Option<Slow>,
 }
@@ -44,13 +44,13 @@ async fn patience() {
 }
 
 impl Socket {
-    /// An accepted connection in its place.
-    pub fn new(stream: TcpStream, place: Place) -> Socket {
+    /// An accepted connection in its permit.
+    pub fn new(stream: TcpStream, permit: ConnectionPermit) -> Socket {
         let (input, output) = stream.into_split();
         Socket {
             input: Input::new(input),
             output,
-            place,
+            permit,
             slow: None,
         }
     }
@@ -60,8 +60,8 @@ impl Socket {
         self.input.hangup()
     }
 
-    fn seat(&self) -> &Arc<Seat> {
-        self.place.seat()
+    fn activity(&self) -> &Arc<ConnectionState> {
+        self.permit.activity()
     }
 
     /// Handles the result of a write: if no bytes were accepted, the other side has to read some in
@@ -72,7 +72,7 @@ impl Socket {
         wrote: Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
         if let Poll::Ready(Ok(bytes)) = wrote {
-            self.seat().touch();
+            self.activity().touch();
             if let Some(slow) = &mut self.slow {
                 slow.taken += bytes;
                 if slow.taken >= SLOW_BYTES {
@@ -83,7 +83,7 @@ impl Socket {
         if wrote.is_ready() {
             return wrote;
         }
-        self.seat().set_writing(true);
+        self.activity().set_writing(true);
         let slow = self.slow.get_or_insert_with(|| Slow {
             end: Box::pin(patience()),
             taken: 0,
@@ -102,7 +102,7 @@ impl AsyncRead for Socket {
     ) -> Poll<io::Result<()>> {
         let read = self.input.poll_read(cx, buffer);
         if read.is_ready() {
-            self.seat().touch();
+            self.activity().touch();
         }
         read
     }
@@ -134,7 +134,7 @@ impl AsyncWrite for Socket {
     /// Called when nothing is left to write.
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.slow = None;
-        self.seat().set_writing(false);
+        self.activity().set_writing(false);
         Pin::new(&mut self.output).poll_flush(cx)
     }
 

@@ -3,8 +3,8 @@
 use super::{Answer, ApiCall, Server, json};
 use crate::inbox::{Query, Urgent};
 use crate::limits::{HEALTH, JSON_BODY_BYTES, READY};
-use crate::problem::Trouble;
-use crate::stage::Stage;
+use crate::problem::ApiError;
+use crate::shutdown::ShutdownPhase;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
@@ -40,7 +40,7 @@ impl Server {
     ///
     /// # Errors
     /// The event loop does not answer.
-    pub(super) async fn status(&self) -> Result<Status, Trouble> {
+    pub(super) async fn status(&self) -> Result<Status, ApiError> {
         let (reply, answer) = oneshot::channel();
         self.inbox.urgent(Urgent::Status(reply));
         let answer = timeout(HEALTH, answer).await;
@@ -54,13 +54,13 @@ impl Server {
         for member in members {
             member.url = self.url(member.id).unwrap_or_default();
             member.level = self.peers.level(member.id).unwrap_or_default();
-            let (connected, trouble) = if member.id == self.id {
+            let (connected, error) = if member.id == self.id {
                 (true, None)
             } else {
                 self.peers.state(member.id)
             };
             member.connected = connected;
-            member.trouble = member.trouble.take().or(trouble);
+            member.trouble = member.trouble.take().or(error);
         }
     }
 }
@@ -79,16 +79,16 @@ pub async fn healthz(State(server): State<Arc<Server>>) -> Answer {
 /// leader that a majority follows, and it has caught up.
 pub async fn readyz(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    if *server.stages.borrow() > Stage::Serving {
-        return Err(Trouble::stopping());
+    if *server.phases.borrow() > ShutdownPhase::Serving {
+        return Err(ApiError::stopping());
     }
     let read = server.read(&call, Some(ReadPath::Follower), Query::Get(Arc::default()));
     let why = "this node has no leader with a majority, or has not caught up; ask another node";
     timeout(READY, read)
         .await
-        .map_err(|_| Trouble::later("not_ready", why))??;
+        .map_err(|_| ApiError::later("not_ready", why))??;
     if !server.replicas_have_caught_up() {
-        return Err(Trouble::later("not_ready", why));
+        return Err(ApiError::later("not_ready", why));
     }
     Ok(text("ok\n".to_string()))
 }
@@ -101,9 +101,9 @@ pub async fn metrics(State(server): State<Arc<Server>>) -> Response<Body> {
     text(metrics.render(server.id) + &etcd + &server.range_metrics())
 }
 
-fn silent() -> Trouble {
+fn silent() -> ApiError {
     let why = "the node does not answer: it is overloaded, its disk hangs, or it has stopped";
-    Trouble::later("unhealthy", why)
+    ApiError::later("unhealthy", why)
 }
 
 fn text(text: String) -> Response<Body> {

@@ -10,7 +10,7 @@ use super::query::bytes;
 use super::{Answer, ApiCall, Server, body, json_in, stamped};
 use crate::budget::ANSWERS;
 use crate::limits::{LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -27,7 +27,7 @@ pub async fn txn(State(server): State<Arc<Server>>, request: Request<Body>) -> A
     let txn: Txn = body::object(&call.body).map_err(|error| {
         let like =
             r#"{"if":[{"key":"a","value":"1"}],"then":[{"do":"put","key":"a","value":"2"}]}"#;
-        Trouble::bad(
+        ApiError::bad(
             "bad_txn",
             format!("this is not a transaction: {error}. Example: {like}"),
         )
@@ -45,7 +45,7 @@ pub async fn txn(State(server): State<Arc<Server>>, request: Request<Body>) -> A
 
 async fn execute(server: &Server, call: &ApiCall, command: Command) -> Answer {
     server
-        .check_command::<Trouble>(&call.caller, &command)
+        .check_command::<ApiError>(&call.caller, &command)
         .await?;
     let session = server.session_of(call)?;
     let request = raftwerk_kv::Request { session, command }.encode_with(Detail::Value);
@@ -76,18 +76,18 @@ async fn execute(server: &Server, call: &ApiCall, command: Command) -> Answer {
 }
 
 /// The API error for a refusal of the store.
-pub(super) fn refused(error: StoreError) -> Trouble {
+pub(super) fn refused(error: StoreError) -> ApiError {
     let why = error.to_string();
     match error {
-        StoreError::Compacted { .. } => Trouble::new(StatusCode::GONE, "compacted", why),
-        StoreError::Future { .. } => Trouble::bad("future_revision", why),
+        StoreError::Compacted { .. } => ApiError::new(StatusCode::GONE, "compacted", why),
+        StoreError::Future { .. } => ApiError::bad("future_revision", why),
         StoreError::NoSuchKey | StoreError::NoSuchLease | StoreError::LeaseExists => {
-            Trouble::new(StatusCode::CONFLICT, "not_possible", why)
+            ApiError::new(StatusCode::CONFLICT, "not_possible", why)
         }
     }
 }
 
-fn transaction(txn: Txn) -> Result<Transaction, Trouble> {
+fn transaction(txn: Txn) -> Result<Transaction, ApiError> {
     let steps = |steps: Vec<Step>| steps.into_iter().map(operation).collect::<Result<_, _>>();
     Ok(Transaction {
         compares: txn
@@ -101,18 +101,18 @@ fn transaction(txn: Txn) -> Result<Transaction, Trouble> {
 }
 
 /// The bytes of a field and of the one in base64 beside it.
-fn exact(text: &str, base64: Option<&str>) -> Result<Payload, Trouble> {
+fn exact(text: &str, base64: Option<&str>) -> Result<Payload, ApiError> {
     // The base64 counts, so an empty one would turn a prefix into all keys.
     if base64 == Some("") && !text.is_empty() {
         let why = "a field in base64 is empty, but the text beside it is not. Nothing was done; \
                    leave one of them out";
-        return Err(Trouble::bad("bad_txn", why));
+        return Err(ApiError::bad("bad_txn", why));
     }
     let bytes = bytes::exact(text, base64).map(Payload::from);
-    bytes.ok_or_else(|| Trouble::bad("bad_txn", "a field in base64 is broken. Nothing was done"))
+    bytes.ok_or_else(|| ApiError::bad("bad_txn", "a field in base64 is broken. Nothing was done"))
 }
 
-fn compare(condition: &Condition) -> Result<Compare, Trouble> {
+fn compare(condition: &Condition) -> Result<Compare, ApiError> {
     let Condition {
         key,
         key_base64,
@@ -140,7 +140,7 @@ fn compare(condition: &Condition) -> Result<Compare, Trouble> {
     let (Some(target), None) = (parts.next(), parts.next()) else {
         let why = "a condition needs exactly one of value, create_revision, mod_revision and \
                    version. Nothing was done";
-        return Err(Trouble::bad("bad_txn", why));
+        return Err(ApiError::bad("bad_txn", why));
     };
     Ok(Compare {
         keys: Keys::One(exact(key, key_base64.as_deref())?),
@@ -154,7 +154,7 @@ fn compare(condition: &Condition) -> Result<Compare, Trouble> {
     })
 }
 
-fn operation(step: Step) -> Result<Operation, Trouble> {
+fn operation(step: Step) -> Result<Operation, ApiError> {
     let delete = |keys| Operation::Delete {
         keys,
         previous: false,
@@ -179,7 +179,7 @@ fn operation(step: Step) -> Result<Operation, Trouble> {
         } => {
             let why =
                 "delete_prefix needs a prefix; an empty one deletes every key. Nothing was done";
-            return Err(Trouble::bad("bad_txn", why));
+            return Err(ApiError::bad("bad_txn", why));
         }
         Step::DeletePrefix {
             prefix,
@@ -194,7 +194,7 @@ fn operation(step: Step) -> Result<Operation, Trouble> {
         }
         Step::List { limit: Some(0), .. } => {
             let why = "the limit of a list must be at least 1. Nothing was done";
-            return Err(Trouble::bad("bad_txn", why));
+            return Err(ApiError::bad("bad_txn", why));
         }
         Step::List {
             prefix,

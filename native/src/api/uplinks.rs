@@ -4,7 +4,7 @@
 use super::Server;
 use super::etcd::proxy::Channel;
 use crate::client::line::Line;
-use crate::errands::Errands;
+use crate::forwarding::Forwarder;
 use crate::open_files::Shares;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// The connections to one node. Each is opened when it is first needed.
 pub struct Uplink {
     /// For writes.
-    pub errands: Errands,
+    pub forwarder: Forwarder,
     /// For other requests over HTTP.
     pub line: Line,
     /// For calls of the etcd API.
@@ -32,7 +32,7 @@ impl Server {
         all.retain(|other, _| self.url(*other).is_some());
         let line = Line::new(self.client.clone(), Shares::now().forwards);
         let new = Uplink {
-            errands: Errands::default(),
+            forwarder: Forwarder::default(),
             line,
             channel: Channel::default(),
         };

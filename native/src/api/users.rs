@@ -11,7 +11,7 @@ use crate::access::{
     AccessError, Caller, Change, Credentials, NAME_BYTES, Password, Permission, Secret,
 };
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -66,13 +66,13 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
             if password.is_empty() =>
         {
             let why = "the password is empty, so anybody could log in. Nothing was changed";
-            return Err(Trouble::bad("bad_change", why));
+            return Err(ApiError::bad("bad_change", why));
         }
         AccessChange::Permit {
             key, prefix: false, ..
         } if key.is_empty() => {
             let why = "the key is empty, so this would permit nothing. Nothing was changed";
-            return Err(Trouble::bad("bad_change", why));
+            return Err(ApiError::bad("bad_change", why));
         }
         AccessChange::Enable {} => Change::Enable(Secret::random()),
         AccessChange::Disable {} => Change::Disable,
@@ -104,7 +104,7 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
         }
     };
     server
-        .change_access::<Trouble>(&call.caller, change)
+        .change_access::<ApiError>(&call.caller, change)
         .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -123,7 +123,7 @@ impl Server {
     }
 
     /// Changes users or roles, if the caller is root in the very settings that are changed.
-    pub(super) async fn change_access<E: From<Trouble> + From<AccessError>>(
+    pub(super) async fn change_access<E: From<ApiError> + From<AccessError>>(
         &self,
         caller: &Caller,
         change: Change,
@@ -146,19 +146,19 @@ fn interval(key: String, prefix: bool) -> (Vec<u8>, Vec<u8>) {
     }
 }
 
-fn parse<T: DeserializeOwned>(call: &ApiCall, example: &str) -> Result<T, Trouble> {
+fn parse<T: DeserializeOwned>(call: &ApiCall, example: &str) -> Result<T, ApiError> {
     super::body::object(&call.body).map_err(|error| {
-        Trouble::bad(
+        ApiError::bad(
             "bad_change",
             format!("cannot read the body: {error}. Example: {example}"),
         )
     })
 }
 
-impl From<AccessError> for Trouble {
-    fn from(error: AccessError) -> Trouble {
-        let unknown = |why| Trouble::new(StatusCode::UNAUTHORIZED, "unauthenticated", why);
-        let impossible = |why: &str| Trouble::new(StatusCode::CONFLICT, "not_possible", why);
+impl From<AccessError> for ApiError {
+    fn from(error: AccessError) -> ApiError {
+        let unknown = |why| ApiError::new(StatusCode::UNAUTHORIZED, "unauthenticated", why);
+        let impossible = |why: &str| ApiError::new(StatusCode::CONFLICT, "not_possible", why);
         match error {
             AccessError::Anonymous => {
                 unknown("users are enabled: send the header Authorization, or use --user")
@@ -169,9 +169,9 @@ impl From<AccessError> for Trouble {
             AccessError::BadPassword => unknown("the name or the password is wrong"),
             AccessError::Denied => {
                 let why = "no role of this user permits that. Nothing was done";
-                Trouble::new(StatusCode::FORBIDDEN, "denied", why)
+                ApiError::new(StatusCode::FORBIDDEN, "denied", why)
             }
-            AccessError::Busy => Trouble::later(
+            AccessError::Busy => ApiError::later(
                 "overloaded",
                 "too many passwords are being checked; try again shortly",
             ),

@@ -13,7 +13,7 @@ use super::reads::own_path;
 use super::{Answer, ApiCall, Server, stamped};
 use crate::inbox::{self, answer::QueryResult};
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use crate::watches::WatchRefusal;
 use axum::body::Body;
 use axum::extract::State;
@@ -74,7 +74,7 @@ async fn open(main: &Arc<Server>, call: &ApiCall) -> Answer {
         ServedBy::Leader(response) => return Ok(response),
     };
     let QueryResult::Watcher(watcher) = found.result else {
-        return Err(Trouble::wrong_result());
+        return Err(ApiError::wrong_result());
     };
     let until = match path {
         _ if !follow => Until::Revision(found.revision),
@@ -89,7 +89,7 @@ async fn open(main: &Arc<Server>, call: &ApiCall) -> Answer {
 }
 
 /// The revision after which the watch begins; `None`: the current one.
-fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, Trouble> {
+fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, ApiError> {
     let after = query.number("from")?.and_then(|from| from.checked_sub(1));
     // The header wins, since a browser that reconnects adds it to the same URL.
     let Some(last) = call.headers.get(HEADER_LAST_EVENT) else {
@@ -98,14 +98,14 @@ fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, Trouble> {
     let last = last.to_str().ok().and_then(|text| text.parse().ok());
     let why = "the header Last-Event-ID must be the id of an event, which is a revision";
     last.map(Some)
-        .ok_or_else(|| Trouble::bad("bad_parameter", why))
+        .ok_or_else(|| ApiError::bad("bad_parameter", why))
 }
 
-fn follows(query: &Query) -> Result<bool, Trouble> {
+fn follows(query: &Query) -> Result<bool, ApiError> {
     Ok(query.bytes("follow").is_none() || query.flag("follow")?)
 }
 
-fn requested(query: &Query, after: u64) -> Result<Watch, Trouble> {
+fn requested(query: &Query, after: u64) -> Result<Watch, ApiError> {
     let check = |key| Command::delete(key).validate().map_err(|why| limit(&why));
     let keys = match (query.bytes("key"), query.bytes("prefix")) {
         (Some(key), None) => check(key).map(|()| Keys::One(key.into()))?,
@@ -113,7 +113,7 @@ fn requested(query: &Query, after: u64) -> Result<Watch, Trouble> {
         (None, Some(prefix)) => check(prefix).map(|()| Keys::prefix(prefix))?,
         _ => {
             let why = "a watch needs either key or prefix; an empty prefix matches every key";
-            return Err(Trouble::bad("bad_parameter", why));
+            return Err(ApiError::bad("bad_parameter", why));
         }
     };
     let mut watch = Watch::new(keys, after);
@@ -124,26 +124,26 @@ fn requested(query: &Query, after: u64) -> Result<Watch, Trouble> {
         Some("delete") => watch.puts = false,
         Some(other) => {
             let why = format!("only must be put or delete, not {other:?}");
-            return Err(Trouble::bad("bad_parameter", why));
+            return Err(ApiError::bad("bad_parameter", why));
         }
     }
     Ok(watch)
 }
 
-fn refused(refusal: WatchRefusal) -> Trouble {
+fn refused(refusal: WatchRefusal) -> ApiError {
     match refusal {
         WatchRefusal::Compacted(error) => compacted(error),
         WatchRefusal::TooMany(most) => {
             let why = format!("this node already has {most} watches; end one, or ask another node");
-            Trouble::later("overloaded", why)
+            ApiError::later("overloaded", why)
         }
     }
 }
 
-fn compacted(error: Compacted) -> Trouble {
+fn compacted(error: Compacted) -> ApiError {
     let why = format!(
         "{error}, so this watch could miss some. List the keys, and watch from the revision after \
          that of the list"
     );
-    Trouble::new(StatusCode::GONE, "compacted", why)
+    ApiError::new(StatusCode::GONE, "compacted", why)
 }

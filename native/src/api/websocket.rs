@@ -1,7 +1,7 @@
 //! What every WebSocket of the API shares: how it is opened and how it is closed.
 
 use crate::limits::HEALTH;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade};
 use axum::http::StatusCode;
@@ -18,10 +18,10 @@ pub const TOO_SLOW: u16 = 4_008;
 pub type Upgrade = Result<WebSocketUpgrade, WebSocketUpgradeRejection>;
 
 /// The WebSocket, or an error if the request does not open one.
-pub fn open(upgrade: Upgrade) -> Result<WebSocketUpgrade, Trouble> {
+pub fn open(upgrade: Upgrade) -> Result<WebSocketUpgrade, ApiError> {
     upgrade.map_err(|_| {
         let detail = "this route is a WebSocket: connect to it with ws:// and the method GET";
-        Trouble::new(StatusCode::UPGRADE_REQUIRED, "websocket_needed", detail)
+        ApiError::new(StatusCode::UPGRADE_REQUIRED, "websocket_needed", detail)
     })
 }
 

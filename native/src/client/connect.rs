@@ -229,18 +229,18 @@ async fn race(places: &[SocketAddr], patience: Duration) -> Result<TcpStream, St
     let apart = APART.min(patience / (2 * u32::try_from(places.len()).unwrap_or(u32::MAX)).max(1));
     let first = async {
         let (mut tries, mut left) = (JoinSet::new(), places.iter().copied());
-        let mut trouble = "there is no address".to_string();
+        let mut error = "there is no address".to_string();
         loop {
             if let Some(place) = left.next() {
                 tries.spawn(TcpStream::connect(place));
             } else if tries.is_empty() {
-                return Err(trouble);
+                return Err(error);
             }
             tokio::select! {
                 Some(ended) = tries.join_next() => match ended {
                     Ok(Ok(stream)) => return Ok(stream),
-                    Ok(Err(why)) => trouble = why.to_string(),
-                    Err(why) => trouble = why.to_string(),
+                    Ok(Err(why)) => error = why.to_string(),
+                    Err(why) => error = why.to_string(),
                 },
                 () = sleep(apart), if left.len() > 0 => {}
             }

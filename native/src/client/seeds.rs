@@ -42,17 +42,17 @@ pub fn check(text: &str) -> Result<(), String> {
 
 /// Resolves all values side by side. Also returns why some of them have no address.
 pub async fn resolve(texts: &[String], tls: bool) -> (Vec<Seed>, Vec<String>) {
-    let (mut seeds, mut troubles) = (Vec::new(), Vec::new());
+    let (mut seeds, mut failures) = (Vec::new(), Vec::new());
     let lookups = texts.iter().map(|text| resolve_one(text, tls));
     for found in join_all(lookups).await.into_iter().flatten() {
         match found {
             Ok(found) => seeds.extend(found),
-            Err(why) => troubles.push(why),
+            Err(why) => failures.push(why),
         }
     }
     seeds.sort_by_key(|seed| seed.address);
     seeds.dedup();
-    (seeds, troubles)
+    (seeds, failures)
 }
 
 /// A result for each host.

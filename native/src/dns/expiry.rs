@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 const PATIENCE: Duration = Duration::from_millis(200);
 
 /// The leader is asked about a lease at most this often.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Leases about which one question asks the leader.
 const AT_ONCE: usize = 64;
@@ -63,7 +63,7 @@ impl Expiries {
         let is_due = |lease: &i64| {
             known
                 .get(lease)
-                .is_none_or(|expiry| now >= expiry.asked + AGAIN)
+                .is_none_or(|expiry| now >= expiry.asked + RETRY_DELAY)
         };
         let mut due: Vec<i64> = leases.iter().copied().filter(is_due).collect();
         due.sort_by_key(|lease| known.get(lease).map(|expiry| expiry.end));

@@ -3,7 +3,7 @@
 use super::reply::{Responder, Transport};
 use super::{Source, UDP_BYTES};
 use crate::error::NodeError;
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -61,7 +61,7 @@ impl Sockets {
     }
 
     /// Answers until it is dropped.
-    pub async fn serve(self, source: Arc<impl Source>, log: &Logbook) {
+    pub async fn serve(self, source: Arc<impl Source>, log: &Logger) {
         log.line(format!(
             "answers DNS on {}, to anyone who reaches it",
             self.address

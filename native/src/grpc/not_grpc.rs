@@ -4,8 +4,8 @@
 use super::frames::{DATA, END_HEADERS, END_STREAM, FRAME_BYTES, HEADERS, Reader};
 use super::streams::SharedStreams;
 use super::{Code, Head, Messages, Service, call, hpack, serve};
-use crate::limits::{FIRST_WORD, REQUEST_HEAD_BYTES};
-use crate::problem::Trouble;
+use crate::limits::{FIRST_REQUEST_TIMEOUT, REQUEST_HEAD_BYTES};
+use crate::problem::ApiError;
 use axum::http::StatusCode;
 use bytes::BytesMut;
 use futures_util::{StreamExt, stream};
@@ -20,22 +20,22 @@ const WHY: &str = "over HTTP/2, only gRPC calls are served: POST with the conten
 pub(super) async fn refuse(streams: SharedStreams, id: u32, head: Head) {
     // An answer that arrives while the client is still sending may be lost.
     let body = async { while !call::take(&streams, id, 1, FRAME_BYTES).await.is_empty() {} };
-    let _ = timeout(FIRST_WORD, body).await;
-    let trouble = if head.is_grpc {
-        Trouble::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", WHY)
+    let _ = timeout(FIRST_REQUEST_TIMEOUT, body).await;
+    let error = if head.is_grpc {
+        ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", WHY)
     } else {
-        Trouble::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not_grpc", WHY)
+        ApiError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not_grpc", WHY)
     };
     // The first byte turns the dynamic table off.
     let mut block = vec![0x20];
-    hpack::encode(&mut block, ":status", &trouble.problem().status.to_string());
+    hpack::encode(&mut block, ":status", &error.problem().status.to_string());
     hpack::encode(&mut block, "content-type", "application/problem+json");
     if head.is_grpc {
         hpack::encode(&mut block, "allow", "POST");
     }
     streams.lock().frame(HEADERS, END_HEADERS, id, &block);
     if head.method != "HEAD" {
-        let text = trouble.json() + "\n";
+        let text = error.json() + "\n";
         let mut rest = text.as_bytes();
         poll_fn(|context| streams.lock().send(id, &mut rest, context.waker())).await;
     }
@@ -62,11 +62,11 @@ pub async fn serve_without_calls(
         }
         None
     };
-    if let Ok(Some(head)) = timeout(FIRST_WORD, first).await
+    if let Ok(Some(head)) = timeout(FIRST_REQUEST_TIMEOUT, first).await
         && !head.is_call()
     {
         // It ends soon, since a node that has found its cluster would serve the client better.
-        let closing = async { drop(timeout(FIRST_WORD, closing).await) };
+        let closing = async { drop(timeout(FIRST_REQUEST_TIMEOUT, closing).await) };
         let _ = serve(socket, input, NoCalls, closing).await;
     }
 }

@@ -14,8 +14,8 @@ use tokio::sync::oneshot;
 pub type WriteReply = oneshot::Sender<WriteOutcome>;
 /// Carries the outcome of a read.
 pub type ReadReply = oneshot::Sender<ReadOutcome>;
-/// Carries the outcome of an order.
-pub type OrderReply = oneshot::Sender<OrderOutcome>;
+/// Carries the outcome of an admin request.
+pub type AdminReply = oneshot::Sender<AdminOutcome>;
 /// Carries a status. The receiver fills in the connections of the members.
 pub type StatusReply = oneshot::Sender<Box<Status>>;
 /// Carries a view.
@@ -55,20 +55,20 @@ pub struct AppliedWrite {
     pub leader: u64,
 }
 
-/// How an order ended.
+/// How an admin request ended.
 #[derive(Debug)]
-pub enum OrderOutcome {
+pub enum AdminOutcome {
     /// The core has ended it.
-    Ended(EndedOrder),
+    Ended(AdminEnd),
     /// Nothing was done.
     Refused(Refusal),
     /// Nothing was done: the change is not possible with the current members.
     Impossible(Objection),
 }
 
-/// An order that the core has ended.
+/// An admin request that the core has ended.
 #[derive(Debug)]
-pub struct EndedOrder {
+pub struct AdminEnd {
     /// How.
     pub outcome: Outcome,
     /// The members in force at that moment.

@@ -3,7 +3,7 @@
 use super::{Inspected, Snapshot};
 use crate::identity::{RANGES, RANGES_PROOF};
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
-use crate::wal::shared::{MAIN, ReplicaLog, SharedLog, WITNESS};
+use crate::wal::shared::{MAIN, ReplicaLog, SENTINEL_GROUP, SharedLog};
 use raftwerk_core::ClusterId;
 use serde::Serialize;
 use std::path::Path;
@@ -55,7 +55,8 @@ impl Inspected {
         self.ending(&folder, &found.end, true);
         let log = SharedLog::replay(std::mem::take(&mut found.state), 0);
         let log = log.ok_or_else(|| failed("a newer version of raftwerk wrote it".to_string()))?;
-        let is_whole = log.get(WITNESS).is_some() && (!holds_main || log.get(MAIN).is_some());
+        let is_whole =
+            log.get(SENTINEL_GROUP).is_some() && (!holds_main || log.get(MAIN).is_some());
         if found.lost.take().is_some() {
             let what = "an earlier start found it damaged: the node refuses to start";
             self.damaged(folder, what);

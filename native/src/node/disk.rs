@@ -17,7 +17,7 @@ pub use words::beyond_help;
 use crate::entries;
 use crate::error::NodeError;
 use crate::identity::{DataDir, Identity, applied};
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use crate::node::alone::Others;
 use crate::options::{NodeOptions, ValidOptions};
 use crate::peer_url::PeerUrl;
@@ -277,7 +277,7 @@ impl Disk {
     }
 
     /// Logs what was found.
-    pub fn say(&self, log: &Logbook) {
+    pub fn say(&self, log: &Logger) {
         let (hard, entries) = (self.durable.hard_state, self.durable.entries.len());
         let snapshot = match &self.durable.snapshot {
             Some(meta) => format!("a snapshot up to {}", meta.last),

@@ -7,10 +7,10 @@
 //! It shares the threads of the connections: handing a request to another thread and back costs more
 //! than Raft's work on it.
 
+mod admin;
 mod applying;
 mod changes;
 mod gathering;
-mod orders;
 mod range;
 mod reads;
 mod schedule;
@@ -21,14 +21,14 @@ use crate::error::NodeError;
 use crate::flusher::{DiskReport, LogQueue};
 use crate::identity::applied;
 use crate::inbox::answer::{
-    AppliedWrite, EndedOrder, OrderOutcome, OrderReply, ReadOutcome, ReadReply, WriteOutcome,
+    AdminEnd, AdminOutcome, AdminReply, AppliedWrite, ReadOutcome, ReadReply, WriteOutcome,
     WriteReply,
 };
 use crate::inbox::{Batch, Inbox, Query, Request, Urgent};
 use crate::leadership::Leadership;
 use crate::leases::Deadlines;
 use crate::limits::KEPT_ANSWERS;
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use crate::metrics::Metrics;
 use crate::node::publisher::Publisher;
 use crate::node::report;
@@ -76,7 +76,7 @@ pub struct Parts {
     /// The metrics.
     pub metrics: Arc<Metrics>,
     /// The log of the node.
-    pub log: Logbook,
+    pub log: Logger,
     /// Publishes the leader.
     pub leader: watch::Sender<Leadership>,
     /// The constant part of every status.
@@ -87,7 +87,7 @@ pub struct Parts {
 enum Waiter {
     Write(WriteReply),
     Read(Query, ReadReply),
-    Order(OrderReply),
+    Admin(AdminReply),
 }
 
 /// The loop's state.
@@ -346,8 +346,8 @@ impl EventLoop {
                 what,
                 reply,
             } => self.serve_stale(now, what, reply),
-            Request::Order { what, reply } => match self.order(now, Ticket(ticket), &what) {
-                Ok(()) => self.wait(ticket, Waiter::Order(reply)),
+            Request::Admin { what, reply } => match self.administer(now, Ticket(ticket), &what) {
+                Ok(()) => self.wait(ticket, Waiter::Admin(reply)),
                 Err(refused) => {
                     self.parts.metrics.refused.fetch_add(1, Relaxed);
                     let _ = reply.send(refused);
@@ -492,10 +492,10 @@ impl EventLoop {
     fn settle(&mut self, ticket: Ticket, outcome: Outcome) {
         let reply = match self.waiting.remove(&ticket.0) {
             Some(Waiter::Write(reply)) => reply,
-            Some(Waiter::Order(reply)) => {
+            Some(Waiter::Admin(reply)) => {
                 let view = self.parts.raft.view();
                 let members = view.membership().map(|now| now.members.clone());
-                let _ = reply.send(OrderOutcome::Ended(EndedOrder {
+                let _ = reply.send(AdminOutcome::Ended(AdminEnd {
                     outcome,
                     members: Box::new(members.unwrap_or_default()),
                     term: view.term().0,

@@ -21,7 +21,7 @@ use crate::client::seeds::{self, Seed};
 use crate::error::NodeError;
 use crate::identity::UsedIds;
 use crate::limits::{JOIN, JOIN_PAUSE};
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use crate::node::say;
 use crate::options::{ClusterInfo, NodeOptions};
 use crate::peers::Peers;
@@ -52,7 +52,7 @@ pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<Cluste
     loop {
         // All at once: those that start at the same moment do not answer each other yet.
         let mut questions = JoinSet::new();
-        let (seeds, mut troubles) = seeds::resolve(&others(options), options.listen_tls).await;
+        let (seeds, mut failures) = seeds::resolve(&others(options), options.listen_tls).await;
         for seed in seeds {
             let client = client.clone();
             questions.spawn(async move { (seed.status(&client).await, seed.to_string()) });
@@ -60,11 +60,11 @@ pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<Cluste
         while let Some(asked) = questions.join_next().await {
             match asked {
                 Ok((Ok(status), url)) => return cluster_info(options, &url, status).map(Some),
-                Ok((Err(why), url)) => troubles.push(format!("{url}: {why}")),
-                Err(why) => troubles.push(why.to_string()),
+                Ok((Err(why), url)) => failures.push(format!("{url}: {why}")),
+                Err(why) => failures.push(why.to_string()),
             }
         }
-        let why = troubles.join("; ");
+        let why = failures.join("; ");
         if !logged {
             let seconds = JOIN.as_secs();
             let line =
@@ -137,7 +137,7 @@ fn taken(options: &NodeOptions, status: &Status) -> Option<String> {
 ///
 /// # Errors
 /// It can never be a member with this id.
-pub async fn enter(options: NodeOptions, peers: &Peers, log: Logbook) -> Result<(), NodeError> {
+pub async fn enter(options: NodeOptions, peers: &Peers, log: Logger) -> Result<(), NodeError> {
     let (client, mut said) = (&peers.client, BTreeMap::new());
     let change = MemberChange::Add {
         id: options.id,
@@ -147,9 +147,9 @@ pub async fn enter(options: NodeOptions, peers: &Peers, log: Logbook) -> Result<
     loop {
         // All at once: a node that hangs delays nothing, and a second request changes nothing.
         let mut questions = JoinSet::new();
-        let (mut seeds, troubles) = seeds::resolve(&others(&options), options.listen_tls).await;
+        let (mut seeds, failures) = seeds::resolve(&others(&options), options.listen_tls).await;
         seeds.retain(|seed| Some(seed.to_string()) != options.advertise);
-        for why in troubles {
+        for why in failures {
             if said.insert(why.clone(), String::new()).is_none() {
                 log.line(why);
             }
@@ -225,7 +225,7 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
 async fn wait_for_leader(
     options: &NodeOptions,
     peers: &Peers,
-    log: &Logbook,
+    log: &Logger,
 ) -> Result<(), NodeError> {
     let (late, mut warned) = (Instant::now() + UNREACHED, false);
     while !peers.knows_members() {

@@ -13,14 +13,14 @@ use crate::flusher::{DiskReport, LogDisk, LogQueue};
 use crate::identity::{RANGES, RANGES_PROOF};
 use crate::inbox::{Inbox, Urgent};
 use crate::limits::{RANGE_REPORTS, RESERVE_BYTES};
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use crate::metrics::Metrics;
 use crate::node::disk::Log;
 use crate::node::disk::shared::{self, OpenShared};
 use crate::options::NodeOptions;
 use crate::peers::Peers;
+use crate::shutdown::{ShutdownPhase, Stages, reached};
 use crate::snapshots::folder::Folder;
-use crate::stage::{Stage, Stages, reached};
 use crate::wal::DirFiles;
 use crate::wal::shared::ReplicaLog;
 use disk::SharedDisk;
@@ -41,7 +41,7 @@ pub struct Host {
     pub peers: Arc<Peers>,
     pub main: Arc<Inbox>,
     pub metrics: Arc<Metrics>,
-    pub log: Logbook,
+    pub log: Logger,
 }
 
 /// See the module.
@@ -125,10 +125,10 @@ impl Replicas {
     }
 
     /// Runs until the node stops. If a replica cannot go on, neither does the node.
-    pub async fn run(mut self, stages: Stages) {
+    pub async fn run(mut self, phases: Stages) {
         let host = Arc::clone(&self.host);
         tokio::select! {
-            followed = self.follow_map(stages) => if let Err(why) = followed {
+            followed = self.follow_map(phases) => if let Err(why) = followed {
                 host.main.urgent(Urgent::Fail(host.error(&why)));
             },
             () = host.peers.report_leaders() => {}
@@ -140,7 +140,7 @@ impl Replicas {
         let _ = spawn_blocking(|| drop(self)).await;
     }
 
-    async fn follow_map(&mut self, stages: Stages) -> Result<(), String> {
+    async fn follow_map(&mut self, phases: Stages) -> Result<(), String> {
         let (mut changes, mut followed) = (self.host.peers.settings.changes(), 0);
         loop {
             let settings = Arc::clone(&changes.borrow_and_update());
@@ -153,7 +153,7 @@ impl Replicas {
             self.report_space();
             tokio::select! {
                 _ = timeout(RANGE_REPORTS, changes.changed()) => {}
-                () = reached(stages.clone(), Stage::Over) => return Ok(()),
+                () = reached(phases.clone(), ShutdownPhase::Over) => return Ok(()),
             }
         }
     }

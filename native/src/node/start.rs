@@ -17,7 +17,7 @@ use crate::identity::{PeerDisks, new_id};
 use crate::inbox::{Inbox, Urgent};
 use crate::leadership::Leadership;
 use crate::limits::RESERVE_BYTES;
-use crate::logbook::{LogThread, Logbook};
+use crate::logger::{LogThread, Logger};
 use crate::metrics::Metrics;
 use crate::node::disk::{Disk, beyond_help};
 use crate::node::event_loop::{EventLoop, Parts};
@@ -28,8 +28,8 @@ use crate::observe::Observer;
 use crate::options::{ListenUrl, NodeOptions, ValidOptions};
 use crate::peer_url::PeerUrl;
 use crate::peers::{self, Peers};
+use crate::shutdown::{ShutdownPhase, Stages};
 use crate::snapshots::{Hears, Report, SnapshotDisk, Snapshots};
-use crate::stage::{Stage, Stages};
 use crate::wal::DirFiles;
 use raftwerk_core::{NodeId, Raft};
 use raftwerk_kv::Store;
@@ -55,8 +55,8 @@ pub struct Node {
     server: JoinHandle<()>,
     api: Arc<api::Server>,
     replicas: JoinHandle<()>,
-    stage: watch::Sender<Stage>,
-    log: Logbook,
+    phase: watch::Sender<ShutdownPhase>,
+    log: Logger,
     lines: Option<LogThread>,
 }
 
@@ -83,7 +83,7 @@ impl Node {
         let drawn = || new_id().map_err(NodeError::Fenced);
         let (boot, seed) = (drawn()?, drawn()?);
         let snapshots_path = disk.dir.snapshots_path();
-        let (log, lines) = Logbook::start(options.id);
+        let (log, lines) = Logger::start(options.id);
         disk.say(&log);
         if let Some(tls) = &tls {
             tls.follow(&log);
@@ -150,9 +150,9 @@ impl Node {
         // runtime.
         peers.dial_all(options.seeds());
         let (event_loop, end) = start_loop(parts);
-        let (stage, stages) = watch::channel(Stage::default());
-        let replicas = tokio::spawn(replicas.run(stages.clone()));
-        let shared = common.shared(&peers, leaderships, stages);
+        let (phase, phases) = watch::channel(ShutdownPhase::default());
+        let replicas = tokio::spawn(replicas.run(phases.clone()));
+        let shared = common.shared(&peers, leaderships, phases);
         let api = Arc::new(api::Server::new(&options, &checked, shared));
         let server = tokio::spawn(Arc::clone(&api).serve(listeners, dns, common.log.clone()));
         let log = common.log;
@@ -188,7 +188,7 @@ impl Node {
             server,
             api,
             replicas,
-            stage,
+            phase,
             log,
             lines: Some(lines),
         })
@@ -230,7 +230,7 @@ struct Common {
     inbox: Arc<Inbox>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
-    log: Logbook,
+    log: Logger,
 }
 
 /// The data of a node on its disk, for the loop and its threads.
@@ -242,7 +242,7 @@ struct Storage {
 }
 
 impl Common {
-    fn new(options: &NodeOptions, boot: u64, log: Logbook, client: Client) -> Common {
+    fn new(options: &NodeOptions, boot: u64, log: Logger, client: Client) -> Common {
         let metrics = Arc::new(Metrics::default());
         Common {
             client,
@@ -314,7 +314,7 @@ impl Common {
         &self,
         peers: &Arc<Peers>,
         leader: watch::Receiver<Leadership>,
-        stages: Stages,
+        phases: Stages,
     ) -> api::Shared {
         api::Shared {
             inbox: Arc::clone(&self.inbox),
@@ -322,7 +322,7 @@ impl Common {
             observer: Arc::clone(&self.observer),
             metrics: Arc::clone(&self.metrics),
             leader,
-            stages,
+            phases,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::NodeOptions;
 use crate::error::NodeError;
-use crate::identity::place::{self, Owner};
+use crate::identity::location::{self, Owner};
 use std::path::{Path, PathBuf};
 
 impl NodeOptions {
@@ -29,7 +29,7 @@ impl NodeOptions {
     /// # Errors
     /// It is neither the directory of a node, nor a place for a new one.
     pub fn check_data(&self) -> Result<(), NodeError> {
-        place::check(&self.data, Owner::Node, &self.named_files()).map_err(NodeError::Data)
+        location::check(&self.data, Owner::Node, &self.named_files()).map_err(NodeError::Data)
     }
 }
 

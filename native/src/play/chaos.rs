@@ -9,9 +9,9 @@ use super::cuts::{Cuts, Orders, PartitionError, partition};
 use super::fleet::{Fleet, FleetError};
 use super::say;
 use crate::client::{Client, Limits};
-use crate::intake;
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
+use crate::request_body;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
@@ -49,9 +49,9 @@ struct FaultReport {
 }
 
 /// `POST /v1/chaos`.
-pub async fn chaos(State(handler): State<FaultHandler>, body: Body) -> Result<Response, Trouble> {
-    let body = intake::whole(body, JSON_BODY_BYTES).await?;
-    let fault: Chaos = serde_json::from_slice(&body).map_err(|why| Trouble::bad_fault(&why))?;
+pub async fn chaos(State(handler): State<FaultHandler>, body: Body) -> Result<Response, ApiError> {
+    let body = request_body::read_limited(body, JSON_BODY_BYTES).await?;
+    let fault: Chaos = serde_json::from_slice(&body).map_err(|why| ApiError::bad_fault(&why))?;
     let done = handler.carry_out(fault).await?;
     let form = [(header::CONTENT_TYPE, "application/json")];
     let text = serde_json::to_vec(&done).expect("sentences make JSON");
@@ -69,7 +69,7 @@ impl FaultHandler {
         }
     }
 
-    async fn carry_out(&self, fault: Chaos) -> Result<FaultReport, Trouble> {
+    async fn carry_out(&self, fault: Chaos) -> Result<FaultReport, ApiError> {
         match fault {
             Chaos::Crash { node } => {
                 let pid = self.fleet.crash(node).await?;
@@ -100,7 +100,7 @@ impl FaultHandler {
         }
     }
 
-    async fn restart(&self, node: u64) -> Result<FaultReport, Trouble> {
+    async fn restart(&self, node: u64) -> Result<FaultReport, ApiError> {
         let mut cuts = self.cuts.lock().await;
         let pid = self.fleet.restart(node)?;
         cuts.forgotten(node);
@@ -124,7 +124,7 @@ impl FaultHandler {
         });
     }
 
-    async fn link(&self, from: u64, to: u64, cut: bool) -> Result<FaultReport, Trouble> {
+    async fn link(&self, from: u64, to: u64, cut: bool) -> Result<FaultReport, ApiError> {
         for node in [from, to] {
             self.fleet
                 .condition(node)
@@ -132,7 +132,7 @@ impl FaultHandler {
         }
         if from == to {
             let detail = format!("node {from} has no link to itself");
-            return Err(Trouble::bad("bad_fault", detail));
+            return Err(ApiError::bad("bad_fault", detail));
         }
         let mut cuts = self.cuts.lock().await;
         let new = if cut {
@@ -151,7 +151,7 @@ impl FaultHandler {
         &self,
         wanted: BTreeSet<(u64, u64)>,
         what: String,
-    ) -> Result<FaultReport, Trouble> {
+    ) -> Result<FaultReport, ApiError> {
         let mut cuts = self.cuts.lock().await;
         cuts.replace(wanted);
         let pending = self.send_orders(&mut cuts, &self.fleet.ids()).await?;
@@ -166,7 +166,7 @@ impl FaultHandler {
         &self,
         cuts: &mut MutexGuard<'_, Cuts>,
         nodes: &[u64],
-    ) -> Result<Vec<String>, Trouble> {
+    ) -> Result<Vec<String>, ApiError> {
         let (mut pending, mut at_work) = (Vec::new(), JoinSet::new());
         for &node in nodes {
             let orders = cuts.orders(node);
@@ -192,19 +192,19 @@ impl FaultHandler {
         let mut failed = None;
         while let Some(ended) = at_work.join_next().await {
             // Tasks are never cancelled here, and a panic prints its own message.
-            let Ok((node, carried_out, trouble)) = ended else {
+            let Ok((node, carried_out, error)) = ended else {
                 continue;
             };
             for (to, cut) in carried_out {
                 cuts.carried_out(node, to, cut);
             }
-            failed = failed.or(trouble);
+            failed = failed.or(error);
         }
         failed.map_or(Ok(pending), Err)
     }
 
     /// Sends one node its orders. Returns those that it carried out, and what went wrong.
-    async fn order(self, node: u64, orders: Orders) -> (u64, Vec<(u64, bool)>, Option<Trouble>) {
+    async fn order(self, node: u64, orders: Orders) -> (u64, Vec<(u64, bool)>, Option<ApiError>) {
         let mut carried_out = Vec::new();
         if !self.fleet.answers(node, ORDER).await {
             let detail = format!("node {node} does not answer; its links are set when it restarts");
@@ -221,13 +221,13 @@ impl FaultHandler {
         for (to, cut, fault) in cut.chain(restore) {
             match self.send_fault(node, &fault).await {
                 Ok(()) => carried_out.push((to, cut)),
-                Err(trouble) => return (node, carried_out, Some(trouble)),
+                Err(error) => return (node, carried_out, Some(error)),
             }
         }
         (node, carried_out, None)
     }
 
-    async fn time_out(&self, node: u64) -> Result<FaultReport, Trouble> {
+    async fn time_out(&self, node: u64) -> Result<FaultReport, ApiError> {
         match self
             .fleet
             .condition(node)
@@ -250,7 +250,7 @@ impl FaultHandler {
     }
 
     /// Sends a fault to the node that has to carry it out.
-    async fn send_fault(&self, node: u64, fault: &Chaos) -> Result<(), Trouble> {
+    async fn send_fault(&self, node: u64, fault: &Chaos) -> Result<(), ApiError> {
         let (_, url) = self
             .fleet
             .condition(node)
@@ -279,7 +279,7 @@ impl FaultHandler {
             StatusCode::CONFLICT => StatusCode::CONFLICT,
             _ => StatusCode::BAD_GATEWAY,
         };
-        Err(Trouble::new(
+        Err(ApiError::new(
             status,
             "refused",
             format!("node {node} refused: {detail}"),
@@ -294,30 +294,30 @@ fn one(done: String) -> FaultReport {
     }
 }
 
-fn failed(kind: &str, detail: String) -> Trouble {
-    Trouble::new(StatusCode::BAD_GATEWAY, kind, detail)
+fn failed(kind: &str, detail: String) -> ApiError {
+    ApiError::new(StatusCode::BAD_GATEWAY, kind, detail)
 }
 
-impl From<FleetError> for Trouble {
-    fn from(cannot: FleetError) -> Trouble {
+impl From<FleetError> for ApiError {
+    fn from(cannot: FleetError) -> ApiError {
         match cannot {
             FleetError::NoSuchNode(node) => {
                 let detail = format!("there is no node {node}");
-                Trouble::new(StatusCode::NOT_FOUND, "no_such_node", detail)
+                ApiError::new(StatusCode::NOT_FOUND, "no_such_node", detail)
             }
-            FleetError::Refused(why) => Trouble::new(StatusCode::CONFLICT, "refused", why),
+            FleetError::Refused(why) => ApiError::new(StatusCode::CONFLICT, "refused", why),
             FleetError::Failed(why) => {
-                Trouble::new(StatusCode::INTERNAL_SERVER_ERROR, "failed", why)
+                ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "failed", why)
             }
         }
     }
 }
 
-impl From<PartitionError> for Trouble {
-    fn from(error: PartitionError) -> Trouble {
+impl From<PartitionError> for ApiError {
+    fn from(error: PartitionError) -> ApiError {
         match error {
             PartitionError::NoSuchNode(node) => FleetError::NoSuchNode(node).into(),
-            PartitionError::Twice(node) => Trouble::bad(
+            PartitionError::Twice(node) => ApiError::bad(
                 "bad_fault",
                 format!("node {node} is named twice; name it once"),
             ),

@@ -4,7 +4,7 @@
 //! because the data of the nodes contains them too. The file is replaced as a whole or not at all.
 //! Two supervisors never use the same directory.
 
-use crate::identity::place::{self, Owner};
+use crate::identity::location::{self, Owner};
 use crate::identity::{private, replace};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, TryLockError};
@@ -70,7 +70,7 @@ impl Folder {
                 path.display()
             )
         };
-        place::check(path, Owner::Play, &[])?;
+        location::check(path, Owner::Play, &[])?;
         let made = private::directory(path);
         if let Some(note) = made.map_err(|why| about("cannot make the directory", why))? {
             eprintln!("{note}");

@@ -11,10 +11,10 @@ use super::board::Board;
 use crate::api::forward::{is_idempotent, unknown};
 use crate::client::stream::{ResponseStream, begin};
 use crate::client::{Client, ClientError, Limits, Response as Answer};
-use crate::intake;
 use crate::leadership;
 use crate::limits::GRACE;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
+use crate::request_body;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
@@ -85,10 +85,10 @@ struct ForwardedRequest {
 }
 
 impl Forwarder {
-    async fn forward(&self, request: Request, long: bool) -> Result<Response, Trouble> {
+    async fn forward(&self, request: Request, long: bool) -> Result<Response, ApiError> {
         let (parts, body) = request.into_parts();
         let (pinned, query) = take_node(parts.uri.query().unwrap_or(""))?;
-        let body = intake::whole(body, BODY_BYTES).await?;
+        let body = request_body::read_limited(body, BODY_BYTES).await?;
         let request = ForwardedRequest {
             method: parts.method,
             path: format!("{}{query}", parts.uri.path()),
@@ -104,7 +104,7 @@ impl Forwarder {
         &self,
         pinned: Option<u64>,
         request: &ForwardedRequest,
-    ) -> Result<Response, Trouble> {
+    ) -> Result<Response, ApiError> {
         let reads = matches!(request.method, Method::GET | Method::HEAD);
         let twice = is_idempotent(&request.method, &request.path, &request.headers);
         let (mut asked, mut lost) = (Vec::new(), None);
@@ -123,21 +123,25 @@ impl Forwarder {
                 Err(ClientError::NotSent(_)) => {}
                 Err(ClientError::Unknown(why)) if twice => lost = Some(why),
                 Err(ClientError::Unknown(why)) => return Err(unknown(&request.path, &why)),
-                Err(ClientError::Invalid(why)) => return Err(Trouble::bad("bad_request", why)),
+                Err(ClientError::Invalid(why)) => return Err(ApiError::bad("bad_request", why)),
                 Err(why @ ClientError::TooLarge { .. }) => {
                     let kind = "answer_too_large";
-                    return Err(Trouble::new(StatusCode::BAD_GATEWAY, kind, why.to_string()));
+                    return Err(ApiError::new(
+                        StatusCode::BAD_GATEWAY,
+                        kind,
+                        why.to_string(),
+                    ));
                 }
             }
         }
         Err(match lost {
-            Some(_) if reads => Trouble::read_timeout(),
+            Some(_) if reads => ApiError::read_timeout(),
             Some(why) => unknown(&request.path, &why),
-            None if asked.is_empty() => Trouble::later(
+            None if asked.is_empty() => ApiError::later(
                 "no_node",
                 "no node is running. Nothing was done; restart one in the page",
             ),
-            None => Trouble::later(
+            None => ApiError::later(
                 "unreachable",
                 "no node could be reached. Nothing was done; try again shortly",
             ),
@@ -222,18 +226,18 @@ impl Forwarder {
         up
     }
 
-    fn pinned(&self, node: u64) -> Result<u64, Trouble> {
+    fn pinned(&self, node: u64) -> Result<u64, ApiError> {
         let is = match self.board.fleet().condition(node) {
             None => {
                 let detail = format!("there is no node {node}");
-                return Err(Trouble::new(StatusCode::NOT_FOUND, "no_such_node", detail));
+                return Err(ApiError::new(StatusCode::NOT_FOUND, "no_such_node", detail));
             }
             Some((NodeCondition::Up, _)) => return Ok(node),
             Some((NodeCondition::Frozen, _)) => "frozen",
             Some(_) => "down",
         };
         let detail = format!("node {node} is {is}. Nothing was done; ask another node");
-        Err(Trouble::later("node_down", detail))
+        Err(ApiError::later("node_down", detail))
     }
 }
 
@@ -241,12 +245,12 @@ impl Forwarder {
 ///
 /// # Errors
 /// The value is not the number of a node.
-pub fn take_node(query: &str) -> Result<(Option<u64>, String), Trouble> {
+pub fn take_node(query: &str) -> Result<(Option<u64>, String), ApiError> {
     let (mut pinned, mut rest) = (None, String::new());
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         if let Some(node) = pair.strip_prefix("node=") {
             let node = node.parse().map_err(|_| {
-                Trouble::bad(
+                ApiError::bad(
                     "bad_node",
                     format!("node={node}: name the node by its number"),
                 )

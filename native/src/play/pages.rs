@@ -9,7 +9,7 @@
 use super::board::Board;
 use crate::api::subscriber::{End, Subscriber, reason};
 use crate::api::websocket::{self, TRY_AGAIN, Upgrade, hang_up};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::extract::State;
 use axum::extract::ws::WebSocket;
 use axum::response::{IntoResponse, Response};
@@ -48,11 +48,11 @@ pub async fn observe(
 ) -> Response {
     let upgrade = match websocket::open(upgrade) {
         Ok(upgrade) => upgrade,
-        Err(trouble) => return trouble.into_response(),
+        Err(error) => return error.into_response(),
     };
     let Ok(place) = Arc::clone(&pages.places).try_acquire_owned() else {
         let detail = format!("{PAGES} pages are connected already; close one and reload this one");
-        return Trouble::later("too_many_pages", detail).into_response();
+        return ApiError::later("too_many_pages", detail).into_response();
     };
     let upgrade = upgrade
         .max_message_size(INCOMING_BYTES)

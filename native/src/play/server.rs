@@ -12,7 +12,7 @@ use crate::api::{accepted, wrong_method};
 use crate::client::Client;
 use crate::guard::Guard;
 use crate::limits::PLAY_REQUESTS;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use crate::{poll, ui};
 use axum::Router;
 use axum::extract::{Request, State};
@@ -115,13 +115,13 @@ async fn enter(
     next: Next,
 ) -> Response {
     restore_host(request.headers_mut());
-    if let Err(trouble) = entrance.guard.check(request.method(), request.headers()) {
+    if let Err(error) = entrance.guard.check(request.method(), request.headers()) {
         // Programs written for the supervisor know one kind for both reasons.
-        return trouble.of_kind("forbidden").into_response();
+        return error.of_kind("forbidden").into_response();
     }
     let Ok(_place) = entrance.places.try_acquire() else {
         let why = "too many requests are under way. Nothing was done; try again shortly";
-        return Trouble::later("overloaded", why).into_response();
+        return ApiError::later("overloaded", why).into_response();
     };
     let (path, query) = (
         request.uri().path(),
@@ -130,11 +130,11 @@ async fn enter(
     if matches!(path, "/v1/chaos" | "/v1/past") && !matches!(take_node(query), Ok((None, _))) {
         let why =
             "`raftwerk play` answers this itself, for all nodes. Nothing was done; leave out node";
-        return Trouble::bad("bad_parameter", why).into_response();
+        return ApiError::bad("bad_parameter", why).into_response();
     }
     match accepted::check(request).await {
         Ok(request) => next.run(request).await,
-        Err(trouble) => trouble.into_response(),
+        Err(error) => error.into_response(),
     }
 }
 
@@ -145,17 +145,17 @@ async fn signed(to: State<Forwarder>, mut request: Request) -> Response {
 }
 
 /// The supervisor has no metrics; each node has its own.
-async fn metrics(State(board): State<Arc<Board>>) -> Trouble {
+async fn metrics(State(board): State<Arc<Board>>) -> ApiError {
     let nodes = board.fleet().processes();
     let urls: Vec<String> = nodes
         .iter()
         .map(|node| format!("{}/metrics", node.url))
         .collect();
     let detail = format!("every node has its own metrics: {}", urls.join(", "));
-    Trouble::new(StatusCode::NOT_FOUND, "no_such_path", detail)
+    ApiError::new(StatusCode::NOT_FOUND, "no_such_path", detail)
 }
 
 async fn unknown(uri: Uri) -> impl IntoResponse {
     let detail = format!("there is nothing at {}", uri.path());
-    Trouble::new(StatusCode::NOT_FOUND, "no_such_path", detail)
+    ApiError::new(StatusCode::NOT_FOUND, "no_such_path", detail)
 }

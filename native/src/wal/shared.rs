@@ -11,7 +11,7 @@ use raftwerk_wire::record::{Change, CopyHead, SharedBody, SharedRecord};
 use std::collections::BTreeMap;
 
 /// No group has this number here. Its empty log tells a new shared log from one that lost files.
-pub const WITNESS: u32 = 0;
+pub const SENTINEL_GROUP: u32 = 0;
 
 /// The number of `main` here. It cannot be the witness: it is copied at each of its trims, so it would
 /// seldom be in the oldest file.
@@ -134,7 +134,7 @@ impl SharedLog {
 
     /// The logs of all ranges, by group.
     pub fn ranges(&self) -> impl Iterator<Item = (u32, &ReplicaLog)> {
-        let ranges = self.groups.range(WITNESS + 1..MAIN);
+        let ranges = self.groups.range(SENTINEL_GROUP + 1..MAIN);
         ranges.map(|(group, placed)| (*group, &placed.log))
     }
 

@@ -197,7 +197,7 @@ fn unused_urls(
 /// Makes a change. Returns the members after it, as the leader knows them.
 async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, Status> {
     let changed = call.server.change_members(change).await;
-    let list = changed.map_err(|trouble| match trouble.kind() {
+    let list = changed.map_err(|error| match error.kind() {
         "unknown_member" => NOT_FOUND,
         "silent_member" | "not_caught_up" => FailedPrecondition
             .says("etcdserver: can only promote a learner member which is in sync with leader"),
@@ -205,7 +205,7 @@ async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, St
             Unknown.says("etcdserver: re-configuration failed due to not enough started members")
         }
         "no_living_majority" => Unavailable.says("etcdserver: unhealthy cluster"),
-        _ => trouble.into(),
+        _ => error.into(),
     })?;
     Ok(described(call, list.members))
 }

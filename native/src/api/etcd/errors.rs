@@ -6,7 +6,7 @@ use crate::grpc::Code::{
     ResourceExhausted, Unavailable,
 };
 use crate::grpc::Status;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use raftwerk_kv::{CommandError, StoreError};
 use tokio::task::JoinError;
 
@@ -54,9 +54,9 @@ impl From<StoreError> for Status {
     }
 }
 
-impl From<Trouble> for Status {
-    fn from(trouble: Trouble) -> Status {
-        match trouble.kind() {
+impl From<ApiError> for Status {
+    fn from(error: ApiError) -> Status {
+        match error.kind() {
             "no_leader" | "no_majority" | "outcome_unknown" | "timeout" => TIMED_OUT,
             "leader_lost" | "lost" | "transferring" => {
                 Unavailable.says("etcdserver: leader changed")
@@ -68,10 +68,10 @@ impl From<Trouble> for Status {
             "overloaded" => BUSY,
             "too_large" => TOO_LARGE,
             // etcd has no words for the rest.
-            _ if trouble.problem().status < 500 => {
-                FailedPrecondition.because(&trouble.problem().detail)
+            _ if error.problem().status < 500 => {
+                FailedPrecondition.because(&error.problem().detail)
             }
-            _ => Unavailable.because(&trouble.problem().detail),
+            _ => Unavailable.because(&error.problem().detail),
         }
     }
 }

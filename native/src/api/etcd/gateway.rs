@@ -90,10 +90,10 @@ pub async fn serve(
     }
     let hangup = request.extensions().get::<Hangup>().cloned();
     let hangup = hangup.filter(|_| ENDED_BY_HANGUP.iter().any(|part| path.contains(part)));
-    let body = crate::intake::whole(request.into_body(), GATEWAY_BODY_BYTES).await;
+    let body = crate::request_body::read_limited(request.into_body(), GATEWAY_BODY_BYTES).await;
     let requests = match body {
         Ok(body) => requests(&method, body),
-        Err(trouble) => stream::iter([Err(trouble.into())]).boxed(),
+        Err(error) => stream::iter([Err(error.into())]).boxed(),
     };
     let mut requests = Box::pin(requests.peekable());
     // No stream has begun yet.

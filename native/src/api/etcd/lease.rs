@@ -5,7 +5,7 @@ use super::methods::Requests;
 use super::{Call, pb};
 use crate::access::{Right, Rights};
 use crate::grpc::Status;
-use crate::limits::{AGAIN, ETCD_PATIENCE};
+use crate::limits::{ETCD_PATIENCE, RETRY_DELAY};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use raftwerk_kv::{Answer, Command, Store, StoreError};
@@ -81,7 +81,7 @@ async fn renew(
         if began.elapsed() >= ETCD_PATIENCE {
             return Err(TIMED_OUT);
         }
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
@@ -121,6 +121,8 @@ pub async fn list(
 
 /// The revision of the leader, and the time that it still gives a lease.
 async fn seconds(call: &Call, id: i64, renew: bool) -> Result<(u64, Option<u64>), Status> {
-    let answer = call.patiently(|| call.server.lease_time(id, renew)).await;
+    let answer = call
+        .retry_during_election(|| call.server.lease_time(id, renew))
+        .await;
     answer.map_err(|status| if call.has_leader() { status } else { NO_LEADER })
 }

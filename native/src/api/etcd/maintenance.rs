@@ -181,7 +181,7 @@ pub fn snapshot(
             let found = call.server.read_here(fresh, backup::Source::query(fresh));
             backup::Source::of(found.await?.result)
         };
-        let source = call.patiently(read).await?;
+        let source = call.retry_during_election(read).await?;
         call.check_again()?;
         call.check_range(&raftwerk_kv::Keys::all())?;
         let copy = backup::copy(&call.server, source, Arc::default())

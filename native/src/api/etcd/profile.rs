@@ -4,10 +4,10 @@
 //! uses none of these flags writes nothing.
 
 use crate::api::Server;
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use crate::options::{ListenUrl, NodeOptions};
 use crate::peer_url::PeerUrl;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use crate::settings::{Member, Settings};
 use raftwerk_wire::client::MemberChange;
 use std::time::Duration;
@@ -62,7 +62,7 @@ impl Profile {
 
 impl Server {
     /// Runs as long as the node does. Whatever fails is tried again in the next round.
-    pub(in crate::api) async fn keep_member_list(&self, log: &Logbook) {
+    pub(in crate::api) async fn keep_member_list(&self, log: &Logger) {
         let mut news = self.leader.clone();
         let mut logged = false;
         loop {
@@ -84,7 +84,7 @@ impl Server {
     }
 
     /// Enters this node's profile into the settings. Returns whether it has an entry there.
-    async fn publish(&self) -> Result<bool, Trouble> {
+    async fn publish(&self) -> Result<bool, ApiError> {
         let (settings, plain) = (self.settings(), Member::plain(self.id));
         let listed = settings.members.get(&self.id).unwrap_or(&plain);
         if self.profile.matches(listed) {
@@ -100,7 +100,7 @@ impl Server {
     }
 
     /// At the leader: forgets removed members, and promotes those that were added as voters.
-    async fn follow_up(&self) -> Result<(), Trouble> {
+    async fn follow_up(&self) -> Result<(), ApiError> {
         // Read first: a member is added before its entry is, so a new entry never looks left over.
         let listed = self.settings();
         if listed.members.is_empty() {
@@ -121,7 +121,7 @@ impl Server {
                     Some(entry) if member.is_some() => entry.promote = false,
                     _ => drop(settings.members.remove(&id)),
                 }
-                Ok::<_, Trouble>(())
+                Ok::<_, ApiError>(())
             })
             .await?;
         }

@@ -9,7 +9,7 @@ use crate::api::{Server, query};
 use crate::client::connect::Patience;
 use crate::grpc::{Code, Messages, Status, deadline};
 use crate::limits::{FORWARD_LIVE, FORWARD_SILENCE};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::http::{HeaderMap, Request, header};
 use bytes::{Buf, Bytes, BytesMut};
@@ -39,9 +39,9 @@ pub(super) async fn forward(
 ) -> Result<Messages, Status> {
     let server = &call.server;
     server.holder(call.head.forwarded)?;
-    let connected = call.patiently(|| async {
+    let connected = call.retry_during_election(|| async {
         let sender = timeout(CONNECT, connect(server, server.holder(false)?)).await;
-        sender.ok().flatten().ok_or_else(Trouble::no_leader)
+        sender.ok().flatten().ok_or_else(ApiError::no_leader)
     });
     let mut sender = connected.await?;
     let (give, mut given) = mpsc::channel::<Result<Bytes, Infallible>>(1);

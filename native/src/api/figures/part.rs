@@ -7,7 +7,7 @@ use crate::api::{Answer, ApiCall, Server, json};
 use crate::figures::Sample;
 use crate::limits::{FIGURES_WAIT, JSON_BODY_BYTES};
 use crate::past::End;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -78,7 +78,7 @@ pub async fn part(State(server): State<Arc<Server>>, request: Request<Body>) -> 
 /// What the status of a node says about it.
 pub fn described(status: &Status) -> NodeFigures {
     let name = format!("S{}", status.node);
-    let (trouble, remedy) = if status.disk_gone {
+    let (error, remedy) = if status.disk_gone {
         (
             format!("The data directory of {name} was removed or renamed."),
             "Put it back before the node restarts, or replace the node.",
@@ -94,7 +94,7 @@ pub fn described(status: &Status) -> NodeFigures {
     NodeFigures {
         id: status.node,
         version: status.version.clone(),
-        trouble,
+        trouble: error,
         remedy: remedy.to_string(),
         ..NodeFigures::default()
     }
@@ -102,7 +102,7 @@ pub fn described(status: &Status) -> NodeFigures {
 
 impl Server {
     /// The part of this node, with the samples of so many seconds.
-    pub(super) async fn part(&self, seconds: u64, with_names: bool) -> Result<Part, Trouble> {
+    pub(super) async fn part(&self, seconds: u64, with_names: bool) -> Result<Part, ApiError> {
         let status = Status {
             disk_full: self.metrics.low.load(Relaxed) != 0,
             ..self.status().await?

@@ -3,7 +3,7 @@
 //! Such a header protects a value, so a write honours it or is refused; it is never ignored. The
 //! tag of a value is the revision that wrote it.
 
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use crate::ui::names_tag;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, header};
@@ -17,7 +17,7 @@ const NEVER: u64 = u64::MAX;
 ///
 /// # Errors
 /// The condition cannot be checked.
-pub fn revision(headers: &HeaderMap) -> Result<Option<u64>, Trouble> {
+pub fn revision(headers: &HeaderMap) -> Result<Option<u64>, ApiError> {
     let both = (
         only(headers, &header::IF_MATCH)?,
         only(headers, &header::IF_NONE_MATCH)?,
@@ -67,7 +67,7 @@ pub fn tagged(asked: &HeaderMap, mut response: Response<Body>) -> Response<Body>
     };
     if names(header::IF_MATCH, true) == Some(false) {
         let why = format!("the condition does not hold: the key has revision {revision}");
-        return Trouble::precondition(why, revision).into_response();
+        return ApiError::precondition(why, revision).into_response();
     }
     if names(header::IF_NONE_MATCH, false) == Some(true) {
         *response.status_mut() = axum::http::StatusCode::NOT_MODIFIED;
@@ -81,7 +81,7 @@ pub fn tagged(asked: &HeaderMap, mut response: Response<Body>) -> Response<Body>
 }
 
 /// The value of a header that must not be repeated.
-fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, Trouble> {
+fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, ApiError> {
     let mut values = headers.get_all(name).iter();
     match (values.next(), values.next()) {
         (None, _) => Ok(None),
@@ -92,8 +92,8 @@ fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>
     }
 }
 
-fn bad(detail: impl Into<String>) -> Trouble {
-    Trouble::bad("bad_condition", detail)
+fn bad(detail: impl Into<String>) -> ApiError {
+    ApiError::bad("bad_condition", detail)
 }
 
 #[cfg(test)]

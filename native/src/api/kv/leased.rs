@@ -2,14 +2,14 @@
 //! one, and its answer becomes that of a plain write.
 
 use crate::api::leases;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use raftwerk_kv::{
     Answer, Command, Compare, Expect, Keys, Operation, OperationAnswer, Put, Range, Relation,
     Target, Transaction,
 };
 
 /// Reads the parameter: the id of a lease, or `keep` for the one that the key has (`None`).
-pub fn parameter(text: &str) -> Result<Option<i64>, Trouble> {
+pub fn parameter(text: &str) -> Result<Option<i64>, ApiError> {
     (text != "keep").then(|| leases::parse(text)).transpose()
 }
 

@@ -9,7 +9,7 @@ use crate::api::{Answer, ApiCall, Server, json_in, room, stamped};
 use crate::budget::Part;
 use crate::inbox::{self, answer::QueryResult};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
@@ -117,7 +117,7 @@ pub async fn page(server: &Server, call: &ApiCall, listing: &Listing) -> Answer 
                 revision: past.unwrap_or(found.revision),
             }
         }
-        _ => return Err(Trouble::wrong_result()),
+        _ => return Err(ApiError::wrong_result()),
     };
     let (bytes, revision) = (json_bound(&page.items), page.revision);
     let part = room(bytes).await?;
@@ -126,7 +126,7 @@ pub async fn page(server: &Server, call: &ApiCall, listing: &Listing) -> Answer 
     } else {
         let _writer = WRITERS.acquire().await;
         let written = spawn_blocking(move || encode_page(part, &page)).await;
-        written.map_err(|_| Trouble::stopping())?
+        written.map_err(|_| ApiError::stopping())?
     };
     let response = stamped(response, server.id, found.term, revision);
     Ok(aged(response, found.age_ms.filter(|_| path.is_none())))
@@ -147,7 +147,7 @@ fn encode_page(part: Part, page: &Page) -> Response<Body> {
 }
 
 /// The key after which a page begins. If both parameters name one, the later key counts.
-fn after(query: &Query) -> Result<Option<Payload>, Trouble> {
+fn after(query: &Query) -> Result<Option<Payload>, ApiError> {
     let named = query
         .bytes("after")
         .map(|text| bytes::key_of(text).into_owned());

@@ -6,7 +6,7 @@ use super::list::{self, Listing};
 use crate::api::query::bytes;
 use crate::api::{Answer, ApiCall, Server, json_in, room};
 use crate::limits::LIST_BYTES;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::http::StatusCode;
 use raftwerk_wire::client::{Item, ListPage, RangeRevision};
 use std::collections::BTreeMap;
@@ -70,7 +70,7 @@ pub async fn page(
         let text = axum::body::to_bytes(response.into_body(), usize::MAX)
             .await
             .unwrap_or_default();
-        let page: ListPage = serde_json::from_slice(&text).map_err(|_| Trouble::wrong_result())?;
+        let page: ListPage = serde_json::from_slice(&text).map_err(|_| ApiError::wrong_result())?;
         revisions.push(RangeRevision {
             range: name.clone(),
             revision: page.revision,

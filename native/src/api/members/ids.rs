@@ -5,7 +5,7 @@
 
 use crate::api::{Answer, Server, json};
 use crate::options::MAX_NODE_ID;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use crate::settings::Settings;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -24,9 +24,9 @@ pub async fn reserve(State(server): State<Arc<Server>>) -> Answer {
         used.add(known.map(|id| [id, id]).chain([[0, settings.last_id]]));
         let free = used.0.first().map(|[_, last]| last.saturating_add(1));
         settings.last_id = free.filter(|id| *id <= MAX_NODE_ID).ok_or_else(|| {
-            Trouble::new(StatusCode::CONFLICT, "not_possible", "all ids were used")
+            ApiError::new(StatusCode::CONFLICT, "not_possible", "all ids were used")
         })?;
-        Ok::<_, Trouble>(settings.last_id)
+        Ok::<_, ApiError>(settings.last_id)
     };
     Ok(json(StatusCode::OK, &server.change_settings(next).await?))
 }

@@ -6,7 +6,7 @@ use crate::api::{Answer, ApiCall, Server};
 use crate::budget::Part;
 use crate::limits::LIST_BYTES;
 use crate::members::ChangeRequest;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::http::{HeaderMap, Method, header::AUTHORIZATION};
 use raftwerk_wire::client::{MemberChange, MemberList, TransferTo, Transferred};
 use serde::Serialize;
@@ -17,7 +17,7 @@ impl Server {
     pub(in crate::api) async fn change_members(
         &self,
         change: MemberChange,
-    ) -> Result<MemberList, Trouble> {
+    ) -> Result<MemberList, ApiError> {
         let wish = ChangeRequest {
             change,
             force: false,
@@ -30,7 +30,7 @@ impl Server {
     }
 
     /// Makes this voter the leader.
-    pub(in crate::api) async fn transfer_to(&self, id: u64) -> Result<Transferred, Trouble> {
+    pub(in crate::api) async fn transfer_to(&self, id: u64) -> Result<Transferred, ApiError> {
         let call = self.post("/v1/cluster/transfer", &TransferTo { to: Some(id) });
         read(self.transfer(&call, Some(id)).await).await
     }
@@ -52,14 +52,14 @@ impl Server {
     }
 }
 
-async fn read<T: DeserializeOwned>(answer: Answer) -> Result<T, Trouble> {
+async fn read<T: DeserializeOwned>(answer: Answer) -> Result<T, ApiError> {
     let (head, body) = answer?.into_parts();
     let body = axum::body::to_bytes(body, LIST_BYTES)
         .await
         .unwrap_or_default();
-    let unreadable = |_| Trouble::change_unknown("the answer of the leader cannot be read");
+    let unreadable = |_| ApiError::change_unknown("the answer of the leader cannot be read");
     if head.status.is_success() {
         return serde_json::from_slice(&body).map_err(unreadable);
     }
-    Err(serde_json::from_slice(&body).map_or_else(unreadable, Trouble::from_problem))
+    Err(serde_json::from_slice(&body).map_or_else(unreadable, ApiError::from_problem))
 }

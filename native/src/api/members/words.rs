@@ -2,13 +2,13 @@
 
 use super::outlook::nodes;
 use crate::members::Objection;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::http::StatusCode;
 use raftwerk_core::{Abort, NodeId, Outcome};
 
 /// A membership change that the core has ended without making it.
-pub fn not_changed(outcome: Outcome) -> Trouble {
-    let conflict = |kind: &str, why: String| Trouble::new(StatusCode::CONFLICT, kind, why);
+pub fn not_changed(outcome: Outcome) -> ApiError {
+    let conflict = |kind: &str, why: String| ApiError::new(StatusCode::CONFLICT, kind, why);
     match outcome {
         Outcome::Aborted(Abort::NotCaughtUp(NodeId(node))) => conflict(
             "not_caught_up",
@@ -24,41 +24,41 @@ pub fn not_changed(outcome: Outcome) -> Trouble {
                  voter"
             ),
         ),
-        Outcome::Aborted(Abort::LeadershipLost) | Outcome::Lost => Trouble::later(
+        Outcome::Aborted(Abort::LeadershipLost) | Outcome::Lost => ApiError::later(
             "leader_lost",
             "the leader changed before this request was carried out. Nothing was done; try again",
         ),
-        _ => Trouble::change_unknown("the leader changed while the change was in progress"),
+        _ => ApiError::change_unknown("the leader changed while the change was in progress"),
     }
 }
 
 /// A transfer of leadership that the core has ended, and not with the new leader.
-pub fn not_transferred(outcome: Outcome) -> Trouble {
+pub fn not_transferred(outcome: Outcome) -> ApiError {
     match outcome {
-        Outcome::Aborted(Abort::TimeLimit) => Trouble::later(
+        Outcome::Aborted(Abort::TimeLimit) => ApiError::later(
             "time_limit",
             "that node did not take over in time. The leader has not changed; try again",
         ),
-        Outcome::Aborted(Abort::TargetGone) => Trouble::new(
+        Outcome::Aborted(Abort::TargetGone) => ApiError::new(
             StatusCode::CONFLICT,
             "not_voter",
             "that node is no longer a voter. The leader has not changed",
         ),
-        Outcome::Aborted(Abort::TargetSuspect) => Trouble::later(
+        Outcome::Aborted(Abort::TargetSuspect) => ApiError::later(
             "suspect",
             "the log of that node is damaged. The leader has not changed",
         ),
         // The target may have been asked to campaign, and win after this.
-        _ => Trouble::change_unknown("the old leader stepped down before it knew the new one"),
+        _ => ApiError::change_unknown("the old leader stepped down before it knew the new one"),
     }
 }
 
 /// A membership change that is refused.
-pub fn objection(why: Objection) -> Trouble {
+pub fn objection(why: Objection) -> ApiError {
     let (kind, detail) = match why {
         Objection::NotMember(id) => {
             let why = format!("there is no member {id}. Nothing was changed");
-            return Trouble::new(StatusCode::NOT_FOUND, "unknown_member", why);
+            return ApiError::new(StatusCode::NOT_FOUND, "unknown_member", why);
         }
         Objection::UsedId(id) => (
             "id_used",
@@ -104,7 +104,7 @@ pub fn objection(why: Objection) -> Trouble {
         ),
     };
     let detail = format!("{detail}. Nothing was changed");
-    Trouble::new(StatusCode::CONFLICT, kind, detail)
+    ApiError::new(StatusCode::CONFLICT, kind, detail)
 }
 
 #[cfg(test)]

@@ -2,14 +2,14 @@
 
 use crate::api::Server;
 use crate::limits::{LEAVE, LEAVE_BLOCKED, RANGE_REPORTS};
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use raftwerk_wire::ranges::REPLICAS;
 use std::sync::atomic::Ordering::SeqCst;
 use tokio::time::{Instant, sleep};
 
 impl Server {
     /// Returns when this node has left, or will stop as a member.
-    pub async fn leave(&self, log: &Logbook) {
+    pub async fn leave(&self, log: &Logger) {
         self.placer.leaving.store(true, SeqCst);
         let removed = async {
             while self.peers.outside().is_none() {
@@ -25,7 +25,7 @@ impl Server {
 
     /// Returns only if the node cannot leave, with the reason. It is patient, since whoever stopped it may
     /// delete its disk next, and that of another node with the same ranges.
-    async fn ask_to_leave(&self, log: &Logbook) -> &'static str {
+    async fn ask_to_leave(&self, log: &Logger) -> &'static str {
         let floor = self.placer.floor().unwrap_or(REPLICAS);
         let (mut generation, mut progress, mut hopeful) = (0, Instant::now(), Instant::now());
         loop {

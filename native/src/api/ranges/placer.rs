@@ -4,12 +4,12 @@
 
 use crate::api::Server;
 use crate::clock;
-use crate::inbox::{Order, Request};
+use crate::inbox::{AdminRequest, Request};
 use crate::limits::{RANGE_REPORTS, TAKE_OVER};
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use crate::options::placement::PlacementOptions;
 use crate::options::{NodeOptions, ValidOptions};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use raftwerk_wire::ranges::{
     Action, Health, HealthTracker, NodeLabel, NodeState, REPLICAS, RangeChange, RangeMap,
     RangesView, Step,
@@ -55,7 +55,7 @@ impl Placer {
 
 impl Server {
     /// The cluster as this node sees it. Each look also counts for the health of the nodes.
-    pub(super) async fn ranges_view(&self) -> Result<RangesView, Trouble> {
+    pub(super) async fn ranges_view(&self) -> Result<RangesView, ApiError> {
         // The map first: a node in it that is not a member afterwards was really removed.
         let map = self.settings().ranges.clone();
         let status = self.status_with_members().await?;
@@ -83,7 +83,7 @@ impl Server {
     }
 
     /// Runs as long as the node does.
-    pub(in crate::api) async fn keep_placement(&self, log: &Logbook) {
+    pub(in crate::api) async fn keep_placement(&self, log: &Logger) {
         let options = &self.placer.options;
         if options.expect.is_none() && options.zone.is_none() && options.ranges.is_empty() {
             let mut changes = self.peers.settings.changes();
@@ -117,7 +117,7 @@ impl Server {
 
     /// Gives the ranges that this node leads their next steps. `waiting` says since when each has wanted to
     /// return to its preferred leader.
-    async fn steer(&self, waiting: &mut BTreeMap<u32, Instant>) -> Result<(), Trouble> {
+    async fn steer(&self, waiting: &mut BTreeMap<u32, Instant>) -> Result<(), ApiError> {
         let (view, before) = (self.ranges_view().await?, std::mem::take(waiting));
         let mut orders = Vec::new();
         for report in &view.reports {
@@ -147,8 +147,8 @@ impl Server {
             orders.push((
                 own,
                 match step {
-                    Step::Reconfigure(members) => Order::Reconfigure(Box::new(members)),
-                    Step::Transfer(to) => Order::Transfer(Some(to)),
+                    Step::Reconfigure(members) => AdminRequest::Reconfigure(Box::new(members)),
+                    Step::Transfer(to) => AdminRequest::Transfer(Some(to)),
                 },
             ));
         }
@@ -158,7 +158,7 @@ impl Server {
         if self.settings().ranges.generation == view.map.generation {
             for (own, what) in orders {
                 // The next report shows the outcome.
-                let _ = own.inbox.request(Request::Order {
+                let _ = own.inbox.request(Request::Admin {
                     what,
                     reply: oneshot::channel().0,
                 });
@@ -167,7 +167,7 @@ impl Server {
         Ok(())
     }
 
-    async fn keep_label(&self) -> Result<(), Trouble> {
+    async fn keep_label(&self) -> Result<(), ApiError> {
         let mut groups = self
             .peers
             .replicas()
@@ -203,8 +203,8 @@ impl Server {
     async fn add_ranges(
         &self,
         missing: &mut Vec<RangeChange>,
-        log: &Logbook,
-    ) -> Result<(), Trouble> {
+        log: &Logger,
+    ) -> Result<(), ApiError> {
         while let Some(range) = missing.first() {
             match self.change_ranges(range).await {
                 Err(why) if why.kind() == "not_possible" => {
@@ -217,7 +217,7 @@ impl Server {
         Ok(())
     }
 
-    async fn decide(&self, log: &Logbook) -> Result<(), Trouble> {
+    async fn decide(&self, log: &Logger) -> Result<(), ApiError> {
         let floor = self.placer.floor();
         if self.ranges_view().await?.decide(floor).is_none() {
             return Ok(());

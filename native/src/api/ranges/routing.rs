@@ -4,7 +4,7 @@
 //! catches up with the map, and routes once more.
 
 use crate::api::{Answer, ApiCall, Server};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
 use raftwerk_kv::{Command, Keys, Operation, Transaction};
@@ -26,20 +26,20 @@ pub fn address(headers: &mut HeaderMap, range: &str) {
 }
 
 /// 503: the request was routed by a map that is no longer true.
-pub fn old_map() -> Trouble {
-    Trouble::later(
+pub fn old_map() -> ApiError {
+    ApiError::later(
         "old_map",
         "the ranges have changed meanwhile. Nothing was done; try again",
     )
 }
 
 /// 409: a request that needs one revision touches two ranges.
-pub fn across(one: &str, other: &str) -> Trouble {
+pub fn across(one: &str, other: &str) -> ApiError {
     let why = format!(
         "this spans the ranges {one} and {other}, which have no revision in common. Nothing was done; ask \
          for one range at a time, by its keys or with --range (the header Raftwerk-Range)"
     );
-    Trouble::new(StatusCode::CONFLICT, "across_ranges", why)
+    ApiError::new(StatusCode::CONFLICT, "across_ranges", why)
 }
 
 impl ApiCall {
@@ -62,7 +62,7 @@ impl Server {
         self: &Arc<Self>,
         name: &[u8],
         forwarded: bool,
-    ) -> Result<Arc<Server>, Trouble> {
+    ) -> Result<Arc<Server>, ApiError> {
         let name = String::from_utf8_lossy(name);
         if name == MAIN {
             return Ok(Arc::clone(self));
@@ -77,7 +77,7 @@ impl Server {
             .map(|range| self.server_of(range, forwarded));
         server.ok_or_else(|| {
             let why = format!("there is no range {name:?}; `raftwerk range list` shows them");
-            Trouble::new(StatusCode::NOT_FOUND, "no_such_range", why)
+            ApiError::new(StatusCode::NOT_FOUND, "no_such_range", why)
         })
     }
 
@@ -86,7 +86,7 @@ impl Server {
         self: &Arc<Self>,
         call: &ApiCall,
         keys: impl FnOnce() -> Vec<Keys>,
-    ) -> Result<Arc<Server>, Trouble> {
+    ) -> Result<Arc<Server>, ApiError> {
         if let Some(name) = call.headers.get(HEADER_RANGE) {
             return self.named(name.as_bytes(), call.forwarded()).await;
         }
@@ -113,7 +113,7 @@ impl Server {
         self: &Arc<Self>,
         call: &ApiCall,
         command: &Command,
-    ) -> Result<Arc<Server>, Trouble> {
+    ) -> Result<Arc<Server>, ApiError> {
         let server = self.route(call, || keys_of(command)).await?;
         let is_numbered = || {
             call.headers.contains_key(HEADER_SESSION)
@@ -133,7 +133,7 @@ impl Server {
     pub(in crate::api) fn check_claims(
         &self,
         keys: impl FnOnce() -> Vec<Keys>,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), ApiError> {
         let settings = self.settings();
         if self.range.is_some() || settings.ranges.ranges.is_empty() {
             return Ok(());
@@ -149,7 +149,7 @@ impl Server {
         &self,
         call: &ApiCall,
         keys: impl FnOnce() -> Option<Keys>,
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), ApiError> {
         let routed = || Vec::from_iter(keys().filter(|_| !call.names_range()));
         self.check_claims(routed).map_err(|_| old_map())
     }
@@ -158,9 +158,9 @@ impl Server {
     pub(in crate::api) async fn has_newer_map(
         &self,
         call: &ApiCall,
-        trouble: Option<&Trouble>,
+        error: Option<&ApiError>,
     ) -> bool {
-        trouble.is_some_and(|trouble| trouble.kind() == "old_map")
+        error.is_some_and(|error| error.kind() == "old_map")
             && !call.forwarded()
             && Box::pin(self.refresh_settings(true)).await.is_ok()
     }
@@ -171,7 +171,7 @@ impl Server {
         call: &ApiCall,
         keys: &Keys,
         fresh: bool,
-    ) -> Result<Vec<String>, Trouble> {
+    ) -> Result<Vec<String>, ApiError> {
         let owners = || -> Vec<String> {
             self.settings()
                 .ranges
@@ -215,12 +215,12 @@ impl Server {
     }
 }
 
-fn wrong_range(range: &str) -> Trouble {
+fn wrong_range(range: &str) -> ApiError {
     let why = format!(
         "these keys are in range {range}, which has its own revisions, sessions and leases. Nothing was \
          done; name it with --range {range}, the header Raftwerk-Range, or a port of --etcd-range"
     );
-    Trouble::new(StatusCode::CONFLICT, "wrong_range", why)
+    ApiError::new(StatusCode::CONFLICT, "wrong_range", why)
 }
 
 fn has_lease(transaction: &Transaction) -> bool {

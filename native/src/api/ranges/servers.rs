@@ -8,7 +8,7 @@ use crate::api::{Answer, ApiCall, Server};
 use crate::client::{Limits, stream};
 use crate::limits::WATCH_SILENCE;
 use crate::peers::groups::LocalReplica;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::http::{Response, header};
 use futures_util::stream::try_unfold;
@@ -106,14 +106,14 @@ impl Server {
     }
 
     /// The best node for a request that any replica can serve, unless it was forwarded once already.
-    pub(in crate::api) fn holder(&self, forwarded: bool) -> Result<u64, Trouble> {
+    pub(in crate::api) fn holder(&self, forwarded: bool) -> Result<u64, ApiError> {
         let (settings, leader) = (self.settings(), self.leader.borrow().leader);
         let range = settings.ranges.group(self.group()).filter(|_| !forwarded);
         let replicas = range.iter().flat_map(|range| &range.replicas);
         let reachable = replicas.filter(|one| one.node == self.id || self.peers.state(one.node).0);
         let best =
             reachable.min_by_key(|one| (one.arriving, one.leaving, Some(one.node) != leader));
-        best.map(|one| one.node).ok_or_else(Trouble::no_leader)
+        best.map(|one| one.node).ok_or_else(ApiError::no_leader)
     }
 
     /// Lets a replica answer a `GET` whose answer is too long for memory.
@@ -130,9 +130,9 @@ impl Server {
             Ok(Ok(answer)) => answer,
             Ok(Err(refusal)) => {
                 let problem = serde_json::from_slice(&refusal.body);
-                return Err(problem.map_or_else(|_| Trouble::no_leader(), Trouble::from_problem));
+                return Err(problem.map_or_else(|_| ApiError::no_leader(), ApiError::from_problem));
             }
-            Err(_) => return Err(Trouble::no_leader()),
+            Err(_) => return Err(ApiError::no_leader()),
         };
         let mut headers = answer.headers.clone();
         headers.remove(header::TRANSFER_ENCODING);

@@ -7,7 +7,7 @@ use raftwerk_core::{NodeId, Term};
 use std::cell::RefCell;
 use tokio::sync::watch;
 
-fn found() -> Result<ReadOutcome, Trouble> {
+fn found() -> Result<ReadOutcome, ApiError> {
     Ok(ReadOutcome::Served(ReadResult {
         result: QueryResult::Item(None),
         revision: 7,
@@ -24,7 +24,7 @@ const NO_LEADER: Refusal = Refusal::NotLeader {
 /// How it ends, and how many of the core's answers were left.
 async fn asked(
     news: &watch::Sender<Leadership>,
-    says: Vec<Result<ReadOutcome, Trouble>>,
+    says: Vec<Result<ReadOutcome, ApiError>>,
 ) -> (Result<u64, String>, usize) {
     let says = RefCell::new(says.into_iter());
     let look = || {
@@ -34,7 +34,7 @@ async fn asked(
     let ended = again(news.subscribe(), look).await;
     let ended = ended.map(|found| found.revision);
     (
-        ended.map_err(|trouble| trouble.kind().to_string()),
+        ended.map_err(|error| error.kind().to_string()),
         says.take().count(),
     )
 }

@@ -8,8 +8,8 @@ use super::{follows, stream::end};
 use crate::api::ranges::{across, old_map};
 use crate::api::{Answer, ApiCall, Server, closed};
 use crate::client::events::{EventReader, WatchEvent};
-use crate::limits::{AGAIN, REQUEST};
-use crate::problem::Trouble;
+use crate::limits::{REQUEST, RETRY_DELAY};
+use crate::problem::ApiError;
 use axum::body::{Body, BodyDataStream, Bytes};
 use axum::http::header;
 use axum::response::IntoResponse;
@@ -39,7 +39,7 @@ struct Part {
 struct Merged {
     main: Arc<Server>,
     keys: Keys,
-    parts: SelectAll<BoxStream<'static, Result<WatchUpdate, Trouble>>>,
+    parts: SelectAll<BoxStream<'static, Result<WatchUpdate, ApiError>>>,
     covered: Covered,
 }
 
@@ -51,7 +51,7 @@ pub async fn open(main: Arc<Server>, call: ApiCall, keys: Keys, mut names: Vec<S
         id.to_str()
             .ok()
             .and_then(parse)
-            .ok_or_else(|| Trouble::bad("bad_parameter", why))
+            .ok_or_else(|| ApiError::bad("bad_parameter", why))
     });
     let (resumed, follows) = (resumed.transpose()?, follows(&query)?);
     for name in resumed.iter().flat_map(Covered::keys) {
@@ -127,7 +127,7 @@ impl Merged {
     async fn next(mut self) -> (Bytes, Option<Merged>) {
         let update = tokio::select! {
             biased;
-            () = closed(&self.main) => Some(Err(Trouble::stopping())),
+            () = closed(&self.main) => Some(Err(ApiError::stopping())),
             update = self.parts.next() => update,
         };
         let settings = self.main.settings();
@@ -164,7 +164,7 @@ impl Merged {
 }
 
 impl Part {
-    async fn next(mut self) -> Result<Option<(WatchUpdate, Part)>, Trouble> {
+    async fn next(mut self) -> Result<Option<(WatchUpdate, Part)>, ApiError> {
         let mut failing = None;
         loop {
             match self.read().await {
@@ -177,12 +177,12 @@ impl Part {
                 }
                 Err(_) => self.stream = None,
             }
-            sleep(AGAIN / 2).await;
+            sleep(RETRY_DELAY / 2).await;
         }
     }
 
     /// The next revision; `None` at the end of a watch that does not follow.
-    async fn read(&mut self) -> Result<Option<WatchUpdate>, Trouble> {
+    async fn read(&mut self) -> Result<Option<WatchUpdate>, ApiError> {
         loop {
             match (self.events.pop_front(), &mut self.stream) {
                 (Some(WatchEvent::Update(update)), _) => {
@@ -194,7 +194,7 @@ impl Part {
                         ..update
                     }));
                 }
-                (Some(WatchEvent::End(why)), _) => return Err(Trouble::from_problem(why)),
+                (Some(WatchEvent::End(why)), _) => return Err(ApiError::from_problem(why)),
                 (None, None) => {
                     let body = super::open(&self.main, &self.call).await?.into_body();
                     self.stream = Some((body.into_data_stream(), EventReader::default()));
@@ -203,11 +203,11 @@ impl Part {
                     Some(Ok(piece)) => {
                         let events = reader
                             .feed(&piece)
-                            .map_err(|why| Trouble::bad("answer_too_large", why))?;
+                            .map_err(|why| ApiError::bad("answer_too_large", why))?;
                         self.events = events.into();
                     }
                     None if !self.follows => return Ok(None),
-                    _ => return Err(Trouble::no_leader()),
+                    _ => return Err(ApiError::no_leader()),
                 },
             }
         }

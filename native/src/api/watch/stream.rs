@@ -11,7 +11,7 @@ use crate::api::{Server, closed};
 use crate::budget::ANSWERS;
 use crate::leadership;
 use crate::limits::{LEADERLESS, WATCH_PROGRESS};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use crate::watches::Watcher;
 use axum::body::{Body, Bytes};
 use futures_util::stream::{StreamExt, iter, try_unfold};
@@ -74,7 +74,7 @@ impl Stream {
         let server = Arc::clone(&self.server);
         let piece = tokio::select! {
             biased;
-            () = closed(&server) => Err(Trouble::stopping()),
+            () = closed(&server) => Err(ApiError::stopping()),
             piece = self.piece() => piece,
         };
         let piece = match piece {
@@ -89,7 +89,7 @@ impl Stream {
         Ok(Some((piece, self)))
     }
 
-    async fn piece(&mut self) -> Result<Bytes, Trouble> {
+    async fn piece(&mut self) -> Result<Bytes, ApiError> {
         let update = if let Until::Revision(last) = self.until {
             let update = self.watcher.try_next().map_err(compacted)?;
             let Some(update) = update.filter(|update| update.revision <= last) else {
@@ -116,14 +116,14 @@ impl Stream {
     }
 
     /// Checks that this node still learns of changes.
-    async fn check_node(&self) -> Result<(), Trouble> {
+    async fn check_node(&self) -> Result<(), ApiError> {
         if let Some(why) = self.server.peers.outside() {
-            return Err(Trouble::outside(&why));
+            return Err(ApiError::outside(&why));
         }
         if self.until == Until::LeaderIsLost {
             let mut news = self.server.leader.clone();
             let known = timeout(LEADERLESS, leadership::any(&mut news)).await;
-            known.map_err(|_| Trouble::no_leader())?;
+            known.map_err(|_| ApiError::no_leader())?;
         }
         Ok(())
     }
@@ -165,7 +165,7 @@ fn head(revision: u64) -> String {
 const TAIL: &str = "]}\n\n";
 
 /// The last event of a stream that ends for a reason.
-pub fn end(why: &Trouble) -> Bytes {
+pub fn end(why: &ApiError) -> Bytes {
     format!("event: end\ndata: {}\n\n", why.json()).into()
 }
 

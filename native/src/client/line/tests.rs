@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::api::connection::connection;
-use crate::api::door::Door;
-use crate::api::places::Places;
+use crate::api::permits::Permits;
+use crate::api::policy::ListenerPolicy;
 use crate::open_files::Shares;
-use crate::stage::Stage;
+use crate::shutdown::ShutdownPhase;
 use axum::Router;
 use axum::routing::put;
 use hyper_util::rt::TokioIo;
@@ -22,21 +22,21 @@ async fn server(knows_the_path: bool) -> (String, Arc<AtomicUsize>) {
     let url = format!("http://{}", listener.local_addr().expect("bound"));
     let length = put(async |body: Bytes| body.len().to_string());
     let routes = Router::new().route("/", length);
-    let (came, places) = (Arc::<AtomicUsize>::default(), Places::new(Shares::of(64)));
-    let (count, places) = (Arc::clone(&came), Arc::new(places));
+    let (came, permits) = (Arc::<AtomicUsize>::default(), Permits::new(Shares::of(64)));
+    let (count, permits) = (Arc::clone(&came), Arc::new(permits));
     tokio::spawn(async move {
-        let (_stage, stages) = watch::channel(Stage::default());
+        let (_stage, phases) = watch::channel(ShutdownPhase::default());
         while let Ok((stream, _)) = listener.accept().await {
             count.fetch_add(1, Relaxed);
             if knows_the_path {
-                let place = places.enter().await;
+                let permit = permits.enter().await;
                 tokio::spawn(connection(
                     stream,
-                    place,
-                    Door::OPEN,
+                    permit,
+                    ListenerPolicy::OPEN,
                     routes.clone(),
                     None,
-                    stages.clone(),
+                    phases.clone(),
                 ));
             } else {
                 let service = hyper_util::service::TowerToHyperService::new(routes.clone());

@@ -8,7 +8,7 @@ use crate::error::NodeError;
 use crate::identity::{self, RANGES, RANGES_PROOF};
 use crate::limits::SEGMENT_BYTES;
 use crate::options::NodeOptions;
-use crate::wal::shared::{MAIN, ReplicaLog, SharedLog, WITNESS};
+use crate::wal::shared::{MAIN, ReplicaLog, SENTINEL_GROUP, SharedLog};
 use crate::wal::{DirFiles, Files, Recovered, Verdict, Wal};
 
 /// What to do about data that is lost.
@@ -39,10 +39,10 @@ pub fn open(options: &NodeOptions) -> Result<(OpenShared, Verdict), String> {
     let mut log =
         log.ok_or("the log was written by a newer version of raftwerk: start that one")?;
     if !options.data.join(RANGES_PROOF).exists() {
-        wal.append(&[log.replace(WITNESS, ReplicaLog::default())])
+        wal.append(&[log.replace(SENTINEL_GROUP, ReplicaLog::default())])
             .map_err(|error| error.to_string())?;
         identity::replace(&options.data, RANGES_PROOF, &true).map_err(text)?;
-    } else if log.get(WITNESS).is_none() {
+    } else if log.get(SENTINEL_GROUP).is_none() {
         return Err(deleted());
     }
     Ok((OpenShared { wal, log }, found.verdict))

@@ -48,11 +48,11 @@ impl Gathering {
     ) -> Vec<Request> {
         let (mut ready, mut has_order) = (Vec::new(), false);
         for request in new {
-            has_order |= matches!(request, Request::Order { .. });
+            has_order |= matches!(request, Request::Admin { .. });
             match request {
                 Request::Read { .. } => ready.push(request),
                 // A transfer of leadership must not overtake writes: they would be refused.
-                Request::Write { .. } | Request::Order { .. } => self.writes.push(request),
+                Request::Write { .. } | Request::Admin { .. } => self.writes.push(request),
             }
         }
         if let Some((began, answered)) = self.in_flight.take_if(|_| !busy) {

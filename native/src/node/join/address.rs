@@ -62,8 +62,8 @@ async fn own_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
 }
 
 async fn route(options: &NodeOptions, to: &[String]) -> Result<IpAddr, String> {
-    let (mut seeds, mut troubles) = seeds::resolve(to, options.listen_tls).await;
+    let (mut seeds, mut failures) = seeds::resolve(to, options.listen_tls).await;
     seeds.retain(|seed| seed.address.is_ipv4() || options.listen.is_ipv6());
     let no_route = || format!("there is no route from {} to those nodes", options.listen);
-    seeds::own_address(&seeds).ok_or_else(|| troubles.pop().unwrap_or_else(no_route))
+    seeds::own_address(&seeds).ok_or_else(|| failures.pop().unwrap_or_else(no_route))
 }

@@ -200,7 +200,7 @@ impl Search<'_> {
         for (seed, status) in members.iter().filter(|(_, status)| status.leader.is_some()) {
             match self.reserve_id(seed).await {
                 Ok(id) => return Ok(assignment(id, status)),
-                Err(trouble) => why = format!("{seed}: {trouble}"),
+                Err(error) => why = format!("{seed}: {error}"),
             }
         }
         Err(format!(

@@ -3,13 +3,13 @@
 //! It answers 503 with its state in a header. So one request distinguishes it from a member.
 
 use super::founding::Newcomer;
-use crate::api::door::Door;
 use crate::api::listener;
+use crate::api::policy::ListenerPolicy;
 use crate::client::Client;
 use crate::client::seeds::{self, Seed, read_status};
 use crate::options::NodeOptions;
-use crate::problem::Trouble;
-use crate::stage::Stage;
+use crate::problem::ApiError;
+use crate::shutdown::ShutdownPhase;
 use crate::tls::Tls;
 use axum::Router;
 use axum::http::Method;
@@ -34,7 +34,7 @@ pub async fn serve(
     let answer = move || {
         let state = serde_json::json!(*state.borrow()).to_string();
         let why = "this node has no cluster yet; its log says what it waits for";
-        std::future::ready(([(HEADER, state)], Trouble::later("starting", why)))
+        std::future::ready(([(HEADER, state)], ApiError::later("starting", why)))
     };
     // A probe must not restart a node that only waits for others.
     let alive = get(|| async { "ok\n" });
@@ -42,13 +42,13 @@ pub async fn serve(
         .route("/healthz", alive.clone())
         .route("/livez", alive)
         .fallback(answer);
-    let door = Door {
+    let policy = ListenerPolicy {
         nodes: true,
         plain: tls.is_none(),
         tls,
     };
-    let (_stage, stages) = watch::channel(Stage::Serving);
-    listener::serve(vec![(socket, door)], routes, None, stages).await;
+    let (_stage, phases) = watch::channel(ShutdownPhase::Serving);
+    listener::serve(vec![(socket, policy)], routes, None, phases).await;
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! Opens the listening sockets of a node.
 
-use crate::api::door::Door;
 use crate::api::listener::Listener;
+use crate::api::policy::ListenerPolicy;
 use crate::error::NodeError;
 use crate::options::{ListenUrl, NodeOptions};
 use crate::tls::Tls;
@@ -23,7 +23,7 @@ pub fn open(
     own: TcpListener,
     tls: Option<&Arc<Tls>>,
 ) -> Result<Vec<Listener>, NodeError> {
-    let door = |nodes, urls: &[ListenUrl]| Door {
+    let policy = |nodes, urls: &[ListenUrl]| ListenerPolicy {
         nodes,
         plain: urls.iter().any(|url| !url.tls),
         tls: tls.filter(|_| urls.iter().any(|url| url.tls)).cloned(),
@@ -34,7 +34,7 @@ pub fn open(
         address,
         tls: options.listen_tls,
     };
-    let mut all = vec![(socket, door(true, &[own]))];
+    let mut all = vec![(socket, policy(true, &[own]))];
     // An address that is given with both protocols has one socket.
     let mut sockets = BTreeMap::<_, Vec<_>>::new();
     for url in &options.etcd_listen {
@@ -47,7 +47,7 @@ pub fn open(
             .iter_mut()
             .filter(|url| url.address == given);
         same.for_each(|url| url.address = address);
-        all.push((socket, door(false, &urls)));
+        all.push((socket, policy(false, &urls)));
     }
     Ok(all)
 }

@@ -1,4 +1,4 @@
-//! Stops a node in an order in which every client gets its answer.
+//! Stops a node in an admin request in which every client gets its answer.
 //!
 //! 0. With `--leave`, its replicas move to other nodes, and it is removed.
 //! 1. A leader transfers its leadership (thesis 3.10). Writes that arrive meanwhile go to the next
@@ -10,11 +10,11 @@
 //! A node that is killed at any moment of this loses nothing.
 
 use super::Node;
-use crate::inbox::answer::{EndedOrder, OrderOutcome};
-use crate::inbox::{Inbox, Order, Request, Urgent};
+use crate::inbox::answer::{AdminEnd, AdminOutcome};
+use crate::inbox::{AdminRequest, Inbox, Request, Urgent};
 use crate::limits::{LAST_LINES, REQUEST, STOP, TAKE_OVER};
-use crate::logbook::LogThread;
-use crate::stage::Stage;
+use crate::logger::LogThread;
+use crate::shutdown::ShutdownPhase;
 use futures_util::future::{join, join_all};
 use raftwerk_core::{NodeId, Outcome, Refusal};
 use std::time::Duration;
@@ -33,15 +33,15 @@ impl Node {
 
     /// Stops the node; see the module.
     pub async fn stop(mut self) {
-        self.stage.send_replace(Stage::Leaving);
+        self.phase.send_replace(ShutdownPhase::Leaving);
         self.hand_over().await;
-        self.stage.send_replace(Stage::Closing);
+        self.phase.send_replace(ShutdownPhase::Closing);
         // No request takes longer than that.
         let _ = timeout(REQUEST, &mut self.server).await;
         self.server.abort();
         // It may have been elected meanwhile.
         self.hand_over().await;
-        self.stage.send_replace(Stage::Over);
+        self.phase.send_replace(ShutdownPhase::Over);
         for task in self.peers.hang_up().into_iter().chain(self.joining.take()) {
             task.abort();
             let _ = task.await;
@@ -79,8 +79,8 @@ impl Node {
         let until = Instant::now() + TAKE_OVER;
         while Instant::now() < until && !self.event_loop.is_finished() {
             let (reply, ended) = oneshot::channel();
-            let what = Order::Transfer(None);
-            if inbox.request(Request::Order { what, reply }).is_err() {
+            let what = AdminRequest::Transfer(None);
+            if inbox.request(Request::Admin { what, reply }).is_err() {
                 sleep(PAUSE).await;
                 continue;
             }
@@ -89,14 +89,14 @@ impl Node {
                 () = self.alone() => break,
             };
             match ended {
-                Ok(OrderOutcome::Ended(EndedOrder {
+                Ok(AdminOutcome::Ended(AdminEnd {
                     outcome: Outcome::HandedOver(NodeId(next)),
                     ..
                 })) => {
                     return Some(next);
                 }
                 // That one did not take over, or another transfer is under way.
-                Ok(OrderOutcome::Ended(_) | OrderOutcome::Refused(Refusal::Transferring)) => {
+                Ok(AdminOutcome::Ended(_) | AdminOutcome::Refused(Refusal::Transferring)) => {
                     sleep(PAUSE).await;
                 }
                 // This node does not lead, or no other node can take over.

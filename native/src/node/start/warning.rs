@@ -1,7 +1,7 @@
 //! Warns at the start if other machines can reach a node that lacks TLS or users.
 
 use crate::inbox::{Inbox, Urgent};
-use crate::logbook::Logbook;
+use crate::logger::Logger;
 use crate::options::NodeOptions;
 use crate::peers::Peers;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const LOOK: Duration = Duration::from_millis(100);
 
 /// Logs the warning, if there is one.
-pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, peers: Arc<Peers>, log: Logbook) {
+pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, peers: Arc<Peers>, log: Logger) {
     if options.unguarded(false).is_none() {
         return;
     }

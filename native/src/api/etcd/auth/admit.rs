@@ -49,7 +49,8 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
     {
         return Ok(Call { caller, ..call });
     }
-    call.patiently(|| server.refresh_settings(true)).await?;
+    call.retry_during_election(|| server.refresh_settings(true))
+        .await?;
     match server.identify(shown, need).await {
         Ok(caller) => call.caller = caller,
         // Clients expect the refusal of each watch, not of the stream.

@@ -3,8 +3,8 @@
 
 use super::{delete, only_if, written_at};
 use crate::api::Server;
-use crate::limits::{AGAIN, LEADERLESS};
-use crate::stage::{Stage, reached};
+use crate::limits::{LEADERLESS, RETRY_DELAY};
+use crate::shutdown::{ShutdownPhase, reached};
 use raftwerk_kv::{Answer, Command, Request};
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -46,7 +46,7 @@ impl Drop for Cleanup {
             runtime.spawn(async move {
                 tokio::select! {
                     _ = removal.run() => {}
-                    () = reached(removal.server.stages.clone(), Stage::Over) => {}
+                    () = reached(removal.server.phases.clone(), ShutdownPhase::Over) => {}
                 }
             });
         }
@@ -75,8 +75,8 @@ impl Removal {
             match server.submit(request.clone(), false).await {
                 Ok(applied) => return Some(applied.answer),
                 // A range has taken the key, which it does only after the key is gone.
-                Err(trouble) if trouble.kind() == "old_map" => return None,
-                Err(_) => sleep(AGAIN).await,
+                Err(error) if error.kind() == "old_map" => return None,
+                Err(_) => sleep(RETRY_DELAY).await,
             }
         }
     }

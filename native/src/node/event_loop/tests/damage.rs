@@ -1,4 +1,4 @@
-//! A command in which a bit has flipped: refused at the door, not executed, not sent again.
+//! A command in which a bit has flipped: refused on arrival, not executed, not sent again.
 
 use super::rig::{build, leading, propose, start, view};
 use super::*;
@@ -32,7 +32,7 @@ fn a_damaged_write_is_not_taken() {
     rig.end().expect("a clean end");
 }
 
-/// One bit of a command flips behind the door: the core has it, and it is committed.
+/// One bit of a command flips after it was accepted: the core has it, and it is committed.
 #[test]
 fn a_damaged_entry_is_not_executed_and_ends_the_node() {
     let (mut event_loop, rig) = leading(false);

@@ -3,7 +3,7 @@
 use super::super::*;
 use crate::flusher::{Flusher, LogDisk};
 use crate::identity::{DataDir, PeerDisks};
-use crate::logbook::LogThread;
+use crate::logger::LogThread;
 use crate::observe::Observer;
 use crate::peer_url::PeerUrl;
 use crate::snapshots::folder::Folder;
@@ -94,7 +94,7 @@ pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
     wal.append(&[bootstrap(&durable)]).expect("no fault");
     let mut config = Config::demo(node, cluster, 1);
     (config.switches.lease_reads, config.switches.snapshots) = (lease_reads, true);
-    let (log, lines) = Logbook::start(1);
+    let (log, lines) = Logger::start(1);
     let (metrics, inbox) = (Arc::new(Metrics::default()), Arc::new(Inbox::default()));
     let observer = Arc::new(Observer::new(1, 7, Arc::clone(&metrics)));
     let hello = PeerHello {

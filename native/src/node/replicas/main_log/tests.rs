@@ -4,7 +4,7 @@ use super::*;
 use crate::flusher::DiskReport;
 use crate::node::disk::shared::OpenShared;
 use crate::wal::faulty::{Crash, MemFiles};
-use crate::wal::shared::{SharedLog, WITNESS};
+use crate::wal::shared::{SENTINEL_GROUP, SharedLog};
 use crate::wal::{Sizes, State, Wal, WalError, segment_name};
 use futures_util::FutureExt;
 use raftwerk_core::{
@@ -97,8 +97,8 @@ impl Node {
     fn start([own, shared]: &Disks, setup: Setup) -> Node {
         let (mut wal, found) = Wal::open(shared.clone(), OPENING, SIZES).unwrap();
         let mut log = SharedLog::replay(found.state, 0).unwrap();
-        let witness = log.replace(WITNESS, ReplicaLog::default());
-        wal.append(&[witness]).unwrap();
+        let sentinel = log.replace(SENTINEL_GROUP, ReplicaLog::default());
+        wal.append(&[sentinel]).unwrap();
         let (inbox, opened) = (Arc::<Inbox>::default(), OpenShared { wal, log });
         let disk = SharedDisk::start(opened, setup.reserves[1], Arc::default(), inbox.clone());
         let main = Arc::new(MainLog::new(inbox.clone(), setup.complete));

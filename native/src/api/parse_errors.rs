@@ -6,7 +6,7 @@
 //! after the route was called and before all of it is flushed.
 
 use crate::limits::REQUEST_HEAD_BYTES;
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::{Body, Bytes};
 use axum::http::{Request, Response, StatusCode, Version, header};
 use axum::response::IntoResponse;
@@ -43,7 +43,7 @@ impl Phase {
         self.0.store(ANSWERING, Relaxed);
         let response = match one_host(&request) {
             Ok(()) => route(request).await?,
-            Err(trouble) => trouble.into_response(),
+            Err(error) => error.into_response(),
         };
         // After this answer the connection belongs to a WebSocket.
         let last = response.status() == StatusCode::SWITCHING_PROTOCOLS;
@@ -53,13 +53,13 @@ impl Phase {
 }
 
 /// HTTP/1.1 names the host once (RFC 9112, section 3.2).
-fn one_host<B>(request: &Request<B>) -> Result<(), Trouble> {
+fn one_host<B>(request: &Request<B>) -> Result<(), ApiError> {
     let hosts = request.headers().get_all(header::HOST).iter().count();
     if hosts == 1 || (hosts == 0 && request.version() != Version::HTTP_11) {
         return Ok(());
     }
     let why = format!("a request must have one header Host, not {hosts}. Nothing was done");
-    Err(Trouble::bad("bad_host", why))
+    Err(ApiError::bad("bad_host", why))
 }
 
 /// The body of an answer, which records its own end.

@@ -3,7 +3,7 @@
 
 use crate::budget::BODIES;
 use crate::limits::{BODY_DRAIN_BYTES, REQUEST};
-use crate::problem::Trouble;
+use crate::problem::ApiError;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::StatusCode;
 use http_body_util::BodyExt;
@@ -18,7 +18,7 @@ use tokio::time::timeout;
 ///
 /// # Errors
 /// Why there is no whole body; nothing was done.
-pub async fn whole(mut body: Body, limit: usize) -> Result<Bytes, Trouble> {
+pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiError> {
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limit, |length| length.unwrap_or(limit));
     let read = async {
@@ -30,21 +30,21 @@ pub async fn whole(mut body: Body, limit: usize) -> Result<Bytes, Trouble> {
         (part, collect(first, body, kept).await)
     };
     match timeout(REQUEST, read).await {
-        Ok((None, _)) => Err(Trouble::later(
+        Ok((None, _)) => Err(ApiError::later(
             "overloaded",
             "too many large requests are in progress. Nothing was done; try again shortly",
         )),
         Ok((Some(part), Ok(Some(bytes)))) => Ok(part.hold(bytes)),
-        Ok((Some(_), Ok(None))) => Err(Trouble::new(
+        Ok((Some(_), Ok(None))) => Err(ApiError::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             "too_large",
             format!("the body is longer than {limit} bytes, the limit here. Nothing was done"),
         )),
-        Ok((Some(_), Err(_))) => Err(Trouble::bad(
+        Ok((Some(_), Err(_))) => Err(ApiError::bad(
             "broken_body",
             "the body was cut off before its end. Nothing was done; send it again",
         )),
-        Err(_) => Err(Trouble::new(
+        Err(_) => Err(ApiError::new(
             StatusCode::REQUEST_TIMEOUT,
             "slow_body",
             "the body did not arrive in time. Nothing was done; send it again",
@@ -84,9 +84,9 @@ mod tests {
     #[tokio::test]
     async fn a_body_is_whole_or_refused() {
         let read = async |length: usize| {
-            let outcome = whole(Body::from(vec![7; length]), 10).await;
-            outcome.map(|bytes| bytes.len()).map_err(|trouble| {
-                let response = trouble.into_response();
+            let outcome = read_limited(Body::from(vec![7; length]), 10).await;
+            outcome.map(|bytes| bytes.len()).map_err(|error| {
+                let response = error.into_response();
                 response.status().as_u16()
             })
         };
@@ -98,7 +98,7 @@ mod tests {
             Ok(Bytes::from_static(b"half")),
             Err(std::io::Error::other("gone")),
         ]);
-        let outcome = whole(Body::from_stream(broken), 10).await;
+        let outcome = read_limited(Body::from_stream(broken), 10).await;
         assert_eq!(
             outcome.map_err(|t| t.kind().to_string()),
             Err("broken_body".into())

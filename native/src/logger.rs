@@ -12,7 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Handle to the log; clones write to the same one.
 #[derive(Clone)]
-pub struct Logbook {
+pub struct Logger {
     /// `None` ends the thread.
     lines: SyncSender<Option<String>>,
     lost: Arc<AtomicU64>,
@@ -26,13 +26,13 @@ pub struct LogThread {
     thread: std::thread::JoinHandle<()>,
 }
 
-impl Logbook {
+impl Logger {
     /// Starts the thread. `node` is 0 while the node has no id.
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
     #[must_use]
-    pub fn start(node: u64) -> (Logbook, LogThread) {
+    pub fn start(node: u64) -> (Logger, LogThread) {
         let (lines, queue) = sync_channel::<Option<String>>(LOG_LINES);
         let lost = Arc::new(AtomicU64::new(0));
         let lost_here = Arc::clone(&lost);
@@ -59,7 +59,7 @@ impl Logbook {
             id => format!("node {id}").into(),
         };
         (
-            Logbook {
+            Logger {
                 lines,
                 lost,
                 speaker,
@@ -70,8 +70,8 @@ impl Logbook {
 
     /// The same log for a replica of a range. The ids in its lines are those of replicas.
     #[must_use]
-    pub fn of_replica(&self, range: &str, id: u64) -> Logbook {
-        Logbook {
+    pub fn of_replica(&self, range: &str, id: u64) -> Logger {
+        Logger {
             speaker: format!("{}, replica {id} of {range}", self.speaker).into(),
             ..self.clone()
         }

@@ -1,10 +1,10 @@
 //! Decides who may come in through a listening socket, and shakes hands with those that use TLS.
 
-use super::places::Place;
+use super::parse_errors::last_answer;
+use super::permits::ConnectionPermit;
 use super::socket::Socket;
-use super::unread::last_answer;
-use crate::limits::{FIRST_WORD, LAST_REQUEST, TLS_HANDSHAKE};
-use crate::stage::{Stage, Stages, reached};
+use crate::limits::{FIRST_REQUEST_TIMEOUT, LAST_REQUEST, TLS_HANDSHAKE};
+use crate::shutdown::{ShutdownPhase, Stages, reached};
 use crate::tls::{NODE_PROTOCOL, Remote, Tls, common_name};
 use axum::http::StatusCode;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub(super) type Stream = Either<Socket, Box<TlsStream<Socket>>>;
 
 /// The rules of one listening socket.
 #[derive(Clone)]
-pub struct Door {
+pub struct ListenerPolicy {
     /// Other nodes connect here.
     pub nodes: bool,
     /// It serves `http://`.
@@ -33,9 +33,9 @@ pub struct Door {
     pub tls: Option<Arc<Tls>>,
 }
 
-impl Door {
+impl ListenerPolicy {
     /// For everyone, without TLS.
-    pub const OPEN: Door = Door {
+    pub const OPEN: ListenerPolicy = ListenerPolicy {
         nodes: true,
         plain: true,
         tls: None,
@@ -45,8 +45,8 @@ impl Door {
     pub(super) async fn enter(
         &self,
         stream: TcpStream,
-        place: Place,
-        stages: &Stages,
+        permit: ConnectionPermit,
+        phases: &Stages,
     ) -> Option<(Stream, Arc<Remote>)> {
         // Frames and answers are flushed whole; waiting for more would only add delay.
         stream.set_nodelay(true).ok()?;
@@ -58,23 +58,23 @@ impl Door {
             node_routes: self.nodes && self.tls.is_none(),
         };
         let Some(tls) = &self.tls else {
-            return Some((Either::Left(Socket::new(stream, place)), Arc::new(remote)));
+            return Some((Either::Left(Socket::new(stream, permit)), Arc::new(remote)));
         };
-        let seat = Arc::clone(place.seat());
-        let limit = if seat.is_reserved() {
-            FIRST_WORD
+        let activity = Arc::clone(permit.activity());
+        let limit = if activity.is_reserved() {
+            FIRST_REQUEST_TIMEOUT
         } else {
             TLS_HANDSHAKE
         };
         // It is large, and would otherwise be part of the task of every plain connection.
-        let handshake = Box::pin(self.shake_hands(tls, stream, place, &mut remote));
+        let handshake = Box::pin(self.shake_hands(tls, stream, permit, &mut remote));
         let closing = async {
-            reached(stages.clone(), Stage::Closing).await;
+            reached(phases.clone(), ShutdownPhase::Closing).await;
             sleep(LAST_REQUEST).await;
         };
         let stream = tokio::select! {
             stream = timeout(limit, handshake) => stream.ok()??,
-            () = seat.dismissed() => return None,
+            () = activity.dismissed() => return None,
             () = closing => return None,
         };
         Some((stream, Arc::new(remote)))
@@ -84,12 +84,12 @@ impl Door {
         &self,
         tls: &Tls,
         stream: TcpStream,
-        place: Place,
+        permit: ConnectionPermit,
         remote: &mut Remote,
     ) -> Option<Stream> {
         let mut first = [0];
         stream.peek(&mut first).await.ok()?;
-        let socket = Socket::new(stream, place);
+        let socket = Socket::new(stream, permit);
         if first != [HANDSHAKE_RECORD] {
             if self.plain {
                 return Some(Either::Left(socket));
@@ -129,6 +129,6 @@ impl Door {
 async fn refuse(mut socket: Socket, reason: &[u8]) -> Option<Stream> {
     socket.write_all(reason).await.ok()?;
     socket.shutdown().await.ok()?;
-    let _ = timeout(FIRST_WORD, copy(&mut socket, &mut sink())).await;
+    let _ = timeout(FIRST_REQUEST_TIMEOUT, copy(&mut socket, &mut sink())).await;
     None
 }

@@ -1,14 +1,14 @@
-//! Writes and questions about leases from any node: by the rule of `forward`, as `crate::errands`.
+//! Writes and questions about leases from any node: by the rule of `forward`, as `crate::forwarding`.
 
 use super::forward::{Attempt, CONNECT, Rule, meaning, overtaken, unreachable};
 use super::{Server, closed};
 use crate::access::Caller;
 use crate::client::ClientError;
-use crate::errands::{self, Errand, Reply};
+use crate::forwarding::{self, ForwardedRequest, Reply};
 use crate::inbox::Query;
 use crate::inbox::answer::{AppliedWrite, QueryResult};
-use crate::limits::{ERRAND_BATCH, ERRAND_REPLY_BYTES, FORWARDED_REQUESTS, REQUEST};
-use crate::problem::Trouble;
+use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, FORWARDED_REQUESTS, REQUEST};
+use crate::problem::ApiError;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
@@ -25,7 +25,7 @@ impl Server {
     ///
     /// # Errors
     /// What happened instead, and whether the write may still happen.
-    pub async fn execute(&self, command: Command) -> Result<Answer, Trouble> {
+    pub async fn execute(&self, command: Command) -> Result<Answer, ApiError> {
         let applied = self
             .submit(Request::from(command).encode().into(), false)
             .await?;
@@ -38,7 +38,7 @@ impl Server {
         &self,
         request: Payload,
         anonymous: bool,
-    ) -> Result<AppliedWrite, Trouble> {
+    ) -> Result<AppliedWrite, ApiError> {
         let until = Instant::now() + REQUEST;
         let here = || self.propose(request.clone(), until);
         let there =
@@ -60,10 +60,10 @@ impl Server {
             leader,
             term,
             until,
-            Errand {
+            ForwardedRequest {
                 command,
                 anonymous,
-                ..Errand::default()
+                ..ForwardedRequest::default()
             },
         );
         sent.await.and_then(
@@ -75,7 +75,7 @@ impl Server {
              }| {
                 self.acknowledged.fetch_max(index, Relaxed);
                 let broken =
-                    |_| Trouble::outcome_unknown("the answer of the leader cannot be read");
+                    |_| ApiError::outcome_unknown("the answer of the leader cannot be read");
                 let answer = Answer::decode(&answer).map_err(broken)?;
                 Ok(AppliedWrite {
                     answer,
@@ -92,38 +92,47 @@ impl Server {
         &self,
         lease: i64,
         renew: bool,
-    ) -> Result<(u64, Option<u64>), Trouble> {
-        let errand = || Errand {
+    ) -> Result<(u64, Option<u64>), ApiError> {
+        let request = || ForwardedRequest {
             lease,
             renew,
-            ..Errand::default()
+            ..ForwardedRequest::default()
         };
-        let there = |leader, term, until| self.send(leader, term, until, errand());
+        let there = |leader, term, until| self.send(leader, term, until, request());
         let reply = self
-            .by_rule(Rule::REPEATABLE, || self.run(errand()), there)
+            .by_rule(Rule::REPEATABLE, || self.run(request()), there)
             .await?;
         Ok((reply.revision, reply.seconds))
     }
 
     /// An attempt at another node, given up when a leader of a later term than `term` is known.
-    async fn send(&self, leader: u64, term: u64, until: Instant, errand: Errand) -> Attempt<Reply> {
+    async fn send(
+        &self,
+        leader: u64,
+        term: u64,
+        until: Instant,
+        request: ForwardedRequest,
+    ) -> Attempt<Reply> {
         self.metrics.forwarded.fetch_add(1, Relaxed);
         let open = || {
             let (client, url) = (self.client.clone(), self.address(leader));
             async move {
                 let url = url.ok_or("its address is not known")?;
                 let opened = client
-                    .upgrade(&url, errands::PATH, errands::PROTOCOL, CONNECT)
+                    .upgrade(&url, forwarding::PATH, forwarding::PROTOCOL, CONNECT)
                     .await?;
                 opened.ok_or_else(|| format!("node {leader} has to be upgraded"))
             }
         };
         let (uplink, group) = (self.uplink(leader), self.group());
-        let (errand, epoch) = (Errand { group, ..errand }, self.main().leader.borrow().term);
-        let unknown = |why| Attempt::Unknown(Trouble::outcome_unknown(why));
+        let (request, epoch) = (
+            ForwardedRequest { group, ..request },
+            self.main().leader.borrow().term,
+        );
+        let unknown = |why| Attempt::Unknown(ApiError::outcome_unknown(why));
         tokio::select! {
             biased;
-            reply = uplink.errands.send(epoch, errand, open) => match reply {
+            reply = uplink.forwarder.send(epoch, request, open) => match reply {
                 Ok(Reply { problem: Some(json), .. }) => match serde_json::from_str(&json) {
                     Ok(problem) => meaning(problem),
                     Err(_) => unknown("the answer of the leader cannot be read"),
@@ -134,71 +143,71 @@ impl Server {
             },
             () = overtaken(self.leader.clone(), term) => unknown("a newer leader was elected meanwhile"),
             () = sleep_until(until) => {
-                uplink.errands.distrust();
+                uplink.forwarder.distrust();
                 unknown("the leader did not answer within the time limit")
             }
         }
     }
 
-    /// Serves the errands of another node until it or this one stops.
-    pub(super) async fn serve_errands(&self, upgrade: OnUpgrade) -> Option<()> {
+    /// Serves the forwarded requests of another node until it or this one stops.
+    pub(super) async fn serve_forwarded(&self, upgrade: OnUpgrade) -> Option<()> {
         let (reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
-        let replies = errands::messages(reader, MAX_FRAME_BYTES)
+        let replies = forwarding::messages(reader, MAX_FRAME_BYTES)
             .take_until(closed(self))
-            .map(|errand| self.reply(errand))
+            .map(|request| self.reply(request))
             .buffer_unordered(FORWARDED_REQUESTS as usize)
             .chain(stream::iter([Reply::default()]));
-        let mut batches = pin!(replies.ready_chunks(ERRAND_BATCH));
+        let mut batches = pin!(replies.ready_chunks(FORWARDED_BATCH));
         loop {
-            errands::write(&mut writer, &errands::encode(batches.next().await?)).await?;
+            forwarding::write(&mut writer, &forwarding::encode(batches.next().await?)).await?;
         }
     }
 
-    async fn reply(&self, errand: Errand) -> Reply {
-        let id = errand.id;
-        let range = self.replica_server(errand.group);
-        let attempt = if errand.group != 0 && range.is_none() {
-            Attempt::NotExecuted(Trouble::not_leader())
+    async fn reply(&self, request: ForwardedRequest) -> Reply {
+        let id = request.id;
+        let range = self.replica_server(request.group);
+        let attempt = if request.group != 0 && range.is_none() {
+            Attempt::NotExecuted(ApiError::not_leader())
         } else {
-            range.as_deref().unwrap_or(self).run(errand).await
+            range.as_deref().unwrap_or(self).run(request).await
         };
-        let trouble = match attempt {
-            Attempt::Answered(Ok(reply)) if reply.answer.len() < ERRAND_REPLY_BYTES / 2 => {
+        let error = match attempt {
+            Attempt::Answered(Ok(reply)) if reply.answer.len() < FORWARDED_REPLY_BYTES / 2 => {
                 return Reply { id, ..reply };
             }
             Attempt::Answered(Ok(_)) => {
-                Trouble::outcome_unknown("the answer is too large to be passed on")
+                ApiError::outcome_unknown("the answer is too large to be passed on")
             }
-            Attempt::NotLeader { .. } => Trouble::not_leader(),
-            Attempt::Answered(Err(trouble))
-            | Attempt::NotExecuted(trouble)
-            | Attempt::Unknown(trouble) => trouble,
+            Attempt::NotLeader { .. } => ApiError::not_leader(),
+            Attempt::Answered(Err(error))
+            | Attempt::NotExecuted(error)
+            | Attempt::Unknown(error) => error,
         };
         Reply {
             id,
-            problem: Some(trouble.json()),
+            problem: Some(error.json()),
             ..Reply::default()
         }
     }
 
     /// An attempt at this node's core.
-    async fn run(&self, errand: Errand) -> Attempt<Reply> {
+    async fn run(&self, request: ForwardedRequest) -> Attempt<Reply> {
         let until = Instant::now() + REQUEST;
-        if errand.anonymous
+        if request.anonymous
             && let Err(error) = self.authorize(&Caller::Anonymous, |_| Ok(()))
         {
             return Attempt::Answered(Err(error.into()));
         }
-        if errand.command.is_empty() {
-            return Box::pin(self.count_lease(errand, until)).await;
+        if request.command.is_empty() {
+            return Box::pin(self.count_lease(request, until)).await;
         }
         // An entry that the members cannot read would stop them all.
-        if let Err(why) = Request::decode(&errand.command) {
+        if let Err(why) = Request::decode(&request.command) {
             let why = format!("the leader cannot read this write: {why}. Nothing was done");
-            return Attempt::Answered(Err(Trouble::later("damaged", why)));
+            return Attempt::Answered(Err(ApiError::later("damaged", why)));
         }
-        let command = errand.command[..].into();
-        drop(errand);
+        let command = request.command[..].into();
+        drop(request);
         self.propose(command, until).await.map(|applied| Reply {
             answer: applied.answer.encode().into(),
             term: applied.term,
@@ -207,18 +216,18 @@ impl Server {
         })
     }
 
-    async fn count_lease(&self, errand: Errand, until: Instant) -> Attempt<Reply> {
-        let query = if errand.renew {
+    async fn count_lease(&self, request: ForwardedRequest, until: Instant) -> Attempt<Reply> {
+        let query = if request.renew {
             Query::KeepAlive
         } else {
             Query::Lease
         };
-        let read = self.read_as_leader(Some(ReadPath::Leader), query(errand.lease), until);
+        let read = self.read_as_leader(Some(ReadPath::Leader), query(request.lease), until);
         read.await.and_then(|found| {
             let seconds = match found.result {
                 QueryResult::Kept(lease) => lease.map(|lease| lease.seconds),
                 QueryResult::Lease(state) => state.map(|state| state.seconds_left),
-                _ => return Err(Trouble::wrong_result()),
+                _ => return Err(ApiError::wrong_result()),
             };
             Ok(Reply {
                 seconds,

@@ -1,8 +1,8 @@
 //! Orders of people at the leader: to change the members, or to transfer leadership.
 
 use super::EventLoop;
-use crate::inbox::Order;
-use crate::inbox::answer::OrderOutcome;
+use crate::inbox::AdminRequest;
+use crate::inbox::answer::AdminOutcome;
 use crate::members::{self, Objection};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, NodeId, Refusal, Ticket, Time};
@@ -10,22 +10,22 @@ use raftwerk_wire::client::MemberChange;
 use std::cmp::Reverse;
 
 impl EventLoop {
-    /// Passes an order to the core.
-    pub(super) fn order(
+    /// Passes an admin request to the core.
+    pub(super) fn administer(
         &mut self,
         now: Time,
         ticket: Ticket,
-        what: &Order,
-    ) -> Result<(), OrderOutcome> {
+        what: &AdminRequest,
+    ) -> Result<(), AdminOutcome> {
         let refused = match what {
-            Order::Transfer(to) => {
+            AdminRequest::Transfer(to) => {
                 let to = to.map(NodeId).or_else(|| self.successor(now));
                 self.parts.raft.transfer(now, ticket, to)
             }
-            Order::Reconfigure(target) => {
+            AdminRequest::Reconfigure(target) => {
                 self.parts.raft.reconfigure(now, ticket, (**target).clone())
             }
-            Order::Change(change) => {
+            AdminRequest::Change(change) => {
                 if let MemberChange::Demote { id } | MemberChange::Remove { id } = change {
                     self.parts.raft.call_off(now, ticket, NodeId(*id));
                 }
@@ -35,7 +35,7 @@ impl EventLoop {
                         let view = self.parts.raft.view();
                         // Only the leader knows whether the change is possible.
                         if view.role() == Role::Leader {
-                            return Err(OrderOutcome::Impossible(why));
+                            return Err(AdminOutcome::Impossible(why));
                         }
                         Err(Refusal::NotLeader {
                             hint: view.leader(),
@@ -45,7 +45,7 @@ impl EventLoop {
                 }
             }
         };
-        refused.map_err(OrderOutcome::Refused)
+        refused.map_err(AdminOutcome::Refused)
     }
 
     /// The members after a change, if all of them can read the log.
@@ -62,7 +62,7 @@ impl EventLoop {
         }
     }
 
-    /// The node to which leadership is transferred if the order names none (thesis 3.10): the
+    /// The node to which leadership is transferred if the request names none (thesis 3.10): the
     /// connected voter that has most of the log. To the core, a node that has just stopped
     /// still looks alive; its closed connection shows that it is not.
     fn successor(&self, now: Time) -> Option<NodeId> {

@@ -17,18 +17,18 @@ const MAX_OTHERS: usize = 4;
 
 /// The addresses of a peer.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct PeerAddress {
     /// The address that worked last, or should.
     known: PeerUrl,
     /// Other addresses that may work; the next one to try comes first.
     others: VecDeque<PeerUrl>,
 }
 
-impl Place {
+impl PeerAddress {
     /// The address that this node was given, and one that it has learned in an earlier life.
-    pub fn new(known: PeerUrl, learned: Option<PeerUrl>) -> Place {
+    pub fn new(known: PeerUrl, learned: Option<PeerUrl>) -> PeerAddress {
         let others = learned.into_iter().filter(|url| *url != known).collect();
-        Place { known, others }
+        PeerAddress { known, others }
     }
 
     /// Notes the address that the peer claims. Returns whether it is new.
@@ -86,7 +86,7 @@ impl Link {
         self.place().after(tried)
     }
 
-    fn place(&self) -> MutexGuard<'_, Place> {
+    fn place(&self) -> MutexGuard<'_, PeerAddress> {
         self.place.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -148,7 +148,7 @@ mod tests {
     /// move back.
     #[test]
     fn a_peer_is_where_it_was_reached_last() {
-        let mut place = Place::new(url(1), None);
+        let mut place = PeerAddress::new(url(1), None);
         assert!(!place.claims(&url(1)) && place.after(&url(1)) == url(1));
         assert!(place.claims(&url(2)) && !place.claims(&url(2)), "once");
         assert_eq!(place.known, url(1), "not before it is reached there");
@@ -164,14 +164,14 @@ mod tests {
         assert!(!place.claims(&url(2)), "it is known there");
         assert_eq!(place.after(&url(2)), url(2), "and the old place is dropped");
         assert!(place.claims(&url(1)) && place.reached(&url(1)));
-        let mut learned = Place::new(url(1), Some(url(7)));
+        let mut learned = PeerAddress::new(url(1), Some(url(7)));
         assert_eq!(learned.after(&url(1)), url(7));
     }
 
     /// However many addresses others name, every second try is for the known one.
     #[test]
     fn all_places_that_others_know_are_tried_in_turn() {
-        let mut place = Place::new(url(1), None);
+        let mut place = PeerAddress::new(url(1), None);
         for port in 2..20 {
             assert!(place.may_be(&url(port)) && !place.may_be(&url(port)));
         }

@@ -1,18 +1,18 @@
 //! Limits the open connections of a server, and reserves some for the cluster and its operators.
 //!
 //! Clients, other nodes and probes all use one port, and the purpose of a connection shows only in
-//! its first request. So there are places for clients, and some more that are *reserved*:
+//! its first request. So there are permits for clients, and some more that are *reserved*:
 //!
-//! - While a client's place is free, a new connection takes it.
-//! - After that it takes a reserved place, which serves requests of the cluster and of operators. A
-//!   client's request needs a client's place: that of the connection that has been idle longest,
+//! - While a client's permit is free, a new connection takes it.
+//! - After that it takes a reserved permit, which serves requests of the cluster and of operators. A
+//!   client's request needs a client's permit: that of the connection that has been idle longest,
 //!   which is closed. If none is idle, the client gets 503, and nothing was done.
-//! - When the reserved places are taken as well, new connections wait to be accepted.
-//! - A watch is never idle. It frees its client's place while there are places for streams.
+//! - When the reserved permits are taken as well, new connections wait to be accepted.
+//! - A watch is never idle. It frees its client's permit while there are permits for streams.
 //!
 //! So a pool that leaks connections loses its oldest ones, and does not lock out other clients.
 
-use crate::limits::{IDLE_CLOSED_AFTER, PLACE_WAIT};
+use crate::limits::{IDLE_CLOSED_AFTER, PERMIT_WAIT};
 use crate::open_files::Shares;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -21,11 +21,11 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-/// Longest pause before the next look for a free place: a connection may have become idle.
+/// Longest pause before the next look for a free permit: a connection may have become idle.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// All places of one server.
-pub struct Places {
+/// All permits of one server.
+pub struct Permits {
     clients: usize,
     reserved: usize,
     streams: usize,
@@ -38,15 +38,15 @@ pub struct Places {
 #[derive(Default)]
 struct Book {
     next: u64,
-    open: BTreeMap<u64, Arc<Seat>>,
-    /// How many of them have a reserved place.
+    open: BTreeMap<u64, Arc<ConnectionState>>,
+    /// How many of them have a reserved permit.
     reserved: usize,
     /// How many of the others carry a watch.
     streams: usize,
 }
 
 /// What is known about one connection.
-pub struct Seat {
+pub struct ConnectionState {
     number: u64,
     began: Instant,
     reserved: AtomicBool,
@@ -61,17 +61,17 @@ pub struct Seat {
     leave: Notify,
 }
 
-/// The place of one connection; it is free again when this is dropped.
-pub struct Place {
-    places: Arc<Places>,
-    seat: Arc<Seat>,
+/// The permit of one connection; it is free again when this is dropped.
+pub struct ConnectionPermit {
+    permits: Arc<Permits>,
+    activity: Arc<ConnectionState>,
 }
 
-impl Places {
-    /// Places for this many connections.
+impl Permits {
+    /// Permits for this many connections.
     #[must_use]
-    pub fn new(shares: Shares) -> Places {
-        Places {
+    pub fn new(shares: Shares) -> Permits {
+        Permits {
             clients: shares.clients,
             reserved: shares.reserved,
             streams: shares.streams,
@@ -81,17 +81,17 @@ impl Places {
         }
     }
 
-    /// Waits for a place.
-    pub async fn enter(self: &Arc<Self>) -> Place {
+    /// Waits for a permit.
+    pub async fn enter(self: &Arc<Self>) -> ConnectionPermit {
         loop {
             match self.try_enter() {
-                Some(place) => return place,
+                Some(permit) => return permit,
                 None => drop(timeout(LOOK, self.freed.notified()).await),
             }
         }
     }
 
-    fn try_enter(self: &Arc<Self>) -> Option<Place> {
+    fn try_enter(self: &Arc<Self>) -> Option<ConnectionPermit> {
         let mut book = self.lock();
         let reserved = !self.has_room(&book);
         if reserved && book.reserved >= self.reserved {
@@ -99,7 +99,7 @@ impl Places {
         }
         book.reserved += usize::from(reserved);
         book.next += 1;
-        let seat = Arc::new(Seat {
+        let activity = Arc::new(ConnectionState {
             number: book.next,
             began: self.began,
             reserved: AtomicBool::new(reserved),
@@ -110,24 +110,24 @@ impl Places {
             dismissed: AtomicBool::new(false),
             leave: Notify::new(),
         });
-        seat.touch();
-        book.open.insert(seat.number, Arc::clone(&seat));
-        let places = Arc::clone(self);
-        Some(Place { places, seat })
+        activity.touch();
+        book.open.insert(activity.number, Arc::clone(&activity));
+        let permits = Arc::clone(self);
+        Some(ConnectionPermit { permits, activity })
     }
 
-    /// Moves a connection from a reserved place to a client's place, if one is free soon.
-    pub async fn make_room(&self, seat: &Seat) -> bool {
+    /// Moves a connection from a reserved permit to a client's permit, if one is free soon.
+    pub async fn make_room(&self, activity: &ConnectionState) -> bool {
         let began = Instant::now();
-        let end = began + PLACE_WAIT;
+        let end = began + PERMIT_WAIT;
         loop {
             {
                 let mut book = self.lock();
                 if self.has_room(&book) {
-                    book.reserved -= usize::from(seat.reserved.swap(false, Relaxed));
+                    book.reserved -= usize::from(activity.reserved.swap(false, Relaxed));
                     return true;
                 }
-                // It waits in a reserved place. At most half of those may be used like this.
+                // It waits in a reserved permit. At most half of those may be used like this.
                 let end = if book.reserved > self.reserved / 2 {
                     began
                 } else {
@@ -142,14 +142,14 @@ impl Places {
     }
 
     /// A connection carries a watch until it closes.
-    pub fn begin_stream(&self, seat: &Seat) {
-        if !seat.is_reserved() && !seat.stream.swap(true, Relaxed) {
+    pub fn begin_stream(&self, activity: &ConnectionState) {
+        if !activity.is_reserved() && !activity.stream.swap(true, Relaxed) {
             self.lock().streams += 1;
             self.freed.notify_waiters();
         }
     }
 
-    /// Whether a client's place is free.
+    /// Whether a client's permit is free.
     fn has_room(&self, book: &Book) -> bool {
         book.open.len() - book.reserved - book.streams.min(self.streams) < self.clients
     }
@@ -163,18 +163,18 @@ impl Book {
     /// Asks the client's connection that has been idle longest to close. Returns false if none is
     /// idle.
     fn dismiss_longest_idle(&self) -> bool {
-        let idle = self.open.values().filter(|seat| seat.is_idle());
-        let longest = idle.min_by_key(|seat| seat.moved.load(Relaxed));
-        let Some(seat) = longest else {
+        let idle = self.open.values().filter(|activity| activity.is_idle());
+        let longest = idle.min_by_key(|activity| activity.moved.load(Relaxed));
+        let Some(activity) = longest else {
             return false;
         };
-        seat.dismissed.store(true, Relaxed);
-        seat.leave.notify_one();
+        activity.dismissed.store(true, Relaxed);
+        activity.leave.notify_one();
         true
     }
 }
 
-impl Seat {
+impl ConnectionState {
     /// Bytes were received or sent.
     pub fn touch(&self) {
         let now = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -192,12 +192,12 @@ impl Seat {
         self.writing.store(writing, Relaxed);
     }
 
-    /// Whether it has a reserved place.
+    /// Whether it has a reserved permit.
     pub fn is_reserved(&self) -> bool {
         self.reserved.load(Relaxed)
     }
 
-    /// Returns when the place is needed for another connection.
+    /// Returns when the permit is needed for another connection.
     pub async fn dismissed(&self) {
         self.leave.notified().await;
     }
@@ -216,28 +216,28 @@ impl Seat {
     }
 }
 
-impl Place {
-    /// All places, of which this is one.
+impl ConnectionPermit {
+    /// All permits, of which this is one.
     #[must_use]
-    pub fn places(&self) -> &Arc<Places> {
-        &self.places
+    pub fn permits(&self) -> &Arc<Permits> {
+        &self.permits
     }
 
     /// What is known about the connection.
     #[must_use]
-    pub fn seat(&self) -> &Arc<Seat> {
-        &self.seat
+    pub fn activity(&self) -> &Arc<ConnectionState> {
+        &self.activity
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut book = self.places.lock();
-        book.open.remove(&self.seat.number);
-        book.reserved -= usize::from(self.seat.is_reserved());
-        book.streams -= usize::from(self.seat.stream.load(Relaxed));
+        let mut book = self.permits.lock();
+        book.open.remove(&self.activity.number);
+        book.reserved -= usize::from(self.activity.is_reserved());
+        book.streams -= usize::from(self.activity.stream.load(Relaxed));
         drop(book);
-        self.places.freed.notify_waiters();
+        self.permits.freed.notify_waiters();
     }
 }
 
@@ -245,8 +245,8 @@ impl Drop for Place {
 mod tests {
     use super::*;
 
-    fn places(clients: usize, reserved: usize) -> Arc<Places> {
-        Arc::new(Places::new(Shares {
+    fn permits(clients: usize, reserved: usize) -> Arc<Permits> {
+        Arc::new(Permits::new(Shares {
             clients,
             reserved,
             streams: 1,
@@ -256,43 +256,43 @@ mod tests {
 
     #[tokio::test]
     async fn a_watch_frees_its_place_while_there_are_places_for_streams() {
-        let places = places(1, 0);
-        let first = places.enter().await;
-        places.begin_stream(first.seat());
-        let second = places.try_enter().expect("the place is free");
-        places.begin_stream(second.seat());
-        assert!(places.try_enter().is_none());
+        let permits = permits(1, 0);
+        let first = permits.enter().await;
+        permits.begin_stream(first.activity());
+        let second = permits.try_enter().expect("the permit is free");
+        permits.begin_stream(second.activity());
+        assert!(permits.try_enter().is_none());
         drop((first, second));
-        let _client = places.enter().await;
-        assert!(places.try_enter().is_none());
+        let _client = permits.enter().await;
+        assert!(permits.try_enter().is_none());
     }
 
     #[tokio::test]
     async fn the_last_places_are_kept_and_an_idle_client_gives_its_own() {
-        let places = places(2, 1);
-        let (first, second) = (places.enter().await, places.enter().await);
-        let third = places.enter().await;
-        let reserved = [&first, &second, &third].map(|place| place.seat().is_reserved());
+        let permits = permits(2, 1);
+        let (first, second) = (permits.enter().await, permits.enter().await);
+        let third = permits.enter().await;
+        let reserved = [&first, &second, &third].map(|permit| permit.activity().is_reserved());
         assert_eq!(reserved, [false, false, true]);
-        assert!(places.try_enter().is_none(), "all are taken");
+        assert!(permits.try_enter().is_none(), "all are taken");
         // While both are busy there is no room for a third client.
-        for place in [&first, &second] {
-            place.seat().set_busy(true);
+        for permit in [&first, &second] {
+            permit.activity().set_busy(true);
         }
-        assert!(!places.make_room(third.seat()).await);
+        assert!(!permits.make_room(third.activity()).await);
         // The second one is idle from now on, and leaves when it is asked to.
-        second.seat().set_busy(false);
+        second.activity().set_busy(false);
         let leaves = async {
-            second.seat().dismissed().await;
+            second.activity().dismissed().await;
             drop(second);
         };
         tokio::time::sleep(IDLE_CLOSED_AFTER).await;
-        let (room, ()) = tokio::join!(places.make_room(third.seat()), leaves);
-        assert!(room && !third.seat().is_reserved());
-        assert!(places.enter().await.seat().is_reserved());
+        let (room, ()) = tokio::join!(permits.make_room(third.activity()), leaves);
+        assert!(room && !third.activity().is_reserved());
+        assert!(permits.enter().await.activity().is_reserved());
         drop((first, third));
         assert!(
-            !places.enter().await.seat().is_reserved(),
+            !permits.enter().await.activity().is_reserved(),
             "all are free again"
         );
     }

@@ -1,10 +1,10 @@
-//! The stages of a server's shutdown, so that every request that can still be answered is.
+//! The phases of a server's shutdown, so that every request that can still be answered is.
 
 use tokio::sync::watch;
 
-/// How far the shutdown has come. Each stage includes those before it.
+/// How far the shutdown has come. Each phase includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Stage {
+pub enum ShutdownPhase {
     /// Everything is served.
     #[default]
     Serving,
@@ -16,11 +16,11 @@ pub enum Stage {
     Over,
 }
 
-/// Receives the current stage.
-pub type Stages = watch::Receiver<Stage>;
+/// Receives the current phase.
+pub type Stages = watch::Receiver<ShutdownPhase>;
 
-/// Returns when the shutdown has reached this stage.
-pub async fn reached(mut stages: Stages, stage: Stage) {
+/// Returns when the shutdown has reached this phase.
+pub async fn reached(mut phases: Stages, phase: ShutdownPhase) {
     // An error means that the server has already ended.
-    let _ = stages.wait_for(|now| *now >= stage).await;
+    let _ = phases.wait_for(|now| *now >= phase).await;
 }

@@ -5,7 +5,7 @@
 //! parsed it and will word the answer, so the leader does little more than propose.
 
 use crate::client::ClientError;
-use crate::limits::{ERRAND_BATCH, ERRAND_REPLY_BYTES, FORWARDED_REQUESTS, REQUEST};
+use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, FORWARDED_REQUESTS, REQUEST};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::{Stream, StreamExt, stream};
 use hyper::upgrade::Upgraded;
@@ -26,15 +26,15 @@ pub const PATH: &str = "/v1/propose";
 /// The protocol to which it is upgraded.
 pub const PROTOCOL: &str = "raftwerk-propose";
 
-/// The feature level from which a leader takes errands.
+/// The feature level from which a leader takes forwarder.
 pub const LEVEL: u8 = 5;
 
 const ENDED: &str = "the connection has ended";
 
 /// A write, or a question about a lease.
 #[derive(Clone, PartialEq, Message)]
-pub struct Errand {
-    /// Counts the errands of a connection, from 1.
+pub struct ForwardedRequest {
+    /// Counts the forwarded requests of a connection, from 1.
     #[prost(uint64, tag = "1")]
     pub id: u64,
     /// An encoded request of the store; empty for a question about a lease.
@@ -54,10 +54,10 @@ pub struct Errand {
     pub group: u32,
 }
 
-/// How an errand has ended.
+/// How a forwarded request has ended.
 #[derive(Clone, PartialEq, Message)]
 pub struct Reply {
-    /// The errand. 0 ends the connection: those without a reply were not executed.
+    /// The forwarded request. 0 ends the connection: those without a reply were not executed.
     #[prost(uint64, tag = "1")]
     pub id: u64,
     /// The error in JSON, if it failed.
@@ -81,21 +81,21 @@ pub struct Reply {
 }
 
 type Waiter = oneshot::Sender<Result<Reply, ClientError>>;
-type Queued = (Errand, Waiter);
+type Queued = (ForwardedRequest, Waiter);
 
 /// The connection to a leader, behind the term of `main` in which it was opened.
 #[derive(Default)]
-pub struct Errands(Mutex<Option<(u64, mpsc::Sender<Queued>)>>);
+pub struct Forwarder(Mutex<Option<(u64, mpsc::Sender<Queued>)>>);
 
-impl Errands {
-    /// Sends an errand, with no time limit. `open` connects if needed, and anew in each term.
+impl Forwarder {
+    /// Sends a forwarded request, with no time limit. `open` connects if needed, and anew in each term.
     ///
     /// # Errors
     /// See [`ClientError`].
     pub async fn send<F>(
         &self,
         term: u64,
-        errand: Errand,
+        request: ForwardedRequest,
         open: impl FnOnce() -> F,
     ) -> Result<Reply, ClientError>
     where
@@ -110,14 +110,14 @@ impl Errands {
                 tokio::spawn(connection(open(), queued));
                 (term, queue)
             });
-            let queued = queue.try_send((errand, waiter));
+            let queued = queue.try_send((request, waiter));
             queued.map_err(|why| ClientError::NotSent(why.to_string()))?;
         }
         let broken = |_| Err(ClientError::Unknown("the connection broke".to_string()));
         reply.await.unwrap_or_else(broken)
     }
 
-    /// An errand got no reply in time. The connection may be dead, so the next one opens another.
+    /// A forwarded request got no reply in time. The connection may be dead, so the next one opens another.
     pub fn distrust(&self) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
@@ -147,28 +147,28 @@ async fn exchange(socket: impl AsyncRead + AsyncWrite, queue: &mut mpsc::Receive
     let (mut id, mut batch) = (0, Vec::new());
     let send = async {
         // An idle connection ends before a firewall can forget it.
-        while timeout(4 * REQUEST, queue.recv_many(&mut batch, ERRAND_BATCH))
+        while timeout(4 * REQUEST, queue.recv_many(&mut batch, FORWARDED_BATCH))
             .await
             .ok()?
             > 0
         {
             // The connections of clients first deliver what has arrived, so that it shares this write.
             yield_now().await;
-            batch.extend(from_fn(|| queue.try_recv().ok()).take(ERRAND_BATCH - batch.len()));
+            batch.extend(from_fn(|| queue.try_recv().ok()).take(FORWARDED_BATCH - batch.len()));
             let wanted = batch.drain(..).filter(|(_, waiter)| !waiter.is_closed());
-            let errands = encode(wanted.map(|(errand, waiter)| {
+            let bytes = encode(wanted.map(|(request, waiter)| {
                 id += 1;
                 waiters().insert(id, waiter);
-                Errand { id, ..errand }
+                ForwardedRequest { id, ..request }
             }));
-            write(&mut writer, &errands).await?;
+            write(&mut writer, &bytes).await?;
         }
         // Replies may still come.
         sleep(REQUEST).await;
         Some(())
     };
     let receive = async {
-        let mut replies = pin!(messages::<Reply>(reader, ERRAND_REPLY_BYTES));
+        let mut replies = pin!(messages::<Reply>(reader, FORWARDED_REPLY_BYTES));
         while let Some(reply) = replies.next().await {
             if reply.id == 0 {
                 for waiter in std::mem::take(&mut *waiters()).into_values() {
@@ -244,17 +244,25 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_farewell_proves_that_an_errand_was_not_executed() {
+    async fn only_a_farewell_proves_that_a_request_was_not_executed() {
         for ids in [vec![2, 0], vec![2]] {
             let (near, mut far) = tokio::io::duplex(7);
             let (queue, mut queued) = mpsc::channel(2);
             let [first, second] = [(); 2].map(|()| {
                 let (waiter, reply) = oneshot::channel();
-                queue.try_send((Errand::default(), waiter)).unwrap();
+                queue
+                    .try_send((ForwardedRequest::default(), waiter))
+                    .unwrap();
                 reply
             });
             tokio::spawn(async move { exchange(near, &mut queued).await });
-            assert_eq!(messages::<Errand>(&mut far, 9).take(2).count().await, 2);
+            assert_eq!(
+                messages::<ForwardedRequest>(&mut far, 9)
+                    .take(2)
+                    .count()
+                    .await,
+                2
+            );
             let replies = ids.iter().map(|&id| Reply {
                 id,
                 ..Reply::default()
