@@ -1,5 +1,6 @@
 //! The error of a node that did not start, or had to stop.
 
+use raftwerk_disk::identity::DataError;
 use raftwerk_wire::newer::Newer;
 use std::fmt;
 
@@ -34,6 +35,15 @@ impl fmt::Display for NodeError {
 }
 
 impl std::error::Error for NodeError {}
+
+impl From<DataError> for NodeError {
+    fn from(error: DataError) -> NodeError {
+        match error {
+            DataError::Unusable(why) => NodeError::Data(why),
+            DataError::Newer(newer) => NodeError::Newer(newer),
+        }
+    }
+}
 
 impl NodeError {
     /// The disk has failed while the node ran.

@@ -5,14 +5,14 @@
 
 pub mod answer;
 
-use crate::flusher::DiskReport;
 use crate::limits::{
     INBOX_MESSAGE_BYTES, INBOX_MESSAGES, INBOX_QUESTIONS, INBOX_REQUEST_BYTES, INBOX_REQUESTS,
     REQUESTS_PER_TURN,
 };
-use crate::snapshots::Report;
 use answer::{AdminReply, ReadReply, StatusReply, ViewReply, WriteReply};
 use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Payload, ReadPath, Streamed};
+use raftwerk_disk::flusher::DiskReport;
+use raftwerk_disk::snapshots::Report;
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::frame::Frame;
 use std::collections::VecDeque;

@@ -3,8 +3,8 @@
 //!
 //! The modules below stand in layers: each uses only its own layer and those above it in the list.
 //! Reading order for a node: [`NodeOptions`] and [`run`] (its options and its life), `inbox` (what
-//! the event loop receives), `node` (the event loop, which owns the core and the store), `wal`,
-//! `flusher` and `snapshots` (the disk), `peers` (the other nodes), `api` (clients).
+//! the event loop receives), `node` (the event loop, which owns the core and the store),
+//! `raftwerk_disk` (the disk), `peers` (the other nodes), `api` (clients).
 //!
 //! | task            | thread                 | owns                                    |
 //! |-----------------|------------------------|-----------------------------------------|
@@ -19,7 +19,6 @@ pub mod access;
 pub mod admission;
 pub mod budget;
 pub mod clock;
-pub mod entries;
 pub mod error;
 pub mod figures;
 pub mod grpc;
@@ -30,22 +29,12 @@ pub mod limits;
 pub mod logger;
 pub mod metrics;
 pub mod open_files;
-pub mod peer_url;
 pub mod problem;
 pub mod request_body;
 pub mod settings;
 pub mod shutdown;
 pub mod signals;
 pub mod watches;
-
-// The disk.
-pub mod backup;
-pub mod flusher;
-pub mod identity;
-pub mod inspect;
-pub mod recover;
-pub mod snapshots;
-pub mod wal;
 
 // The parts of a node, and how they reach its event loop.
 pub mod client;
@@ -57,8 +46,10 @@ pub mod observe;
 pub mod options;
 pub mod past;
 pub mod peers;
+pub mod records;
 pub mod tls;
 pub mod ui;
+pub mod unapplied;
 
 // Clients, the node as a whole, and the commands.
 pub mod api;
@@ -70,6 +61,7 @@ mod poll;
 pub use error::NodeError;
 pub use node::run;
 pub use options::{NodeOptions, PageFn};
+pub use raftwerk_wire::peer_url;
 // For callers of functions that take headers (`tests/decoders`).
 #[doc(hidden)]
 pub use axum::http;

@@ -2,22 +2,6 @@
 
 use std::time::Duration;
 
-/// A log file is followed by a new one after this many bytes.
-pub const SEGMENT_BYTES: u64 = 16 << 20;
-
-/// Log files grow by this many zeros at a time.
-pub const SEGMENT_GROWTH: u64 = 1 << 20;
-
-/// Default size of the reserve beside the log: all entries that a leader may have
-/// uncommitted, which it may write before it learns that the disk is full, and [`RESERVE_RECORDS`].
-pub const RESERVE_BYTES: u64 = 24 << 20;
-
-/// Bytes of the reserve for everything but entries: heads of records, term and vote, new files, a mark.
-pub const RESERVE_RECORDS: u64 = 4 << 20;
-
-/// While the reserve is in use, how often the node tries to restore it.
-pub const RESERVE_PAUSE: Duration = Duration::from_secs(1);
-
 /// Peer messages that wait for the loop; further ones are dropped, as a network would.
 pub const INBOX_MESSAGES: usize = 4_096;
 
@@ -327,18 +311,11 @@ pub const JOIN: Duration = Duration::from_secs(60);
 /// Pause before a node that joins asks again.
 pub const JOIN_PAUSE: Duration = Duration::from_millis(500);
 
-/// Longest state of a snapshot, taken or received: it is held in memory once more while it is
-/// written or loaded.
-pub const SNAPSHOT_BYTES: u64 = 4 << 30;
-
 /// Bytes of a snapshot sent at a time.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 128 << 10;
 
 /// Most such chunks on their way to a peer; fewer than a receiver lets wait.
 pub const SNAPSHOT_CHUNKS_SENT: usize = 6;
-
-/// Chunks that wait to be written; further ones are dropped, and sent again.
-pub const SNAPSHOT_CHUNKS_WAITING: usize = 8;
 
 /// A chunk that is not answered is sent again after this time.
 pub const SNAPSHOT_RESEND: Duration = Duration::from_millis(500);

@@ -3,7 +3,7 @@
 //! Each change is one step for a person; the core finds the way (direct, joint, with rounds of
 //! catching up). If the same change is requested twice, the second request changes nothing.
 
-use crate::identity::UsedIds;
+use crate::records::UsedIds;
 use raftwerk_core::{Members, NodeId};
 use raftwerk_wire::client::{MemberChange, MemberStatus};
 use serde::{Deserialize, Serialize};

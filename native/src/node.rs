@@ -14,7 +14,6 @@ mod report;
 pub mod start;
 
 pub use join::aside::set_aside_if_removed;
-pub use join::record::FILE as JOINING_FILE;
 pub use start::Node;
 
 use crate::client::Client;

@@ -11,13 +11,13 @@ mod tls;
 
 pub use listen::ListenUrl;
 
-use crate::limits::{RESERVE_BYTES, RESERVE_RECORDS};
 use crate::peer_url::PeerUrl;
 use crate::tls::TlsOptions;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use raftwerk_core::autopilot::Policy;
 use raftwerk_core::{ClusterId, Config, Limits, NodeId, Span, Timing};
+use raftwerk_disk::limits::{RESERVE_BYTES, RESERVE_RECORDS};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;

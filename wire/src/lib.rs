@@ -31,6 +31,7 @@ mod node_view;
 pub mod observe;
 mod packed;
 pub mod past;
+pub mod peer_url;
 pub mod ranges;
 pub mod record;
 pub mod snapshot;

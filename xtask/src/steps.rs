@@ -229,7 +229,7 @@ pub const STEPS: &[Step] = &[
     ),
     step(
         "judges",
-        When::Changed(&["native/src/", "kv/", "tests/judges/"]),
+        When::Changed(&["native/", "kv/", "tests/judges/"]),
         "a part of etcd's own suite, and Patroni's driver",
         |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"]),
     )

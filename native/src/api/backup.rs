@@ -6,14 +6,15 @@
 use super::reads::own_path;
 use super::{Answer, ApiCall, Server, stamped};
 use crate::api::forward::ServedBy;
-use crate::backup::{Copy, Head, Unapplied};
 use crate::inbox;
 use crate::inbox::answer::QueryResult;
 use crate::limits::JSON_BODY_BYTES;
 use crate::problem::ApiError;
+use crate::unapplied::Unapplied;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use raftwerk_disk::backup::{Copy, Head};
 use raftwerk_kv::{Keys, Payload, Store};
 use raftwerk_wire::client::HEADER_OMITTED;
 use std::convert::Infallible;
@@ -169,6 +170,7 @@ pub(super) fn stream(
     tokio::task::spawn_blocking(move || {
         let end = Instant::now() + LONGEST;
         copy.write(|piece| {
+            let piece = Bytes::from(piece);
             let end = end.min(Instant::now() + PATIENCE);
             let given = runtime.block_on(timeout_at(end, give.send(piece)));
             match given {

@@ -1,8 +1,8 @@
 //! `inspect`: what a node's data directory holds. It contacts no node, and changes nothing.
 
 use super::output::{Failure, Output};
-use crate::inspect::{self, Inspected, MembersRecord, Shared};
 use clap::Args;
+use raftwerk_disk::inspect::{self, Inspected, MembersRecord, Shared};
 use serde_json::json;
 use std::fmt::Write;
 use std::ops::RangeInclusive;

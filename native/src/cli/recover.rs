@@ -3,11 +3,12 @@
 use super::node::cluster_id;
 use super::output::{Failure, Output, complain};
 use super::words::quoted;
-use crate::identity::new_id;
 use crate::options::DEFAULT_LISTEN;
-use crate::recover::{Survivor, switch};
+use crate::settings::Settings;
 use clap::Args;
 use raftwerk_core::ClusterId;
+use raftwerk_disk::identity::new_id;
+use raftwerk_disk::recover::{Survivor, has_ranges, switch};
 use serde_json::json;
 use std::fmt::Write as _;
 use std::io::{IsTerminal, stdin};
@@ -52,6 +53,9 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
         return Ok(output);
     }
     let found = Survivor::read(&flags.dir).map_err(failed)?;
+    if !Settings::of(&found.store).ranges.ranges.is_empty() {
+        return Err(failed(has_ranges(&flags.dir)));
+    }
     complain(&report(&found));
     if !found.lost.is_empty() && !flags.accept_loss {
         let why = "this directory has lost data that the cluster had acknowledged. Nothing was \
@@ -84,7 +88,7 @@ fn resumed(dir: &Path) -> Result<Option<Output>, String> {
     if !switch::is_due(dir) {
         return Ok(None);
     }
-    let locked = crate::identity::DataDir::lock(dir).map_err(|error| error.to_string())?;
+    let locked = raftwerk_disk::identity::DataDir::lock(dir).map_err(|error| error.to_string())?;
     switch::finish(dir).map_err(|error| failed(&error))?;
     let identity = locked.identity().map_err(|error| error.to_string())?;
     let identity = identity.ok_or_else(|| failed(&"identity.json is gone"))?;

@@ -5,9 +5,9 @@
 //! counts: a variable of the environment is meant for many commands.
 
 use super::ClientFlags;
-use crate::options::paths::check_expanded;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, FromArgMatches, ValueHint};
+use raftwerk_disk::identity::location::check_expanded;
 use raftwerk_wire::ranges::MAIN;
 use std::path::Path;
 

@@ -1,7 +1,7 @@
 //! The replies of the event loop, and the channels that carry them.
 
-use crate::backup::Unapplied;
 use crate::members::Objection;
+use crate::unapplied::Unapplied;
 use crate::watches::{WatchRefusal, Watcher};
 use raftwerk_core::{Members, Outcome, Refusal};
 use raftwerk_kv::{Answer, KeyValue, Lease, Page, RangeResult, Store, StoreError};

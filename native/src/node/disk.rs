@@ -14,20 +14,20 @@ mod words;
 
 pub use words::beyond_help;
 
-use crate::entries;
 use crate::error::NodeError;
-use crate::identity::{DataDir, Identity, applied};
 use crate::logger::Logger;
 use crate::node::alone::Others;
 use crate::options::{NodeOptions, ValidOptions};
 use crate::peer_url::PeerUrl;
-use crate::recover::switch;
-use crate::snapshots::boot::{self, Lookup};
-use crate::snapshots::folder::Folder;
-use crate::wal::{DirFiles, Recovered, Sizes, State, Verdict, Wal, WalError};
-use crate::wal::{free_reserve, retired};
 use begin::begin;
 use raftwerk_core::{Durable, HardState, Index, LogId, NodeId, SnapshotMeta, Suspicion};
+use raftwerk_disk::entries;
+use raftwerk_disk::identity::{DataDir, Identity, applied};
+use raftwerk_disk::recover::switch;
+use raftwerk_disk::snapshots::boot::{self, Lookup};
+use raftwerk_disk::snapshots::folder::Folder;
+use raftwerk_disk::wal::{DirFiles, Recovered, Sizes, State, Verdict, Wal, WalError};
+use raftwerk_disk::wal::{free_reserve, retired};
 use raftwerk_kv::Store;
 use raftwerk_wire::frame::{PeerHello, founders_sum};
 use raftwerk_wire::record;

@@ -18,8 +18,6 @@ mod snapshots;
 
 use crate::clock;
 use crate::error::NodeError;
-use crate::flusher::{DiskReport, LogQueue};
-use crate::identity::applied;
 use crate::inbox::answer::{
     AdminEnd, AdminOutcome, AdminReply, AppliedWrite, ReadOutcome, ReadReply, WriteOutcome,
     WriteReply,
@@ -34,10 +32,12 @@ use crate::node::publisher::Publisher;
 use crate::node::report;
 use crate::open_files::Shares;
 use crate::peers::Peers;
-use crate::snapshots::Snapshots;
 use crate::watches::Watches;
 use raftwerk_core::trace::{Role, Timer};
 use raftwerk_core::{Fence, Index, NodeId, Outcome, Output, Payload, Raft, Ticket, Time};
+use raftwerk_disk::flusher::{DiskReport, LogQueue};
+use raftwerk_disk::identity::applied;
+use raftwerk_disk::snapshots::Snapshots;
 use raftwerk_kv::{Answer, Command, Store};
 use raftwerk_wire::client::Status;
 use std::collections::BTreeMap;

@@ -9,7 +9,7 @@
 //! member, or it may have been away when it was removed, and asks for votes.
 
 use super::Peers;
-use crate::identity::UsedIds;
+use crate::records::UsedIds;
 use raftwerk_core::Members;
 use raftwerk_wire::frame::PeerHello;
 use std::collections::{BTreeMap, BTreeSet};

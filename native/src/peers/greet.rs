@@ -173,9 +173,9 @@ pub fn short(reason: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::identity::Addresses;
     use crate::peers::bulk::tests::rig;
     use raftwerk_core::NodeId;
+    use raftwerk_disk::identity::Addresses;
     use raftwerk_wire::frame::PeerHello;
     use std::sync::{Arc, mpsc};
 

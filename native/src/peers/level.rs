@@ -24,9 +24,9 @@
 //! upgraded.
 
 use super::{Link, Peers};
-use crate::identity::{FIRST_LEVEL, Levels};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_core::{Entry, EntryBody, Members, NodeId, Payload};
+use raftwerk_disk::identity::{FIRST_LEVEL, Levels};
 use raftwerk_kv::{REQUEST_VERSION, Request, Store, TRANSACTION_VERSION};
 use raftwerk_wire::newer::LEVEL;
 use std::sync::atomic::Ordering::SeqCst;
@@ -238,9 +238,10 @@ fn level_of(entry: &Entry) -> u8 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::{DataDir, FORMAT, Identity, PeerDisks};
     use crate::peers::bulk::tests::rig;
+    use crate::records::PeerDisks;
     use raftwerk_core::LogId;
+    use raftwerk_disk::identity::{DataDir, FORMAT, Identity};
     use raftwerk_kv::{Command, Detail, Transaction};
 
     fn headers(level: &'static str) -> HeaderMap {

@@ -4,8 +4,8 @@
 //! because the data of the nodes contains them too. The file is replaced as a whole or not at all.
 //! Two supervisors never use the same directory.
 
-use crate::identity::location::{self, Owner};
-use crate::identity::{private, replace};
+use raftwerk_disk::identity::location::{self, Owner};
+use raftwerk_disk::identity::{private, replace};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};

@@ -8,7 +8,7 @@
 //! later got its id, because the id is given up under the same lock that signals take. The log on
 //! disk and the part that is kept in memory are bounded.
 
-use crate::identity::private;
+use raftwerk_disk::identity::private;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::fs::File;
 use std::io::{Read, Write};

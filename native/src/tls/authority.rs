@@ -7,7 +7,7 @@
 
 use super::files::{Files, at};
 use super::provider;
-use crate::identity::private;
+use raftwerk_disk::identity::private;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};

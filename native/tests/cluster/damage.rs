@@ -3,10 +3,10 @@
 
 use super::rig::Rig;
 use raftwerk_core::{ClusterId, Entry, EntryBody, LogId, Members, NodeId, Write, WriteSeq};
+use raftwerk_disk::wal::{DirFiles, Sizes, Wal};
 use raftwerk_kv::Request;
 use raftwerk_native::NodeOptions;
 use raftwerk_native::options::ClusterInfo;
-use raftwerk_native::wal::{DirFiles, Sizes, Wal};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::record::{self, FORMAT, Header, Kind, Opening};
 use std::collections::BTreeMap;

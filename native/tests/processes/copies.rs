@@ -45,7 +45,7 @@ fn content(url: &str, place: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
 /// What a backup holds.
 fn records(file: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
     let file = std::fs::File::open(file).unwrap();
-    let mut backup = raftwerk_native::backup::Reader::open(file).unwrap();
+    let mut backup = raftwerk_disk::backup::Reader::open(file).unwrap();
     let mut found = Vec::new();
     while let Some(item) = backup.next_key().unwrap() {
         found.push((item.key.to_vec(), item.value.to_vec()));

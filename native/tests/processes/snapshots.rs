@@ -5,7 +5,7 @@ use super::load::digests;
 use super::rig::{BOUND, Fleet};
 use futures_util::future::join_all;
 use hyper::http::Method;
-use raftwerk_native::wal::RESERVE;
+use raftwerk_disk::wal::RESERVE;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

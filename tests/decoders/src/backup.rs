@@ -1,8 +1,8 @@
 //! Files that `raftwerk restore` reads.
 
 use crate::meter::bounded;
+use raftwerk_disk::backup::{Bad, Digest, Head, Reader, Sha256, push};
 use raftwerk_kv::KeyValue;
-use raftwerk_native::backup::{Bad, Digest, Head, Reader, Sha256, push};
 
 /// A key without a value takes 34 bytes there, and no more than this in memory.
 const TIMES: usize = 16;

@@ -1,4 +1,4 @@
-//! A whole log directory as the server reads it back (`raftwerk_native::wal`).
+//! A whole log directory as the server reads it back (`raftwerk_disk::wal`).
 //!
 //! The input holds the watermark file, the length of the first log file, and both log files. Whatever
 //! they hold, opening never panics and either refuses or gives a log that a node can start from,
@@ -8,7 +8,7 @@
 use crate::binary::mend_record;
 use crate::meter::bounded;
 use raftwerk_core::{ClusterId, LogId, NodeId};
-use raftwerk_native::wal::{Files, LogFile, NOTE, Note, Sizes, Verdict, WATERMARK, Wal};
+use raftwerk_disk::wal::{Files, LogFile, NOTE, Note, Sizes, Verdict, WATERMARK, Wal};
 use raftwerk_wire::record::{self, FORMAT, Header, Opening};
 use std::collections::BTreeMap;
 use std::io;

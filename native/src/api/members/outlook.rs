@@ -1,8 +1,8 @@
 //! Whether a cluster keeps working after a membership change, and what a change in progress is
 //! waiting for. Both come from the leader's view of itself.
 
-use crate::identity::UsedIds;
 use crate::members::{Objection, target};
+use crate::records::UsedIds;
 use raftwerk_core::quorum::reached;
 use raftwerk_core::{Members, NodeId};
 use raftwerk_wire::client::MemberChange;

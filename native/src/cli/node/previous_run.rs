@@ -3,10 +3,10 @@
 //! A node without `--initial-cluster` and `--join` starts only if its data directory has an
 //! identity. So a wrong `--data` never creates a second cluster.
 
-use crate::identity::{Addresses, DataDir, Identity, read_small};
 use crate::options::ClusterInfo;
-use crate::recover::switch;
 use raftwerk_core::ClusterId;
+use raftwerk_disk::identity::{Addresses, DataDir, Identity, read_small};
+use raftwerk_disk::recover::switch;
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -102,7 +102,7 @@ mod tests {
         let place = tempfile::tempdir().unwrap();
         let data = place.path();
         let identity = |cluster: &str| Identity {
-            format: crate::identity::FORMAT,
+            format: raftwerk_disk::identity::FORMAT,
             cluster: cluster.to_string(),
             node: 3,
             disk: "5".to_string(),

@@ -2,10 +2,10 @@
 
 use super::any_port;
 use crate::dns::{UDP_BYTES, read_frame, write_frame};
-use crate::identity::new_id;
 use crate::peer_url::PeerUrl;
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
+use raftwerk_disk::identity::new_id;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

@@ -2,10 +2,10 @@
 
 use super::words::NO_IDENTITY;
 use crate::error::NodeError;
-use crate::identity::{FORMAT, Identity, new_id};
 use crate::options::NodeOptions;
-use crate::wal::{DirFiles, State, Wal};
 use raftwerk_core::{Durable, HardState, Members, NodeId, Term, Write, WriteSeq};
+use raftwerk_disk::identity::{FORMAT, Identity, new_id};
+use raftwerk_disk::wal::{DirFiles, State, Wal};
 
 /// The identity that the options describe.
 pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Identity, NodeError> {

@@ -5,11 +5,11 @@
 
 use super::{data, open_wal};
 use crate::error::NodeError;
-use crate::identity::{self, RANGES, RANGES_PROOF};
-use crate::limits::SEGMENT_BYTES;
 use crate::options::NodeOptions;
-use crate::wal::shared::{MAIN, ReplicaLog, SENTINEL_GROUP, SharedLog};
-use crate::wal::{DirFiles, Files, Recovered, Verdict, Wal};
+use raftwerk_disk::identity::{self, RANGES, RANGES_PROOF};
+use raftwerk_disk::limits::SEGMENT_BYTES;
+use raftwerk_disk::wal::shared::{MAIN, ReplicaLog, SENTINEL_GROUP, SharedLog};
+use raftwerk_disk::wal::{DirFiles, Files, Recovered, Verdict, Wal};
 
 /// What to do about data that is lost.
 pub const REPLACE: &str = "If other nodes have the data, replace this node by a new one with an empty \

@@ -2,9 +2,9 @@
 
 use crate::error::NodeError;
 use crate::options::NodeOptions;
-use crate::snapshots::boot::Damaged;
-use crate::wal::Verdict;
 use raftwerk_core::{Condition, LogId};
+use raftwerk_disk::snapshots::boot::Damaged;
+use raftwerk_disk::wal::Verdict;
 use raftwerk_wire::explain::suspicion as suspicion_in_words;
 use std::path::Path;
 

@@ -3,9 +3,9 @@
 
 use super::{EventLoop, KEPT_ANSWERS, Waiter};
 use crate::clock;
-use crate::entries::{damaged, of_newer};
 use crate::error::NodeError;
 use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId};
+use raftwerk_disk::entries::{damaged, of_newer};
 use raftwerk_kv::Answer;
 use std::collections::BTreeMap;
 

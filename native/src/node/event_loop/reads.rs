@@ -1,11 +1,11 @@
 //! Reads in the event loop: served from the store, with a second look at the clock for lease reads.
 
 use super::{EventLoop, Waiter};
-use crate::backup::Unapplied;
 use crate::clock;
 use crate::inbox::Query;
 use crate::inbox::answer::{LeaseState, QueryResult, ReadOutcome, ReadReply, ReadResult};
 use crate::limits::LIST_MAX;
+use crate::unapplied::Unapplied;
 use raftwerk_core::{ReadPath, Refusal, Ticket, Time};
 use raftwerk_wire::lease::{LeaseList, LeaseTime};
 use std::sync::atomic::Ordering::Relaxed;

@@ -8,8 +8,8 @@
 use super::EventLoop;
 use super::schedule::Schedule;
 use crate::clock;
-use crate::snapshots::Report;
 use raftwerk_core::{Lane, NodeId, Output, SnapshotMeta, Streamed, Time};
+use raftwerk_disk::snapshots::Report;
 use raftwerk_kv::Store;
 use std::sync::atomic::Ordering::Relaxed;
 

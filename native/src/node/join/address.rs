@@ -3,10 +3,10 @@
 
 use crate::client::seeds;
 use crate::error::NodeError;
-use crate::identity::{Addresses, read_small};
 use crate::limits::{JOIN, JOIN_PAUSE};
 use crate::node::say;
 use crate::options::{ListenUrl, NodeOptions};
+use raftwerk_disk::identity::{Addresses, read_small};
 use std::net::{IpAddr, TcpListener};
 use tokio::time::{Instant, sleep};
 

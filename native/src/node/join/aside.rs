@@ -5,7 +5,7 @@
 
 use super::record::Record;
 use crate::error::NodeError;
-use crate::identity::{DataDir, check_layout, read_small};
+use raftwerk_disk::identity::{DataDir, check_layout, read_small};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -2,12 +2,9 @@
 
 use super::founding::Plan;
 use crate::error::NodeError;
-use crate::identity::{new_id, read_small, replace};
+use raftwerk_disk::identity::{JOINING_FILE, new_id, read_small, replace};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
-
-/// The name of the file.
-pub const FILE: &str = "joining.json";
 
 /// The content of the file.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -41,7 +38,7 @@ impl Record {
     }
 
     pub fn read(data: &Path) -> Result<Option<Record>, NodeError> {
-        let path = data.join(FILE);
+        let path = data.join(JOINING_FILE);
         read_small(&path).map_err(|why| {
             NodeError::Data(format!(
                 "{} cannot be used: {why}. If the cluster runs, delete this file",
@@ -51,8 +48,11 @@ impl Record {
     }
 
     pub fn write(&self, data: &Path) -> Result<(), NodeError> {
-        replace(data, FILE, self).map_err(|why| {
-            NodeError::Data(format!("cannot write {FILE} in {}: {why}", data.display()))
+        replace(data, JOINING_FILE, self).map_err(|why| {
+            NodeError::Data(format!(
+                "cannot write {JOINING_FILE} in {}: {why}",
+                data.display()
+            ))
         })
     }
 }

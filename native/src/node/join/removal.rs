@@ -5,8 +5,8 @@
 
 use crate::client::Client;
 use crate::client::seeds::{self, Seed};
-use crate::identity::UsedIds;
 use crate::options::NodeOptions;
+use crate::records::UsedIds;
 use axum::http::Method;
 use futures_util::future::join_all;
 use raftwerk_wire::client::Status;

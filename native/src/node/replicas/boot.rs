@@ -3,8 +3,6 @@
 use super::disk::{GroupQueue, SharedDisk};
 use super::{Host, install};
 use crate::clock;
-use crate::identity::applied::Keeper;
-use crate::identity::new_id;
 use crate::inbox::{Inbox, Urgent};
 use crate::metrics::Metrics;
 use crate::node::disk::shared::REPLACE;
@@ -13,10 +11,12 @@ use crate::node::publisher::Publisher;
 use crate::node::start::{SnapshotListener, bug, start_loop};
 use crate::observe::Observer;
 use crate::peers::groups::LocalReplica;
-use crate::snapshots::boot::{self, Lookup};
-use crate::snapshots::{SnapshotDisk, Snapshots, folder::Folder};
-use crate::wal::{DirFiles, State};
 use raftwerk_core::{ClusterId, Config, Durable, NodeId, Raft};
+use raftwerk_disk::identity::applied::Keeper;
+use raftwerk_disk::identity::new_id;
+use raftwerk_disk::snapshots::boot::{self, Lookup};
+use raftwerk_disk::snapshots::{SnapshotDisk, Snapshots, folder::Folder};
+use raftwerk_disk::wal::{DirFiles, State};
 use raftwerk_kv::Store;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::ranges::KeyRange;
@@ -41,8 +41,11 @@ impl Host {
         let (durable, store) =
             load(&folder, found.state).map_err(|why| format!("range {}: {why}", range.name))?;
         let mut raft = Raft::boot(config, durable, clock::now()).map_err(|why| why.to_string())?;
-        let (keeper, applied) =
-            Keeper::without_file(found.applied.is_some_and(|entry| raft.recall(entry)));
+        let (reached, applied) = watch::channel(None);
+        let complete = found.applied.is_some_and(|entry| raft.recall(entry));
+        let keeper = Keeper::without_file(complete, move |entry| {
+            reached.send_replace(Some(entry));
+        });
 
         let (inbox, metrics) = (Arc::new(Inbox::default()), Arc::new(Metrics::default()));
         let observer = Arc::new(Observer::new(id, self.boot, Arc::clone(&metrics)).without_past());

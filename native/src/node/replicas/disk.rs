@@ -1,19 +1,22 @@
 //! The thread of the shared log: one write and one sync for whatever the groups of a node have queued.
 
 use crate::error::NodeError;
-use crate::flusher::{DiskReport, Flusher, LogDisk, LogQueue};
-use crate::identity::applied::{PAUSE, Reached};
 use crate::inbox::{Inbox, Urgent};
 use crate::metrics::Metrics;
 use crate::node::disk::shared::OpenShared;
-use crate::wal::Files;
-use crate::wal::shared::{ReplicaLog, SharedLog};
 use raftwerk_core::{Entry, Write, WriteSeq};
+use raftwerk_disk::flusher::{DiskReport, Flusher, LogDisk, LogQueue};
+use raftwerk_disk::identity::applied::PAUSE;
+use raftwerk_disk::wal::Files;
+use raftwerk_disk::wal::shared::{ReplicaLog, SharedLog};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
+
+/// The newest entry that a state machine has applied since its start.
+pub type Reached = watch::Receiver<Option<raftwerk_core::LogId>>;
 
 /// Does whatever else a write of a group needs, before the write is reported as on disk.
 pub type Complete = Arc<dyn Fn(&Write) -> io::Result<()> + Send + Sync>;
@@ -71,7 +74,12 @@ impl SharedDisk {
         let (completing, reporting) = (Arc::clone(&progress), Arc::clone(&progress));
         let complete = move |write: &Write| completing.complete(write.seq);
         let report = move |report| reporting.report(report);
-        let flusher = Flusher::start(LogDisk { wal, reserve }, metrics, complete, report);
+        let flusher = Flusher::start(
+            LogDisk { wal, reserve },
+            move |took, writes| metrics.synced(took, writes),
+            complete,
+            report,
+        );
         Arc::new(SharedDisk {
             log: Mutex::new(log),
             progress,

@@ -7,12 +7,12 @@
 
 use super::disk::{Complete, GroupQueue, SharedDisk, lock};
 use super::off_thread;
-use crate::flusher::{Flusher, LogDisk, LogQueue};
 use crate::inbox::{Inbox, Urgent};
 use crate::metrics::Metrics;
-use crate::wal::shared::{MAIN, ReplicaLog};
-use crate::wal::{Files, retired};
 use raftwerk_core::Write;
+use raftwerk_disk::flusher::{Flusher, LogDisk, LogQueue};
+use raftwerk_disk::wal::shared::{MAIN, ReplicaLog};
+use raftwerk_disk::wal::{Files, retired};
 use std::sync::{Arc, Mutex};
 
 /// See the module.
@@ -50,7 +50,12 @@ impl<F: Files + Clone> MainLog<F> {
         let report = move |report| inbox.urgent(Urgent::Disk(report));
         *lock(&self.route) = Route::Own {
             files: disk.wal.files().clone(),
-            flusher: Flusher::start(disk, metrics, move |write| complete(write), report),
+            flusher: Flusher::start(
+                disk,
+                move |took, writes| metrics.synced(took, writes),
+                move |write| complete(write),
+                report,
+            ),
             suspect,
         };
     }
@@ -110,7 +115,7 @@ impl<F: Files + Clone> MainLog<F> {
     }
 }
 
-impl<F: Files> LogQueue for Arc<MainLog<F>> {
+impl<F: Files> LogQueue for MainLog<F> {
     fn write(&self, write: Write) {
         match &mut *lock(&self.route) {
             Route::Own { flusher, .. } => flusher.write(write),

@@ -1,7 +1,6 @@
 //! Streams of snapshots. The test plays the peer.
 
 use super::*;
-use crate::identity::{DataDir, PeerDisks};
 use crate::inbox::Inbox;
 use crate::limits::SNAPSHOT_CHUNK_BYTES;
 use crate::logger::Logger;
@@ -9,7 +8,9 @@ use crate::metrics::Metrics;
 use crate::observe::Observer;
 use crate::peer_url::PeerUrl;
 use crate::peers::Parts;
+use crate::records::PeerDisks;
 use raftwerk_core::{ClusterId, Config, LogId, Term};
+use raftwerk_disk::identity::DataDir;
 use raftwerk_wire::frame::{Incoming, PeerHello, decode};
 use raftwerk_wire::snapshot::sign;
 

@@ -2,7 +2,7 @@
 
 use crate::rig::{BOUND, Fleet};
 use axum::http::Method;
-use raftwerk_native::backup::Reader;
+use raftwerk_disk::backup::Reader;
 use raftwerk_wire::client::ListPage;
 use rustix::process::Signal;
 use serde_json::Value;

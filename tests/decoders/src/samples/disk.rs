@@ -3,8 +3,9 @@
 use super::{Samples, command, entries, entry, joint, json, snapshot, store, url};
 use crate::log::{Memory, OPENING, SIZES};
 use raftwerk_core::*;
-use raftwerk_native::identity::{Addresses, Identity, Levels, UsedIds};
-use raftwerk_native::wal::{Note, Wal};
+use raftwerk_disk::identity::{Addresses, Identity, Levels};
+use raftwerk_disk::wal::{Note, Wal};
+use raftwerk_native::records::UsedIds;
 use raftwerk_wire::record::{self, Change, Kind, Start};
 use raftwerk_wire::snapshot::{Head, sign};
 use std::sync::OnceLock;

@@ -1,12 +1,12 @@
 //! Requests to the store, its snapshots and backups.
 
 use super::Samples;
-use crate::backup::write;
+use raftwerk_disk::backup::Head;
+use raftwerk_disk::backup::write;
 use raftwerk_kv::{
     Command, Compare, Expect, Keys, Operation, Order, Put, Range, Relation, Request, Store, Target,
     Transaction,
 };
-use raftwerk_native::backup::Head;
 
 /// Every request.
 pub fn requests() -> Samples {

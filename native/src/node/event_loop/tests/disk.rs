@@ -2,9 +2,9 @@
 
 use super::rig::{start, view};
 use super::*;
-use crate::snapshots::boot::{self, Lookup};
-use crate::wal::{Sizes, Wal};
 use raftwerk_core::{ClusterId, EntryBody};
+use raftwerk_disk::snapshots::boot::{self, Lookup};
+use raftwerk_disk::wal::{Sizes, Wal};
 use raftwerk_wire::record::{FORMAT, Opening};
 
 /// Trap D7: a node whose disk is full takes no writes of clients and serves reads, takes a snapshot,

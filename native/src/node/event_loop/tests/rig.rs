@@ -1,16 +1,17 @@
 //! A loop with all that it needs, and what is seen of it from outside.
 
 use super::super::*;
-use crate::flusher::{Flusher, LogDisk};
-use crate::identity::{DataDir, PeerDisks};
 use crate::logger::LogThread;
 use crate::observe::Observer;
 use crate::peer_url::PeerUrl;
-use crate::snapshots::folder::Folder;
-use crate::snapshots::{Hears, Report, SnapshotDisk};
-use crate::wal::faulty::MemFiles;
-use crate::wal::{Sizes, Wal};
+use crate::records::PeerDisks;
 use raftwerk_core::{ClusterId, Config, Durable, Members, Write, WriteSeq};
+use raftwerk_disk::flusher::{Flusher, LogDisk};
+use raftwerk_disk::identity::DataDir;
+use raftwerk_disk::snapshots::folder::Folder;
+use raftwerk_disk::snapshots::{Hears, Report, SnapshotDisk};
+use raftwerk_disk::wal::faulty::MemFiles;
+use raftwerk_disk::wal::{Sizes, Wal};
 use raftwerk_kv::Command;
 use raftwerk_wire::frame::{Got, PeerHello};
 use raftwerk_wire::record::{FORMAT, Opening};
@@ -140,12 +141,7 @@ pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
         store: Store::new(),
         inbox: Arc::clone(&inbox),
         group: 0,
-        flusher: Box::new(Flusher::start(
-            log_disk,
-            Arc::clone(&metrics),
-            complete,
-            report,
-        )),
+        flusher: Box::new(Flusher::start(log_disk, |_, _| (), complete, report)),
         snapshots: Snapshots::start(snapshots, hears),
         peers,
         publisher: Publisher::new(Arc::clone(&observer)),

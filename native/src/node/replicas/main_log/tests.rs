@@ -1,15 +1,15 @@
 //! The move of `main` into the shared log, on disks that fail and crash at every step.
 
 use super::*;
-use crate::flusher::DiskReport;
 use crate::node::disk::shared::OpenShared;
-use crate::wal::faulty::{Crash, MemFiles};
-use crate::wal::shared::{SENTINEL_GROUP, SharedLog};
-use crate::wal::{Sizes, State, Wal, WalError, segment_name};
 use futures_util::FutureExt;
 use raftwerk_core::{
     ClusterId, Entry, EntryBody, HardState, LogId, NodeId, SnapshotMeta, Term, WriteSeq,
 };
+use raftwerk_disk::flusher::DiskReport;
+use raftwerk_disk::wal::faulty::{Crash, MemFiles};
+use raftwerk_disk::wal::shared::{SENTINEL_GROUP, SharedLog};
+use raftwerk_disk::wal::{Sizes, State, Wal, WalError, segment_name};
 use raftwerk_wire::record::{FORMAT, Opening};
 use std::pin::pin;
 use std::sync::Barrier;

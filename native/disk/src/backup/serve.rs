@@ -2,7 +2,6 @@
 //! store, so it is made at once and never changes.
 
 use super::{END, Head, bytes, push};
-use axum::body::Bytes;
 use raftwerk_kv::{Payload, Store};
 use sha2::{Digest, Sha256};
 use std::ops::ControlFlow;
@@ -66,11 +65,11 @@ impl Copy {
     }
 
     /// Passes the backup on piece by piece, until it is complete or `to` breaks off.
-    pub fn write(self, mut to: impl FnMut(Bytes) -> ControlFlow<()>) {
+    pub fn write(self, mut to: impl FnMut(Vec<u8>) -> ControlFlow<()>) {
         let (mut sum, mut piece) = (Sha256::new(), self.head.encode_padded(self.padding));
         let mut give = |piece: &mut Vec<u8>| {
             sum.update(&piece);
-            to(std::mem::take(piece).into())
+            to(std::mem::take(piece))
         };
         let written = pages(&self.store, &self.prefix, |page| {
             for item in page {
@@ -83,7 +82,7 @@ impl Copy {
         });
         piece.push(0);
         if written.is_continue() && give(&mut piece).is_continue() {
-            let _last = to(sum.finalize().to_vec().into());
+            let _last = to(sum.finalize().to_vec());
         }
     }
 }

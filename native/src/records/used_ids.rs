@@ -79,8 +79,8 @@ impl PeerDisks {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::{DataDir, small_file::MAX_FILE_BYTES};
     use super::*;
+    use raftwerk_disk::identity::{DataDir, MAX_FILE_BYTES};
 
     #[test]
     fn ids_are_kept_as_ranges() {

@@ -23,18 +23,15 @@
 //! | `ranges/`        | with ranges: the log of all groups, and the snapshots of the ranges |
 //! | `ranges.json`    | nothing; proves that there was such a log                   |
 //!
-//! `records` keeps these files up to date while the node runs. `place` says where a new one may be.
+//! The server keeps the small files up to date while the node runs. `location` says where a new one may be.
 
 pub mod applied;
 pub mod location;
 pub mod private;
-mod records;
 mod small_file;
 
-pub use records::{PeerDisks, UsedIds};
-pub use small_file::{read_small, replace};
+pub use small_file::{MAX_FILE_BYTES, read_small, replace};
 
-use crate::error::NodeError;
 use raftwerk_core::{ClusterId, Membership};
 use raftwerk_wire::newer::{LEVEL, Newer};
 use serde::de::DeserializeOwned;
@@ -59,7 +56,30 @@ pub const RANGES: &str = "ranges";
 pub const RANGES_PROOF: &str = "ranges.json";
 
 /// Nodes that say that this one lost its data.
-const FORGOT: &str = "forgot.json";
+pub const FORGOT: &str = "forgot.json";
+
+/// How a node without `--id` got its id.
+pub const JOINING_FILE: &str = "joining.json";
+
+/// Why a data directory cannot be used.
+#[derive(Debug)]
+pub enum DataError {
+    /// It cannot be read or written, or belongs to another node; with advice.
+    Unusable(String),
+    /// A newer version wrote it.
+    Newer(Newer),
+}
+
+impl std::fmt::Display for DataError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            DataError::Unusable(why) => f.write_str(why),
+            DataError::Newer(newer) => newer.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for DataError {}
 
 /// Content of `identity.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,9 +134,9 @@ impl DataDir {
     ///
     /// # Errors
     /// It cannot be used, or another process is using it.
-    pub fn lock(path: &Path) -> Result<DataDir, NodeError> {
+    pub fn lock(path: &Path) -> Result<DataDir, DataError> {
         let failed = |what: &str, error: io::Error| {
-            NodeError::Data(format!("{what} {}: {error}", path.display()))
+            DataError::Unusable(format!("{what} {}: {error}", path.display()))
         };
         let note = private::directory(path)
             .map_err(|error| failed("cannot make the data directory", error))?;
@@ -132,7 +152,7 @@ impl DataDir {
                 note,
                 lock,
             }),
-            Err(std::fs::TryLockError::WouldBlock) => Err(NodeError::Data(format!(
+            Err(std::fs::TryLockError::WouldBlock) => Err(DataError::Unusable(format!(
                 "another process is using {}. Stop it first, or choose another directory with \
                  --data",
                 path.display()
@@ -146,6 +166,12 @@ impl DataDir {
     pub fn unlock(&self) {
         // If this fails, the lock ends with the process.
         let _ = self.lock.unlock();
+    }
+
+    /// The directory itself.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
     }
 
     /// The folder of the log.
@@ -167,8 +193,8 @@ impl DataDir {
     }
 
     /// Reads the identity; `None` if the directory is new.
-    pub fn identity(&self) -> Result<Option<Identity>, NodeError> {
-        check_layout(&self.path).map_err(NodeError::Newer)?;
+    pub fn identity(&self) -> Result<Option<Identity>, DataError> {
+        check_layout(&self.path).map_err(DataError::Newer)?;
         self.read("identity.json")
     }
 
@@ -176,10 +202,10 @@ impl DataDir {
     ///
     /// # Errors
     /// What differs, and what to do.
-    pub fn check(&self, found: &Identity, given: &Identity) -> Result<(), NodeError> {
+    pub fn check(&self, found: &Identity, given: &Identity) -> Result<(), DataError> {
         let place = self.path.display();
         let differs = |what: &str, found: &str, flag: &str, given: &str| {
-            Err(NodeError::Data(format!(
+            Err(DataError::Unusable(format!(
                 "{place} belongs to {what} {found}, but this node was started with {flag} {given}. \
                  Correct the flag, or choose another directory with --data"
             )))
@@ -192,7 +218,7 @@ impl DataDir {
             return differs("node", &found, "--id", &given);
         }
         if found.founders != given.founders {
-            return Err(NodeError::Data(format!(
+            return Err(DataError::Unusable(format!(
                 "{place} was made for a cluster with the first members {:?}, but --initial-cluster \
                  names {:?}. The first members cannot be changed later: correct the flag, or \
                  choose another directory with --data",
@@ -206,7 +232,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file exists but cannot be read or parsed.
-    pub fn addresses(&self) -> Result<Addresses, NodeError> {
+    pub fn addresses(&self) -> Result<Addresses, DataError> {
         Ok(self.read("addresses.json")?.unwrap_or_default())
     }
 
@@ -214,7 +240,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file exists but cannot be read or parsed.
-    pub fn removed(&self) -> Result<bool, NodeError> {
+    pub fn removed(&self) -> Result<bool, DataError> {
         Ok(self.read("removed.json")?.unwrap_or_default())
     }
 
@@ -222,7 +248,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file exists but cannot be read or parsed.
-    pub fn forgot(&self) -> Result<Vec<u64>, NodeError> {
+    pub fn forgot(&self) -> Result<Vec<u64>, DataError> {
         Ok(self.read(FORGOT)?.unwrap_or_default())
     }
 
@@ -230,7 +256,7 @@ impl DataDir {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn write_forgot(&self, by: &[u64]) -> Result<(), NodeError> {
+    pub fn write_forgot(&self, by: &[u64]) -> Result<(), DataError> {
         self.write(FORGOT, &by)
     }
 
@@ -245,14 +271,15 @@ impl DataDir {
     ///
     /// # Errors
     /// The file cannot be written.
-    pub fn write_identity(&self, identity: &Identity) -> Result<(), NodeError> {
+    pub fn write_identity(&self, identity: &Identity) -> Result<(), DataError> {
         self.write("identity.json", identity)
     }
 
-    fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, NodeError> {
+    /// Reads a small file; `None` if it does not exist.
+    pub fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, DataError> {
         let path = self.path.join(name);
         let bad = |why| {
-            NodeError::Data(format!(
+            DataError::Unusable(format!(
                 "{} cannot be used: {why}. {}",
                 path.display(),
                 advice(name)
@@ -261,9 +288,10 @@ impl DataDir {
         read_small(&path).map_err(bad)
     }
 
-    fn write<T: Serialize>(&self, name: &str, value: &T) -> Result<(), NodeError> {
+    /// Replaces a small file, atomically and durably.
+    pub fn write<T: Serialize>(&self, name: &str, value: &T) -> Result<(), DataError> {
         replace(&self.path, name, value).map_err(|error| {
-            NodeError::Data(format!(
+            DataError::Unusable(format!(
                 "cannot write {name} in {}: {error}",
                 self.path.display()
             ))
@@ -358,19 +386,7 @@ mod tests {
             })
             .contains("first members")
         );
-
-        let disks = PeerDisks::new(dir).expect("readable");
-        let all = |_| true;
-        assert!(disks.meet(1, 5, all).is_ok() && disks.meet(1, 5, all).is_ok());
-        assert!(
-            disks
-                .meet(1, 6, all)
-                .is_err_and(|why| why.contains("empty disk"))
-        );
-        drop(disks);
-        let disks = PeerDisks::new(DataDir::lock(&path).expect("free again")).expect("readable");
-        assert!(disks.meet(1, 5, all).is_ok() && disks.meet(1, 6, all).is_err());
-        drop(disks);
+        drop(dir);
         std::fs::write(path.join("identity.json"), "{").expect("writable");
         let dir = DataDir::lock(&path).expect("free again");
         assert!(

@@ -7,7 +7,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 /// The size limit of such a file.
-pub(super) const MAX_FILE_BYTES: u64 = 64 << 10;
+pub const MAX_FILE_BYTES: u64 = 64 << 10;
 
 /// Replaces a file, as a whole or not at all. It is on disk when this returns.
 ///

@@ -18,10 +18,8 @@
 mod serve;
 #[cfg(test)]
 mod tests;
-mod unapplied;
 
 pub use serve::Copy;
-pub use unapplied::Unapplied;
 // For `tests/decoders`, which makes damaged backups with a valid checksum.
 #[doc(hidden)]
 pub use sha2::{Digest, Sha256};

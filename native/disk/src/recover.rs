@@ -116,13 +116,6 @@ impl Survivor {
             };
             return Err(format!("{place} holds no data that can be read: {why}"));
         }
-        if !crate::settings::Settings::of(&store)
-            .ranges
-            .ranges
-            .is_empty()
-        {
-            return Err(has_ranges(path));
-        }
         Ok(Survivor {
             path: path.to_path_buf(),
             identity,
@@ -196,7 +189,9 @@ impl Survivor {
     }
 }
 
-fn has_ranges(path: &Path) -> String {
+/// Why a directory of a cluster with ranges is not recovered, and what to do instead.
+#[must_use]
+pub fn has_ranges(path: &Path) -> String {
     format!(
         "{} belongs to a cluster with ranges, which one node cannot recover. Start the nodes that \
          are left, save main and each range with `raftwerk backup FILE --read stale --uncommitted \

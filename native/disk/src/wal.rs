@@ -26,8 +26,7 @@
 
 mod chain;
 mod direct;
-#[cfg(test)]
-pub(crate) mod faulty;
+pub mod faulty;
 mod files;
 pub mod inspect;
 mod note;

@@ -7,10 +7,12 @@ mod used_ids;
 
 pub use used_ids::UsedIds;
 
-use super::{Addresses, DataDir, FIRST_LEVEL, FORGOT, FORMAT, Identity, Levels, replace};
 use crate::admission::{Admission, refusal};
 use crate::error::NodeError;
 use raftwerk_core::Membership;
+use raftwerk_disk::identity::{
+    Addresses, DataDir, FIRST_LEVEL, FORGOT, FORMAT, Identity, Levels, replace,
+};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
@@ -86,7 +88,7 @@ impl PeerDisks {
             format: to,
             ..lower.clone()
         };
-        replace(&self.dir.path, "identity.json", &raised)?;
+        replace(self.dir.path(), "identity.json", &raised)?;
         *identity = Some(raised);
         Ok(true)
     }
@@ -143,7 +145,7 @@ impl PeerDisks {
     /// The file that names them.
     #[must_use]
     pub fn forgot_path(&self) -> PathBuf {
-        let path = self.dir.path.join(FORGOT);
+        let path = self.dir.path().join(FORGOT);
         std::path::absolute(&path).unwrap_or(path)
     }
 
@@ -202,9 +204,28 @@ impl PeerDisks {
 
 #[cfg(test)]
 mod tests {
-    use super::super::small_file::MAX_FILE_BYTES;
     use super::*;
     use raftwerk_core::{LogId, Members, NodeId};
+    use raftwerk_disk::identity::MAX_FILE_BYTES;
+
+    #[test]
+    fn a_peer_is_known_by_the_disk_on_which_it_was_first_met() {
+        let place = tempfile::tempdir().expect("a folder");
+        let path = place.path().to_path_buf();
+        let dir = DataDir::lock(&path).expect("free");
+        let disks = PeerDisks::new(dir).expect("readable");
+        let all = |_| true;
+        assert!(disks.meet(1, 5, all).is_ok() && disks.meet(1, 5, all).is_ok());
+        assert!(
+            disks
+                .meet(1, 6, all)
+                .is_err_and(|why| why.contains("empty disk"))
+        );
+        drop(disks);
+        let disks = PeerDisks::new(DataDir::lock(&path).expect("free again")).expect("readable");
+        assert!(disks.meet(1, 5, all).is_ok() && disks.meet(1, 6, all).is_err());
+        drop(disks);
+    }
 
     /// However many peers are met, the file can be read at the next start.
     #[test]

@@ -11,7 +11,6 @@ pub use shared::{Replica, Shared};
 
 use crate::entries;
 use crate::identity::{Addresses, Identity, check_layout, read_small};
-use crate::peer_url::PeerUrl;
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
@@ -19,6 +18,7 @@ use crate::wal::retired::is_retired;
 use crate::wal::{Files, NOTE, State};
 use raftwerk_core::{ClusterId, EntryBody, Index, Membership, NodeId, SnapshotMeta};
 use raftwerk_wire::explain::suspicion;
+use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::record::Opening;
 use raftwerk_wire::view::EntryView;
 use serde::Serialize;

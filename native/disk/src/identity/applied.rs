@@ -19,7 +19,6 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use tokio::sync::watch;
 
 /// Shortest time between two writes.
 pub const PAUSE: Duration = Duration::from_millis(10);
@@ -90,10 +89,6 @@ impl Mailbox {
     }
 }
 
-/// The newest entry that a state machine has applied since its start. It closes when the [`Keeper`] is
-/// dropped.
-pub type Reached = watch::Receiver<Option<LogId>>;
-
 /// Keeps the record up to date. When this is dropped, the newest one is written.
 pub struct Keeper {
     /// Whether the state machine has caught up with where it was before this node was started.
@@ -103,7 +98,7 @@ pub struct Keeper {
     gone: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
     /// Gets the record instead of the mailbox, if there is no file.
-    caller: Option<watch::Sender<Option<LogId>>>,
+    caller: Option<Box<dyn Fn(LogId) + Send>>,
 }
 
 impl Keeper {
@@ -131,16 +126,14 @@ impl Keeper {
 
     /// Passes the record to a caller that stores it with something else.
     #[must_use]
-    pub fn without_file(complete: bool) -> (Keeper, Reached) {
-        let (caller, reached) = watch::channel(None);
-        let keeper = Keeper {
+    pub fn without_file(complete: bool, caller: impl Fn(LogId) + Send + 'static) -> Keeper {
+        Keeper {
             complete,
             mailbox: Arc::default(),
             gone: Arc::default(),
             thread: None,
-            caller: Some(caller),
-        };
-        (keeper, reached)
+            caller: Some(Box::new(caller)),
+        }
     }
 
     /// Whether the data directory was removed or renamed while this node was writing to it.
@@ -152,7 +145,7 @@ impl Keeper {
     /// The state machine has applied everything up to this entry.
     pub fn reached(&self, applied: LogId) {
         if let Some(caller) = &self.caller {
-            caller.send_replace(Some(applied));
+            caller(applied);
             return;
         }
         // If a record is waiting, the thread knows.

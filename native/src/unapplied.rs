@@ -5,9 +5,9 @@
 //! that is killed forgets the last ones. With a leader that is a matter of moments. Without a majority it
 //! stays so, and a stale backup must either include them or say that it does not.
 
-use crate::entries::{damaged, newer};
 use crate::settings::Settings;
 use raftwerk_core::{Entry, EntryBody, LogId, View};
+use raftwerk_disk::entries::{damaged, newer};
 use raftwerk_kv::{Answer, Store};
 
 /// See the module. Only entries with a command are kept.

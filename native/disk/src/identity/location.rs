@@ -4,9 +4,7 @@
 //! So a directory without an identity must be empty, except for what an operator puts there before
 //! the first start. A directory with an identity always opens, wherever an earlier version made it.
 
-use super::{FORGOT, Identity, RANGES, RANGES_PROOF, read_small};
-use crate::node::JOINING_FILE;
-use crate::options::paths::check_expanded;
+use super::{FORGOT, Identity, JOINING_FILE, RANGES, RANGES_PROOF, read_small};
 use crate::recover::switch;
 use std::fs::{self, DirEntry};
 use std::path::{Path, PathBuf};
@@ -68,6 +66,39 @@ pub fn check(path: &Path, owner: Owner, named: &[&PathBuf]) -> Result<(), String
         Some(why) => Err(format!(
             "{} {why}. Nothing was changed, and no new cluster was begun. Correct --data; new data \
              needs an empty directory of its own",
+            path.display()
+        )),
+    }
+}
+
+/// Refuses a path with `~` or a variable in it, which quotes, a config file or a service manager has
+/// left as it was. It is not expanded here: an earlier version may keep data under that very name.
+///
+/// # Errors
+/// Names that part.
+pub fn check_expanded(path: &Path) -> Result<(), String> {
+    let is_unexpanded = |at: &&Path| {
+        let name = at.file_name().unwrap_or_default().to_string_lossy();
+        let begins_variable = |letter: char| letter.is_ascii_alphabetic() || "_{(".contains(letter);
+        let variable = name
+            .match_indices('$')
+            .find(|(at, _)| name[at + 1..].starts_with(begins_variable));
+        // Some systems have homes such as DOMAIN$user.
+        variable.is_some_and(|(start, _)| start == 0 || !at.exists())
+            || name.starts_with('~')
+            || name.contains("{{")
+            || (name.len() > 2 && name.starts_with('%') && name.ends_with('%'))
+            || (!name.is_empty() && name.trim().is_empty())
+    };
+    match path
+        .ancestors()
+        .find(is_unexpanded)
+        .and_then(Path::file_name)
+    {
+        None => Ok(()),
+        Some(name) => Err(format!(
+            "the path {} contains {name:?}, which looks as if a shell should have replaced it. \
+             Nothing was changed; write the path out in full",
             path.display()
         )),
     }

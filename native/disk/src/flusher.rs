@@ -6,12 +6,10 @@
 //! writes in flight.
 
 use crate::limits::RESERVE_PAUSE;
-use crate::metrics::Metrics;
 use crate::wal::{Files, Wal, WalError, with_a_file};
 use raftwerk_core::{Write, WriteSeq};
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// A report about the disk.
 #[derive(Debug)]
@@ -52,6 +50,16 @@ pub trait LogQueue: Send {
     fn forget_suspicion(&self) {}
 }
 
+impl<Q: LogQueue + Sync> LogQueue for std::sync::Arc<Q> {
+    fn write(&self, write: Write) {
+        Q::write(self, write);
+    }
+
+    fn forget_suspicion(&self) {
+        Q::forget_suspicion(self);
+    }
+}
+
 /// The log thread. Dropping it lets the thread finish what waits and end.
 pub struct Flusher<F: Files> {
     queue: Option<Sender<Job>>,
@@ -60,13 +68,13 @@ pub struct Flusher<F: Files> {
 
 impl<F: Files> Flusher<F> {
     /// Starts the thread. `complete` does whatever else a write needs, before the write is reported
-    /// as on disk.
+    /// as on disk. `timed` gets the duration of each sync, and the number of its writes.
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
     pub fn start(
         disk: LogDisk<F>,
-        metrics: Arc<Metrics>,
+        timed: impl Fn(Duration, usize) + Send + 'static,
         complete: impl FnMut(&Write) -> std::io::Result<()> + Send + 'static,
         report: impl Fn(DiskReport) + Send + 'static,
     ) -> Flusher<F> {
@@ -74,7 +82,7 @@ impl<F: Files> Flusher<F> {
         let worker = Worker {
             disk,
             looked: Instant::now(),
-            metrics,
+            timed: Box::new(timed),
             complete,
             report,
         };
@@ -125,7 +133,7 @@ struct Worker<F: Files, C, R> {
     disk: LogDisk<F>,
     /// When it last tried to restore the reserve.
     looked: Instant,
-    metrics: Arc<Metrics>,
+    timed: Box<dyn Fn(Duration, usize) + Send>,
     complete: C,
     report: R,
 }
@@ -162,7 +170,7 @@ where
                 (self.report)(DiskReport::Failed { seq, why });
                 return None;
             }
-            self.metrics.synced(started.elapsed(), batch.len());
+            (self.timed)(started.elapsed(), batch.len());
             (self.report)(DiskReport::Synced(seq));
             if self.disk.wal.is_low() && !was_low {
                 (self.report)(DiskReport::Low(true));
@@ -211,7 +219,7 @@ mod tests {
     use crate::wal::{Sizes, Wal};
     use raftwerk_core::{ClusterId, Entries, HardState, NodeId, Term};
     use raftwerk_wire::record::{FORMAT, Opening};
-    use std::time::Duration;
+    use std::sync::Arc;
 
     const OPENING: Opening = Opening {
         format: FORMAT,
@@ -246,13 +254,7 @@ mod tests {
             reports.send(report).expect("the test listens");
             drop(in_thread.lock());
         };
-        let metrics = Arc::new(Metrics::default());
-        let flusher = Flusher::start(
-            LogDisk { wal, reserve: 0 },
-            Arc::clone(&metrics),
-            |_| Ok(()),
-            report,
-        );
+        let flusher = Flusher::start(LogDisk { wal, reserve: 0 }, |_, _| (), |_| Ok(()), report);
         flusher.write(write(1));
         let next = || {
             received
@@ -286,14 +288,13 @@ mod tests {
         let (wal, _) = Wal::open(files.clone(), OPENING, growing).expect("a new log");
         let (reports, received) = channel();
         let report = move |report| reports.send(report).expect("the test listens");
-        let metrics = Arc::new(Metrics::default());
         files.set_space(Some(files.used() + 2_000));
         let flusher = Flusher::start(
             LogDisk {
                 wal,
                 reserve: 1_000,
             },
-            metrics,
+            |_, _| (),
             |_| Ok(()),
             report,
         );
@@ -323,12 +324,7 @@ mod tests {
         files.fail_after(1);
         let (reports, received) = channel();
         let report = move |report| reports.send(report).expect("the test listens");
-        let flusher = Flusher::start(
-            LogDisk { wal, reserve: 0 },
-            Arc::new(Metrics::default()),
-            |_| Ok(()),
-            report,
-        );
+        let flusher = Flusher::start(LogDisk { wal, reserve: 0 }, |_, _| (), |_| Ok(()), report);
         flusher.write(write(1));
         let failed = received.recv().expect("a report");
         assert!(

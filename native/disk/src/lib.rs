@@ -1,0 +1,25 @@
+//! The data directory of a node: its identity, its log and its snapshots, and the files of backups.
+//!
+//! This crate has no async runtime, metrics, options or logger. It returns or reports what happened,
+//! and the server decides what to say and whom to admit.
+//!
+//! | module      | job                                                          |
+//! |-------------|--------------------------------------------------------------|
+//! | `identity`  | the directory: its lock, its owner and its small files       |
+//! | `wal`       | the log                                                      |
+//! | `flusher`   | the thread that writes the log                               |
+//! | `snapshots` | snapshot files, and the thread that writes them              |
+//! | `entries`   | whether entries are intact, and whether they can be read     |
+//! | `inspect`   | reads a directory without changing it                        |
+//! | `recover`   | makes a new cluster from the last directory that is left     |
+//! | `backup`    | the format of backup files                                   |
+
+pub mod backup;
+pub mod entries;
+pub mod flusher;
+pub mod identity;
+pub mod inspect;
+pub mod limits;
+pub mod recover;
+pub mod snapshots;
+pub mod wal;

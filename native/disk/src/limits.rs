@@ -1,0 +1,26 @@
+//! The bounds of files and of their queues, with their units.
+
+use std::time::Duration;
+
+/// A log file is followed by a new one after this many bytes.
+pub const SEGMENT_BYTES: u64 = 16 << 20;
+
+/// Log files grow by this many zeros at a time.
+pub const SEGMENT_GROWTH: u64 = 1 << 20;
+
+/// Default size of the reserve beside the log: all entries that a leader may have
+/// uncommitted, which it may write before it learns that the disk is full, and [`RESERVE_RECORDS`].
+pub const RESERVE_BYTES: u64 = 24 << 20;
+
+/// Bytes of the reserve for everything but entries: heads of records, term and vote, new files, a mark.
+pub const RESERVE_RECORDS: u64 = 4 << 20;
+
+/// While the reserve is in use, how often the node tries to restore it.
+pub const RESERVE_PAUSE: Duration = Duration::from_secs(1);
+
+/// Longest state of a snapshot, taken or received: it is held in memory once more while it is
+/// written or loaded.
+pub const SNAPSHOT_BYTES: u64 = 4 << 30;
+
+/// Chunks that wait to be written; further ones are dropped, and sent again.
+pub const SNAPSHOT_CHUNKS_WAITING: usize = 8;
