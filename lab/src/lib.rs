@@ -7,7 +7,6 @@
 //! |------------|------------------------------------------------------------------|
 //! | `storm`    | a random phase, healing, and a service check; its judges         |
 //! | `ranges`   | a storm over a partitioned store, and its readers                |
-//! | `fleet`    | the cost of very many groups                                     |
 //! | `courses`  | other ways to look for violations                                |
 //! | `linear`   | the first judge: linearizability of what clients saw             |
 //! | `refine`   | the second judge: whether Figure 2 of the paper allows a trace   |
@@ -20,7 +19,6 @@
 mod courses;
 pub mod explore;
 pub mod figures;
-pub mod fleet;
 pub mod linear;
 mod ranges;
 pub mod refine;

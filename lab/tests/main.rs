@@ -4,7 +4,6 @@
 mod clocks;
 mod courses;
 mod explore;
-mod fleet;
 mod late_yes;
 mod linear;
 mod ranges;

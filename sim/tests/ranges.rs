@@ -1,5 +1,5 @@
 //! Clusters with ranges: the mistakes that other partitioned stores have made.
-//! Idle groups are in `lab/tests/fleet.rs`, and reads by an old map in `lab/tests/ranges.rs`.
+//! Reads by an old map are in `lab/tests/ranges.rs`.
 
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{History, Intervention, Setup};

@@ -278,25 +278,6 @@ pub const STEPS: &[Step] = &[
     )
     .needing(&[judges::QUICK, judges::OTHERS]),
     step(
-        "differential",
-        When::Soak,
-        "TiKV's raft in the same simulator, and both in lock step",
-        |workspace| {
-            let alone =
-                "--manifest-path tests/differential/Cargo.toml --target-dir target/differential";
-            let ours = "-p raftwerk-differential -p raftwerk-tikv-core";
-            cargo(
-                workspace,
-                &format!("clippy {alone} {ours} --all-targets {STRICT}"),
-            )?;
-            cargo(workspace, &format!("test {alone}"))?;
-            cargo(
-                workspace,
-                &format!("test {alone} --features sabotage --test rules"),
-            )
-        },
-    ),
-    step(
         "bench",
         When::Soak,
         "the core and other crates end with the same digests",

@@ -159,12 +159,10 @@ impl Checks {
     }
 
     /// A node was drained. If a leader has no overdue deadline and its disk has finished nothing
-    /// for an election timeout, it must be transferring leadership (trap D8). Other implementations
-    /// promise no such thing.
+    /// for an election timeout, it must be transferring leadership (trap D8).
     pub(super) fn fit_to_lead(&mut self, raft: &Raft, now: Time) {
         let view = raft.view();
-        let promised = !cfg!(feature = "foreign");
-        if !promised || view.role() != Role::Leader || raft.deadline() <= now {
+        if view.role() != Role::Leader || raft.deadline() <= now {
             return;
         }
         let limit = view.config().timing.election_max;
