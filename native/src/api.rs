@@ -82,7 +82,6 @@ use crate::guard::Guard;
 use crate::inbox::Inbox;
 use crate::leadership::Leaderships;
 use crate::limits::{FORWARDED_REQUESTS, GRPC_STREAMS, HTTP_REQUESTS, PEER_READ_BYTES};
-use crate::logger::Logger;
 use crate::metrics::Metrics;
 use crate::observe::Observer;
 use crate::open_files::Shares;
@@ -281,17 +280,16 @@ impl Server {
         self: Arc<Self>,
         listeners: Vec<listener::Listener>,
         dns: Option<crate::dns::Sockets>,
-        log: Logger,
     ) {
         let phases = self.phases.clone();
         let server = self;
         let routes = Server::routes(Arc::clone(&server));
         tokio::select! {
             () = listener::serve(listeners, routes, Some(Arc::clone(&server)), phases) => {}
-            () = server.keep_member_list(&log) => {}
-            () = server.keep_placement(&log) => {}
+            () = server.keep_member_list() => {}
+            () = server.keep_placement() => {}
             () = server.keep_figures() => {}
-            () = dns::serve(&server, dns, &log) => {}
+            () = dns::serve(&server, dns) => {}
         }
         server.finish_lock_cleanups().await;
     }

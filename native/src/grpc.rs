@@ -8,7 +8,6 @@
 //! produces its next message only when the last one is on its way.
 
 mod call;
-mod counts;
 pub mod deadline;
 mod frames;
 mod hpack;
@@ -16,7 +15,6 @@ mod not_grpc;
 mod status;
 mod streams;
 
-pub use counts::CallCounts;
 pub use not_grpc::serve_without_calls;
 pub use status::{Code, Status};
 

@@ -9,6 +9,7 @@ use crate::limits::{
     INBOX_MESSAGE_BYTES, INBOX_MESSAGES, INBOX_QUESTIONS, INBOX_REQUEST_BYTES, INBOX_REQUESTS,
     REQUESTS_PER_TURN,
 };
+use crate::progress::Progress;
 use answer::{AdminReply, ReadReply, StatusReply, ViewReply, WriteReply};
 use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Payload, ReadPath, Streamed};
 use raftwerk_disk::flusher::DiskReport;
@@ -155,6 +156,7 @@ pub struct Full;
 pub struct Inbox {
     queues: Mutex<Queues>,
     filled: Notify,
+    progress: Progress,
 }
 
 #[derive(Debug, Default)]
@@ -179,6 +181,11 @@ pub struct Batch {
 }
 
 impl Inbox {
+    /// Where the loop behind this inbox stood after its last turn.
+    pub fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
     /// Adds a message of a peer.
     ///
     /// # Errors

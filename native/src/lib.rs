@@ -12,7 +12,7 @@
 //! | log             | `flusher`              | log files                               |
 //! | snapshots       | `snapshots`            | snapshot files                          |
 //! | sockets         | tokio's threads        | connections; each queue has a limit     |
-//! | log lines       | `logger`              | standard error                          |
+//! | log lines       | `logging`              | standard error                          |
 
 // What every part may need.
 pub mod access;
@@ -26,10 +26,11 @@ pub mod guard;
 pub mod leadership;
 mod leases;
 pub mod limits;
-pub mod logger;
+pub mod logging;
 pub mod metrics;
 pub mod open_files;
 pub mod problem;
+pub mod progress;
 pub mod request_body;
 pub mod settings;
 pub mod shutdown;

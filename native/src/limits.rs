@@ -305,6 +305,9 @@ pub const WATCH_EVENT_BYTES: usize = 256 << 20;
 /// Lines that wait for standard error; further ones are counted and dropped.
 pub const LOG_LINES: usize = 1_024;
 
+/// Longest message of a log line; the rest is cut off.
+pub const LOG_LINE_CHARS: usize = 4_096;
+
 /// A new node that joins waits this long for an answer of the cluster.
 pub const JOIN: Duration = Duration::from_secs(60);
 

@@ -18,13 +18,12 @@ pub use start::Node;
 
 use crate::client::Client;
 use crate::error::NodeError;
-use crate::limits::LAST_LINES;
-use crate::logger::Logger;
+use crate::logging;
 use crate::open_files;
 use crate::options::{DEFAULT_LISTEN, NodeOptions};
 use crate::signals::Signals;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use tracing::{info, warn};
 
 /// How a node has ended without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,21 +47,22 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
     let (mut node, client) = tokio::select! {
         begun = begin(&mut options) => begun?,
         signal = signals.next() => {
-            say(options.id, format!("received {signal} before it had started; stopping")).await;
+            info!(parent: &logging::node(options.id), "received {signal} before it had started; stopping");
             return Ok(Ending::Stopped);
         }
     };
+    let span = logging::node(options.id);
     if let Some(warning) = few_files {
-        node.say(&warning);
+        warn!(parent: &span, "{warning}");
     }
     let ended = tokio::select! {
         ended = node.ended() => ended.map(|()| Ending::Stopped),
         () = join::removal::wait(&options, &client), if options.names.assigned_id => {
-            node.say("is no longer a member; starting over as a new node");
+            info!(parent: &span, "is no longer a member; starting over as a new node");
             join::aside::schedule(&options.data).map(|()| Ending::Removed)
         }
         signal = signals.next() => {
-            node.say(&format!("received {signal}; stopping"));
+            info!(parent: &span, "received {signal}; stopping");
             Ok(Ending::Stopped)
         }
     };
@@ -76,7 +76,7 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
     tokio::select! {
         () = stop => ended,
         signal = signals.next() => {
-            say(options.id, format!("received {signal}; exiting at once")).await;
+            info!(parent: &span, "received {signal}; exiting at once");
             ended.map(|_| Ending::Stopped)
         }
     }
@@ -120,11 +120,4 @@ fn check_early(options: &NodeOptions) -> Result<(), NodeError> {
     }
     complete.check().map_err(NodeError::Options)?;
     options.check_data()
-}
-
-/// Logs a line for a node whose own log is not open.
-async fn say(id: u64, line: String) {
-    let (log, lines) = Logger::start(id);
-    log.line(line);
-    let _ = timeout(LAST_LINES, spawn_blocking(|| lines.finish())).await;
 }

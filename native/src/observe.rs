@@ -219,7 +219,7 @@ impl Observer {
     #[must_use]
     pub fn subscribe(self: &Arc<Self>) -> Option<Subscription> {
         let count = self.subscribers.fetch_add(1, SeqCst) + 1;
-        self.metrics.observers.store(count, SeqCst);
+        self.metrics.observers.set(count);
         let observer = Arc::clone(self);
         let (head, view) = (self.head.subscribe(), self.view.subscribe());
         let subscription = Subscription {
@@ -244,7 +244,7 @@ impl Drop for Subscription {
         let observer = &self.observer;
         observer.left.store(clock::now().0.max(1), SeqCst);
         let before = observer.subscribers.fetch_sub(1, SeqCst);
-        observer.metrics.observers.store(before - 1, SeqCst);
+        observer.metrics.observers.set(before - 1);
     }
 }
 

@@ -76,7 +76,7 @@ pub fn raise() -> Option<String> {
     let files = allowed();
     (files < FEW).then(|| {
         format!(
-            "WARNING: this process may open only {files} files, so it accepts only {} connections \
+            "this process may open only {files} files, so it accepts only {} connections \
              of clients; raise the limit (ulimit -n, LimitNOFILE) to {FEW} or more",
             Shares::of(files).clients
         )

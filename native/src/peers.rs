@@ -42,7 +42,6 @@ pub mod seek;
 
 use crate::client::Client;
 use crate::inbox::Inbox;
-use crate::logger::Logger;
 use crate::metrics::Metrics;
 use crate::observe::Observer;
 use crate::peer_url::PeerUrl;
@@ -62,6 +61,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
+use tracing::{Span, info, warn};
 
 /// The most peers that a node knows at a time, members or not.
 const MAX_PEERS: usize = 64;
@@ -94,7 +94,8 @@ pub struct Peers {
     inbox: Arc<Inbox>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
-    log: Logger,
+    /// That of the node: connections are served by tasks that have none.
+    span: Span,
     /// Incoming connections that are open.
     incoming: tokio::sync::Semaphore,
     /// The last refusal of an incoming connection that was logged.
@@ -152,8 +153,6 @@ pub struct Parts {
     pub observer: Arc<Observer>,
     /// Counts messages.
     pub metrics: Arc<Metrics>,
-    /// Receives log lines.
-    pub log: Logger,
 }
 
 impl Peers {
@@ -171,7 +170,6 @@ impl Peers {
             inbox,
             observer,
             metrics,
-            log,
         } = parts;
         let me = hello.node.0;
         let levels = disks.levels();
@@ -207,7 +205,7 @@ impl Peers {
             inbox,
             observer,
             metrics,
-            log,
+            span: Span::current(),
             incoming,
             last_refusal: Mutex::default(),
         }
@@ -305,13 +303,13 @@ impl Peers {
     /// Writes to the data directory in the background. For records that can be made again if they
     /// are lost.
     fn in_background(&self, write: impl FnOnce() -> Result<(), String> + Send + 'static) {
-        let (log, runtime) = (self.log.clone(), self.dialers().runtime.clone());
+        let (span, runtime) = (self.span.clone(), self.dialers().runtime.clone());
         let Some(runtime) = runtime else {
             return;
         };
         runtime.spawn_blocking(move || {
             if let Err(why) = write() {
-                log.line(why);
+                warn!(parent: &span, "{why}");
             }
         });
     }
@@ -333,7 +331,7 @@ impl Peers {
         self.dial(&link);
         // Nodes that are not members yet may come and go for ever.
         if self.serves(id) {
-            self.log.line(format!("the address of node {id} is {url}"));
+            info!(parent: &self.span, "the address of node {id} is {url}");
             self.keep_addresses();
         }
         Ok(())
@@ -428,8 +426,7 @@ impl Peers {
         *link.error() = Some(why.to_string());
         let mut logged = link.logged.lock().unwrap_or_else(PoisonError::into_inner);
         if logged.len() < MAX_REASONS && logged.insert(why.to_string()) {
-            self.log
-                .line(format!("node {} at {}: {why}", link.id, link.url()));
+            warn!(parent: &self.span, "node {} at {}: {why}", link.id, link.url());
         }
     }
 
@@ -443,16 +440,14 @@ impl Peers {
         link.bulk().clear();
         link.up.store(true, SeqCst);
         self.count_connected();
-        self.log
-            .line(format!("connected to node {} at {}", link.id, link.url()));
+        info!(parent: &self.span, "connected to node {} at {}", link.id, link.url());
         self.report_link(link.id, true);
     }
 
     fn went_down(&self, link: &Link, why: &str) {
         link.up.store(false, SeqCst);
         self.count_connected();
-        self.log
-            .line(format!("connection to node {} ended: {why}", link.id));
+        info!(parent: &self.span, "connection to node {} ended: {why}", link.id);
         *link.error() = Some(why.to_string());
         for outgoing in link.queue().clear() {
             self.dropped(&outgoing, "the connection ended");
@@ -463,7 +458,7 @@ impl Peers {
     fn count_connected(&self) {
         let links = self.all().into_iter();
         let up = links.filter(|link| link.up.load(SeqCst)).count();
-        self.metrics.connected.store(up as u64, SeqCst);
+        self.metrics.connected.set(up as u64);
     }
 }
 

@@ -18,13 +18,13 @@ pub use configs::{Configs, client_config};
 pub use name::common_name;
 pub use options::{ClientTlsOptions, TlsOptions};
 
-use crate::logger::Logger;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tracing::{Instrument, info, warn};
 
 /// The protocol that a node asks for. It is HTTP/1.1 under another name.
 pub const NODE_PROTOCOL: &[u8] = b"raftwerk-node";
@@ -87,15 +87,12 @@ impl Tls {
     }
 
     /// Follows changes of the files for as long as the certificates are in use.
-    pub fn follow(self: &Arc<Self>, log: &Logger) {
+    pub fn follow(self: &Arc<Self>) {
         if self.sources.need_authority() {
             let ca = self.sources.folder.join(authority::CERTIFICATE);
-            log.line(format!(
-                "has made itself a certificate, signed by {}",
-                ca.display()
-            ));
+            info!("has made itself a certificate, signed by {}", ca.display());
         }
-        tokio::spawn(follow(Arc::downgrade(self), log.clone()));
+        tokio::spawn(follow(Arc::downgrade(self)).in_current_span());
     }
 
     /// Returns whether new certificates are in use.
@@ -124,16 +121,16 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-async fn follow(tls: Weak<Tls>, log: Logger) {
+async fn follow(tls: Weak<Tls>) {
     let mut logged = None;
     while let Some(tls) = tls.upgrade() {
         let Ok(reloaded) = spawn_blocking(move || tls.reload()).await else {
             return;
         };
         match &reloaded {
-            Ok(true) => log.line("uses the changed certificates for new connections"),
+            Ok(true) => info!("uses the changed certificates for new connections"),
             Err(why) if logged.as_ref() != Some(why) => {
-                log.line(format!("WARNING: keeps its old certificates: {why}"));
+                warn!("keeps its old certificates: {why}");
             }
             _ => {}
         }

@@ -7,7 +7,6 @@ use super::Server;
 use crate::problem::ApiError;
 use crate::settings::{Alarm, Settings};
 use raftwerk_kv::{Command, Operation, Request, Transaction};
-use std::sync::atomic::Ordering::Relaxed;
 
 const FULL: &str = "the store has reached --quota-bytes. Nothing was done. Delete keys, then run \
                     `etcdctl compaction REVISION` and `etcdctl alarm disarm`";
@@ -26,7 +25,7 @@ impl Server {
         if raised(Alarm::Corrupt) {
             return Err(ApiError::later("corrupt", CORRUPT));
         }
-        let exceeds = |quota| self.metrics.bytes.load(Relaxed) + request.len() as u64 > quota;
+        let exceeds = |quota| self.inbox.progress().bytes() + request.len() as u64 > quota;
         let full = raised(Alarm::NoSpace) || self.quota_bytes.is_some_and(exceeds);
         if !full || !Request::decode(request).is_ok_and(|request| adds_data(&request.command)) {
             return Ok(());

@@ -5,7 +5,6 @@ use crate::dns::{NodeUrls, Sockets, Source};
 use crate::inbox::answer::{QueryResult, ReadOutcome};
 use crate::inbox::{Query, Request};
 use crate::limits::HEALTH;
-use crate::logger::Logger;
 use crate::peer_url::PeerUrl;
 use raftwerk_kv::Store;
 use std::sync::Arc;
@@ -13,9 +12,9 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// Runs as long as the node does.
-pub async fn serve(server: &Arc<Server>, sockets: Option<Sockets>, log: &Logger) {
+pub async fn serve(server: &Arc<Server>, sockets: Option<Sockets>) {
     match sockets {
-        Some(sockets) => sockets.serve(Arc::clone(server), log).await,
+        Some(sockets) => sockets.serve(Arc::clone(server)).await,
         None => std::future::pending().await,
     }
 }

@@ -43,7 +43,6 @@ use raftwerk_kv::{Answer, Command, Compacted, Detail, Keys, Range, RangeResult};
 use raftwerk_kv::{Request, Store, Transaction, Watch};
 use raftwerk_wire::ranges::keys_of;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -111,7 +110,7 @@ impl Call {
 
     /// The revision of this node's store after the last turn of its loop.
     fn revision(&self) -> u64 {
-        self.server.metrics.revision.load(Relaxed)
+        self.server.inbox.progress().revision()
     }
 
     fn has_leader(&self) -> bool {
@@ -121,8 +120,8 @@ impl Call {
     /// Whether this node is a learner, and not just on its way to becoming a voter. Where the cluster
     /// chooses its learners by itself, clients cannot avoid them, so they serve everything.
     fn at_learner(&self) -> bool {
-        let Server { id, metrics, .. } = &*self.server;
-        metrics.learner.load(Relaxed) != 0
+        let Server { id, inbox, .. } = &*self.server;
+        inbox.progress().is_learner()
             && !self.names_range()
             && self.server.placer.floor().is_none()
             && !self

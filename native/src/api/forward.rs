@@ -45,7 +45,6 @@ use raftwerk_kv::Answer;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SEQUENCE, HEADER_SESSION, Problem};
 use raftwerk_wire::ranges::HEADER_RANGE;
 use raftwerk_wire::watch::HEADER_LAST_EVENT;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -415,7 +414,7 @@ impl Server {
         let Some(url) = self.url(leader) else {
             return Attempt::NotExecuted(ApiError::no_leader());
         };
-        self.metrics.forwarded.fetch_add(1, Relaxed);
+        self.metrics.forwarded.inc();
         let (headers, uplink) = (self.forwarded_headers(call), self.uplink(leader));
         // Values may be longer than the page limit; room for JSON around both.
         let limits = Limits {

@@ -113,7 +113,7 @@ impl Server {
         until: Instant,
         request: ForwardedRequest,
     ) -> Attempt<Reply> {
-        self.metrics.forwarded.fetch_add(1, Relaxed);
+        self.metrics.forwarded.inc();
         let open = || {
             let (client, url) = (self.client.clone(), self.address(leader));
             async move {

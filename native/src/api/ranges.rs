@@ -145,34 +145,29 @@ impl Server {
     }
 
     /// The gauges about ranges, if there are any.
-    pub(super) fn range_metrics(&self) -> String {
-        let (settings, id) = (self.settings(), self.id);
+    pub(super) fn range_gauges(&self) -> Vec<(&'static str, &'static str, usize)> {
+        let settings = self.settings();
         let ranges = &settings.ranges.ranges;
-        let gauges = [
-            ("ranges", "Ranges of the cluster.", ranges.len()),
+        if ranges.is_empty() {
+            return Vec::new();
+        }
+        vec![
+            ("ranges", "Ranges of the cluster", ranges.len()),
             (
                 "ranges_led",
-                "Ranges whose leader was heard lately.",
+                "Ranges whose leader was heard lately",
                 self.peers.reports().len(),
             ),
             (
                 "ranges_moving",
-                "Ranges that are moving.",
+                "Ranges that are moving",
                 ranges.iter().filter(|range| range.moving > 0).count(),
             ),
             (
                 "replicas",
-                "Replicas of ranges on this node.",
+                "Replicas of ranges on this node",
                 self.peers.replicas().count(),
             ),
-        ];
-        let text = gauges.map(|(name, help, value)| {
-            format!("# HELP raftwerk_{name} {help}\n# TYPE raftwerk_{name} gauge\nraftwerk_{name}{{node=\"{id}\"}} {value}\n")
-        });
-        if ranges.is_empty() {
-            String::new()
-        } else {
-            text.concat()
-        }
+        ]
     }
 }

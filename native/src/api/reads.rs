@@ -88,7 +88,7 @@ impl Server {
 
     /// Waits a while for this node to apply the writes that it has acknowledged on the leader's word.
     pub(super) async fn catch_up(&self) {
-        if self.metrics.applied.load(Relaxed) < self.acknowledged.load(Relaxed) {
+        if self.inbox.progress().applied() < self.acknowledged.load(Relaxed) {
             let look = self.look(Some(ReadPath::Follower), Query::All);
             let _ = timeout_at(Instant::now() + LEADERLESS, look).await;
         }

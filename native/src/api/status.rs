@@ -3,6 +3,7 @@
 use super::{Answer, ApiCall, Server, json};
 use crate::inbox::{Query, Urgent};
 use crate::limits::{HEALTH, JSON_BODY_BYTES, READY};
+use crate::metrics::Scrape;
 use crate::problem::ApiError;
 use crate::shutdown::ShutdownPhase;
 use axum::body::Body;
@@ -12,7 +13,6 @@ use raftwerk_core::ReadPath;
 use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::newer::LEVEL;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 pub async fn cluster(State(server): State<Arc<Server>>) -> Answer {
     let mut status = server.status().await?;
     status.outside = server.peers.outside().map(|why| why.to_string());
-    status.disk_full = server.metrics.low.load(Relaxed) != 0;
+    status.disk_full = server.inbox.progress().is_disk_full();
     status.unguarded = server.unguarded();
     status.leaderless_ranges = server.leaderless_ranges();
     status.used_ids = server.peers.used().0;
@@ -95,10 +95,18 @@ pub async fn readyz(State(server): State<Arc<Server>>, request: Request<Body>) -
 
 /// `GET /metrics`.
 pub async fn metrics(State(server): State<Arc<Server>>) -> Response<Body> {
-    let (metrics, alarms) = (&server.metrics, server.settings().alarms.len());
-    metrics.alarms.store(alarms as u64, Relaxed);
-    let etcd = metrics.render_etcd(server.id, &server.etcd_version, server.quota_bytes);
-    text(metrics.render(server.id) + &etcd + &server.range_metrics())
+    let (mut gauges, alarms) = (server.range_gauges(), server.settings().alarms.len());
+    gauges.push((
+        "alarms",
+        "Alarms of the cluster that are not disarmed",
+        alarms,
+    ));
+    text(server.metrics.render(&Scrape {
+        node: server.id,
+        etcd_version: &server.etcd_version,
+        quota: server.quota_bytes,
+        gauges,
+    }))
 }
 
 fn silent() -> ApiError {

@@ -4,8 +4,8 @@ mod listen;
 mod previous_run;
 
 use super::endpoints::{complete, url};
-use super::output::complain;
 use crate::error::NodeError;
+use crate::logging::{self, LogOptions};
 use crate::node::{Ending, set_aside_if_removed};
 use crate::options::names::NameOptions;
 use crate::options::{DEFAULT_LISTEN, NodeOptions};
@@ -20,6 +20,7 @@ use raftwerk_disk::identity::{JOINING_FILE, private};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use tokio::task::spawn_blocking;
+use tracing::info;
 
 /// Flags of `raftwerk node`.
 #[derive(Debug, Args)]
@@ -145,6 +146,8 @@ pub struct NodeFlags {
     placement: crate::options::placement::PlacementOptions,
     #[command(flatten)]
     tls: TlsOptions,
+    #[command(flatten)]
+    log: LogOptions,
     /// Exit when standard input closes; `raftwerk play` uses this.
     #[arg(long, hide = true, conflicts_with = "config")]
     pub(super) exit_with_parent: bool,
@@ -283,10 +286,8 @@ impl NodeFlags {
 fn leave_old_data(options: &NodeOptions) -> Result<(), String> {
     let old = set_aside_if_removed(&options.data, &options.named_files());
     if let Some(old) = old.map_err(|why| why.to_string())? {
-        complain(&format!(
-            "this node was removed, and joins anew; its old data is in {}",
-            old.display()
-        ));
+        let old = old.display();
+        info!("this node was removed, and joins anew; its old data is in {old}");
     }
     Ok(())
 }
@@ -302,15 +303,23 @@ pub async fn run(flags: NodeFlags) -> Result<(), String> {
         end_with_parent()?;
     }
     private::files();
+    logging::start(flags.log);
     let options = tokio::select! {
-        options = spawn_blocking(|| flags.options()) => options.map_err(|why| why.to_string())??,
+        options = spawn_blocking(|| flags.options()) => options.map_err(|why| why.to_string())?,
         signal = signals.next() => {
-            complain(&format!("received {signal} before it had started; stopping"));
+            info!("received {signal} before it had started; stopping");
+            logging::flush();
             return Ok(());
         }
     };
-    let ended = crate::node::run(options, signals).await;
-    match ended.map_err(|why| why.to_string())? {
+    let ended = async {
+        crate::node::run(options?, signals)
+            .await
+            .map_err(|why| why.to_string())
+    };
+    let ended = ended.await;
+    logging::flush();
+    match ended? {
         Ending::Stopped => Ok(()),
         Ending::Removed => Err(format!(
             "cannot start over: {}. Start the node again",

@@ -3,7 +3,6 @@
 use super::reply::{Responder, Transport};
 use super::{Source, UDP_BYTES};
 use crate::error::NodeError;
-use crate::logger::Logger;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,6 +11,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+use tracing::info;
 
 /// Questions over UDP in progress. More wait in the socket's buffer.
 const QUESTIONS: usize = 128;
@@ -61,11 +61,8 @@ impl Sockets {
     }
 
     /// Answers until it is dropped.
-    pub async fn serve(self, source: Arc<impl Source>, log: &Logger) {
-        log.line(format!(
-            "answers DNS on {}, to anyone who reaches it",
-            self.address
-        ));
+    pub async fn serve(self, source: Arc<impl Source>) {
+        info!("answers DNS on {}, to anyone who reaches it", self.address);
         let responder = Arc::new(Responder::new(source));
         tokio::join!(self.serve_udp(&responder), self.serve_tcp(&responder));
     }

@@ -2,9 +2,44 @@
 //! left out. Single numbers have no labels, since scripts look for the exact line.
 
 use super::Metrics;
+use super::tally::Tally;
+use super::text::{Counts, SYNCS, Scrape, gauge};
+use crate::grpc::Code;
+use prometheus_client::registry::Registry;
 use raftwerk_kv::{Answer, OperationAnswer};
-use std::fmt::Write;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::borrow::Cow;
+
+/// Calls that have ended, by path and code; no code means success.
+#[derive(Debug, Default)]
+pub struct CallCounts(Tally<(Option<Code>, &'static str)>);
+
+impl CallCounts {
+    /// Counts one.
+    pub fn count(&self, path: &'static str, code: Option<Code>) {
+        self.0.count((code, path));
+    }
+
+    /// With the labels that gRPC servers use.
+    fn series(&self) -> Counts {
+        let series = self.0.counts().into_iter().map(|((code, path), count)| {
+            let (service, method) = path[1..].split_once('/').unwrap_or_default();
+            let code = code.map_or("OK".to_string(), |code| format!("{code:?}"));
+            let form = match (service, method) {
+                ("etcdserverpb.Watch", _) | (_, "LeaseKeepAlive") => "bidi_stream",
+                (_, "Observe" | "Snapshot" | "Watch") => "server_stream",
+                _ => "unary",
+            };
+            let labels = vec![
+                ("grpc_code", code),
+                ("grpc_method", method.to_string()),
+                ("grpc_service", service.to_string()),
+                ("grpc_type", form.to_string()),
+            ];
+            (labels, count)
+        });
+        Counts(series.collect())
+    }
+}
 
 impl Metrics {
     /// Counts the operations of an entry that has made a new revision.
@@ -18,62 +53,66 @@ impl Metrics {
             Answer::Transaction { answers, .. } => return self.count_operations(answers),
             _ => return,
         };
-        counter.fetch_add(1, Relaxed);
+        counter.inc();
     }
 
     fn count_operations(&self, answers: &[OperationAnswer]) {
         for answer in answers {
             match answer {
-                OperationAnswer::Put { .. } => _ = self.puts.fetch_add(1, Relaxed),
-                OperationAnswer::Deleted { count: 1.., .. } => {
-                    _ = self.deletes.fetch_add(1, Relaxed)
-                }
+                OperationAnswer::Put { .. } => _ = self.puts.inc(),
+                OperationAnswer::Deleted { count: 1.., .. } => _ = self.deletes.inc(),
                 OperationAnswer::Transaction { answers, .. } => self.count_operations(answers),
                 OperationAnswer::Deleted { .. } | OperationAnswer::Range { .. } => {}
             }
         }
     }
 
-    /// The text, for a node that reports this version of etcd.
-    #[must_use]
-    pub fn render_etcd(&self, node: u64, version: &str, quota: Option<u64>) -> String {
-        let mut text = String::new();
-        let mut add = |kind: &str, series: &str, help: &str, value: u64| {
-            let name = series.split('{').next().unwrap_or(series);
-            let _ = writeln!(text, "# HELP etcd_{name} {help}\n# TYPE etcd_{name} {kind}");
-            let _ = writeln!(text, "etcd_{series} {value}");
-        };
-        let of = |number: &AtomicU64| number.load(Relaxed);
+    /// `node` is the label of our own metrics.
+    pub(super) fn register_etcd(
+        &self,
+        registry: &mut Registry,
+        scrape: &Scrape,
+        node: (Cow<'static, str>, Cow<'static, str>),
+    ) {
+        let help = "Calls of the etcd API that have ended";
+        registry.register("grpc_server_handled", help, self.calls.series());
+        let etcd = registry.sub_registry_with_prefix("etcd");
+        let pending = self.last.get().saturating_sub(self.commit.get());
         #[rustfmt::skip]
-        let numbers = [
-            ("gauge", "server_has_leader", "1 if a leader is known.", of(&self.leader).min(1)),
-            ("gauge", "server_is_leader", "1 if this node leads.", (of(&self.role) == 3).into()),
-            ("gauge", "server_is_learner", "1 if this node is a learner.", of(&self.learner)),
-            ("counter", "server_leader_changes_seen_total", "New leaders.", of(&self.leaders)),
-            ("gauge", "server_proposals_committed_total", "Commit index.", of(&self.commit)),
-            ("gauge", "server_proposals_applied_total", "Applied index.", of(&self.applied)),
-            ("gauge", "server_proposals_pending", "Entries that are not committed.",
-                of(&self.last).saturating_sub(of(&self.commit))),
-            ("counter", "mvcc_put_total", "Puts applied.", of(&self.puts)),
-            ("counter", "mvcc_delete_total", "Deletes that removed keys.", of(&self.deletes)),
-            ("gauge", "mvcc_db_total_size_in_bytes", "Size of the store.", of(&self.bytes)),
-            ("gauge", "mvcc_db_total_size_in_use_in_bytes", "Size of the store.", of(&self.bytes)),
-            ("gauge", "debugging_mvcc_keys_total", "Keys in the store.", of(&self.keys)),
-            ("gauge", "debugging_mvcc_current_revision", "Newest revision.", of(&self.revision)),
-            ("gauge", "debugging_mvcc_watcher_total", "Open watches.", of(&self.watches)),
+        let gauges = [
+            ("server_has_leader", "1 if a leader is known", self.leader.get().min(1)),
+            ("server_is_leader", "1 if this node leads", (self.role.get() == 3).into()),
+            ("server_is_learner", "1 if this node is a learner", self.learner.get()),
+            ("server_proposals_committed_total", "Commit index", self.commit.get()),
+            ("server_proposals_applied_total", "Applied index", self.applied.get()),
+            ("server_proposals_pending", "Entries that are not committed", pending),
+            ("mvcc_db_total_size_in_bytes", "Size of the store", self.bytes.get()),
+            ("mvcc_db_total_size_in_use_in_bytes", "Size of the store", self.bytes.get()),
+            ("debugging_mvcc_keys_total", "Keys in the store", self.keys.get()),
+            ("debugging_mvcc_current_revision", "Newest revision", self.revision.get()),
+            ("debugging_mvcc_watcher_total", "Open watches", self.watches.get()),
         ];
-        for (kind, name, help, value) in numbers {
-            add(kind, name, help, value);
+        for (name, help, value) in gauges {
+            gauge(etcd, name, help, value);
         }
-        if let Some(quota) = quota {
-            add("gauge", "server_quota_backend_bytes", "The quota.", quota);
+        for (name, help, counter) in [
+            ("server_leader_changes_seen", "New leaders", &self.leaders),
+            ("mvcc_put", "Puts applied", &self.puts),
+            ("mvcc_delete", "Deletes that removed keys", &self.deletes),
+        ] {
+            etcd.register(name, help, counter.clone());
         }
-        let (minor, _patch) = version.rsplit_once('.').unwrap_or_default();
-        for (whose, version) in [("server", version), ("cluster", minor)] {
-            let series = format!("{whose}_version{{{whose}_version={version:?}}}");
-            add("gauge", &series, "The version reported to clients.", 1);
+        if let Some(quota) = scrape.quota {
+            gauge(etcd, "server_quota_backend_bytes", "The quota", quota);
         }
-        self.render_syncs(&mut text, node, "etcd_disk_wal_fsync_duration_seconds");
-        text
+        let full = scrape.etcd_version;
+        let (minor, _patch) = full.rsplit_once('.').unwrap_or_default();
+        for (name, version) in [("server_version", full), ("cluster_version", minor)] {
+            let labeled = etcd.sub_registry_with_label((name.into(), version.to_string().into()));
+            gauge(labeled, name, "The version reported to clients", 1);
+        }
+        let (name, syncs) = ("disk_wal_fsync_duration_seconds", &self.sync_seconds.0);
+        etcd.sub_registry_with_label(node)
+            .register(name, SYNCS, syncs.clone());
     }
 }

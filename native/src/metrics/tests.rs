@@ -3,21 +3,40 @@
 use super::*;
 use raftwerk_kv::{Answer, OperationAnswer};
 
+fn render(metrics: &Metrics) -> String {
+    metrics.render(&Scrape {
+        node: 7,
+        etcd_version: "3.4.23",
+        quota: Some(900),
+        gauges: vec![("alarms", "Alarms", 0)],
+    })
+}
+
 #[test]
 fn the_text_is_what_prometheus_reads() {
     let metrics = Metrics::default();
     metrics.synced(Duration::from_micros(300), 4);
     metrics.synced(Duration::from_secs(9), 1);
-    metrics.answered(503);
+    for status in [503, 200, 200] {
+        metrics.answered(status);
+    }
+    metrics.calls.count("/etcdserverpb.KV/Put", None);
     metrics.sent.count(&Body::ReadIndex { request: 1 });
-    let text = metrics.render(7);
+    let text = render(&metrics);
     for line in [
+        "# HELP raftwerk_reads_total Reads served.",
+        "# TYPE raftwerk_reads_total counter",
+        "# TYPE etcd_server_proposals_applied_total gauge",
+        "raftwerk_http_requests_total{node=\"7\",status=\"200\"} 2",
+        "etcd_disk_wal_fsync_duration_seconds_bucket{node=\"7\",le=\"1.000000\"} 1",
+        "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Put\",\
+         grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1",
         "raftwerk_term{node=\"7\"} 0",
         "raftwerk_log_writes_total{node=\"7\"} 5",
         "raftwerk_log_sync_seconds_bucket{node=\"7\",le=\"0.000250\"} 0",
         "raftwerk_log_sync_seconds_bucket{node=\"7\",le=\"0.000500\"} 1",
         "raftwerk_log_sync_seconds_bucket{node=\"7\",le=\"+Inf\"} 2",
-        "raftwerk_log_sync_seconds_sum{node=\"7\"} 9.000300",
+        "raftwerk_log_sync_seconds_sum{node=\"7\"} 9.0003",
         "raftwerk_messages_sent_total{node=\"7\",kind=\"ReadIndex\"} 1",
         "raftwerk_http_requests_total{node=\"7\",status=\"503\"} 1",
     ] {
@@ -26,7 +45,7 @@ fn the_text_is_what_prometheus_reads() {
     for line in text.lines().filter(|line| !line.starts_with('#')) {
         let (name, value) = line.rsplit_once(' ').expect("two words");
         assert!(
-            name.starts_with("raftwerk_") && value.parse::<f64>().is_ok(),
+            !name.contains(' ') && value.parse::<f64>().is_ok(),
             "{line}"
         );
     }
@@ -35,10 +54,8 @@ fn the_text_is_what_prometheus_reads() {
 #[test]
 fn the_names_of_etcd_have_no_label_of_ours() {
     let metrics = Metrics::default();
-    [2, 2, 5]
-        .into_iter()
-        .for_each(|term| metrics.count_leader(term));
-    metrics.leader.store(3, Relaxed);
+    metrics.leaders.inc_by(2);
+    metrics.leader.set(u64::MAX);
     let (revision, succeeded) = (2, true);
     let put = OperationAnswer::Put {
         revision,
@@ -58,7 +75,7 @@ fn the_names_of_etcd_have_no_label_of_ours() {
         revision,
         answers,
     });
-    let text = metrics.render_etcd(7, "3.4.23", Some(900));
+    let text = render(&metrics);
     for line in [
         "etcd_mvcc_put_total 2",
         "etcd_mvcc_delete_total 1",
@@ -77,7 +94,7 @@ fn the_names_of_etcd_have_no_label_of_ours() {
 fn alerts_and_dashboard_name_only_metrics_that_exist() {
     let metrics = Metrics::default();
     metrics.answered(200);
-    let text = metrics.render(1) + &metrics.render_etcd(1, "3.5.0", Some(1));
+    let text = render(&metrics);
     let known: Vec<&str> = text
         .lines()
         .filter_map(|line| line.split(['{', ' ']).next())

@@ -15,7 +15,6 @@ mod words;
 pub use words::beyond_help;
 
 use crate::error::NodeError;
-use crate::logger::Logger;
 use crate::node::alone::Others;
 use crate::options::{NodeOptions, ValidOptions};
 use crate::peer_url::PeerUrl;
@@ -35,6 +34,7 @@ use shared::{OpenShared, REPLACE};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
+use tracing::{info, warn};
 use words::{NO_IDENTITY, begins, cut_off, damaged_for_good, describe, lost_for_good};
 
 /// The contents of a data directory.
@@ -233,7 +233,7 @@ impl Disk {
             )));
         }
         if is_new && dir.forgot()?.is_empty() {
-            opened.notes.push(begins(&options.data, &asks));
+            info!("{}", begins(&options.data, &asks));
         }
         let is_blank = snapshot.is_none() && opened.state.entries.is_empty();
         let is_blank = is_new || (is_blank && opened.noted().is_none());
@@ -277,19 +277,19 @@ impl Disk {
     }
 
     /// Logs what was found.
-    pub fn say(&self, log: &Logger) {
+    pub fn say(&self) {
         let (hard, entries) = (self.durable.hard_state, self.durable.entries.len());
         let snapshot = match &self.durable.snapshot {
             Some(meta) => format!("a snapshot up to {}", meta.last),
             None => "no snapshot".to_string(),
         };
-        log.line(format!(
+        info!(
             "raftwerk {}: {snapshot}, {entries} log entries, term {}; log: {}",
             env!("CARGO_PKG_VERSION"),
             hard.term,
             self.condition
-        ));
-        self.notes.iter().for_each(|note| log.line(note));
+        );
+        self.notes.iter().for_each(|note| warn!("{note}"));
     }
 }
 

@@ -26,11 +26,9 @@ use crate::inbox::{Batch, Inbox, Query, Request, Urgent};
 use crate::leadership::Leadership;
 use crate::leases::Deadlines;
 use crate::limits::KEPT_ANSWERS;
-use crate::logger::Logger;
 use crate::metrics::Metrics;
 use crate::node::publisher::Publisher;
 use crate::node::report;
-use crate::open_files::Shares;
 use crate::peers::Peers;
 use crate::watches::Watches;
 use raftwerk_core::trace::{Role, Timer};
@@ -43,11 +41,11 @@ use raftwerk_wire::client::Status;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
+use tracing::{error, info};
 
 /// The longest sleep of the loop. The machine may be suspended meanwhile, and a sleep does not
 /// count that time.
@@ -75,8 +73,6 @@ pub struct Parts {
     pub applied: applied::Keeper,
     /// The metrics.
     pub metrics: Arc<Metrics>,
-    /// The log of the node.
-    pub log: Logger,
     /// Publishes the leader.
     pub leader: watch::Sender<Leadership>,
     /// The constant part of every status.
@@ -106,6 +102,8 @@ pub struct EventLoop {
     again: Vec<(Query, ReadReply)>,
     /// The disk is full.
     low: bool,
+    /// The last term whose leader this node has seen.
+    led_term: u64,
     /// The last entry that each peer was sent.
     sent: applying::LastSent,
     /// Whether the leader was still contacting removed nodes when the connections were last
@@ -135,8 +133,7 @@ impl EventLoop {
         if parts.group == 0 {
             parts.peers.note_store(&store);
         }
-        let new = || Watches::new(Shares::now().watches());
-        let watches = parts.metrics.open_watches.get_or_init(new).clone();
+        let watches = parts.inbox.progress().watches().clone();
         EventLoop {
             parts,
             store,
@@ -148,6 +145,7 @@ impl EventLoop {
             report_due: Time(0),
             again: Vec::new(),
             low: false,
+            led_term: 0,
             sent: applying::LastSent::default(),
             removal_notices: None,
             leave_at: None,
@@ -228,7 +226,7 @@ impl EventLoop {
             self.begin_snapshot(now);
         }
         let watches = self.watches.count() as u64;
-        self.parts.metrics.watches.store(watches, Relaxed);
+        self.parts.metrics.watches.set(watches);
         let commit = self.parts.raft.view().commit();
         self.parts.snapshots.committed(commit.0);
         if self.is_main() {
@@ -242,7 +240,12 @@ impl EventLoop {
         } = &mut self.parts;
         publisher.end_turn(raft, &self.store, now);
         let waiting = self.waiting.len();
-        report::count_election(&self.parts.metrics, &self.parts.raft);
+        let progress = self.parts.inbox.progress();
+        let campaigned = progress.campaigns();
+        progress.publish(&self.parts.raft, &self.store);
+        if progress.campaigns() && !campaigned {
+            self.parts.metrics.elections.inc();
+        }
         report::gauges(&self.parts.metrics, &self.parts.raft, &self.store, waiting);
     }
 
@@ -251,7 +254,6 @@ impl EventLoop {
             raft,
             publisher,
             metrics,
-            log,
             status,
             ..
         } = &mut self.parts;
@@ -265,7 +267,7 @@ impl EventLoop {
             Urgent::Disk(DiskReport::Synced(seq)) => raft.persisted(now, seq),
             Urgent::Disk(DiskReport::Low(low)) => self.note_low(low),
             Urgent::Disk(DiskReport::Failed { seq, why }) => {
-                log.line(format!("the disk failed, stopping: {why}"));
+                error!("the disk failed, stopping: {why}");
                 self.disk_error = Some(why);
                 raft.persist_failed(now, seq);
             }
@@ -302,9 +304,8 @@ impl EventLoop {
         self.parts.publisher.input();
         match request {
             Request::Write { command, reply } if !raftwerk_kv::Request::is_intact(&command) => {
-                self.parts.metrics.damaged.fetch_add(1, Relaxed);
-                let line = "refused a write: it was damaged in the memory of this machine";
-                self.parts.log.line(line);
+                self.parts.metrics.damaged.inc();
+                error!("refused a write: it was damaged in the memory of this machine");
                 let _ = reply.send(WriteOutcome::Damaged);
             }
             // Only writes of clients are refused: messages of peers, and whatever frees space, go
@@ -313,25 +314,25 @@ impl EventLoop {
             Request::Write { reply, .. }
                 if self.low && self.parts.raft.view().role() == Role::Leader =>
             {
-                self.parts.metrics.refused.fetch_add(1, Relaxed);
+                self.parts.metrics.refused.inc();
                 let _ = reply.send(WriteOutcome::NoSpace);
             }
             Request::Write { command, reply } => {
                 let command = match self.in_common_form(command) {
                     Ok(command) => command,
                     Err(member) => {
-                        self.parts.metrics.refused.fetch_add(1, Relaxed);
+                        self.parts.metrics.refused.inc();
                         let _ = reply.send(WriteOutcome::TooOld(member));
                         return;
                     }
                 };
                 match self.parts.raft.propose(now, Ticket(ticket), command) {
                     Ok(()) => {
-                        self.parts.metrics.proposals.fetch_add(1, Relaxed);
+                        self.parts.metrics.proposals.inc();
                         self.wait(ticket, Waiter::Write(reply));
                     }
                     Err(why) => {
-                        self.parts.metrics.refused.fetch_add(1, Relaxed);
+                        self.parts.metrics.refused.inc();
                         let _ = reply.send(WriteOutcome::Refused(why));
                     }
                 }
@@ -349,7 +350,7 @@ impl EventLoop {
             Request::Admin { what, reply } => match self.administer(now, Ticket(ticket), &what) {
                 Ok(()) => self.wait(ticket, Waiter::Admin(reply)),
                 Err(refused) => {
-                    self.parts.metrics.refused.fetch_add(1, Relaxed);
+                    self.parts.metrics.refused.inc();
                     let _ = reply.send(refused);
                 }
             },
@@ -462,8 +463,7 @@ impl EventLoop {
                     ids(&membership.members.learners),
                 );
                 let state = if committed { "committed" } else { "in force" };
-                let line = format!("voters {voters:?}, learners {learners:?}, {state}");
-                self.parts.log.line(line);
+                info!("voters {voters:?}, learners {learners:?}, {state}");
                 if self.is_main() {
                     self.members(&membership, committed);
                 }
@@ -473,9 +473,9 @@ impl EventLoop {
             Output::Removed => {}
             Output::Trusted => {
                 self.parts.flusher.forget_suspicion();
-                self.parts.log.line(
+                info!(
                     "has recovered everything that its log had lost, and is no longer suspect: it \
-                     votes, may lead and answers quorum reads",
+                     votes, may lead and answers quorum reads"
                 );
             }
             Output::Fenced(why) => self.fenced(why),

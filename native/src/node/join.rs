@@ -20,8 +20,7 @@ use crate::client::Client;
 use crate::client::seeds::{self, Seed};
 use crate::error::NodeError;
 use crate::limits::{JOIN, JOIN_PAUSE};
-use crate::logger::Logger;
-use crate::node::say;
+use crate::logging;
 use crate::options::{ClusterInfo, NodeOptions};
 use crate::peers::Peers;
 use crate::records::UsedIds;
@@ -31,6 +30,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
 
 /// A new member that no leader has reached by then logs a warning.
 const UNREACHED: Duration = Duration::from_secs(10);
@@ -67,9 +67,7 @@ pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<Cluste
         let why = failures.join("; ");
         if !logged {
             let seconds = JOIN.as_secs();
-            let line =
-                format!("no node named by --join answers yet; trying for {seconds} s: {why}");
-            say(options.id, line).await;
+            warn!(parent: &logging::node(options.id), "no node named by --join answers yet; trying for {seconds} s: {why}");
             logged = true;
         }
         if Instant::now() >= until {
@@ -137,7 +135,7 @@ fn taken(options: &NodeOptions, status: &Status) -> Option<String> {
 ///
 /// # Errors
 /// It can never be a member with this id.
-pub async fn enter(options: NodeOptions, peers: &Peers, log: Logger) -> Result<(), NodeError> {
+pub async fn enter(options: NodeOptions, peers: &Peers) -> Result<(), NodeError> {
     let (client, mut said) = (&peers.client, BTreeMap::new());
     let change = MemberChange::Add {
         id: options.id,
@@ -151,7 +149,7 @@ pub async fn enter(options: NodeOptions, peers: &Peers, log: Logger) -> Result<(
         seeds.retain(|seed| Some(seed.to_string()) != options.advertise);
         for why in failures {
             if said.insert(why.clone(), String::new()).is_none() {
-                log.line(why);
+                info!("{why}");
             }
         }
         for seed in seeds {
@@ -166,8 +164,8 @@ pub async fn enter(options: NodeOptions, peers: &Peers, log: Logger) -> Result<(
         while let Some(asked) = questions.join_next().await {
             match asked {
                 Ok((Ok(()), _)) => {
-                    log.line("is a member of the cluster");
-                    return wait_for_leader(&options, peers, &log).await;
+                    info!("is a member of the cluster");
+                    return wait_for_leader(&options, peers).await;
                 }
                 Ok((Err(Refusal::Permanent(why)), _)) if !options.names.assigned_id => {
                     return Err(NodeError::Data(format!("cannot join: {why}")));
@@ -177,7 +175,7 @@ pub async fn enter(options: NodeOptions, peers: &Peers, log: Logger) -> Result<(
                 Ok((Err(Refusal::Temporary(why) | Refusal::Permanent(why)), url)) => {
                     let line = format!("asked {url} to add this node: {why}");
                     if said.insert(url, why.clone()) != Some(why) {
-                        log.line(line);
+                        info!("{line}");
                     }
                 }
                 Err(_) => {}
@@ -222,19 +220,15 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
 
 /// Waits until a leader has sent the members. Until then, nodes that have met this id with another
 /// disk may refuse this node for good.
-async fn wait_for_leader(
-    options: &NodeOptions,
-    peers: &Peers,
-    log: &Logger,
-) -> Result<(), NodeError> {
+async fn wait_for_leader(options: &NodeOptions, peers: &Peers) -> Result<(), NodeError> {
     let (late, mut warned) = (Instant::now() + UNREACHED, false);
     while !peers.knows_members() {
         if !warned && Instant::now() >= late {
             let url = options.advertise.as_deref().unwrap_or_default();
-            log.line(format!(
-                "WARNING: no leader has reached this node yet. The others connect to {url}: is \
+            warn!(
+                "no leader has reached this node yet. The others connect to {url}: is \
                  --advertise correct?"
-            ));
+            );
             warned = true;
         }
         if let Some(why) = peers.outside().filter(|_| peers.has_forgotten()) {

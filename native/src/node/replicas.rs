@@ -11,7 +11,6 @@ mod main_log;
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Urgent};
 use crate::limits::RANGE_REPORTS;
-use crate::logger::Logger;
 use crate::metrics::Metrics;
 use crate::node::disk::Log;
 use crate::node::disk::shared::{self, OpenShared};
@@ -31,9 +30,9 @@ use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{sleep, timeout};
+use tracing::info;
 
 /// What the replicas share with `main`.
 pub struct Host {
@@ -42,7 +41,6 @@ pub struct Host {
     pub peers: Arc<Peers>,
     pub main: Arc<Inbox>,
     pub metrics: Arc<Metrics>,
-    pub log: Logger,
 }
 
 /// See the module.
@@ -185,8 +183,7 @@ impl Replicas {
                 },
             )
             .await?;
-            host.log
-                .line(format!("has given up its replica of range {}", range.name));
+            info!("has given up its replica of range {}", range.name);
         }
         if !disk.last_replica(group).1 && host.snapshots(group).exists() {
             let remove = move |host: &Host| std::fs::remove_dir_all(host.snapshots(group));
@@ -212,7 +209,7 @@ impl Replicas {
         {
             tokio::spawn(async move {
                 sleep(RANGE_REPORTS).await;
-                if own.metrics.term.load(Relaxed) == 0 {
+                if own.inbox.progress().term() == 0 {
                     own.inbox.urgent(Urgent::TimeOut);
                 }
             });
@@ -230,7 +227,7 @@ impl Replicas {
             .await?;
         let moved = self.main_log.move_to(disk).await;
         moved.map_err(|why| format!("cannot move the log of main here: {why}"))?;
-        self.host.log.line("main now shares the log of the ranges");
+        info!("main now shares the log of the ranges");
         Ok(())
     }
 
@@ -248,7 +245,7 @@ impl Replicas {
     fn report_space(&self) {
         let Some(disk) = &self.disk else { return };
         for replica in self.host.peers.replicas() {
-            if disk.is_low() != (replica.metrics.low.load(Relaxed) != 0) {
+            if disk.is_low() != replica.inbox.progress().is_disk_full() {
                 replica
                     .inbox
                     .urgent(Urgent::Disk(DiskReport::Low(disk.is_low())));

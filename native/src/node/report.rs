@@ -51,14 +51,6 @@ fn member_list(raft: &Raft) -> Vec<MemberStatus> {
     members
 }
 
-/// Counts an election that this node has begun since the gauges were set.
-pub fn count_election(metrics: &Metrics, raft: &Raft) {
-    let campaigns = matches!(raft.view().role(), Role::PreCandidate | Role::Candidate);
-    if campaigns && matches!(metrics.role.load(Relaxed), 0 | 3) {
-        metrics.elections.fetch_add(1, Relaxed);
-    }
-}
-
 /// Sets all gauges; `waiting` counts requests that wait for the core.
 pub fn gauges(metrics: &Metrics, raft: &Raft, store: &Store, waiting: usize) {
     let view = raft.view();
@@ -93,6 +85,7 @@ pub fn gauges(metrics: &Metrics, raft: &Raft, store: &Store, waiting: usize) {
         ),
         (&metrics.suspect, u64::from(view.suspect().is_some())),
     ] {
-        gauge.store(value, Relaxed);
+        // `set` swaps, which costs more than a plain store.
+        gauge.inner().store(value, Relaxed);
     }
 }

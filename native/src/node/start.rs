@@ -13,7 +13,7 @@ use crate::clock;
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Urgent};
 use crate::leadership::Leadership;
-use crate::logger::{LogThread, Logger};
+use crate::logging;
 use crate::metrics::Metrics;
 use crate::node::disk::{Disk, beyond_help};
 use crate::node::event_loop::{EventLoop, Parts};
@@ -42,6 +42,7 @@ use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinHandle, spawn_blocking};
+use tracing::{Instrument, Span, info, warn};
 
 /// A running node.
 pub struct Node {
@@ -57,8 +58,7 @@ pub struct Node {
     api: Arc<api::Server>,
     replicas: JoinHandle<()>,
     phase: watch::Sender<ShutdownPhase>,
-    log: Logger,
-    lines: Option<LogThread>,
+    span: Span,
 }
 
 impl Node {
@@ -70,6 +70,8 @@ impl Node {
     /// # Panics
     /// If the operating system cannot start a thread.
     pub fn start(mut options: NodeOptions, listener: TcpListener) -> Result<Node, NodeError> {
+        let span = logging::node(options.id);
+        let _speaks = span.clone().entered();
         let checked = options.check().map_err(NodeError::Options)?;
         options.check_data()?;
         let tls = options.certificates(&checked)?;
@@ -84,12 +86,11 @@ impl Node {
         let drawn = || new_id().map_err(NodeError::Fenced);
         let (boot, seed) = (drawn()?, drawn()?);
         let snapshots_path = disk.dir.snapshots_path();
-        let (log, lines) = Logger::start(options.id);
-        disk.say(&log);
+        disk.say();
         if let Some(tls) = &tls {
-            tls.follow(&log);
+            tls.follow();
         }
-        let common = Common::new(&options, boot, log, Client::of_node(tls));
+        let common = Common::new(&options, boot, Client::of_node(tls));
         let status = constant_status(&options, &disk);
         let hello = disk.hello(&options, &checked, boot);
         let removed = disk.removed;
@@ -112,8 +113,7 @@ impl Node {
             return Err(beyond_help(&options, &disk.condition));
         }
         if view.suspect().is_some() {
-            let line = "does not vote until it has recovered everything that its log has lost";
-            common.log.line(line);
+            warn!("does not vote until it has recovered everything that its log has lost");
         }
         // A node that was removed on purpose does not ask to join again.
         let membership = raft.view().membership();
@@ -126,7 +126,6 @@ impl Node {
             peers: Arc::clone(&peers),
             main: Arc::clone(&common.inbox),
             metrics: Arc::clone(&common.metrics),
-            log: common.log.clone(),
         };
         let suspect = raft.view().suspect().is_some();
         let replicas = Replicas::open(host, disk.log, disk.folder.clone(), suspect)?;
@@ -152,31 +151,25 @@ impl Node {
         peers.dial_all(options.seeds());
         let (event_loop, end) = start_loop(parts);
         let (phase, phases) = watch::channel(ShutdownPhase::default());
-        let replicas = tokio::spawn(replicas.run(phases.clone()));
+        let replicas = tokio::spawn(replicas.run(phases.clone()).in_current_span());
         let shared = common.shared(&peers, leaderships, phases);
         let api = Arc::new(api::Server::new(&options, &checked, shared));
-        let server = tokio::spawn(Arc::clone(&api).serve(listeners, dns, common.log.clone()));
-        let log = common.log;
+        let server = tokio::spawn(Arc::clone(&api).serve(listeners, dns).in_current_span());
         let inbox = Arc::clone(&common.inbox);
-        tokio::spawn(warning::warn(
-            options.clone(),
-            inbox,
-            Arc::clone(&peers),
-            log.clone(),
-        ));
+        tokio::spawn(warning::warn(options.clone(), inbox, Arc::clone(&peers)).in_current_span());
         let (refuse, refused) = oneshot::channel();
-        let (join_peers, join_log) = (Arc::clone(&peers), log.clone());
+        let join_peers = Arc::clone(&peers);
         let enter = async move {
-            if let Err(why) = join::enter(options, &join_peers, join_log).await {
+            if let Err(why) = join::enter(options, &join_peers).await {
                 let _ = refuse.send(why);
             }
         };
-        let joining = joins.then(|| tokio::spawn(enter));
+        let joining = joins.then(|| tokio::spawn(enter.in_current_span()));
         for url in &listens {
-            log.line(format!("listens on {url}"));
+            info!("listens on {url}");
         }
         if removed {
-            log.line(REMOVED);
+            warn!("{REMOVED}");
         }
         Ok(Node {
             listens,
@@ -190,8 +183,7 @@ impl Node {
             api,
             replicas,
             phase,
-            log,
-            lines: Some(lines),
+            span,
         })
     }
 
@@ -218,11 +210,6 @@ impl Node {
         };
         end.unwrap_or_else(|_| Err(bug()))
     }
-
-    /// Writes a line to its log.
-    pub fn say(&self, line: &str) {
-        self.log.line(line);
-    }
 }
 
 /// What all parts of a node share.
@@ -231,7 +218,6 @@ struct Common {
     inbox: Arc<Inbox>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
-    log: Logger,
 }
 
 /// The data of a node on its disk, for the loop and its threads.
@@ -243,14 +229,13 @@ struct Storage {
 }
 
 impl Common {
-    fn new(options: &NodeOptions, boot: u64, log: Logger, client: Client) -> Common {
+    fn new(options: &NodeOptions, boot: u64, client: Client) -> Common {
         let metrics = Arc::new(Metrics::default());
         Common {
             client,
             inbox: Arc::new(Inbox::default()),
             observer: Arc::new(Observer::new(options.id, boot, Arc::clone(&metrics))),
             metrics,
-            log,
         }
     }
 
@@ -274,7 +259,6 @@ impl Common {
             inbox: Arc::clone(&self.inbox),
             observer: Arc::clone(&self.observer),
             metrics: Arc::clone(&self.metrics),
-            log: self.log.clone(),
         }))
     }
 
@@ -304,7 +288,6 @@ impl Common {
             publisher: Publisher::new(Arc::clone(&self.observer)),
             applied: storage.applied,
             metrics: Arc::clone(&self.metrics),
-            log: self.log.clone(),
             leader,
             status,
         }
@@ -346,12 +329,12 @@ impl Hears for SnapshotListener {
 
 type End = oneshot::Receiver<Result<(), NodeError>>;
 
-/// Starts the event loop. The receiver learns of its end even if it panics.
+/// Starts the event loop, which logs in the current span. The receiver learns of its end even if it panics.
 pub(super) fn start_loop(parts: Parts) -> (JoinHandle<()>, End) {
     let (report_end, end) = oneshot::channel();
-    let mut event_loop = EventLoop::new(parts);
+    let (mut event_loop, span) = (EventLoop::new(parts), Span::current());
     let task = tokio::spawn(async move {
-        let ended = event_loop.run().await;
+        let ended = event_loop.run().instrument(span).await;
         // That waits for the threads that write to the disk.
         let _ = spawn_blocking(|| drop(event_loop)).await;
         let _ = report_end.send(ended);

@@ -17,10 +17,11 @@ use raftwerk_core::{Body, Term};
 use raftwerk_disk::entries::damaged;
 use raftwerk_wire::frame::{self, Chunk, Frame, Got, Incoming, PeerHello};
 use raftwerk_wire::ranges::{LeaderReport, MAX_RANGES};
-use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::time::timeout;
+use tracing::{error, warn};
 
 /// Serves one incoming connection until it ends. `headers` are those of its request.
 pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket) {
@@ -30,9 +31,7 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
     let theirs = match timeout(PEER_CONNECT, read_greeting(&mut socket)).await {
         Ok(Some(Ok(theirs))) => theirs,
         Ok(Some(Err(why))) => {
-            peers
-                .log
-                .line(format!("refused a connection to /v1/peer: {why}"));
+            warn!(parent: &peers.span, "refused a connection to /v1/peer: {why}");
             return refuse(&mut socket, &why).await;
         }
         Ok(None) | Err(_) => return,
@@ -79,7 +78,7 @@ impl Peers {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         if *last != line {
-            self.log.line(&line);
+            warn!(parent: &self.span, "{line}");
             *last = line;
         }
     }
@@ -170,9 +169,7 @@ async fn listen(
         }
     };
     let node = theirs.node.0;
-    peers
-        .log
-        .line(format!("closed the connection of node {node}: {why}"));
+    warn!(parent: &peers.span, "closed the connection of node {node}: {why}");
     // This is not a refusal: the peer may dial again at once.
     let close = CloseFrame {
         code: 1_002,
@@ -242,15 +239,13 @@ impl Receiver {
         if let Body::Append { entries, .. } = &frame.message.body
             && let Some(entry) = damaged(entries.iter())
         {
-            peers.metrics.damaged.fetch_add(1, Relaxed);
+            peers.metrics.damaged.inc();
             peers.metrics.dropped.count_name(kind);
             if !std::mem::replace(&mut self.damage_logged, true) {
-                peers.log.line(format!(
-                    "dropped an append of node {node}: entry {entry} is not what was proposed. It was \
+                error!(parent: &peers.span, "dropped an append of node {node}: entry {entry} is not what was proposed. It was \
                      damaged in the memory of that machine or of this one. If it was that one, \
                      that node stops when it has to send the entry again, and another node takes \
-                     the lead. If this happens again, test the memory of both machines"
-                ));
+                     the lead. If this happens again, test the memory of both machines");
             }
             return;
         }
@@ -340,7 +335,7 @@ mod tests {
             receiver.deliver(&rig.peers, 2, append(command));
         }
         let flips = whole.len() as u64 * 8;
-        assert_eq!(rig.peers.metrics.damaged.load(Relaxed), flips);
+        assert_eq!(rig.peers.metrics.damaged.get(), flips);
         assert!(receiver.damage_logged);
         receiver.deliver(&rig.peers, 2, append(whole));
         let came = rig.inbox.take().urgent;

@@ -11,6 +11,7 @@ use super::{Link, Peers};
 use crate::peer_url::PeerUrl;
 use std::collections::VecDeque;
 use std::sync::{Arc, MutexGuard, PoisonError};
+use tracing::info;
 
 /// How many other addresses are tried for one peer. A new one replaces the oldest.
 const MAX_OTHERS: usize = 4;
@@ -102,10 +103,8 @@ impl Peers {
             (place.claims(url), place.known.clone())
         };
         if news {
-            self.log.line(format!(
-                "node {id} says that its address is {url}; it is known at {known}, and both are \
-                 tried"
-            ));
+            info!(parent: &self.span, "node {id} says that its address is {url}; it is known at {known}, and both are \
+                 tried");
         }
     }
 
@@ -113,18 +112,15 @@ impl Peers {
     pub(super) fn may_be(&self, link: &Link, url: &PeerUrl) {
         if link.place().may_be(url) {
             let (id, known) = (link.id, link.url());
-            self.log.line(format!(
-                "the address of node {id} may be {url}; it is known at {known}, and both are \
-                 tried"
-            ));
+            info!(parent: &self.span, "the address of node {id} may be {url}; it is known at {known}, and both are \
+                 tried");
         }
     }
 
     /// Notes the address at which a peer was reached.
     pub(super) fn reached(self: &Arc<Self>, link: &Link, url: &PeerUrl) {
         if link.place().reached(url) {
-            self.log
-                .line(format!("node {} has moved to {url}", link.id));
+            info!(parent: &self.span, "node {} has moved to {url}", link.id);
             self.keep_addresses();
         }
     }

@@ -25,6 +25,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::{JoinHandle, spawn_blocking};
+use tracing::{info, warn};
 use window::{Progress, Window};
 
 /// Answers that may wait for a stream: one for each chunk, and a few more after a break.
@@ -161,8 +162,7 @@ impl Peers {
         let damaged = matches!(opened, Err(SourceError::Damaged(_)));
         let ended = match opened {
             Ok(source) => {
-                let line = format!("sends node {to} its snapshot up to {last}");
-                self.log.line(line);
+                info!(parent: &self.span, "sends node {to} its snapshot up to {last}");
                 self.send_missing(transfer, source, received).await
             }
             Err(SourceError::Gone) => Err("a newer snapshot has replaced it".to_string()),
@@ -171,8 +171,7 @@ impl Peers {
         let outcome = match ended {
             Ok(()) => Streamed::Delivered,
             Err(why) => {
-                let line = format!("node {to} did not get the snapshot up to {last}: {why}");
-                self.log.line(line);
+                warn!(parent: &self.span, "node {to} did not get the snapshot up to {last}: {why}");
                 Streamed::Failed
             }
         };

@@ -11,6 +11,7 @@ use super::{Link, Peers};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_core::{Config, Span};
 use std::sync::PoisonError;
+use tracing::{info, warn};
 
 /// The header with all these flags.
 const FLAGS: &str = "raftwerk-all-flags";
@@ -82,10 +83,10 @@ impl Peers {
         if *previous == other_flags {
             return;
         }
-        self.log.line(match &other_flags {
-            Some(why) => format!("WARNING: node {id}: {why}"),
-            None => format!("node {id} has the same flags again"),
-        });
+        match &other_flags {
+            Some(why) => warn!(parent: &self.span, "node {id}: {why}"),
+            None => info!(parent: &self.span, "node {id} has the same flags again"),
+        }
         *previous = other_flags;
     }
 }

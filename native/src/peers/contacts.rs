@@ -17,6 +17,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
+use tracing::info;
 
 /// How long the connection of a process that has ended may still seem open.
 const LAST_LIFE: Duration = Duration::from_millis(200);
@@ -110,8 +111,7 @@ impl Peers {
             contacts.served.replace(nodes.clone()) != Some(nodes)
         };
         for gone in self.drop_links(&forgotten) {
-            self.log
-                .line(format!("forgets node {gone}, which is not a member"));
+            info!(parent: &self.span, "forgets node {gone}, which is not a member");
         }
         if is_new {
             self.keep_addresses();

@@ -4,6 +4,7 @@ use super::Peers;
 use raftwerk_wire::observe::ReportKind;
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
+use tracing::info;
 
 impl Peers {
     /// Changes the set of peers to which this node sends nothing.
@@ -21,7 +22,7 @@ impl Peers {
                 self.dropped(&outgoing, "cut");
             }
         }
-        self.log.line(format!("chaos: sends nothing to {to:?}"));
+        info!(parent: &self.span, "chaos: sends nothing to {to:?}");
         self.observer.keep(ReportKind::Cuts { to: to.clone() });
         self.observer.push_now(ReportKind::Cuts { to });
     }

@@ -23,6 +23,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Bytes, Message as Ws};
+use tracing::warn;
 
 type Socket = WebSocketStream<Stream>;
 
@@ -134,7 +135,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
         } else if elsewhere != why {
             // Each problem is logged once, although the two addresses fail in turn, for different
             // reasons.
-            peers.log.line(format!("node {} at {url}: {why}", link.id));
+            warn!(parent: &peers.span, "node {} at {url}: {why}", link.id);
             elsewhere = why.to_string();
         }
         tokio::time::sleep(pause.after(&end, at_known)).await;

@@ -12,8 +12,8 @@ use hyper::http::{HeaderMap, HeaderValue};
 use raftwerk_core::NodeId;
 use raftwerk_wire::frame::{self, Incoming, PeerHello};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::SeqCst;
 use tokio::task::spawn_blocking;
+use tracing::info;
 
 /// Status of the close frame of a refusal.
 pub const REFUSED: u16 = 4_001;
@@ -23,9 +23,6 @@ const MAX_REASON: usize = 120;
 
 /// The header that a leader adds to its requests.
 const LEADS: &str = "raftwerk-leads";
-
-/// The role of a leader in the metrics.
-const LEADER: u64 = 3;
 
 impl Peers {
     /// This node's greeting for a peer.
@@ -42,8 +39,7 @@ impl Peers {
         self.judge_sender(theirs).await?;
         // It would not have answered if it remembered this node with another disk.
         if self.admission().greeted(theirs.node.0) {
-            let line = "takes part in the cluster: every other first member has greeted it";
-            self.log.line(line);
+            info!(parent: &self.span, "takes part in the cluster: every other first member has greeted it");
         }
         Ok(())
     }
@@ -129,7 +125,7 @@ impl Peers {
 
     /// Adds a header to a request if this node leads.
     pub(super) fn add_leads(&self, headers: &mut HeaderMap) {
-        if self.metrics.role.load(SeqCst) == LEADER {
+        if self.inbox.progress().leads() {
             headers.insert(LEADS, HeaderValue::from(1));
         }
     }

@@ -31,6 +31,7 @@ use raftwerk_kv::{REQUEST_VERSION, Request, Store, TRANSACTION_VERSION};
 use raftwerk_wire::newer::LEVEL;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, MutexGuard, PoisonError};
+use tracing::info;
 
 const _: () = assert!(REQUEST_VERSION <= LEVEL);
 
@@ -190,11 +191,9 @@ impl Peers {
         }
         let mut held = self.held();
         *held = level.max(*held);
-        self.log.line(format!(
-            "the log now contains entries of feature level {level}: versions of raftwerk that do \
+        info!(parent: &self.span, "the log now contains entries of feature level {level}: versions of raftwerk that do \
              not understand them can no longer take part in the cluster or open this data \
-             directory"
-        ));
+             directory");
         Ok(())
     }
 

@@ -73,7 +73,7 @@ impl Folder {
         location::check(path, Owner::Play, &[])?;
         let made = private::directory(path);
         if let Some(note) = made.map_err(|why| about("cannot make the directory", why))? {
-            eprintln!("{note}");
+            eprintln!("WARNING: {note}");
         }
         let path = path
             .canonicalize()

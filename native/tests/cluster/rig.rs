@@ -81,6 +81,7 @@ impl Rig {
             Some(listener) => listener,
             None => raftwerk_native::node::start::listen(options.listen)?,
         };
+        raftwerk_native::logging::start(Default::default());
         self.nodes[at] = Some(Node::start(options, listener)?);
         Ok(())
     }

@@ -54,7 +54,7 @@ pub fn directory(path: &Path) -> io::Result<Option<String>> {
         )));
     }
     Ok(Some(format!(
-        "WARNING: {place} has mode {mode:o}, so other users of this machine may read the data. If \
+        "{place} has mode {mode:o}, so other users of this machine may read the data. If \
          no one else needs the directory, run: chmod 700 {place}"
     )))
 }
@@ -102,7 +102,7 @@ mod tests {
             std::fs::create_dir_all(shared.join("photos")).expect("made");
             open(&shared, was);
             let said = directory(&shared).expect("readable").expect("said");
-            assert!(said.contains("WARNING") && mode(&shared) == was, "{said}");
+            assert!(said.contains("chmod 700") && mode(&shared) == was, "{said}");
         }
     }
 }

@@ -13,7 +13,6 @@ use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use prost::Message;
 use raftwerk_kv::{Change, Store, StoreError};
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
@@ -34,7 +33,7 @@ pub async fn status(call: Call, _: pb::StatusRequest) -> Result<pb::StatusRespon
         .iter()
         .map(|&(id, alarm)| format!("memberID:{id} alarm:{} ", alarm_type(alarm).as_str_name()));
     // Never 0, since clients divide by it.
-    let size = call.server.metrics.bytes.load(Relaxed).max(1).cast_signed();
+    let size = call.server.inbox.progress().bytes().max(1).cast_signed();
     Ok(pb::StatusResponse {
         header: call.header(status.revision),
         version: call.server.etcd_version.clone(),

@@ -4,7 +4,6 @@
 //! uses none of these flags writes nothing.
 
 use crate::api::Server;
-use crate::logger::Logger;
 use crate::options::{ListenUrl, NodeOptions};
 use crate::peer_url::PeerUrl;
 use crate::problem::ApiError;
@@ -12,6 +11,7 @@ use crate::settings::{Member, Settings};
 use raftwerk_wire::client::MemberChange;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
+use tracing::info;
 
 /// Pause between two looks at the list.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -62,17 +62,14 @@ impl Profile {
 
 impl Server {
     /// Runs as long as the node does. Whatever fails is tried again in the next round.
-    pub(in crate::api) async fn keep_member_list(&self, log: &Logger) {
+    pub(in crate::api) async fn keep_member_list(&self) {
         let mut news = self.leader.clone();
         let mut logged = false;
         loop {
             let leader = news.borrow_and_update().leader;
             if leader.is_some() && matches!(self.publish().await, Ok(true)) && !logged {
                 logged = true;
-                log.line(format!(
-                    "is in etcd's member list as {:?}",
-                    self.profile.name
-                ));
+                info!("is in etcd's member list as {:?}", self.profile.name);
             }
             if leader == Some(self.id) {
                 let _ = self.follow_up().await;

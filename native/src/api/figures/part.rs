@@ -17,7 +17,6 @@ use raftwerk_wire::figures::{COUNTED, LEASE_KEYS, LISTED, LeaseFigures, NodeFigu
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::timeout;
 
 /// A smaller difference between two clocks may be the time that a message took (milliseconds).
@@ -104,7 +103,7 @@ impl Server {
     /// The part of this node, with the samples of so many seconds.
     pub(super) async fn part(&self, seconds: u64, with_names: bool) -> Result<Part, ApiError> {
         let status = Status {
-            disk_full: self.metrics.low.load(Relaxed) != 0,
+            disk_full: self.inbox.progress().is_disk_full(),
             ..self.status().await?
         };
         let usage = self.sampler.usage();
@@ -122,7 +121,7 @@ impl Server {
         let ranges = settings.ranges.ranges.iter();
         let replicas = Vec::from_iter(ranges.filter_map(|one| self.replica_server(one.group)));
         for server in [self].into_iter().chain(replicas.iter().map(Arc::as_ref)) {
-            part.node.watches += server.metrics.watches.load(Relaxed);
+            part.node.watches += server.metrics.watches.get();
             if with_names {
                 server.add_watched(&mut part);
             }
@@ -139,8 +138,7 @@ impl Server {
 
     /// Adds what is watched in this store.
     fn add_watched(&self, part: &mut Part) {
-        let watches = self.metrics.open_watches.get();
-        for keys in watches.iter().flat_map(|all| all.keys(WATCHERS)) {
+        for keys in self.inbox.progress().watches().keys(WATCHERS) {
             let label = label(&keys);
             if part.watched.len() < LISTED || part.watched.contains_key(&label) {
                 *part.watched.entry(label).or_default() += 1;
@@ -150,7 +148,7 @@ impl Server {
 
     /// Adds the leases of this store.
     pub(super) async fn add_leases(&self, part: &mut Part) {
-        self.metrics.console_reads.fetch_add(1, Relaxed);
+        self.metrics.console_reads.inc();
         if let Ok(Ok(store)) = timeout(FIGURES_WAIT / 2, self.store(false)).await {
             part.add_leases(&store, self.range.as_ref().map(|range| range.name.as_str()));
         }

@@ -128,15 +128,15 @@ impl Server {
         });
         let all = [(0, Arc::clone(&self.metrics))].into_iter().chain(replicas);
         let groups = all.map(|(group, metrics)| {
-            let (revision, reads) = (metrics.revision.load(Relaxed), metrics.reads.load(Relaxed));
-            let reads = reads.saturating_sub(metrics.console_reads.load(Relaxed));
+            let (revision, reads) = (metrics.revision.get(), metrics.reads.get());
+            let reads = reads.saturating_sub(metrics.console_reads.get());
             let (old_revision, old_reads) =
                 before.get(&group).map_or((revision, reads), |old| *old);
             counters.insert(group, (revision, reads.max(old_reads)));
             GroupSample {
                 group,
-                keys: metrics.keys.load(Relaxed),
-                bytes: metrics.bytes.load(Relaxed),
+                keys: metrics.keys.get(),
+                bytes: metrics.bytes.get(),
                 writes: revision.saturating_sub(old_revision),
                 reads: reads.saturating_sub(old_reads),
             }

@@ -2,14 +2,14 @@
 
 use crate::api::Server;
 use crate::limits::{LEAVE, LEAVE_BLOCKED, RANGE_REPORTS};
-use crate::logger::Logger;
 use raftwerk_wire::ranges::REPLICAS;
 use std::sync::atomic::Ordering::SeqCst;
 use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
 
 impl Server {
     /// Returns when this node has left, or will stop as a member.
-    pub async fn leave(&self, log: &Logger) {
+    pub async fn leave(&self) {
         self.placer.leaving.store(true, SeqCst);
         let removed = async {
             while self.peers.outside().is_none() {
@@ -19,13 +19,13 @@ impl Server {
         tokio::select! {
             biased;
             () = removed => {}
-            why = self.ask_to_leave(log) => log.line(format!("stops without leaving the cluster: {why}")),
+            why = self.ask_to_leave() => warn!("stops without leaving the cluster: {why}"),
         }
     }
 
     /// Returns only if the node cannot leave, with the reason. It is patient, since whoever stopped it may
     /// delete its disk next, and that of another node with the same ranges.
-    async fn ask_to_leave(&self, log: &Logger) -> &'static str {
+    async fn ask_to_leave(&self) -> &'static str {
         let floor = self.placer.floor().unwrap_or(REPLICAS);
         let (mut generation, mut progress, mut hopeful) = (0, Instant::now(), Instant::now());
         loop {
@@ -44,7 +44,7 @@ impl Server {
                     && let Ok(Some(_)) =
                         self.change_map(|view| Ok(view.leave(self.id, floor))).await
                 {
-                    log.line("leaves the cluster as soon as its replicas have moved");
+                    info!("leaves the cluster as soon as its replicas have moved");
                 }
             }
             if hopeful.elapsed() > LEAVE_BLOCKED {

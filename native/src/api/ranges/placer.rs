@@ -6,7 +6,6 @@ use crate::api::Server;
 use crate::clock;
 use crate::inbox::{AdminRequest, Request};
 use crate::limits::{RANGE_REPORTS, TAKE_OVER};
-use crate::logger::Logger;
 use crate::options::placement::PlacementOptions;
 use crate::options::{NodeOptions, ValidOptions};
 use crate::problem::ApiError;
@@ -19,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
 
 /// The flags and the memory of placement.
 pub struct Placer {
@@ -83,7 +83,7 @@ impl Server {
     }
 
     /// Runs as long as the node does.
-    pub(in crate::api) async fn keep_placement(&self, log: &Logger) {
+    pub(in crate::api) async fn keep_placement(&self) {
         let options = &self.placer.options;
         if options.expect.is_none() && options.zone.is_none() && options.ranges.is_empty() {
             let mut changes = self.peers.settings.changes();
@@ -106,8 +106,8 @@ impl Server {
             loop {
                 let _ = self.keep_label().await;
                 if self.leader.borrow().leader == Some(self.id) {
-                    let _ = self.add_ranges(&mut missing, log).await;
-                    let _ = self.decide(log).await;
+                    let _ = self.add_ranges(&mut missing).await;
+                    let _ = self.decide().await;
                 }
                 sleep(RANGE_REPORTS).await;
             }
@@ -171,8 +171,8 @@ impl Server {
         let mut groups = self
             .peers
             .replicas()
-            .map(|own| own.metrics.low.load(SeqCst));
-        let full = self.metrics.low.load(SeqCst) != 0 || groups.any(|low| low != 0);
+            .map(|own| own.inbox.progress().is_disk_full());
+        let full = self.inbox.progress().is_disk_full() || groups.any(|full| full);
         let wanted = |map: &RangeMap| {
             let old = map.label(self.id);
             let zone = self.placer.options.zone.clone().unwrap_or_default();
@@ -200,15 +200,11 @@ impl Server {
     }
 
     /// Adds those of `--ranges`.
-    async fn add_ranges(
-        &self,
-        missing: &mut Vec<RangeChange>,
-        log: &Logger,
-    ) -> Result<(), ApiError> {
+    async fn add_ranges(&self, missing: &mut Vec<RangeChange>) -> Result<(), ApiError> {
         while let Some(range) = missing.first() {
             match self.change_ranges(range).await {
                 Err(why) if why.kind() == "not_possible" => {
-                    log.line(format!("WARNING: --ranges: {}", why.problem().detail))
+                    warn!("--ranges: {}", why.problem().detail)
                 }
                 added => added?,
             }
@@ -217,7 +213,7 @@ impl Server {
         Ok(())
     }
 
-    async fn decide(&self, log: &Logger) -> Result<(), ApiError> {
+    async fn decide(&self) -> Result<(), ApiError> {
         let floor = self.placer.floor();
         if self.ranges_view().await?.decide(floor).is_none() {
             return Ok(());
@@ -240,7 +236,7 @@ impl Server {
             })
         });
         if let Some(decision) = entered.await? {
-            log.line(decision.reason);
+            info!("{}", decision.reason);
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId};
 use raftwerk_disk::entries::{damaged, of_newer};
 use raftwerk_kv::Answer;
 use std::collections::BTreeMap;
+use tracing::error;
 
 /// The error of a node that stops because of a damaged entry.
 fn damage_error(entry: LogId) -> String {
@@ -117,7 +118,7 @@ impl EventLoop {
     }
 
     pub(super) fn end(&mut self, error: NodeError) {
-        self.parts.log.line(error.to_string());
+        error!("{error}");
         self.ended = Some(Err(error));
     }
 }

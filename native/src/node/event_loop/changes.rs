@@ -13,14 +13,14 @@ use crate::leadership::Leadership;
 use crate::node::report::BROKEN;
 use raftwerk_core::{Fence, Membership, NodeId, Term, Time};
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering::Relaxed;
+use tracing::{error, info, warn};
 
-const GONE: &str = "WARNING: the data directory was deleted or renamed while the node is running: \
+const GONE: &str = "the data directory was deleted or renamed while the node is running: \
                     everything that the node acknowledges now is lost when it stops. Put the \
                     directory back, or remove this node from the cluster and start a new one with \
                     an id that was never used";
 
-const LOW: &str = "WARNING: the disk is full, and the node is using its reserve. As leader it \
+const LOW: &str = "the disk is full, and the node is using its reserve. As leader it \
                    refuses writes of clients; when the reserve is used up, it stops. Free some \
                    space on that disk";
 
@@ -32,7 +32,7 @@ impl EventLoop {
             self.parts.status.removed = false;
             self.leave_at = None;
             self.parts.peers.note_removed(false);
-            self.parts.log.line("is a member again");
+            info!("is a member again");
         }
         if committed {
             self.parts.peers.note_members(membership.clone());
@@ -43,7 +43,7 @@ impl EventLoop {
 
     /// This node has learned that it was removed.
     pub(super) fn removed(&mut self) {
-        self.parts.log.line(REMOVED);
+        warn!("{REMOVED}");
         self.parts.status.removed = true;
         self.parts.peers.note_removed(true);
         // The leader keeps contacting this node until it has heard that the node knows of its
@@ -90,14 +90,13 @@ impl EventLoop {
     /// The disk is full, or there is space again. A snapshot may free some.
     pub(super) fn note_low(&mut self, low: bool) {
         self.low = low;
-        self.parts.metrics.low.store(u64::from(low), Relaxed);
-        self.parts.log.line(if low {
-            LOW
-        } else {
-            "has disk space again, and accepts writes"
-        });
+        self.parts.inbox.progress().set_disk_full(low);
+        self.parts.metrics.low.set(u64::from(low));
         if low {
+            warn!("{LOW}");
             self.want_snapshot();
+        } else {
+            info!("has disk space again, and accepts writes");
         }
     }
 
@@ -106,14 +105,13 @@ impl EventLoop {
         let broken = self.parts.raft.view().broken();
         if broken != self.broken {
             for NodeId(id) in broken.iter().filter(|id| !self.broken.contains(id)) {
-                let line = format!("WARNING: node {id}: {BROKEN}");
-                self.parts.log.line(line);
+                warn!("node {id}: {BROKEN}");
             }
             self.broken = broken;
         }
         if !self.parts.status.disk_gone && self.parts.applied.is_gone() {
             self.parts.status.disk_gone = true;
-            self.parts.log.line(GONE);
+            warn!("{GONE}");
         }
     }
 
@@ -133,27 +131,29 @@ impl EventLoop {
         }
         let me = self.parts.raft.view().id();
         self.sent.forget();
-        if id.is_some() {
-            self.parts.metrics.count_leader(term.0);
+        // Once a term, however often contact with its leader is lost.
+        if id.is_some() && std::mem::replace(&mut self.led_term, term.0) != term.0 {
+            self.parts.metrics.leaders.inc();
         }
         if id != Some(me) {
             self.parts.peers.end_streams(group);
         }
-        self.parts.log.line(match id {
-            Some(id) if id == me => format!("leads in term {term}"),
-            Some(id) => format!("follows node {} in term {term}", peers.node_of(group, id)),
-            None => format!("knows no leader in term {term}"),
-        });
+        match id {
+            Some(id) if id == me => info!("leads in term {term}"),
+            Some(id) => info!("follows node {} in term {term}", peers.node_of(group, id)),
+            None => info!("knows no leader in term {term}"),
+        }
     }
 
     /// The core has stopped for good.
     pub(super) fn fenced(&mut self, why: Fence) {
-        self.parts.metrics.fenced.store(1, Relaxed);
+        self.parts.metrics.fenced.set(1);
         if why == Fence::Forgot {
             // The process keeps running: it has to tell clients and operators why it takes no part.
             let outside = self.parts.peers.outside();
             let outside = outside.map(|why| why.to_string()).unwrap_or_default();
-            return self.parts.log.line(outside);
+            error!("{outside}");
+            return;
         }
         let error = match (why, self.disk_error.take()) {
             (Fence::Storage, Some(detail)) => NodeError::disk(&detail),
@@ -162,7 +162,7 @@ impl EventLoop {
                  Keep its data directory, and report this"
             )),
         };
-        self.parts.log.line(error.to_string());
+        error!("{error}");
         self.ended = Some(Err(error));
     }
 }

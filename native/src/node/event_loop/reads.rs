@@ -8,7 +8,6 @@ use crate::limits::LIST_MAX;
 use crate::unapplied::Unapplied;
 use raftwerk_core::{ReadPath, Refusal, Ticket, Time};
 use raftwerk_wire::lease::{LeaseList, LeaseTime};
-use std::sync::atomic::Ordering::Relaxed;
 
 impl EventLoop {
     /// How old the store is at most, in milliseconds; `None`: unknown.
@@ -51,7 +50,7 @@ impl EventLoop {
             Query::KeepAlive(_) | Query::Lease(_) | Query::LeasesAfter(_)
         );
         if needs_times && !self.deadlines.counts_for(term) {
-            self.parts.metrics.refused.fetch_add(1, Relaxed);
+            self.parts.metrics.refused.inc();
             let _ = reply.send(ReadOutcome::Refused(Refusal::LeaderLost));
             return;
         }
@@ -89,7 +88,7 @@ impl EventLoop {
             self.again.push((what, reply));
             return;
         }
-        self.parts.metrics.reads.fetch_add(1, Relaxed);
+        self.parts.metrics.reads.inc();
         let _ = reply.send(ReadOutcome::Served(ReadResult {
             result,
             revision: self.store.revision(),
@@ -149,7 +148,7 @@ impl EventLoop {
         match self.parts.raft.read(now, Ticket(ticket), path) {
             Ok(()) => self.wait(ticket, Waiter::Read(what, reply)),
             Err(why) => {
-                self.parts.metrics.refused.fetch_add(1, Relaxed);
+                self.parts.metrics.refused.inc();
                 let _ = reply.send(ReadOutcome::Refused(why));
             }
         }

@@ -11,7 +11,7 @@ use crate::clock;
 use raftwerk_core::{Lane, NodeId, Output, SnapshotMeta, Streamed, Time};
 use raftwerk_disk::snapshots::Report;
 use raftwerk_kv::Store;
-use std::sync::atomic::Ordering::Relaxed;
+use tracing::{info, warn};
 
 /// The snapshots that are due or in progress.
 #[derive(Default)]
@@ -73,11 +73,11 @@ impl EventLoop {
         self.parts.snapshots.forget(old);
         self.parts.snapshots.in_force(last);
         self.parts.applied.reached(last);
-        self.parts.metrics.installed.fetch_add(1, Relaxed);
-        self.parts.log.line(format!(
+        self.parts.metrics.installed.inc();
+        info!(
             "installed a snapshot up to {last}, revision {}",
             self.store.revision()
-        ));
+        );
     }
 
     /// Asks for a snapshot, although the core has not.
@@ -111,18 +111,15 @@ impl EventLoop {
         match report {
             Report::Taken(meta) => {
                 let last = meta.last;
-                let line = format!("wrote a snapshot up to {last}, {} bytes", meta.bytes);
-                self.parts.log.line(line);
+                info!("wrote a snapshot up to {last}, {} bytes", meta.bytes);
                 self.parts.raft.snapshotted(now, *meta);
                 self.parts.snapshots.in_force(last);
-                self.parts.metrics.taken.fetch_add(1, Relaxed);
+                self.parts.metrics.taken.inc();
                 self.snapshot_work.taking = false;
             }
             Report::NotTaken(why) => {
-                self.parts.log.line(format!(
-                    "could not write a snapshot, so the log keeps growing: {why}"
-                ));
-                self.parts.metrics.not_taken.fetch_add(1, Relaxed);
+                warn!("could not write a snapshot, so the log keeps growing: {why}");
+                self.parts.metrics.not_taken.inc();
                 self.snapshot_work.taking = false;
             }
             Report::Staged { lane, meta, store } => {
@@ -135,7 +132,7 @@ impl EventLoop {
                     self.parts.raft.staged(now, lane, *meta);
                 }
             }
-            Report::Note(line) => self.parts.log.line(line),
+            Report::Note(line) => warn!("{line}"),
         }
     }
 

@@ -117,7 +117,7 @@ fn a_lease_that_is_over_when_the_value_is_there_is_not_served_from() {
     assert!(answer.try_recv().is_err(), "the lease was over long ago");
     event_loop.drain(clock::now());
     assert!(matches!(answer.try_recv(), Ok(ReadOutcome::Served(_))));
-    let reads = event_loop.parts.metrics.reads.load(Relaxed);
+    let reads = event_loop.parts.metrics.reads.get();
     assert_eq!((reads, event_loop.waiting.len()), (3, 0));
     let path = rig(std::thread::spawn(|| Ok(()))).path;
     drop(event_loop);

@@ -4,11 +4,12 @@
 use crate::client::seeds;
 use crate::error::NodeError;
 use crate::limits::{JOIN, JOIN_PAUSE};
-use crate::node::say;
+use crate::logging;
 use crate::options::{ListenUrl, NodeOptions};
 use raftwerk_disk::identity::{Addresses, read_small};
 use std::net::{IpAddr, TcpListener};
 use tokio::time::{Instant, sleep};
+use tracing::warn;
 
 /// The address of the socket or, if that is `0.0.0.0` or `::`, the one that leads to the other nodes.
 ///
@@ -48,14 +49,8 @@ async fn own_ip(options: &NodeOptions) -> Result<IpAddr, NodeError> {
             return Err(NodeError::Options(vec![why]));
         }
         if !std::mem::replace(&mut logged, true) {
-            say(
-                options.id,
-                format!(
-                    "--join leads nowhere yet; trying for {} s: {why}",
-                    JOIN.as_secs()
-                ),
-            )
-            .await;
+            let (span, seconds) = (logging::node(options.id), JOIN.as_secs());
+            warn!(parent: &span, "--join leads nowhere yet; trying for {seconds} s: {why}");
         }
         sleep(JOIN_PAUSE).await;
     }

@@ -8,7 +8,7 @@ use crate::client::Client;
 use crate::client::seeds::Seed;
 use crate::error::NodeError;
 use crate::limits::JOIN;
-use crate::node::say;
+use crate::logging;
 use crate::options::{ClusterInfo, NodeOptions};
 use axum::http::Method;
 use raftwerk_core::ClusterId;
@@ -18,6 +18,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
 
 /// Pause between two rounds.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -66,7 +67,7 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     let checked = with_id.check().map_err(NodeError::Options)?;
     let dir = DataDir::lock(&options.data)?;
     if let Some(note) = &dir.note {
-        say(0, note.clone()).await;
+        warn!(parent: &logging::node(0), "{note}");
     }
     let tls = with_id
         .certificates(&checked)?
@@ -118,11 +119,8 @@ impl Search<'_> {
                 Ok(assignment) => {
                     self.record.assignment = Some(assignment.clone());
                     self.record.write(&self.options.data)?;
-                    say(
-                        assignment.id,
-                        format!("got its id in cluster {}", assignment.cluster),
-                    )
-                    .await;
+                    let span = logging::node(assignment.id);
+                    info!(parent: &span, "got its id in cluster {}", assignment.cluster);
                     return Ok(assignment);
                 }
                 Err(why) if self.options.placement.expect.is_none() && Instant::now() >= until => {
@@ -131,7 +129,7 @@ impl Search<'_> {
                     )]));
                 }
                 Err(why) if why != logged => {
-                    say(0, why.clone()).await;
+                    info!(parent: &logging::node(0), "{why}");
                     logged = why;
                 }
                 Err(_) => {}

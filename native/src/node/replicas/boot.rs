@@ -4,6 +4,7 @@ use super::disk::{GroupQueue, SharedDisk};
 use super::{Host, install};
 use crate::clock;
 use crate::inbox::{Inbox, Urgent};
+use crate::logging;
 use crate::metrics::Metrics;
 use crate::node::disk::shared::REPLACE;
 use crate::node::event_loop::Parts;
@@ -81,6 +82,7 @@ impl Host {
                 chunks: snapshots.chunks(),
                 ended,
             })));
+        let _speaks = logging::replica(self.options.id, &range.name, id).entered();
         let (_, end) = start_loop(Parts {
             group,
             raft,
@@ -92,7 +94,6 @@ impl Host {
             publisher: Publisher::new(observer),
             applied: keeper,
             metrics,
-            log: self.log.of_replica(&range.name, id),
             leader: watch::Sender::default(),
             status: Status {
                 node: self.options.id,

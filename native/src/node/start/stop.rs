@@ -12,15 +12,14 @@
 use super::Node;
 use crate::inbox::answer::{AdminEnd, AdminOutcome};
 use crate::inbox::{AdminRequest, Inbox, Request, Urgent};
-use crate::limits::{LAST_LINES, REQUEST, STOP, TAKE_OVER};
-use crate::logger::LogThread;
+use crate::limits::{REQUEST, STOP, TAKE_OVER};
 use crate::shutdown::ShutdownPhase;
 use futures_util::future::{join, join_all};
 use raftwerk_core::{NodeId, Outcome, Refusal};
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
+use tracing::{Instrument, info, warn};
 
 /// Pause between two checks of something that sends no notification.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -28,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 impl Node {
     /// `--leave`: returns when this node has left the cluster, or cannot.
     pub async fn leave(&self) {
-        self.api.leave(&self.log).await;
+        self.api.leave().instrument(self.span.clone()).await;
     }
 
     /// Stops the node; see the module.
@@ -51,16 +50,13 @@ impl Node {
             Ok(_) => {
                 // A client that does not hang up holds on to the node for a moment.
                 self.peers.unlock();
-                self.log.line("has stopped");
+                info!(parent: &self.span, "has stopped");
             }
-            Err(_) => self.log.line(
-                "has stopped without waiting any longer for its disk; nothing that it acknowledged \
-                 is lost",
-            ),
+            Err(_) => {
+                warn!(parent: &self.span, "has stopped without waiting any longer for its disk; nothing that it acknowledged \
+                 is lost")
+            }
         }
-        let lines = self.lines.take();
-        let written = spawn_blocking(|| lines.map(LogThread::finish));
-        let _ = timeout(LAST_LINES, written).await;
     }
 
     /// Hands over `main` and all ranges at once.
@@ -68,8 +64,7 @@ impl Node {
         let replicas: Vec<_> = self.peers.replicas().collect();
         let ranges = join_all(replicas.iter().map(|replica| self.transfer(&replica.inbox)));
         if let (Some(next), _) = join(self.transfer(&self.inbox), ranges).await {
-            self.log
-                .line(format!("transferred leadership to node {next}"));
+            info!(parent: &self.span, "transferred leadership to node {next}");
         }
     }
 

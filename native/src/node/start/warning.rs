@@ -1,13 +1,13 @@
 //! Warns at the start if other machines can reach a node that lacks TLS or users.
 
 use crate::inbox::{Inbox, Urgent};
-use crate::logger::Logger;
 use crate::options::NodeOptions;
 use crate::peers::Peers;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
+use tracing::warn;
 
 /// A node that has not applied its log by then warns by what it knows.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -16,14 +16,14 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const LOOK: Duration = Duration::from_millis(100);
 
 /// Logs the warning, if there is one.
-pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, peers: Arc<Peers>, log: Logger) {
+pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, peers: Arc<Peers>) {
     if options.unguarded(false).is_none() {
         return;
     }
     // The users may be in the log.
     let _ = timeout(PATIENCE, applied(&inbox)).await;
     if let Some(warning) = options.unguarded(peers.settings.get().access.enabled) {
-        log.line(format!("WARNING: {warning}"));
+        warn!("{warning}");
     }
 }
 

@@ -3,7 +3,6 @@
 use super::*;
 use crate::inbox::Inbox;
 use crate::limits::SNAPSHOT_CHUNK_BYTES;
-use crate::logger::Logger;
 use crate::metrics::Metrics;
 use crate::observe::Observer;
 use crate::peer_url::PeerUrl;
@@ -48,7 +47,6 @@ pub(in crate::peers) fn rig() -> Rig {
         inbox: Arc::clone(&inbox),
         observer: Arc::new(Observer::new(1, 7, Arc::clone(&metrics))),
         metrics,
-        log: Logger::start(1).0,
     }));
     peers.dialers().runtime = Some(tokio::runtime::Handle::current());
     peers.find(2).expect("known").up.store(true, SeqCst);

@@ -1,7 +1,6 @@
 //! A loop with all that it needs, and what is seen of it from outside.
 
 use super::super::*;
-use crate::logger::LogThread;
 use crate::observe::Observer;
 use crate::peer_url::PeerUrl;
 use crate::records::PeerDisks;
@@ -16,6 +15,7 @@ use raftwerk_kv::Command;
 use raftwerk_wire::frame::{Got, PeerHello};
 use raftwerk_wire::record::{FORMAT, Opening};
 use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::oneshot;
 
 /// The write that a new node begins with.
@@ -48,7 +48,6 @@ pub struct Rig {
     pub folder: Folder<MemFiles>,
     end: Join,
     pub path: std::path::PathBuf,
-    _lines: LogThread,
 }
 
 pub fn start() -> Rig {
@@ -95,7 +94,6 @@ pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
     wal.append(&[bootstrap(&durable)]).expect("no fault");
     let mut config = Config::demo(node, cluster, 1);
     (config.switches.lease_reads, config.switches.snapshots) = (lease_reads, true);
-    let (log, lines) = Logger::start(1);
     let (metrics, inbox) = (Arc::new(Metrics::default()), Arc::new(Inbox::default()));
     let observer = Arc::new(Observer::new(1, 7, Arc::clone(&metrics)));
     let hello = PeerHello {
@@ -119,7 +117,6 @@ pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
         inbox: Arc::clone(&inbox),
         observer: Arc::clone(&observer),
         metrics: Arc::clone(&metrics),
-        log: log.clone(),
     }));
     let report_to = Arc::clone(&inbox);
     let report = move |report| report_to.urgent(Urgent::Disk(report));
@@ -147,7 +144,6 @@ pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
         publisher: Publisher::new(Arc::clone(&observer)),
         applied: applied::Keeper::start(&path.join("applied"), true),
         metrics,
-        log,
         leader: watch::Sender::default(),
         status: Status::default(),
     });
@@ -158,7 +154,6 @@ pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
         folder: kept,
         end,
         path,
-        _lines: lines,
     };
     (event_loop, rig)
 }

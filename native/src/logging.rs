@@ -1,0 +1,163 @@
+//! The log of the process: the events of `tracing`, as lines on standard error.
+//!
+//! The span of an event says who speaks, so that several nodes can share a process. Logging never
+//! blocks: a full pipe or a slow terminal must not stop the event loop (trap D11). A thread of its
+//! own writes the lines; those that do not fit in its queue are counted, and the count is logged.
+
+mod line;
+
+use crate::limits::{LAST_LINES, LOG_LINES};
+use clap::{Args, ValueEnum};
+use line::{Line, Speaker};
+use std::io::Write;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+use tracing::span::{Attributes, Id};
+use tracing::{Event, Level, Span, Subscriber, error_span};
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+use tracing_subscriber::registry::Registry;
+
+/// What is logged, and how.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub struct LogOptions {
+    /// The least important lines that are logged.
+    #[arg(long, value_name = "LEVEL", default_value = "info")]
+    log_level: LogLevel,
+    /// Lines for people, or one JSON object on each line.
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    log_format: LogFormat,
+}
+
+#[derive(Clone, Copy, Debug, Default, ValueEnum)]
+enum LogLevel {
+    Error,
+    Warn,
+    #[default]
+    Info,
+}
+
+#[derive(Clone, Copy, Debug, Default, ValueEnum)]
+enum LogFormat {
+    #[default]
+    Text,
+    Json,
+}
+
+static LOG: OnceLock<Arc<Backlog>> = OnceLock::new();
+
+/// Starts the log of this process. Only the first call has an effect.
+///
+/// # Panics
+/// If the operating system cannot start a thread.
+pub fn start(options: LogOptions) {
+    LOG.get_or_init(|| {
+        let (subscriber, backlog) = subscriber(options, std::io::stderr());
+        // A program that embeds a node may have a subscriber of its own.
+        let _ = tracing::subscriber::set_global_default(subscriber);
+        backlog
+    });
+}
+
+/// Waits until all lines are written, but not for an output that hangs. Call it before an exit.
+pub fn flush() {
+    if let Some(backlog) = LOG.get() {
+        backlog.wait(LAST_LINES);
+    }
+}
+
+/// The span in which a node speaks; `id` is 0 while it has none. No level filters it out.
+#[must_use]
+pub fn node(id: u64) -> Span {
+    error_span!(parent: None, "node", node = id)
+}
+
+/// The span in which a node's replica of a range speaks. The ids in its lines are those of replicas.
+#[must_use]
+pub fn replica(node: u64, range: &str, replica: u64) -> Span {
+    error_span!(parent: None, "replica", node, range, replica)
+}
+
+/// The lines that have not reached the output.
+#[derive(Default)]
+struct Backlog {
+    waiting: AtomicU64,
+    lost: AtomicU64,
+}
+
+impl Backlog {
+    fn wait(&self, patience: Duration) {
+        let began = Instant::now();
+        while self.waiting.load(SeqCst) > 0 && began.elapsed() < patience {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+}
+
+fn subscriber(
+    options: LogOptions,
+    mut out: impl Write + Send + 'static,
+) -> (impl Subscriber + Send + Sync, Arc<Backlog>) {
+    let (lines, queue) = sync_channel::<Line>(LOG_LINES);
+    let backlog = Arc::new(Backlog::default());
+    let behind = Arc::clone(&backlog);
+    let write = move || {
+        // Nothing can be done about a closed standard error.
+        let mut write =
+            |line: Line| drop(out.write_all(line.format(options.log_format).as_bytes()));
+        for line in queue {
+            write(line);
+            let lost = behind.lost.swap(0, SeqCst);
+            if lost > 0 {
+                write(Line::about_lost(lost));
+            }
+            behind.waiting.fetch_sub(1, SeqCst);
+        }
+    };
+    let thread = std::thread::Builder::new().name("log lines".to_string());
+    thread.spawn(write).expect("a thread for log lines");
+    let level = match options.log_level {
+        LogLevel::Error => Level::ERROR,
+        LogLevel::Warn => Level::WARN,
+        LogLevel::Info => Level::INFO,
+    };
+    let queue = Queue {
+        lines,
+        backlog: Arc::clone(&backlog),
+    };
+    // Libraries stay silent: their events name no node, and may show what clients sent.
+    let ours = Targets::new().with_target("raftwerk", level);
+    (Registry::default().with(queue).with(ours), backlog)
+}
+
+/// Hands events to the thread that writes.
+struct Queue {
+    lines: SyncSender<Line>,
+    backlog: Arc<Backlog>,
+}
+
+impl Layer<Registry> for Queue {
+    fn on_new_span(&self, fields: &Attributes<'_>, id: &Id, context: Context<'_, Registry>) {
+        let mut speaker = Speaker::default();
+        fields.record(&mut speaker);
+        if let Some(span) = context.span(id) {
+            span.extensions_mut().insert(speaker);
+        }
+    }
+
+    fn on_event(&self, event: &Event<'_>, context: Context<'_, Registry>) {
+        let span = context.event_span(event);
+        let speaker = span.and_then(|span| span.extensions().get::<Speaker>().cloned());
+        let line = Line::of(event, speaker.unwrap_or_default());
+        self.backlog.waiting.fetch_add(1, SeqCst);
+        if self.lines.try_send(line).is_err() {
+            self.backlog.lost.fetch_add(1, SeqCst);
+            self.backlog.waiting.fetch_sub(1, SeqCst);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

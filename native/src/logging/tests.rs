@@ -1,0 +1,100 @@
+//! What reaches the output, and what happens when it hangs.
+
+use super::*;
+use crate::limits::LOG_LINE_CHARS;
+use std::sync::Mutex;
+use tracing::{debug, error, info, warn};
+
+/// An output that hangs while it is locked.
+#[derive(Clone, Default)]
+struct Output(Arc<Mutex<Vec<u8>>>);
+
+impl Write for Output {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0.lock().unwrap().write(bytes)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+fn logged(log_level: LogLevel, log_format: LogFormat, speak: impl FnOnce(&Output)) -> Vec<String> {
+    let out = Output::default();
+    let options = LogOptions {
+        log_level,
+        log_format,
+    };
+    let (subscriber, backlog) = subscriber(options, out.clone());
+    tracing::subscriber::with_default(subscriber, || speak(&out));
+    backlog.wait(Duration::MAX);
+    let text = String::from_utf8(out.0.lock().unwrap().clone()).unwrap();
+    text.lines().map(str::to_string).collect()
+}
+
+fn without_times(lines: &[String]) -> Vec<&str> {
+    let rests = lines.iter().map(|line| line.split_once("Z ").unwrap().1);
+    rests.collect()
+}
+
+#[test]
+fn a_line_says_who_speaks_at_every_level() {
+    let speak = |_: &Output| {
+        let _outer = node(1).entered();
+        debug!("details");
+        info!("leads");
+        warn!(parent: &node(0), "waits");
+        replica(2, "users", 7).in_scope(|| error!("fails"));
+        error!(target: "h2", "a library");
+    };
+    let all = [
+        "node 1: leads",
+        "new node: WARNING: waits",
+        "node 2, replica 7 of users: ERROR: fails",
+    ];
+    let levels = [LogLevel::Info, LogLevel::Warn, LogLevel::Error];
+    for (skipped, level) in levels.into_iter().enumerate() {
+        let lines = logged(level, LogFormat::Text, speak);
+        assert_eq!(without_times(&lines), all[skipped..]);
+    }
+}
+
+#[test]
+fn a_text_from_outside_forges_no_line() {
+    let text = "a\nnode 2: \"b\"\r\u{1b}[2K";
+    let speak = |_: &Output| info!(parent: &replica(1, "x\ny", 3), "{text}");
+    let lines = logged(LogLevel::Info, LogFormat::Text, speak);
+    let expected = r#"node 1, replica 3 of x\ny: a\nnode 2: "b"\r\u{1b}[2K"#;
+    assert_eq!(without_times(&lines), [expected]);
+
+    let lines = logged(LogLevel::Info, LogFormat::Json, speak);
+    assert_eq!(lines.len(), 1);
+    let found: serde_json::Value = serde_json::from_str(&lines[0]).unwrap();
+    let expected = serde_json::json!({
+        "time": found["time"].as_str().unwrap(), "level": "info",
+        "node": 1, "range": "x\ny", "replica": 3, "message": text,
+    });
+    assert_eq!(found, expected);
+}
+
+#[test]
+fn a_long_message_is_cut() {
+    let speak = |_: &Output| info!("{}", "ä".repeat(2 * LOG_LINE_CHARS));
+    let lines = logged(LogLevel::Info, LogFormat::Text, speak);
+    assert_eq!(without_times(&lines), ["ä".repeat(LOG_LINE_CHARS) + "..."]);
+}
+
+#[test]
+fn an_output_that_hangs_stops_nobody_and_lost_lines_are_counted() {
+    let lines = logged(LogLevel::Info, LogFormat::Text, |out| {
+        let _hangs = out.0.lock().unwrap();
+        (0..3 * LOG_LINES).for_each(|_| info!("a line"));
+    });
+    let (kept, notes): (Vec<&str>, Vec<&str>) = without_times(&lines)
+        .into_iter()
+        .partition(|line| *line == "a line");
+    assert!(kept.len() <= LOG_LINES + 1);
+    let lost = 3 * LOG_LINES - kept.len();
+    let note = format!("WARNING: {lost} log lines were lost: the output is too slow");
+    assert_eq!(notes, [note]);
+}

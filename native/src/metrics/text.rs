@@ -1,0 +1,160 @@
+//! The answer to `GET /metrics`: the names of the metrics, and their text.
+
+use super::{KINDS, Metrics};
+use prometheus_client::encoding::text::encode_registry;
+use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
+
+pub(super) const SYNCS: &str = "Time to write and sync one batch of the log";
+
+/// What only the server knows when it is asked for its metrics.
+pub struct Scrape<'a> {
+    /// The id of the node.
+    pub node: u64,
+    /// The version of etcd that it reports.
+    pub etcd_version: &'a str,
+    /// `--quota-bytes`.
+    pub quota: Option<u64>,
+    /// Name, help and value of the gauges that are only worked out now.
+    pub gauges: Vec<(&'static str, &'static str, usize)>,
+}
+
+impl Metrics {
+    /// The text, in version 0.0.4 of the format of Prometheus.
+    #[must_use]
+    pub fn render(&self, scrape: &Scrape) -> String {
+        let mut registry = Registry::default();
+        let node = ("node".into(), scrape.node.to_string().into());
+        let ours = registry.sub_registry_with_prefix("raftwerk");
+        let ours = ours.sub_registry_with_label(node.clone());
+        self.register_gauges(ours);
+        for (name, help, value) in &scrape.gauges {
+            gauge(ours, name, help, *value as u64);
+        }
+        self.register_counters(ours);
+        ours.register("log_sync_seconds", SYNCS, self.sync_seconds.0.clone());
+        self.register_etcd(&mut registry, scrape, node);
+        let mut text = String::new();
+        encode_registry(&mut text, &registry).expect("every value can be encoded");
+        classic(&text)
+    }
+
+    fn register_gauges(&self, registry: &mut Registry) {
+        #[rustfmt::skip]
+        let gauges = [
+            ("term", "Current term", &self.term),
+            ("role", "0 follower, 1 pre-candidate, 2 candidate, 3 leader", &self.role),
+            ("leader", "Leader this node believes in; 0 is none", &self.leader),
+            ("log_last_index", "Last index in the log", &self.last),
+            ("log_durable_index", "Last index on disk", &self.durable),
+            ("commit_index", "Commit index", &self.commit),
+            ("applied_index", "Applied index", &self.applied),
+            ("store_revision", "Revision of the store", &self.revision),
+            ("store_keys", "Keys in the store", &self.keys),
+            ("store_bytes", "Keys and values, with their past versions", &self.bytes),
+            ("learner", "1 while the node is a learner", &self.learner),
+            ("open_requests", "Requests that wait for the core", &self.open),
+            ("fenced", "1 when the node has stopped for good", &self.fenced),
+            ("suspect", "1 while the node is recovering what its log lost", &self.suspect),
+            ("disk_low", "1 while the disk is full and the reserve is in use", &self.low),
+            ("peers_connected", "Peers with an open connection", &self.connected),
+            ("members", "Voters and learners of the cluster", &self.members),
+            ("observers", "Subscribers of the observe stream", &self.observers),
+            ("watches", "Open watches of keys", &self.watches),
+            ("snapshot_index", "Last index inside the newest snapshot; 0 is none", &self.snapshot),
+        ];
+        for (name, help, value) in gauges {
+            gauge(registry, name, help, value.get());
+        }
+    }
+
+    /// Each name gets the ending `_total`.
+    fn register_counters(&self, registry: &mut Registry) {
+        #[rustfmt::skip]
+        let counters = [
+            ("leader_changes", "Terms whose leader this node has seen", &self.leaders),
+            ("proposals", "Proposals accepted into the log", &self.proposals),
+            ("refused", "Proposals and reads refused", &self.refused),
+            ("damaged", "Appends and writes refused: a command was damaged", &self.damaged),
+            ("reads", "Reads served", &self.reads),
+            ("elections", "Elections and pre-elections started", &self.elections),
+            ("forwarded", "Requests forwarded to the leader", &self.forwarded),
+            ("snapshots_taken", "Snapshots written", &self.taken),
+            ("snapshots_failed", "Snapshots that could not be written", &self.not_taken),
+            ("snapshots_installed", "Snapshots installed from a leader", &self.installed),
+            ("log_writes", "Writes made durable", &self.writes),
+        ];
+        for (name, help, counter) in counters {
+            registry.register(name, help, counter.clone());
+        }
+        for (fate, counts) in [
+            ("sent", &self.sent),
+            ("received", &self.received),
+            ("dropped", &self.dropped),
+        ] {
+            let series = KINDS.iter().zip(&counts.0);
+            let series =
+                series.map(|(kind, count)| (vec![("kind", kind.to_string())], count.get()));
+            let (name, help) = (format!("messages_{fate}"), format!("Peer messages {fate}"));
+            registry.register(name, help, Counts(series.collect()));
+        }
+        let series = self.http.counts().into_iter();
+        let series = series.map(|(status, count)| (vec![("status", status.to_string())], count));
+        let help = "HTTP requests by status";
+        registry.register("http_requests", help, Counts(series.collect()));
+    }
+}
+
+/// Registers a gauge. The library encodes no integer above `i64::MAX`, but ids may be that large.
+pub(super) fn gauge(registry: &mut Registry, name: &str, help: &str, value: u64) {
+    match i64::try_from(value) {
+        Ok(value) => registry.register(name, help, ConstGauge::new(value)),
+        Err(_) => registry.register(name, help, ConstGauge::new(value as f64)),
+    }
+}
+
+type Labels = Vec<(&'static str, String)>;
+
+/// The series of a counter with labels.
+#[derive(Debug)]
+pub(super) struct Counts(pub Vec<(Labels, u64)>);
+
+impl EncodeMetric for Counts {
+    fn encode(&self, mut encoder: MetricEncoder) -> std::fmt::Result {
+        for (labels, count) in &self.0 {
+            let mut series = encoder.encode_family(labels)?;
+            series.encode_counter::<Labels, u64, u64>(count, None)?;
+        }
+        Ok(())
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Counter
+    }
+}
+
+/// Turns the OpenMetrics of the library into the older format, which every scraper reads: there the
+/// comments name a counter with its `_total`. Bounds of buckets get six decimals, as in all
+/// releases, since they are labels: another spelling would be another series.
+fn classic(open_metrics: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for line in open_metrics.lines() {
+        let counter = line.strip_prefix("# TYPE ");
+        if let Some(name) = counter.and_then(|rest| rest.strip_suffix(" counter")) {
+            let total = format!("{name}_total");
+            let help = lines.pop().unwrap_or_default();
+            lines.push(help.replacen(name, &total, 1));
+            lines.push(format!("# TYPE {total} counter"));
+        } else if let Some((start, rest)) = line.split_once(",le=\"")
+            && let Some((bound, end)) = rest.split_once('"')
+            && let Some(bound) = bound.parse().ok().filter(|bound: &f64| bound.is_finite())
+        {
+            lines.push(format!("{start},le=\"{bound:.6}\"{end}"));
+        } else {
+            lines.push(line.to_string());
+        }
+    }
+    lines.join("\n") + "\n"
+}
