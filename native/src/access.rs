@@ -12,7 +12,8 @@ pub mod supervisor;
 mod tests;
 
 pub use login::{Credentials, Logins};
-pub use rights::{Caller, Permission, Right, Rights};
+pub use raftwerk_wire::access::Right;
+pub use rights::{Caller, Permission, Rights};
 pub use secrets::{Password, Secret};
 
 use serde::{Deserialize, Serialize};

@@ -24,6 +24,7 @@
 //! At other times a node may be wrong: it may be left over from an earlier cluster, or it may first
 //! have met a node that was started with this one's id by mistake.
 
+use crate::problem::{ApiError, ErrorKind};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
@@ -67,14 +68,15 @@ pub enum Outside {
 }
 
 impl Outside {
-    /// Its name in errors.
+    /// The error for a request to this node.
     #[must_use]
-    pub fn kind(&self) -> &'static str {
-        match self {
-            Outside::Removed => "removed",
-            Outside::EmptyDisk { .. } => "empty_disk",
-            Outside::Waiting(_) => "waiting_for_members",
-        }
+    pub fn error(&self) -> ApiError {
+        let kind = match self {
+            Outside::Removed => ErrorKind::Removed,
+            Outside::EmptyDisk { .. } => ErrorKind::EmptyDisk,
+            Outside::Waiting(_) => ErrorKind::WaitingForMembers,
+        };
+        ApiError::new(kind, format!("{self}. Nothing was done; ask another node"))
     }
 }
 

@@ -88,7 +88,7 @@ use crate::open_files::Shares;
 use crate::options::{NodeOptions, PageFn, ValidOptions};
 use crate::peer_url::PeerUrl;
 use crate::peers::Peers;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::shutdown::{ShutdownPhase, Stages, reached};
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -415,7 +415,7 @@ impl ApiCall {
 async fn peer(State(server): State<Arc<Server>>, headers: HeaderMap, upgrade: Upgrade) -> Answer {
     if headers.contains_key(header::ORIGIN) {
         let why = "this route is for other nodes, not for browsers";
-        return Err(ApiError::new(StatusCode::FORBIDDEN, "foreign_origin", why));
+        return Err(ApiError::new(ErrorKind::ForeignOrigin, why));
     }
     let upgrade = websocket::open(upgrade)?;
     let upgrade = upgrade
@@ -454,7 +454,7 @@ async fn elsewhere(State(server): State<Arc<Server>>, request: Request<Body>) ->
     };
     let Some(page) = page else {
         let detail = format!("there is nothing at {path}; the API begins with /v1/");
-        return Err(ApiError::new(StatusCode::NOT_FOUND, "no_such_path", detail));
+        return Err(ApiError::new(ErrorKind::NoSuchPath, detail));
     };
     if matches!(*request.method(), Method::GET | Method::HEAD) {
         return Ok(page);
@@ -469,7 +469,7 @@ async fn elsewhere(State(server): State<Arc<Server>>, request: Request<Body>) ->
 pub(crate) async fn wrong_method(request: Request<Body>) -> ApiError {
     let (method, path) = (request.method(), request.uri().path());
     let detail = format!("{path} does not support {method}; the header Allow lists what it does");
-    ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", detail)
+    ApiError::new(ErrorKind::WrongMethod, detail)
 }
 
 /// Reserves memory for an answer of at most this length.
@@ -478,7 +478,7 @@ async fn room(bytes: usize) -> Result<Part, ApiError> {
     part.ok_or_else(|| {
         let why = "too many large answers are still being sent to clients. Nothing was done; try \
                    again shortly";
-        ApiError::later("overloaded", why)
+        ApiError::new(ErrorKind::Overloaded, why)
     })
 }
 
@@ -497,10 +497,7 @@ fn json_in<T: serde::Serialize>(part: Part, status: StatusCode, value: &T) -> Re
             response.headers_mut().insert(header::CONTENT_TYPE, form);
             response
         }
-        Err(error) => {
-            let status = StatusCode::INTERNAL_SERVER_ERROR;
-            ApiError::new(status, "internal", error.to_string()).into_response()
-        }
+        Err(error) => ApiError::new(ErrorKind::Internal, error.to_string()).into_response(),
     }
 }
 

@@ -13,9 +13,9 @@
 //!
 //! A request without `Host` (HTTP/1.0, and what nodes forward to each other) is not from a browser.
 
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, Method, header};
 use std::net::IpAddr;
 
 /// See the module.
@@ -47,7 +47,7 @@ impl Guard {
                 "this server does not answer to the name {host:?}; use its address, or start the \
                  node with --allowed-hosts and this name"
             );
-            return Err(ApiError::new(StatusCode::FORBIDDEN, "foreign_host", why));
+            return Err(ApiError::new(ErrorKind::ForeignHost, why));
         }
         let stream = headers.contains_key(header::UPGRADE);
         let reads = matches!(*method, Method::GET | Method::HEAD);
@@ -56,7 +56,7 @@ impl Guard {
             && !same_origin(origin, host)
         {
             let why = format!("a page of {origin:?} must not do this; use the page of this server");
-            return Err(ApiError::new(StatusCode::FORBIDDEN, "foreign_origin", why));
+            return Err(ApiError::new(ErrorKind::ForeignOrigin, why));
         }
         Ok(())
     }
@@ -143,7 +143,7 @@ mod tests {
     /// The kind of the refusal, if there is one.
     fn refused(guard: &Guard, method: &Method, headers: &HeaderMap) -> Option<String> {
         let refusal = guard.check(method, headers).err();
-        refusal.map(|error| error.kind().to_string())
+        refusal.map(|error| error.kind().name().to_string())
     }
 
     #[test]

@@ -6,19 +6,6 @@
 use crate::records::UsedIds;
 use raftwerk_core::{Members, NodeId};
 use raftwerk_wire::client::{MemberChange, MemberStatus};
-use serde::{Deserialize, Serialize};
-
-/// A membership change, and whether to make it even if the cluster would stop. Nodes of earlier
-/// versions refuse a body that names `force`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChangeRequest {
-    /// The change.
-    #[serde(flatten)]
-    pub change: MemberChange,
-    /// Make it even if too few of the voters after it answer.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub force: bool,
-}
 
 /// Why a membership change is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]

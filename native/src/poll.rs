@@ -2,7 +2,7 @@
 //! server knows nothing else about it: the app uses the public API.
 
 use crate::api::query::Query;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::Router;
 use axum::extract::RawQuery;
 use axum::http::header;
@@ -65,7 +65,7 @@ async fn code(RawQuery(query): RawQuery) -> Result<Response, ApiError> {
     let text = query.bytes("text").filter(|text| text.len() <= LINK_BYTES);
     let Some(Ok(code)) = text.map(|text| QrCode::encode_binary(text, QrCodeEcc::Low)) else {
         let why = format!("text is required, and has at most {LINK_BYTES} bytes");
-        return Err(ApiError::bad("bad_parameter", why));
+        return Err(ApiError::new(ErrorKind::BadParameter, why));
     };
     let size = code.size();
     let squares = (0..size * size).map(|at| (at % size, at / size));

@@ -1,67 +1,49 @@
 //! Errors of the HTTP API, in one form (`application/problem+json`).
 //!
-//! Each says what happened and what to do. Each also shows whether a write may have happened: only
-//! `outcome_unknown` leaves that open (trap C3).
+//! Each says what happened and what to do. Its [`ErrorKind`] shows whether a write may have
+//! happened (trap C3).
 
-use crate::admission::Outside;
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use raftwerk_wire::client::Problem;
+pub use raftwerk_wire::problem::ErrorKind;
 
 /// An error with its HTTP headers.
 #[derive(Clone, Debug)]
 pub struct ApiError {
+    kind: ErrorKind,
     problem: Problem,
     retry_after: bool,
     revision: Option<u64>,
 }
 
 impl ApiError {
-    /// An error of this status and kind.
-    pub fn new(status: StatusCode, kind: &str, detail: impl Into<String>) -> ApiError {
-        let (status, kind, detail) = (status.as_u16(), kind.to_string(), detail.into());
-        let problem = Problem {
-            status,
-            kind,
-            detail,
-            leader: None,
-            revision: None,
-        };
+    /// An error of this kind.
+    pub fn new(kind: ErrorKind, detail: impl Into<String>) -> ApiError {
         ApiError {
-            problem,
-            retry_after: false,
+            kind,
+            problem: Problem::new(kind, detail),
+            // A node that is outside the cluster needs its operator, not time.
+            retry_after: kind.status() == 503 && !kind.is_outside(),
             revision: None,
         }
-    }
-
-    /// 400.
-    pub fn bad(kind: &str, detail: impl Into<String>) -> ApiError {
-        ApiError::new(StatusCode::BAD_REQUEST, kind, detail)
     }
 
     /// 400: a body that is not a fault.
     pub fn bad_fault(error: &serde_json::Error) -> ApiError {
         let like = r#"{"fault":"cut","from":1,"to":2} or {"fault":"crash","node":1}"#;
-        ApiError::bad(
-            "bad_fault",
+        ApiError::new(
+            ErrorKind::BadFault,
             format!("this is not a fault: {error}. Examples: {like}"),
         )
-    }
-
-    /// 503 with `Retry-After`; nothing was done.
-    pub fn later(kind: &str, detail: impl Into<String>) -> ApiError {
-        let error = ApiError::new(StatusCode::SERVICE_UNAVAILABLE, kind, detail);
-        ApiError {
-            retry_after: true,
-            ..error
-        }
     }
 
     /// Returns the error of another node unchanged.
     pub fn from_problem(problem: Problem) -> ApiError {
         let retry_after = problem.status == StatusCode::SERVICE_UNAVAILABLE.as_u16();
         ApiError {
+            kind: problem.error_kind(),
             problem,
             retry_after,
             revision: None,
@@ -71,32 +53,29 @@ impl ApiError {
     /// 500: the result of a read does not fit its query.
     pub fn wrong_result() -> ApiError {
         let why = "a bug: the store returned another kind of result";
-        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", why)
+        ApiError::new(ErrorKind::Internal, why)
     }
 
     /// 503: this node is stopping.
     pub fn stopping() -> ApiError {
-        ApiError::later("stopping", "this node is stopping; ask another node")
+        ApiError::new(
+            ErrorKind::Stopping,
+            "this node is stopping; ask another node",
+        )
     }
 
     /// 503: there is no leader.
     pub fn no_leader() -> ApiError {
-        ApiError::later(
-            "no_leader",
+        ApiError::new(
+            ErrorKind::NoLeader,
             "there is no leader at the moment. Nothing was done; try again shortly",
         )
     }
 
-    /// 503: this node takes no part in the cluster.
-    pub fn outside(why: &Outside) -> ApiError {
-        let detail = format!("{why}. Nothing was done; ask another node");
-        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, why.kind(), detail)
-    }
-
     /// 503: a stale read at a node that has not caught up with its own past yet.
     pub fn starting() -> ApiError {
-        ApiError::later(
-            "starting",
+        ApiError::new(
+            ErrorKind::Starting,
             "this node has just started, and does not know yet which entries of its log are \
              committed; it learns that from the leader. Try again shortly, or ask another node. If \
              the majority is lost for good, see `raftwerk recover --help`",
@@ -106,8 +85,7 @@ impl ApiError {
     /// 504: a write that may or may not happen.
     pub fn outcome_unknown(why: &str) -> ApiError {
         ApiError::new(
-            StatusCode::GATEWAY_TIMEOUT,
-            "outcome_unknown",
+            ErrorKind::OutcomeUnknown,
             format!(
                 "outcome unknown: {why}, so the write may or may not have happened. Read the key \
                  to find out, or repeat the request with the same Raftwerk-Session and \
@@ -122,14 +100,13 @@ impl ApiError {
             "outcome unknown: {why}, so the change may or may not happen. GET /v1/cluster/members \
              shows the result; repeating the request does no harm"
         );
-        ApiError::new(StatusCode::GATEWAY_TIMEOUT, "outcome_unknown", detail)
+        ApiError::new(ErrorKind::OutcomeUnknown, detail)
     }
 
     /// 504: a read that took too long.
     pub fn read_timeout() -> ApiError {
         ApiError::new(
-            StatusCode::GATEWAY_TIMEOUT,
-            "timeout",
+            ErrorKind::Timeout,
             "it could not be confirmed in time that the value is current. Nothing was changed; try \
              again, or accept an old value with ?read=stale",
         )
@@ -138,8 +115,7 @@ impl ApiError {
     /// 421: this node does not lead, and must not forward the request.
     pub fn not_leader() -> ApiError {
         ApiError::new(
-            StatusCode::MISDIRECTED_REQUEST,
-            "not_leader",
+            ErrorKind::NotLeader,
             "this node is not the leader, and the request was already forwarded once. Nothing was \
              done; ask the leader",
         )
@@ -147,19 +123,15 @@ impl ApiError {
 
     /// 412, with the current revision of the key.
     pub fn precondition(detail: impl Into<String>, revision: u64) -> ApiError {
-        let mut error = ApiError::new(
-            StatusCode::PRECONDITION_FAILED,
-            "precondition_failed",
-            detail,
-        );
+        let mut error = ApiError::new(ErrorKind::PreconditionFailed, detail);
         error.problem.revision = Some(revision);
         error
     }
 
-    /// Its short name.
+    /// Its kind.
     #[must_use]
-    pub fn kind(&self) -> &str {
-        &self.problem.kind
+    pub fn kind(&self) -> ErrorKind {
+        self.kind
     }
 
     /// What its body says.
@@ -172,12 +144,6 @@ impl ApiError {
     #[must_use]
     pub fn json(&self) -> String {
         serde_json::to_string(&self.problem).unwrap_or_default()
-    }
-
-    /// The same under another kind.
-    pub fn of_kind(mut self, kind: &str) -> ApiError {
-        self.problem.kind = kind.to_string();
-        self
     }
 
     /// Adds the URL of the leader.
@@ -206,7 +172,7 @@ impl IntoResponse for ApiError {
         if self.retry_after {
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         }
-        if self.problem.status == StatusCode::UPGRADE_REQUIRED.as_u16() {
+        if self.kind == ErrorKind::WebsocketNeeded {
             headers.insert(header::UPGRADE, HeaderValue::from_static("websocket"));
             headers.insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
         }

@@ -3,9 +3,8 @@
 
 use crate::budget::BODIES;
 use crate::limits::{BODY_DRAIN_BYTES, REQUEST};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::{Body, Bytes, HttpBody};
-use axum::http::StatusCode;
 use http_body_util::BodyExt;
 use hyper::body::Frame;
 use tokio::time::timeout;
@@ -30,23 +29,21 @@ pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiErro
         (part, collect(first, body, kept).await)
     };
     match timeout(REQUEST, read).await {
-        Ok((None, _)) => Err(ApiError::later(
-            "overloaded",
+        Ok((None, _)) => Err(ApiError::new(
+            ErrorKind::Overloaded,
             "too many large requests are in progress. Nothing was done; try again shortly",
         )),
         Ok((Some(part), Ok(Some(bytes)))) => Ok(part.hold(bytes)),
         Ok((Some(_), Ok(None))) => Err(ApiError::new(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "too_large",
+            ErrorKind::TooLarge,
             format!("the body is longer than {limit} bytes, the limit here. Nothing was done"),
         )),
-        Ok((Some(_), Err(_))) => Err(ApiError::bad(
-            "broken_body",
+        Ok((Some(_), Err(_))) => Err(ApiError::new(
+            ErrorKind::BrokenBody,
             "the body was cut off before its end. Nothing was done; send it again",
         )),
         Err(_) => Err(ApiError::new(
-            StatusCode::REQUEST_TIMEOUT,
-            "slow_body",
+            ErrorKind::SlowBody,
             "the body did not arrive in time. Nothing was done; send it again",
         )),
     }
@@ -100,8 +97,8 @@ mod tests {
         ]);
         let outcome = read_limited(Body::from_stream(broken), 10).await;
         assert_eq!(
-            outcome.map_err(|t| t.kind().to_string()),
-            Err("broken_body".into())
+            outcome.map_err(|error| error.kind()),
+            Err(ErrorKind::BrokenBody)
         );
     }
 }

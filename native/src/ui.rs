@@ -10,7 +10,7 @@
 //! Guarantees: the page can load nothing from other servers, and can connect only to the server
 //! that it came from; scripts run only from its own files and from the text of `index.html`.
 
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
@@ -48,7 +48,7 @@ pub fn routes() -> Router {
 async fn serve(uri: Uri, headers: HeaderMap) -> Response {
     file(uri.path(), &headers, PLAY).unwrap_or_else(|| {
         let detail = format!("there is nothing at {}", uri.path());
-        ApiError::new(StatusCode::NOT_FOUND, "no_such_path", detail).into_response()
+        ApiError::new(ErrorKind::NoSuchPath, detail).into_response()
     })
 }
 

@@ -166,6 +166,18 @@ pub struct SessionOpened {
     pub session: u64,
 }
 
+/// A membership change, and whether to make it even if the cluster would stop. Nodes of earlier
+/// versions refuse a body that names `force`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangeRequest {
+    /// The change.
+    #[serde(flatten)]
+    pub change: MemberChange,
+    /// Make it even if too few of the voters after it answer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+}
+
 /// An error: `application/problem+json`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

@@ -10,6 +10,8 @@
 //! | `past`     | the nodes and a page that is opened later            |
 //! | `figures`  | the nodes and a console                              |
 //! | `client`   | a client and any node, over HTTP                     |
+//! | `problem`  | a client and any node: the kinds of errors           |
+//! | `access`   | a client and any node: bodies of users and roles     |
 //! | `lease`    | a client and any node: bodies of leases              |
 //! | `frame`    | two nodes, over WebSocket                            |
 //! | `newer`    | a node and what a newer version of it wrote          |
@@ -19,6 +21,7 @@
 //! | `transaction` | a client and any node: bodies of transactions     |
 //! | `watch`    | a node and a client: events of a watch               |
 
+pub mod access;
 pub mod client;
 pub mod explain;
 pub mod figures;
@@ -32,6 +35,7 @@ pub mod observe;
 mod packed;
 pub mod past;
 pub mod peer_url;
+pub mod problem;
 pub mod ranges;
 pub mod record;
 pub mod snapshot;

@@ -3,6 +3,7 @@
 
 use super::{Access, AccessError, ROOT, require};
 use raftwerk_kv::{Command, Keys, Operation, Payload, Store, Transaction};
+use raftwerk_wire::access::Right;
 use serde::{Deserialize, Serialize};
 
 /// Who has sent a request.
@@ -23,21 +24,6 @@ impl Caller {
     pub fn is_anonymous(&self) -> bool {
         matches!(self, Caller::Anonymous)
     }
-}
-
-/// What may be done with keys.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum, utoipa::ToSchema,
-)]
-#[serde(rename_all = "lowercase")]
-#[value(rename_all = "lower")]
-pub enum Right {
-    /// Get, list, compare and watch.
-    Read,
-    /// Put and delete.
-    Write,
-    /// Both.
-    ReadWrite,
 }
 
 /// A right for an interval of keys.

@@ -9,7 +9,7 @@ use super::openapi::Inputs;
 use super::query::Query;
 use crate::access::supervisor;
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::request_body;
 use axum::body::{Body, HttpBody};
 use axum::http::Request;
@@ -54,7 +54,7 @@ pub async fn check(request: Request<Body>) -> Result<Request<Body>, ApiError> {
         _ => {
             let why =
                 "this route takes no body; its parameters belong in the URL. Nothing was done";
-            Err(ApiError::bad("bad_parameter", why))
+            Err(ApiError::new(ErrorKind::BadParameter, why))
         }
     }
 }
@@ -74,7 +74,7 @@ fn check_headers(request: &Request<Body>, takes: impl Fn(&str) -> bool) -> Resul
                     "the header {name} is not supported here. Nothing was done. A write of a key \
                      supports If-Match: \"REVISION\" and If-None-Match: *"
                 );
-                return Err(ApiError::bad("bad_condition", why));
+                return Err(ApiError::new(ErrorKind::BadCondition, why));
             }
         } else if name.starts_with("raftwerk-") {
             let wrong = match headers.get_all(name).iter().count() {
@@ -83,7 +83,7 @@ fn check_headers(request: &Request<Body>, takes: impl Fn(&str) -> bool) -> Resul
                 _ => "was sent twice",
             };
             let why = format!("the header {name} {wrong}. Nothing was done");
-            return Err(ApiError::bad("bad_parameter", why));
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
         }
     }
     Ok(())

@@ -4,7 +4,7 @@
 //! quota a little. An alarm stays until an operator disarms it.
 
 use super::Server;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::settings::{Alarm, Settings};
 use raftwerk_kv::{Command, Operation, Request, Transaction};
 
@@ -23,7 +23,7 @@ impl Server {
         let settings = self.settings();
         let raised = |wanted| settings.alarms.iter().any(|(_, alarm)| *alarm == wanted);
         if raised(Alarm::Corrupt) {
-            return Err(ApiError::later("corrupt", CORRUPT));
+            return Err(ApiError::new(ErrorKind::Corrupt, CORRUPT));
         }
         let exceeds = |quota| self.inbox.progress().bytes() + request.len() as u64 > quota;
         let full = raised(Alarm::NoSpace) || self.quota_bytes.is_some_and(exceeds);
@@ -37,7 +37,7 @@ impl Server {
             // If this fails, the next write tries again. Boxed to keep the future of a write small.
             let _ = Box::pin(self.main().change_settings(raise)).await;
         }
-        Err(ApiError::later("no_space", FULL))
+        Err(ApiError::new(ErrorKind::NoSpace, FULL))
     }
 }
 

@@ -9,11 +9,11 @@ use crate::api::forward::ServedBy;
 use crate::inbox;
 use crate::inbox::answer::QueryResult;
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::unapplied::Unapplied;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use axum::http::{HeaderValue, Method, Request, Response, header};
 use raftwerk_disk::backup::{Copy, Head};
 use raftwerk_kv::{Keys, Payload, Store};
 use raftwerk_wire::client::HEADER_OMITTED;
@@ -62,7 +62,7 @@ impl Source {
             QueryResult::AllWithLog(Some((store, unapplied))) => (*store, unapplied),
             QueryResult::AllWithLog(None) => {
                 let why = "this node is installing a snapshot; try again shortly";
-                return Err(ApiError::later("starting", why));
+                return Err(ApiError::new(ErrorKind::Starting, why));
             }
             _ => return Err(ApiError::wrong_result()),
         };
@@ -81,7 +81,7 @@ impl Source {
                 "the end of the log cannot be applied: {why}. Ask another node, or take the backup \
                  without uncommitted entries"
             );
-            ApiError::new(StatusCode::CONFLICT, "not_possible", why)
+            ApiError::new(ErrorKind::NotPossible, why)
         })
     }
 }
@@ -94,7 +94,7 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
     let uncommitted = query.widens("uncommitted")?;
     if uncommitted && path.is_some() {
         let why = "uncommitted needs read=stale: every other backup has all acknowledged writes";
-        return Err(ApiError::bad("bad_parameter", why));
+        return Err(ApiError::new(ErrorKind::BadParameter, why));
     }
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let server = server.route(&call, || vec![Keys::prefix(&prefix)]).await?;
@@ -136,7 +136,7 @@ pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
         let why = format!(
             "this node is already making {BACKUPS} backups; try again later, or ask another"
         );
-        ApiError::later("overloaded", why)
+        ApiError::new(ErrorKind::Overloaded, why)
     })
 }
 

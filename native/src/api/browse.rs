@@ -18,7 +18,7 @@ use crate::access::Right;
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -48,7 +48,7 @@ pub async fn browse(State(main): State<Arc<Server>>, request: Request<Body>) -> 
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
     let query = call.parameters()?;
     let path = own_path(&query, "browsing")?;
-    let bad = |why: &str| ApiError::bad("bad_parameter", why);
+    let bad = |why: &str| ApiError::new(ErrorKind::BadParameter, why);
     let contains = query.bytes("contains").unwrap_or_default();
     if contains.len() > MAX_KEY_BYTES {
         return Err(bad("contains must not be longer than a key: 1 KiB"));
@@ -191,7 +191,7 @@ where
                 "the leader of range {range} runs an older version, which has no folders, search \
                  or versions: upgrade it, or list the keys with /v1/kv"
             );
-            return Err(ApiError::new(StatusCode::CONFLICT, "too_old", why));
+            return Err(ApiError::new(ErrorKind::TooOld, why));
         }
         ServedBy::Leader(response) => return Ok(response),
     };
@@ -201,7 +201,7 @@ where
     let work = prepare()?;
     let turn = timeout(PATIENCE, TURNS.acquire()).await.map_err(|_| {
         let why = "this node is busy with other searches; try again shortly, or ask another";
-        ApiError::later("overloaded", why)
+        ApiError::new(ErrorKind::Overloaded, why)
     })?;
     let done = tokio::task::spawn_blocking(move || {
         // Held here, since the work goes on when a client leaves.

@@ -9,7 +9,7 @@ use super::{Answer, ApiCall, Server, body};
 use crate::client::{Client, Limits};
 use crate::inbox::Urgent;
 use crate::limits::{CHAOS_PASSED_ON, JSON_BODY_BYTES};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, Method, Request, Response, StatusCode};
@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 pub async fn chaos(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     if !server.chaos {
         let why = "fault injection is disabled; start the node with --enable-chaos to allow it";
-        return Err(ApiError::new(StatusCode::FORBIDDEN, "chaos_disabled", why));
+        return Err(ApiError::new(ErrorKind::ChaosDisabled, why));
     }
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let fault: Chaos = body::read(&call.body).map_err(|error| ApiError::bad_fault(&error))?;
@@ -60,7 +60,7 @@ impl Server {
                 if named.is_empty() || BTreeSet::from_iter(&named).len() < named.len() {
                     let why = "a partition must name at least one node, and each only once. \
                                Nothing was done";
-                    return Err(ApiError::bad("bad_fault", why));
+                    return Err(ApiError::new(ErrorKind::BadFault, why));
                 }
                 let mine = |id: &u64| groups.iter().position(|group| group.contains(id));
                 let others: Vec<u64> = self
@@ -81,7 +81,7 @@ impl Server {
             | Chaos::Thaw { .. } => {
                 let why = "a node cannot do this to itself; only `raftwerk play` can, for its own \
                            nodes";
-                return Err(ApiError::bad("not_here", why));
+                return Err(ApiError::new(ErrorKind::NotHere, why));
             }
         }
         Ok(())
@@ -121,11 +121,7 @@ impl Server {
             "the fault was not injected everywhere: {}",
             missing.join("; ")
         );
-        Err(ApiError::new(
-            StatusCode::BAD_GATEWAY,
-            "not_everywhere",
-            why,
-        ))
+        Err(ApiError::new(ErrorKind::NotEverywhere, why))
     }
 
     /// Only the sender can cut a link.
@@ -133,7 +129,7 @@ impl Server {
         self.known(&[from, to])?;
         if from == to {
             let why = "a node has no link to itself. Nothing was done";
-            return Err(ApiError::bad("bad_fault", why));
+            return Err(ApiError::new(ErrorKind::BadFault, why));
         }
         self.check_own(from)
     }
@@ -145,13 +141,13 @@ impl Server {
         }
         let why =
             format!("this is node {me}, not node {node}; ask that node, or add ?everywhere=true");
-        Err(ApiError::bad("wrong_node", why))
+        Err(ApiError::new(ErrorKind::WrongNode, why))
     }
 
     fn known(&self, ids: &[u64]) -> Result<(), ApiError> {
         match ids.iter().find(|id| self.url(**id).is_none()) {
-            Some(id) => Err(ApiError::bad(
-                "unknown_node",
+            Some(id) => Err(ApiError::new(
+                ErrorKind::UnknownNode,
                 format!("there is no node {id}"),
             )),
             None => Ok(()),

@@ -11,7 +11,7 @@ use super::{ApiCall, Server};
 use crate::access::{AccessError, Caller, Credentials, Logins, ROOT, Right, Rights, supervisor};
 use crate::inbox::Query;
 use crate::inbox::answer::ReadResult;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::tls::Remote;
 use axum::body::Body;
 use axum::http::request::Parts;
@@ -92,7 +92,7 @@ impl Server {
         if always || self.peers.settings.is_behind() {
             // After a 504, a client would not know that its write was never begun.
             self.store(true).await.map_err(|error| match error.kind() {
-                "timeout" => ApiError::no_leader(),
+                ErrorKind::Timeout => ApiError::no_leader(),
                 _ => error,
             })?;
         }

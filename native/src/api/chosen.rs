@@ -9,9 +9,9 @@ use super::{Answer, ApiCall, Server};
 use crate::client::{ClientError, Limits};
 use crate::limits::{LIST_BYTES, REQUEST};
 use crate::play::forward::{pass_back, passed, take_node};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
-use axum::http::{Request, StatusCode};
+use axum::http::Request;
 use raftwerk_kv::MAX_VALUE_BYTES;
 use raftwerk_wire::client::HEADER_FORWARDED;
 
@@ -35,12 +35,12 @@ pub fn other_node(server: &Server, request: &Request<Body>) -> Result<Option<Str
     };
     let Some(url) = server.url(node) else {
         let why = format!("there is no node {node}. Nothing was done");
-        return Err(ApiError::new(StatusCode::NOT_FOUND, "no_such_node", why));
+        return Err(ApiError::new(ErrorKind::NoSuchNode, why));
     };
     if !path.starts_with("/v1/kv/") {
         let me = server.id;
         let why = format!("this is node {me}, not node {node}. Nothing was done; ask {url}");
-        return Err(ApiError::bad("wrong_node", why));
+        return Err(ApiError::new(ErrorKind::WrongNode, why));
     }
     Ok(Some(url))
 }
@@ -66,7 +66,7 @@ pub async fn ask(server: &Server, url: String, request: Request<Body>) -> Answer
     answer.await.map(pass_back).map_err(|error| match error {
         ClientError::NotSent(why) | ClientError::Invalid(why) => {
             let why = format!("cannot reach {url}: {why}. Nothing was done; ask another node");
-            ApiError::later("unreachable", why)
+            ApiError::new(ErrorKind::Unreachable, why)
         }
         _ if call.reads() => ApiError::read_timeout(),
         error => unknown(call.path(), &error.to_string()),

@@ -12,7 +12,7 @@ use crate::client::line;
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, LAST_REQUEST, PERMIT_WAIT, REQUEST_HEAD, REQUEST_HEAD_BYTES,
 };
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::shutdown::{ShutdownPhase, Stages, reached};
 use crate::tls::Remote;
 use crate::{forwarding, grpc};
@@ -207,7 +207,7 @@ impl Context {
         } else if !self.remote.node_routes && is_for_nodes(&request) {
             let why = "only nodes may send this request: to the port of --listen and, with TLS, \
                        with the certificate of a node. Nothing was done";
-            ApiError::new(StatusCode::FORBIDDEN, "nodes_only", why).into_response()
+            ApiError::new(ErrorKind::NodesOnly, why).into_response()
         } else if let Some((_, protocol)) = UPGRADES
             .iter()
             .find(|(path, to)| forwarded::is_wanted(&request, path, to))
@@ -252,8 +252,8 @@ impl Context {
 async fn refuse(request: Request<Incoming>) -> Response<Body> {
     let body = crate::request_body::read_limited(Body::new(request.into_body()), 0);
     let _ = timeout(PERMIT_WAIT, body).await;
-    ApiError::later(
-        "overloaded",
+    ApiError::new(
+        ErrorKind::Overloaded,
         "all connections for clients are in use. Nothing was done; try again shortly, or ask \
          another node",
     )

@@ -28,8 +28,8 @@ pub(crate) mod proto {
 
 pub(super) use profile::Profile;
 
+use super::Server;
 use super::permits::ConnectionState;
-use super::{Server, forward};
 use crate::access::Caller;
 use crate::grpc::{self, Head, Messages, Status};
 use crate::inbox::Query;
@@ -231,7 +231,7 @@ impl Call {
                 Ok(done) => return Ok(done),
                 Err(error) => error,
             };
-            if !forward::may_pass(&error) || began.elapsed() >= ETCD_PATIENCE {
+            if !error.kind().is_transient() || began.elapsed() >= ETCD_PATIENCE {
                 return Err(error.into());
             }
             if self.head.needs_leader && !self.has_leader() {

@@ -37,7 +37,7 @@ use crate::inbox::answer::{AdminEnd, AdminOutcome, AppliedWrite, WriteOutcome};
 use crate::inbox::{AdminRequest, Request};
 use crate::leadership::{self, Leadership, Leaderships};
 use crate::limits::{FORWARD, GRACE, LEADERLESS, LIST_BYTES, REQUEST, RETRY_DELAY};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 use raftwerk_core::{Payload, Refusal};
@@ -123,17 +123,6 @@ const BACK: [HeaderName; 5] = [
     HeaderName::from_static(raftwerk_wire::client::HEADER_TERM),
 ];
 
-/// Kinds of errors that prove that a node did not execute a request.
-const NOT_EXECUTED: [&str; 7] = [
-    "fenced",
-    "leader_lost",
-    "lost",
-    "no_leader",
-    "not_leader",
-    "stopping",
-    "transferring",
-];
-
 impl Server {
     /// Puts a command into the log and waits for its answer.
     ///
@@ -213,7 +202,7 @@ impl Server {
         match self.peers.outside() {
             None => Ok(()),
             Some(_) if forwarded => Err(ApiError::not_leader()),
-            Some(why) => Err(ApiError::outside(&why)),
+            Some(why) => Err(why.error()),
         }
     }
 
@@ -308,12 +297,12 @@ impl Server {
             Ok(Ok(WriteOutcome::Applied(applied))) => Attempt::Answered(Ok(applied)),
             Ok(Ok(WriteOutcome::Refused(why))) => refused(why),
             // These bytes stay damaged: the client has to send them again.
-            Ok(Ok(WriteOutcome::Damaged)) => Attempt::Answered(Err(ApiError::later(
-                "damaged",
+            Ok(Ok(WriteOutcome::Damaged)) => Attempt::Answered(Err(ApiError::new(
+                ErrorKind::Damaged,
                 "the write was damaged in the memory of this node. Nothing was done; try again",
             ))),
-            Ok(Ok(WriteOutcome::NoSpace)) => Attempt::Answered(Err(ApiError::later(
-                "no_space",
+            Ok(Ok(WriteOutcome::NoSpace)) => Attempt::Answered(Err(ApiError::new(
+                ErrorKind::NoSpace,
                 format!(
                     "the disk of the leader, node {}, is full, so it refuses writes. Nothing was \
                      done. Free some space on that disk, or transfer leadership to another node",
@@ -321,16 +310,15 @@ impl Server {
                 ),
             ))),
             Ok(Ok(WriteOutcome::TooOld(member))) => Attempt::Answered(Err(ApiError::new(
-                StatusCode::CONFLICT,
-                "too_old",
+                ErrorKind::TooOld,
                 format!(
                     "node {member} runs a version that does not understand this. Nothing was done: \
                      upgrade it first"
                 ),
             ))),
             Ok(Ok(WriteOutcome::OldMap)) => Attempt::Answered(Err(super::ranges::old_map())),
-            Ok(Ok(WriteOutcome::Lost)) => Attempt::NotExecuted(ApiError::later(
-                "lost",
+            Ok(Ok(WriteOutcome::Lost)) => Attempt::NotExecuted(ApiError::new(
+                ErrorKind::Lost,
                 "the leader changed before the write was committed. The write did not happen; try \
                  again",
             )),
@@ -457,8 +445,7 @@ fn judge(call: &ApiCall, answer: Result<Reply, ClientError>) -> Attempt<Response
             return Attempt::Unknown(silent(call, &why));
         }
         Err(error @ ClientError::TooLarge { .. }) => {
-            let kind = "answer_too_large";
-            let error = ApiError::new(StatusCode::BAD_GATEWAY, kind, error.to_string());
+            let error = ApiError::new(ErrorKind::AnswerTooLarge, error.to_string());
             return Attempt::Answered(Err(error));
         }
     };
@@ -490,27 +477,19 @@ fn leader_error<T>(call: &ApiCall, reply: &Reply) -> Attempt<T> {
 /// The end of an attempt of which not a byte was sent.
 pub(super) fn unreachable<T>(why: &str) -> Attempt<T> {
     let why = format!("cannot reach the leader ({why}). Nothing was done; try again");
-    Attempt::NotExecuted(ApiError::later("no_leader", why))
-}
-
-/// Whether a request had no effect, and this node may be able to serve it soon.
-pub(super) fn may_pass(error: &ApiError) -> bool {
-    matches!(
-        error.kind(),
-        "leader_lost" | "lost" | "no_leader" | "starting" | "too_old" | "transferring"
-    )
+    Attempt::NotExecuted(ApiError::new(ErrorKind::NoLeader, why))
 }
 
 /// What the leader's explanation of an error means.
 pub(super) fn meaning<T>(problem: Problem) -> Attempt<T> {
-    match StatusCode::from_u16(problem.status).unwrap_or_default() {
+    let error = ApiError::from_problem(problem);
+    match error.kind() {
         // The leader has changed, and this node did not know.
-        StatusCode::MISDIRECTED_REQUEST => Attempt::NotExecuted(ApiError::no_leader()),
-        StatusCode::GATEWAY_TIMEOUT => Attempt::Unknown(ApiError::from_problem(problem)),
-        _ if NOT_EXECUTED.contains(&problem.kind.as_str()) => {
-            Attempt::NotExecuted(ApiError::from_problem(problem))
-        }
-        _ => Attempt::Answered(Err(ApiError::from_problem(problem))),
+        ErrorKind::NotLeader => Attempt::NotExecuted(ApiError::no_leader()),
+        kind if kind.is_for_next_leader() => Attempt::NotExecuted(error),
+        // A bug would only show again.
+        kind if kind.may_have_executed() && kind != ErrorKind::Internal => Attempt::Unknown(error),
+        _ => Attempt::Answered(Err(error)),
     }
 }
 

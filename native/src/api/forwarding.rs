@@ -8,7 +8,7 @@ use crate::forwarding::{self, ForwardedRequest, Reply};
 use crate::inbox::Query;
 use crate::inbox::answer::{AppliedWrite, QueryResult};
 use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, FORWARDED_REQUESTS, REQUEST};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
@@ -204,7 +204,7 @@ impl Server {
         // An entry that the members cannot read would stop them all.
         if let Err(why) = Request::decode(&request.command) {
             let why = format!("the leader cannot read this write: {why}. Nothing was done");
-            return Attempt::Answered(Err(ApiError::later("damaged", why)));
+            return Attempt::Answered(Err(ApiError::new(ErrorKind::Damaged, why)));
         }
         let command = request.command[..].into();
         drop(request);

@@ -15,7 +15,7 @@ use crate::access::Right;
 use crate::inbox;
 use crate::inbox::answer::{AppliedWrite, QueryResult};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
@@ -64,7 +64,7 @@ async fn read(server: &Server, call: &ApiCall, key: Payload) -> Answer {
         _ => return Err(ApiError::wrong_result()),
     };
     let Some(item) = item else {
-        let error = ApiError::new(StatusCode::NOT_FOUND, "not_found", "there is no such key");
+        let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
         return Ok(aged(
             stamp(server.id, error.at_revision(found.revision), found.term),
             age,
@@ -81,7 +81,10 @@ async fn read(server: &Server, call: &ApiCall, key: Payload) -> Answer {
 /// `/v1/kv/`: a key is missing.
 pub async fn no_key() -> ApiError {
     let list = "to list keys, use /v1/kv without the last slash";
-    ApiError::bad("bad_key", format!("{}; {list}", CommandError::EmptyKey))
+    ApiError::new(
+        ErrorKind::BadKey,
+        format!("{}; {list}", CommandError::EmptyKey),
+    )
 }
 
 /// `PUT /v1/kv/{key}`.
@@ -196,7 +199,7 @@ async fn write(server: &Server, call: &mut ApiCall, command: Command, prev: bool
         Stored::StaleSequence { last } if session.is_some_and(|tag| tag.sequence == last) => {
             let why = "this write was already executed, but its answer is no longer kept: too many \
                        later answers held large values";
-            return Err(ApiError::new(StatusCode::CONFLICT, "stale_sequence", why));
+            return Err(ApiError::new(ErrorKind::StaleSequence, why));
         }
         Stored::Refused(error) => return Err(refused(error)),
         other => return Err(of_session(&other)),
@@ -239,23 +242,20 @@ fn not_as_expected(current: Option<&KeyValue>) -> ApiError {
 pub(super) fn of_session(answer: &Stored) -> ApiError {
     match answer {
         Stored::UnknownSession => ApiError::new(
-            StatusCode::CONFLICT,
-            "unknown_session",
+            ErrorKind::UnknownSession,
             "there is no such session: it was never opened, was closed, or was replaced by newer \
              ones. Nothing was done now, but an earlier attempt of this write may have been \
              executed. Open a new session with POST /v1/sessions",
         ),
         Stored::StaleSequence { last } => ApiError::new(
-            StatusCode::CONFLICT,
-            "stale_sequence",
+            ErrorKind::StaleSequence,
             format!(
                 "the session is already at sequence {last}. Nothing was done now, but an earlier \
                  attempt of this write may have been executed"
             ),
         ),
         _ => ApiError::new(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            "internal",
+            ErrorKind::Internal,
             "a bug: the store returned an answer that does not fit the request",
         ),
     }
@@ -276,8 +276,8 @@ pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, ApiError> {
             .and_then(|text| text.parse().ok())
             .filter(|n| *n > 0);
         number.map(Some).ok_or_else(|| {
-            ApiError::bad(
-                "bad_session",
+            ApiError::new(
+                ErrorKind::BadSession,
                 format!("the header {name} must be a number from 1"),
             )
         })
@@ -285,8 +285,8 @@ pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, ApiError> {
     match (number(HEADER_SESSION)?, number(HEADER_SEQUENCE)?) {
         (None, None) => Ok(None),
         (Some(session), Some(sequence)) => Ok(Some(SessionTag { session, sequence })),
-        _ => Err(ApiError::bad(
-            "bad_session",
+        _ => Err(ApiError::new(
+            ErrorKind::BadSession,
             format!("set both {HEADER_SESSION} and {HEADER_SEQUENCE}, or neither"),
         )),
     }
@@ -301,7 +301,7 @@ struct WriteQuery {
 
 fn write_query(call: &mut ApiCall) -> Result<WriteQuery, ApiError> {
     let query = call.parameters()?;
-    let bad = |why| Err(ApiError::bad("bad_parameter", why));
+    let bad = |why| Err(ApiError::new(ErrorKind::BadParameter, why));
     let lease = query.text("lease")?.map(leased::parameter).transpose()?;
     let prev = query.flag("prev")?;
     let mut expect = match (query.number("if_revision")?, query.bytes("if_value")) {
@@ -336,7 +336,7 @@ fn path_of(query: &Query) -> Result<Option<ReadPath>, ApiError> {
             Some(mode) => Ok(mode.path()),
             None => {
                 let why = format!("read must be {}, not {name:?}", ReadMode::NAMES);
-                Err(ApiError::bad("bad_parameter", why))
+                Err(ApiError::new(ErrorKind::BadParameter, why))
             }
         },
     }
@@ -346,7 +346,10 @@ fn path_of(query: &Query) -> Result<Option<ReadPath>, ApiError> {
 pub(super) fn limit_of(query: &Query) -> Result<usize, ApiError> {
     match query.number("limit")? {
         None => Ok(LIST_DEFAULT),
-        Some(0) => Err(ApiError::bad("bad_parameter", "limit must be at least 1")),
+        Some(0) => Err(ApiError::new(
+            ErrorKind::BadParameter,
+            "limit must be at least 1",
+        )),
         Some(limit) => Ok(usize::try_from(limit).unwrap_or(LIST_MAX).min(LIST_MAX)),
     }
 }
@@ -364,19 +367,15 @@ fn checked_key(call: &ApiCall) -> Result<Payload, ApiError> {
 pub(super) fn limit(error: &CommandError) -> ApiError {
     match error {
         CommandError::EmptyKey | CommandError::KeyTooLong { .. } => {
-            ApiError::bad("bad_key", error.to_string())
+            ApiError::new(ErrorKind::BadKey, error.to_string())
         }
         CommandError::ValueTooLong { .. } | CommandError::TransactionTooLong { .. } => {
-            ApiError::new(
-                StatusCode::PAYLOAD_TOO_LARGE,
-                "too_large",
-                error.to_string(),
-            )
+            ApiError::new(ErrorKind::TooLarge, error.to_string())
         }
         CommandError::TooManyOperations | CommandError::KeyChangedTwice => {
-            ApiError::bad("bad_txn", format!("{error}. Nothing was done"))
+            ApiError::new(ErrorKind::BadTxn, format!("{error}. Nothing was done"))
         }
-        CommandError::BadLeaseTime => ApiError::bad("bad_lease", error.to_string()),
+        CommandError::BadLeaseTime => ApiError::new(ErrorKind::BadLease, error.to_string()),
     }
 }
 

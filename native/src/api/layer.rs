@@ -3,7 +3,7 @@
 
 use super::{Server, accepted, chosen, connection::is_reserved_for, cors, figures};
 use crate::access::supervisor;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -47,7 +47,7 @@ pub async fn layer(
             Err(_) => {
                 let why = "this node has too many requests in progress. Nothing was done; try \
                            again shortly";
-                ApiError::later("overloaded", why).into_response()
+                ApiError::new(ErrorKind::Overloaded, why).into_response()
             }
         },
     };

@@ -8,7 +8,7 @@ use super::{Answer, ApiCall, Server, json, json_in, room, stamped};
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
@@ -23,11 +23,11 @@ pub async fn grant(State(server): State<Arc<Server>>, request: Request<Body>) ->
     let server = server.route(&call, Vec::new).await?;
     let NewLease { seconds, id } = super::body::object(&call.body).map_err(|error| {
         let why = format!("this is not a lease: {error}. Example: {{\"seconds\":30}}");
-        ApiError::bad("bad_lease", why)
+        ApiError::new(ErrorKind::BadLease, why)
     })?;
     if id.is_some_and(|id| id < 1) {
         let why = "the id of a lease is 1 or more; without one, the store chooses it";
-        return Err(ApiError::bad("bad_lease", why));
+        return Err(ApiError::new(ErrorKind::BadLease, why));
     }
     let lease = id.unwrap_or(0);
     let command = Command::GrantLease { lease, seconds };
@@ -138,10 +138,10 @@ fn id(call: &ApiCall) -> Result<i64, ApiError> {
 /// The id of a lease.
 pub(super) fn parse(text: &str) -> Result<i64, ApiError> {
     let id = text.parse();
-    id.map_err(|_| ApiError::bad("bad_lease", "the id of a lease must be a number"))
+    id.map_err(|_| ApiError::new(ErrorKind::BadLease, "the id of a lease must be a number"))
 }
 
 fn unknown() -> ApiError {
     let why = "there is no such lease: it has ended, and its keys are removed";
-    ApiError::new(StatusCode::NOT_FOUND, "unknown_lease", why)
+    ApiError::new(ErrorKind::UnknownLease, why)
 }

@@ -14,16 +14,18 @@ use super::{Answer, ApiCall, Server, body, json, stamped};
 use crate::inbox::answer::{AdminEnd, AdminOutcome};
 use crate::inbox::{AdminRequest, Urgent};
 use crate::limits::{HEALTH, JSON_BODY_BYTES, REQUEST};
-use crate::members::{ChangeRequest, Objection};
+use crate::members::Objection;
 use crate::options::MAX_NODE_ID;
 use crate::peer_url::PeerUrl;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, Outcome, Refusal};
-use raftwerk_wire::client::{MemberChange, MemberList, Status, TransferTo, Transferred};
+use raftwerk_wire::client::{
+    ChangeRequest, MemberChange, MemberList, Status, TransferTo, Transferred,
+};
 use raftwerk_wire::view::NodeView;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,8 +55,7 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let wish = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","id":4,"url":"http://host:port"}, {"do":"promote","id":4}, {"do":"demote","id":4}, {"do":"remove","id":4} or {"do":"replace","id":2,"by":4}"#;
-        ApiError::bad(
-            "bad_change",
+        ApiError::new(ErrorKind::BadChange,
             format!("this is not a membership change: {error}. Examples: {like}"),
         )
     })?;
@@ -65,7 +66,10 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
 pub async fn remove(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let Some(id) = call.id() else {
-        return Err(ApiError::bad("bad_node", "a node id must be a number"));
+        return Err(ApiError::new(
+            ErrorKind::BadNode,
+            "a node id must be a number",
+        ));
     };
     let force = call.parameters()?.widens("force")?;
     let change = MemberChange::Remove { id };
@@ -82,7 +86,7 @@ pub async fn transfer(State(server): State<Arc<Server>>, request: Request<Body>)
     };
     let TransferTo { to } = body::read(text).map_err(|error| {
         let detail = format!(r#"this is not a transfer: {error}. Example: {{"to":2}}"#);
-        ApiError::bad("bad_transfer", detail)
+        ApiError::new(ErrorKind::BadTransfer, detail)
     })?;
     server.transfer(&call, to).await
 }
@@ -95,12 +99,12 @@ impl Server {
             && self.peers.has_forgotten()
         {
             // It would list the members of a new cluster.
-            return Err(ApiError::outside(&why));
+            return Err(why.error());
         }
         if status.members.is_empty() {
             let why =
                 "this node does not know the members yet; try again shortly, or ask another node";
-            return Err(ApiError::later("starting", why));
+            return Err(ApiError::new(ErrorKind::Starting, why));
         }
         Ok(status)
     }
@@ -212,20 +216,21 @@ impl Server {
         };
         let (kind, why) = match to {
             None if leader.voters.len() > 1 => return Ok(()),
-            None => ("not_possible", "there is no other voter".to_string()),
+            None => (
+                ErrorKind::NotPossible,
+                "there is no other voter".to_string(),
+            ),
             Some(id) if leader.voters.contains(&id) => return Ok(()),
             Some(id) if leader.learners.contains(&id) => (
-                "not_voter",
+                ErrorKind::NotVoter,
                 format!("node {id} is a learner, and only a voter can lead; promote it first"),
             ),
-            Some(id) => ("not_possible", format!("there is no member {id}")),
+            Some(id) => (ErrorKind::Inapplicable, format!("there is no member {id}")),
         };
-        let why = format!("{why}. The leader has not changed");
-        let status = match to {
-            None => StatusCode::CONFLICT,
-            Some(_) => StatusCode::BAD_REQUEST,
-        };
-        Err(ApiError::new(status, kind, why))
+        Err(ApiError::new(
+            kind,
+            format!("{why}. The leader has not changed"),
+        ))
     }
 
     /// The state of this node, if it leads.
@@ -254,23 +259,23 @@ impl Server {
         };
         if ids.iter().any(|id| !(1..=MAX_NODE_ID).contains(id)) {
             let why = format!("a node id must be a number from 1 to {MAX_NODE_ID}");
-            return Err(ApiError::bad("bad_node", why));
+            return Err(ApiError::new(ErrorKind::BadNode, why));
         }
         let MemberChange::Add { id, url } = change else {
             return Ok(());
         };
         let url = self
             .member_url(url)
-            .map_err(|why| ApiError::bad("bad_url", why))?;
+            .map_err(|why| ApiError::new(ErrorKind::BadUrl, why))?;
         if let Some(known) = self.url(*id).filter(|known| *known != url.to_string()) {
             let why = format!(
                 "there already is a node {id}, at {known}; a new node needs an id that was never \
                  used. Nothing was changed"
             );
-            return Err(ApiError::new(StatusCode::CONFLICT, "id_in_use", why));
+            return Err(ApiError::new(ErrorKind::IdInUse, why));
         }
         let room = self.peers.has_room_for(*id);
-        room.map_err(|why| ApiError::later("overloaded", why))
+        room.map_err(|why| ApiError::new(ErrorKind::Overloaded, why))
     }
 
     /// The members as the API returns them.

@@ -16,9 +16,9 @@ use crate::access::{Caller, Logins};
 use crate::inbox::Urgent;
 use crate::limits::{HEALTH, OBSERVE_INCOMING_BYTES};
 use crate::observe::{After, Observer};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::extract::{Extension, RawQuery, State};
-use axum::http::{HeaderMap, StatusCode, header::AUTHORIZATION};
+use axum::http::{HeaderMap, header::AUTHORIZATION};
 use raftwerk_wire::observe::{Report, ReportKind};
 use raftwerk_wire::ranges::MAIN;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ pub async fn observe(
         _ => {
             let why = "after and boot must be given together: items are numbered anew after each \
                        start";
-            return Err(ApiError::bad("bad_parameter", why));
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
         }
     };
     let (name, member) = (
@@ -128,13 +128,7 @@ impl Server {
             (Some(replica), Some(range)) => range.node_of(replica),
             (node, None) => node,
         };
-        let gone = || {
-            ApiError::new(
-                StatusCode::NOT_FOUND,
-                "no_such_node",
-                "the range has no such replica now",
-            )
-        };
+        let gone = || ApiError::new(ErrorKind::NoSuchNode, "the range has no such replica now");
         node.filter(|node| *node != self.id || self.has_store())
             .ok_or_else(gone)
     }

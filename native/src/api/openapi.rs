@@ -8,7 +8,6 @@
 
 use super::Server;
 use super::browse::{BrowsePage, VersionPage};
-use super::users::{AccessChange, AccessList, Login, Token};
 use crate::options::MAX_NODE_ID;
 use Form::{
     Any, Bytes, Cursor, EventId, Events, Flag, Key, Name, Node, Number, OneOf, Positive, Signed,
@@ -18,6 +17,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Method, Response, StatusCode};
 use raftwerk_kv::MAX_KEY_BYTES;
+use raftwerk_wire::access::{AccessChange, AccessList, Login, Token};
 use raftwerk_wire::client::{
     ListPage, MemberChange, MemberList, Problem, ReadMode, SessionOpened, Status, TransferTo,
     Transferred, WriteResult,

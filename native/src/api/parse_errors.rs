@@ -6,7 +6,7 @@
 //! after the route was called and before all of it is flushed.
 
 use crate::limits::REQUEST_HEAD_BYTES;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::{Body, Bytes};
 use axum::http::{Request, Response, StatusCode, Version, header};
 use axum::response::IntoResponse;
@@ -59,7 +59,7 @@ fn one_host<B>(request: &Request<B>) -> Result<(), ApiError> {
         return Ok(());
     }
     let why = format!("a request must have one header Host, not {hosts}. Nothing was done");
-    Err(ApiError::bad("bad_host", why))
+    Err(ApiError::new(ErrorKind::BadHost, why))
 }
 
 /// The body of an answer, which records its own end.
@@ -136,15 +136,15 @@ impl<S> ExplainErrors<S> {
 fn refusal(status: &[u8]) -> Option<Vec<u8>> {
     let (kind, detail) = match status {
         b"400" => (
-            "bad_request",
+            ErrorKind::BadRequest,
             "this is not a valid HTTP/1.1 request".to_string(),
         ),
         b"414" => (
-            "uri_too_long",
+            ErrorKind::UriTooLong,
             "the URL is longer than 65534 bytes".to_string(),
         ),
         b"431" => (
-            "head_too_large",
+            ErrorKind::HeadTooLarge,
             format!(
                 "a request may have at most 100 headers, and {REQUEST_HEAD_BYTES} bytes before its \
                  body"
@@ -152,18 +152,13 @@ fn refusal(status: &[u8]) -> Option<Vec<u8>> {
         ),
         _ => return None,
     };
-    let status = StatusCode::from_bytes(status).ok()?;
-    last_answer(status, kind, &detail)
+    last_answer(kind, &detail)
 }
 
 /// An error as the bytes of an answer after which the connection closes.
-pub fn last_answer(status: StatusCode, kind: &str, detail: &str) -> Option<Vec<u8>> {
-    let problem = Problem {
-        status: status.as_u16(),
-        kind: kind.to_string(),
-        detail: format!("{detail}. Nothing was done"),
-        ..Problem::default()
-    };
+pub fn last_answer(kind: ErrorKind, detail: &str) -> Option<Vec<u8>> {
+    let status = StatusCode::from_u16(kind.status()).ok()?;
+    let problem = Problem::new(kind, format!("{detail}. Nothing was done"));
     let body = serde_json::to_string(&problem).ok()?;
     let length = body.len();
     let answer = format!(

@@ -8,7 +8,7 @@ use super::{Answer, ApiCall, Server, room};
 use crate::client::Limits;
 use crate::limits::{HEALTH, JSON_BODY_BYTES, OBSERVE_ITEM_BYTES, PAST_BYTES, PAST_WAIT, PASTS};
 use crate::past::{End, in_order};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
@@ -29,7 +29,7 @@ pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> 
     if !own {
         let why = "this node is already collecting the past for others; try again shortly";
         let taken = PERMITS.try_acquire();
-        place = Some(taken.map_err(|_| ApiError::later("overloaded", why))?);
+        place = Some(taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))?);
         others = ask_others(&server, &call);
     }
     let end = End::now();

@@ -6,7 +6,7 @@ use super::socket::Socket;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, LAST_REQUEST, TLS_HANDSHAKE};
 use crate::shutdown::{ShutdownPhase, Stages, reached};
 use crate::tls::{NODE_PROTOCOL, Remote, Tls, common_name};
-use axum::http::StatusCode;
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::io::{AsyncWriteExt, copy, sink};
 use tokio::net::TcpStream;
@@ -95,7 +95,7 @@ impl ListenerPolicy {
                 return Some(Either::Left(socket));
             }
             let why = "this port speaks only TLS: use https:// in the URL";
-            let answer = last_answer(StatusCode::BAD_REQUEST, "bad_request", why)?;
+            let answer = last_answer(ErrorKind::BadRequest, why)?;
             return refuse(socket, &answer).await;
         }
         let start = LazyConfigAcceptor::new(Acceptor::default(), socket)

@@ -5,7 +5,7 @@
 
 pub mod bytes;
 
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 
 /// Most parameters of one request.
 const MAX_PARAMETERS: usize = 16;
@@ -35,7 +35,7 @@ impl Query {
             _ => names.join(", "),
         };
         let why = format!("unknown parameter {name:?}; this route has {known}. Nothing was done");
-        Err(ApiError::bad("bad_parameter", why))
+        Err(ApiError::new(ErrorKind::BadParameter, why))
     }
 
     /// Reads a query string whose names were checked before.
@@ -44,7 +44,7 @@ impl Query {
         let mut blank = Vec::new();
         for part in query.split('&').filter(|part| !part.is_empty()) {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            let bad = |why: String| ApiError::bad("bad_parameter", why);
+            let bad = |why: String| ApiError::new(ErrorKind::BadParameter, why);
             if parameters.iter().any(|(seen, _)| seen == name) {
                 return Err(bad(format!("the parameter {name:?} is given twice")));
             }
@@ -78,7 +78,12 @@ impl Query {
     /// It is not valid UTF-8.
     pub fn text(&self, name: &str) -> Result<Option<&str>, ApiError> {
         let text = self.bytes(name).map(std::str::from_utf8).transpose();
-        text.map_err(|_| ApiError::bad("bad_parameter", format!("{name} is not valid UTF-8")))
+        text.map_err(|_| {
+            ApiError::new(
+                ErrorKind::BadParameter,
+                format!("{name} is not valid UTF-8"),
+            )
+        })
     }
 
     /// A parameter as a number.
@@ -90,8 +95,8 @@ impl Query {
             return Ok(None);
         };
         text.parse().map(Some).map_err(|_| {
-            ApiError::bad(
-                "bad_parameter",
+            ApiError::new(
+                ErrorKind::BadParameter,
                 format!(
                     "{name} must be a whole number up to {}, not {text:?}",
                     u64::MAX
@@ -108,8 +113,8 @@ impl Query {
         match self.text(name)? {
             None | Some("false" | "0") => Ok(false),
             Some("" | "true" | "1") => Ok(true),
-            Some(other) => Err(ApiError::bad(
-                "bad_parameter",
+            Some(other) => Err(ApiError::new(
+                ErrorKind::BadParameter,
                 format!("{name} must be true or false, not {other:?}"),
             )),
         }
@@ -123,7 +128,7 @@ impl Query {
     pub fn widens(&self, name: &str) -> Result<bool, ApiError> {
         if self.blank.iter().any(|blank| blank == name) {
             let why = format!("{name} must be true or false. Nothing was done");
-            return Err(ApiError::bad("bad_parameter", why));
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
         }
         self.flag(name)
     }
@@ -136,8 +141,8 @@ impl Query {
 pub fn key(path: &str) -> Result<Vec<u8>, ApiError> {
     let encoded = path.strip_prefix("/v1/kv/").unwrap_or_default();
     decode(encoded).ok_or_else(|| {
-        ApiError::bad(
-            "bad_key",
+        ApiError::new(
+            ErrorKind::BadKey,
             "the key has an invalid %-sequence; write % itself as %25",
         )
     })

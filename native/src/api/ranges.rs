@@ -18,12 +18,12 @@ pub use servers::{RangeScope, Servers};
 
 use super::{Answer, ApiCall, Server, body, json};
 use crate::limits::{JSON_BODY_BYTES, REQUEST};
-use crate::members::ChangeRequest;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::settings::Settings;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
+use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ranges::{Action, Decision, RangeChange, RangesView};
 use std::sync::Arc;
@@ -39,15 +39,18 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let change = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
-        ApiError::bad(
-            "bad_change",
+        ApiError::new(
+            ErrorKind::BadChange,
             format!("this is not a change of ranges: {error}. Example: {like}"),
         )
     })?;
     if let RangeChange::Move { from, .. } = change
         && !(1..=crate::options::MAX_NODE_ID).contains(&from)
     {
-        return Err(ApiError::bad("bad_node", "from is not the id of a node"));
+        return Err(ApiError::new(
+            ErrorKind::BadNode,
+            "from is not the id of a node",
+        ));
     }
     server.change_ranges(&change).await?;
     // The client may want to write to it next.
@@ -72,8 +75,7 @@ impl Server {
     ) -> Result<Option<Decision>, ApiError> {
         let refused = |why| {
             ApiError::new(
-                StatusCode::CONFLICT,
-                "not_possible",
+                ErrorKind::NotPossible,
                 format!("{why}. Nothing was changed"),
             )
         };
@@ -97,7 +99,7 @@ impl Server {
             });
             match entered.await {
                 Ok(Some(())) => return Ok(Some(decision)),
-                Err(error) if error.kind() != "old_map" => return Err(error),
+                Err(error) if error.kind() != ErrorKind::OldMap => return Err(error),
                 _ => {}
             }
         }
@@ -115,7 +117,7 @@ impl Server {
         let why = format!(
             "node {id} holds replicas of ranges. Nothing was changed; run `raftwerk drain {id}` first"
         );
-        Err(ApiError::new(StatusCode::CONFLICT, "not_possible", why))
+        Err(ApiError::new(ErrorKind::NotPossible, why))
     }
 
     /// The names of the ranges whose leader was not heard lately.

@@ -17,7 +17,7 @@ use crate::inbox::answer::{QueryResult, ReadOutcome, ReadResult};
 use crate::inbox::{Query, Request};
 use crate::leadership::{self, Leaderships};
 use crate::limits::{FORWARD, LEADERLESS, REQUEST};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use raftwerk_core::{ReadPath, Refusal};
 use raftwerk_kv::Store;
 use std::sync::atomic::Ordering::Relaxed;
@@ -116,7 +116,7 @@ pub(super) fn own_path(
                 "read must be follower, quorum or stale for {what}, not {other:?}: the node that \
                  gets the request reads its own store"
             );
-            return Err(ApiError::bad("bad_parameter", why));
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
         }
     })
 }

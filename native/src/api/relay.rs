@@ -17,9 +17,9 @@ use crate::clock;
 use crate::limits::{
     HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_ITEM_BYTES, PEER_CONNECT, PEER_READ_BYTES, REQUEST,
 };
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::extract::ws::{WebSocket, WebSocketUpgrade};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::HeaderMap;
 use futures_util::{FutureExt, StreamExt};
 use raftwerk_wire::observe::Report;
 use std::pin::pin;
@@ -47,7 +47,7 @@ pub(super) async fn relay(
 ) -> Answer {
     let Ok(permit) = Arc::clone(&server.relays).try_acquire_owned() else {
         let why = "this node is relaying too many streams of other nodes; try again shortly";
-        return Err(ApiError::later("overloaded", why));
+        return Err(ApiError::new(ErrorKind::Overloaded, why));
     };
     let mut theirs = dial(&server, node, position, headers).await?;
     let upgrade = upgrade
@@ -81,7 +81,7 @@ async fn dial(
             "there is no node {node}; the known nodes are {}",
             known.join(", ")
         );
-        return Err(ApiError::new(StatusCode::NOT_FOUND, "no_such_node", why));
+        return Err(ApiError::new(ErrorKind::NoSuchNode, why));
     };
     let mut query = Vec::from_iter(
         position
@@ -119,7 +119,7 @@ async fn dial(
         }
     };
     let why = format!("cannot reach node {node} at {url}: {why}");
-    Err(ApiError::new(StatusCode::BAD_GATEWAY, "unreachable", why))
+    Err(ApiError::new(ErrorKind::RelayFailed, why))
 }
 
 /// Relays everything until one of the two is gone. The reason is the other node's if it gave one.

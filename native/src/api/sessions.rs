@@ -4,7 +4,7 @@ use super::forward::ServedBy;
 use super::kv::{of_session, session};
 use super::{Answer, ApiCall, Server, json, stamped};
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
@@ -33,8 +33,8 @@ pub async fn close(State(server): State<Arc<Server>>, request: Request<Body>) ->
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let server = server.route(&call, Vec::new).await?;
     let Some(session) = call.id() else {
-        return Err(ApiError::bad(
-            "bad_session",
+        return Err(ApiError::new(
+            ErrorKind::BadSession,
             "a session id must be a number",
         ));
     };
@@ -49,7 +49,7 @@ pub async fn close(State(server): State<Arc<Server>>, request: Request<Body>) ->
         }
         ServedBy::ThisNode((Stored::UnknownSession, _)) => {
             let why = "there is no such session; it may have been closed before";
-            Err(ApiError::new(StatusCode::NOT_FOUND, "unknown_session", why))
+            Err(ApiError::new(ErrorKind::NoSuchSession, why))
         }
         ServedBy::ThisNode((other, _)) => Err(of_session(&other)),
     }

@@ -2,9 +2,8 @@
 
 use super::Server;
 use crate::limits::REQUEST;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::settings::Settings;
-use axum::http::StatusCode;
 use raftwerk_kv::{Answer, Command};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -42,7 +41,7 @@ impl Server {
             if command.validate().is_err() {
                 let why = "users, roles and other settings would exceed 1.5 MiB. Nothing was changed; \
                            delete some";
-                return Err(ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", why).into());
+                return Err(ApiError::new(ErrorKind::TooLarge, why).into());
             }
             if let Answer::Compared {
                 succeeded: true, ..
@@ -52,6 +51,6 @@ impl Server {
             }
         }
         let why = "others keep changing the settings. Nothing was changed; try again shortly";
-        Err(ApiError::later("overloaded", why).into())
+        Err(ApiError::new(ErrorKind::Overloaded, why).into())
     }
 }

@@ -4,7 +4,7 @@ use super::{Answer, ApiCall, Server, json};
 use crate::inbox::{Query, Urgent};
 use crate::limits::{HEALTH, JSON_BODY_BYTES, READY};
 use crate::metrics::Scrape;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::shutdown::ShutdownPhase;
 use axum::body::Body;
 use axum::extract::State;
@@ -86,9 +86,9 @@ pub async fn readyz(State(server): State<Arc<Server>>, request: Request<Body>) -
     let why = "this node has no leader with a majority, or has not caught up; ask another node";
     timeout(READY, read)
         .await
-        .map_err(|_| ApiError::later("not_ready", why))??;
+        .map_err(|_| ApiError::new(ErrorKind::NotReady, why))??;
     if !server.replicas_have_caught_up() {
-        return Err(ApiError::later("not_ready", why));
+        return Err(ApiError::new(ErrorKind::NotReady, why));
     }
     Ok(text("ok\n".to_string()))
 }
@@ -111,7 +111,7 @@ pub async fn metrics(State(server): State<Arc<Server>>) -> Response<Body> {
 
 fn silent() -> ApiError {
     let why = "the node does not answer: it is overloaded, its disk hangs, or it has stopped";
-    ApiError::later("unhealthy", why)
+    ApiError::new(ErrorKind::Unhealthy, why)
 }
 
 fn text(text: String) -> Response<Body> {

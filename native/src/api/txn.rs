@@ -10,7 +10,7 @@ use super::query::bytes;
 use super::{Answer, ApiCall, Server, body, json_in, stamped};
 use crate::budget::ANSWERS;
 use crate::limits::{LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -27,8 +27,8 @@ pub async fn txn(State(server): State<Arc<Server>>, request: Request<Body>) -> A
     let txn: Txn = body::object(&call.body).map_err(|error| {
         let like =
             r#"{"if":[{"key":"a","value":"1"}],"then":[{"do":"put","key":"a","value":"2"}]}"#;
-        ApiError::bad(
-            "bad_txn",
+        ApiError::new(
+            ErrorKind::BadTxn,
             format!("this is not a transaction: {error}. Example: {like}"),
         )
     })?;
@@ -79,10 +79,10 @@ async fn execute(server: &Server, call: &ApiCall, command: Command) -> Answer {
 pub(super) fn refused(error: StoreError) -> ApiError {
     let why = error.to_string();
     match error {
-        StoreError::Compacted { .. } => ApiError::new(StatusCode::GONE, "compacted", why),
-        StoreError::Future { .. } => ApiError::bad("future_revision", why),
+        StoreError::Compacted { .. } => ApiError::new(ErrorKind::Compacted, why),
+        StoreError::Future { .. } => ApiError::new(ErrorKind::FutureRevision, why),
         StoreError::NoSuchKey | StoreError::NoSuchLease | StoreError::LeaseExists => {
-            ApiError::new(StatusCode::CONFLICT, "not_possible", why)
+            ApiError::new(ErrorKind::NotPossible, why)
         }
     }
 }
@@ -106,10 +106,15 @@ fn exact(text: &str, base64: Option<&str>) -> Result<Payload, ApiError> {
     if base64 == Some("") && !text.is_empty() {
         let why = "a field in base64 is empty, but the text beside it is not. Nothing was done; \
                    leave one of them out";
-        return Err(ApiError::bad("bad_txn", why));
+        return Err(ApiError::new(ErrorKind::BadTxn, why));
     }
     let bytes = bytes::exact(text, base64).map(Payload::from);
-    bytes.ok_or_else(|| ApiError::bad("bad_txn", "a field in base64 is broken. Nothing was done"))
+    bytes.ok_or_else(|| {
+        ApiError::new(
+            ErrorKind::BadTxn,
+            "a field in base64 is broken. Nothing was done",
+        )
+    })
 }
 
 fn compare(condition: &Condition) -> Result<Compare, ApiError> {
@@ -140,7 +145,7 @@ fn compare(condition: &Condition) -> Result<Compare, ApiError> {
     let (Some(target), None) = (parts.next(), parts.next()) else {
         let why = "a condition needs exactly one of value, create_revision, mod_revision and \
                    version. Nothing was done";
-        return Err(ApiError::bad("bad_txn", why));
+        return Err(ApiError::new(ErrorKind::BadTxn, why));
     };
     Ok(Compare {
         keys: Keys::One(exact(key, key_base64.as_deref())?),
@@ -179,7 +184,7 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
         } => {
             let why =
                 "delete_prefix needs a prefix; an empty one deletes every key. Nothing was done";
-            return Err(ApiError::bad("bad_txn", why));
+            return Err(ApiError::new(ErrorKind::BadTxn, why));
         }
         Step::DeletePrefix {
             prefix,
@@ -194,7 +199,7 @@ fn operation(step: Step) -> Result<Operation, ApiError> {
         }
         Step::List { limit: Some(0), .. } => {
             let why = "the limit of a list must be at least 1. Nothing was done";
-            return Err(ApiError::bad("bad_txn", why));
+            return Err(ApiError::new(ErrorKind::BadTxn, why));
         }
         Step::List {
             prefix,

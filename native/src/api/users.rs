@@ -1,9 +1,5 @@
 //! `/v1/tokens` and `/v1/access`: log in, and manage users and roles.
 
-mod bodies;
-
-pub use bodies::{AccessChange, AccessList, KeyPermission, Login, Token};
-
 use super::checks::Need;
 use super::query::bytes::key_text;
 use super::{Answer, ApiCall, Server, json};
@@ -11,12 +7,13 @@ use crate::access::{
     AccessError, Caller, Change, Credentials, NAME_BYTES, Password, Permission, Secret,
 };
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use axum::response::IntoResponse;
 use raftwerk_kv::Keys;
+use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission, Login, Token};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
@@ -66,13 +63,13 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
             if password.is_empty() =>
         {
             let why = "the password is empty, so anybody could log in. Nothing was changed";
-            return Err(ApiError::bad("bad_change", why));
+            return Err(ApiError::new(ErrorKind::BadChange, why));
         }
         AccessChange::Permit {
             key, prefix: false, ..
         } if key.is_empty() => {
             let why = "the key is empty, so this would permit nothing. Nothing was changed";
-            return Err(ApiError::bad("bad_change", why));
+            return Err(ApiError::new(ErrorKind::BadChange, why));
         }
         AccessChange::Enable {} => Change::Enable(Secret::random()),
         AccessChange::Disable {} => Change::Disable,
@@ -148,8 +145,8 @@ fn interval(key: String, prefix: bool) -> (Vec<u8>, Vec<u8>) {
 
 fn parse<T: DeserializeOwned>(call: &ApiCall, example: &str) -> Result<T, ApiError> {
     super::body::object(&call.body).map_err(|error| {
-        ApiError::bad(
-            "bad_change",
+        ApiError::new(
+            ErrorKind::BadChange,
             format!("cannot read the body: {error}. Example: {example}"),
         )
     })
@@ -157,8 +154,8 @@ fn parse<T: DeserializeOwned>(call: &ApiCall, example: &str) -> Result<T, ApiErr
 
 impl From<AccessError> for ApiError {
     fn from(error: AccessError) -> ApiError {
-        let unknown = |why| ApiError::new(StatusCode::UNAUTHORIZED, "unauthenticated", why);
-        let impossible = |why: &str| ApiError::new(StatusCode::CONFLICT, "not_possible", why);
+        let unknown = |why| ApiError::new(ErrorKind::Unauthenticated, why);
+        let impossible = |why: &str| ApiError::new(ErrorKind::NotPossible, why);
         match error {
             AccessError::Anonymous => {
                 unknown("users are enabled: send the header Authorization, or use --user")
@@ -169,10 +166,10 @@ impl From<AccessError> for ApiError {
             AccessError::BadPassword => unknown("the name or the password is wrong"),
             AccessError::Denied => {
                 let why = "no role of this user permits that. Nothing was done";
-                ApiError::new(StatusCode::FORBIDDEN, "denied", why)
+                ApiError::new(ErrorKind::Denied, why)
             }
-            AccessError::Busy => ApiError::later(
-                "overloaded",
+            AccessError::Busy => ApiError::new(
+                ErrorKind::Overloaded,
                 "too many passwords are being checked; try again shortly",
             ),
             AccessError::NotEnabled => impossible("users are not enabled, so no token is needed"),

@@ -13,11 +13,11 @@ use super::reads::own_path;
 use super::{Answer, ApiCall, Server, stamped};
 use crate::inbox::{self, answer::QueryResult};
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::watches::WatchRefusal;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderValue, Request, Response, StatusCode, header};
+use axum::http::{HeaderValue, Request, Response, header};
 use futures_util::StreamExt;
 use raftwerk_kv::{Command, Compacted, Keys, Watch};
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
@@ -98,7 +98,7 @@ fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, ApiError> {
     let last = last.to_str().ok().and_then(|text| text.parse().ok());
     let why = "the header Last-Event-ID must be the id of an event, which is a revision";
     last.map(Some)
-        .ok_or_else(|| ApiError::bad("bad_parameter", why))
+        .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, why))
 }
 
 fn follows(query: &Query) -> Result<bool, ApiError> {
@@ -113,7 +113,7 @@ fn requested(query: &Query, after: u64) -> Result<Watch, ApiError> {
         (None, Some(prefix)) => check(prefix).map(|()| Keys::prefix(prefix))?,
         _ => {
             let why = "a watch needs either key or prefix; an empty prefix matches every key";
-            return Err(ApiError::bad("bad_parameter", why));
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
         }
     };
     let mut watch = Watch::new(keys, after);
@@ -124,7 +124,7 @@ fn requested(query: &Query, after: u64) -> Result<Watch, ApiError> {
         Some("delete") => watch.puts = false,
         Some(other) => {
             let why = format!("only must be put or delete, not {other:?}");
-            return Err(ApiError::bad("bad_parameter", why));
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
         }
     }
     Ok(watch)
@@ -135,7 +135,7 @@ fn refused(refusal: WatchRefusal) -> ApiError {
         WatchRefusal::Compacted(error) => compacted(error),
         WatchRefusal::TooMany(most) => {
             let why = format!("this node already has {most} watches; end one, or ask another node");
-            ApiError::later("overloaded", why)
+            ApiError::new(ErrorKind::Overloaded, why)
         }
     }
 }
@@ -145,5 +145,5 @@ fn compacted(error: Compacted) -> ApiError {
         "{error}, so this watch could miss some. List the keys, and watch from the revision after \
          that of the list"
     );
-    ApiError::new(StatusCode::GONE, "compacted", why)
+    ApiError::new(ErrorKind::Compacted, why)
 }

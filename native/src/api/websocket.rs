@@ -1,10 +1,9 @@
 //! What every WebSocket of the API shares: how it is opened and how it is closed.
 
 use crate::limits::HEALTH;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade};
-use axum::http::StatusCode;
 use tokio::time::timeout;
 
 /// Status of a close frame: the server is stopping.
@@ -21,7 +20,7 @@ pub type Upgrade = Result<WebSocketUpgrade, WebSocketUpgradeRejection>;
 pub fn open(upgrade: Upgrade) -> Result<WebSocketUpgrade, ApiError> {
     upgrade.map_err(|_| {
         let detail = "this route is a WebSocket: connect to it with ws:// and the method GET";
-        ApiError::new(StatusCode::UPGRADE_REQUIRED, "websocket_needed", detail)
+        ApiError::new(ErrorKind::WebsocketNeeded, detail)
     })
 }
 

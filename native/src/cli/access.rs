@@ -4,11 +4,11 @@ use super::ClientFlags;
 use super::endpoints::{Endpoints, read};
 use super::output::{Failure, Output, complain};
 use super::words::shown;
-use crate::api::users::{AccessChange, AccessList, KeyPermission};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::{HeaderMap, HeaderValue, Method, header};
+use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission};
 use serde_json::json;
 use std::io::{BufRead, IsTerminal, Read};
 

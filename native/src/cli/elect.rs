@@ -3,10 +3,11 @@
 
 use super::endpoints::Endpoints;
 use super::lock::{HoldFlags, Queue, lock};
-use super::output::{Failure, NO_SUCH_KEY, Output, emit};
+use super::output::{Failure, Output, emit};
 use super::words::{from_json, shown};
 use clap::{ArgGroup, Args};
 use raftwerk_wire::client::Item;
+use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
@@ -48,7 +49,7 @@ pub async fn elect(to: &Endpoints, flags: &ElectFlags) -> Result<u8, Failure> {
                 "the election {} has no leader",
                 shown(flags.name.as_bytes())
             );
-            return Err(Failure::new(NO_SUCH_KEY, why));
+            return Err(Failure::new(ErrorKind::NotFound.name(), why));
         }
         if printed.as_ref() != Some(&leader) {
             let is_read = emit(&line(leader.as_ref())?, flags.hold.reach.json)?;

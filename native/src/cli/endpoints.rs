@@ -17,6 +17,7 @@ use crate::tls::ClientTlsOptions;
 use hyper::body::Bytes;
 use hyper::http::{HeaderMap, Method, StatusCode};
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::problem::ErrorKind;
 use serde::de::DeserializeOwned;
 use std::convert::Infallible;
 use std::fmt::Display;
@@ -34,11 +35,9 @@ const SILENCE: Duration = Duration::from_secs(2);
 const LAST: Duration = LEADERLESS.saturating_add(Duration::from_millis(500));
 
 /// Kinds of refusals that another attempt would only repeat, although nothing was done.
-const FINAL: [&str; 2] = ["time_limit", "suspect"];
+const FINAL: [ErrorKind; 2] = [ErrorKind::TimeLimit, ErrorKind::Suspect];
 /// Kinds of refusals of a node that needs its operator: only another node can help.
-const OUT: [&str; 3] = ["removed", "empty_disk", "fenced"];
-/// The kind of an error that does not come from a node but from something else, such as a proxy.
-const FOREIGN: &str = "http";
+const OUT: [ErrorKind; 3] = [ErrorKind::Removed, ErrorKind::EmptyDisk, ErrorKind::Fenced];
 
 /// The endpoints of one command.
 #[derive(Clone, Debug)]
@@ -258,23 +257,28 @@ impl Endpoints {
         match self.send(method.clone(), url, body, left).await {
             Ok(answer) if answer.status.is_success() => Attempt::Answered(answer),
             Ok(answer) => {
-                let mut failure = refusal(&answer);
-                if !harmless && answer.status.is_server_error() && failure.kind == FOREIGN {
+                let problem = problem(&answer);
+                if !harmless && answer.status.is_server_error() && problem.is_none() {
                     // A proxy may have forwarded the write before it gave up.
                     let unknown = unanswered(url, &format!("the answer was {}", answer.status));
                     return Attempt::Failed(Failure {
-                        status: failure.status,
+                        answer: Some(ErrorKind::Unrecognized(answer.status.as_u16())),
                         ..unknown
                     });
                 }
+                let mut failure = refusal(&answer);
+                let is = |kinds: &[ErrorKind]| {
+                    problem
+                        .as_ref()
+                        .is_some_and(|problem| kinds.contains(&problem.error_kind()))
+                };
                 // A node may notice such an error only after the write was done.
-                failure.unknown |= !harmless && failure.kind == "internal";
+                failure.unknown |= !harmless && is(&[ErrorKind::Internal]);
                 let again = nothing_done(answer.status)
-                    || failure.kind == "change_pending"
+                    || is(&[ErrorKind::ChangePending])
                     || (harmless && answer.status == StatusCode::GATEWAY_TIMEOUT);
-                let alone = self.urls.len() == 1;
-                let lasts = |kind| FINAL.contains(&kind) || (alone && OUT.contains(&kind));
-                if again && !lasts(failure.kind.as_str()) {
+                let lasts = is(&FINAL) || (self.urls.len() == 1 && is(&OUT));
+                if again && !lasts {
                     Attempt::NotExecuted(failure)
                 } else {
                     Attempt::Failed(failure)
@@ -349,10 +353,16 @@ fn nothing_done(status: StatusCode) -> bool {
 fn gave_up(refused: Option<(&str, Failure)>, silent: &str, total: Duration) -> Failure {
     let seconds = total.as_secs();
     match refused {
-        Some((url, failure)) if failure.kind != "unreachable" => Failure {
-            detail: format!("{} (tried for {seconds} s, last at {url})", failure.detail),
-            ..failure
-        },
+        Some((url, failure))
+            if failure
+                .answer
+                .is_some_and(|kind| kind != ErrorKind::Unreachable) =>
+        {
+            Failure {
+                detail: format!("{} (tried for {seconds} s, last at {url})", failure.detail),
+                ..failure
+            }
+        }
         refused => {
             let last = refused.map(|(_, failure)| failure.detail);
             let why = last.filter(|_| silent.is_empty());
@@ -369,19 +379,22 @@ fn gave_up(refused: Option<(&str, Failure)>, silent: &str, total: Duration) -> F
     }
 }
 
+/// `None`: the error does not come from a node but from something else, such as a proxy.
+fn problem(answer: &Response) -> Option<Problem> {
+    serde_json::from_slice(&answer.body).ok()
+}
+
 /// The refusal of a node.
 fn refusal(answer: &Response) -> Failure {
     let status = answer.status;
-    let problem = serde_json::from_slice::<Problem>(&answer.body).unwrap_or_else(|_| Problem {
-        status: status.as_u16(),
-        kind: FOREIGN.to_string(),
-        detail: format!("the answer was {status}; is this endpoint a Raftwerk node?"),
-        ..Problem::default()
+    let problem = problem(answer).unwrap_or_else(|| {
+        let why = format!("the answer was {status}; is this endpoint a Raftwerk node?");
+        Problem::new(ErrorKind::Unrecognized(status.as_u16()), why)
     });
-    let unknown = problem.kind == "outcome_unknown";
+    let kind = problem.error_kind();
     Failure {
-        unknown,
-        status: Some(status.as_u16()),
+        unknown: kind == ErrorKind::OutcomeUnknown,
+        answer: Some(kind),
         kind: problem.kind,
         detail: problem.detail,
     }
@@ -412,7 +425,7 @@ pub fn not_understood(why: impl Display) -> Failure {
     let detail = format!("cannot read the answer: {why}; is this endpoint a Raftwerk node?");
     Failure {
         unknown: true,
-        status: Some(StatusCode::OK.as_u16()),
+        answer: Some(ErrorKind::Unrecognized(StatusCode::OK.as_u16())),
         ..Failure::new("bad_answer", detail)
     }
 }

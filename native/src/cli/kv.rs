@@ -7,7 +7,7 @@ pub use list::{ListFlags, list};
 pub use sweep::sweep;
 
 use super::endpoints::{Endpoints, encode, not_understood, read};
-use super::output::{Failure, NO_SUCH_KEY, Output};
+use super::output::{Failure, Output};
 use super::words::{bytes, from_json, quoted, shown, unless_text};
 use super::{ClientFlags, read_mode};
 use crate::client::Response;
@@ -18,6 +18,7 @@ use raftwerk_kv::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use raftwerk_wire::client::{
     HEADER_AGE, HEADER_NODE, HEADER_REVISION, HEADER_TERM, ReadMode, WriteResult,
 };
+use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::ffi::OsString;
 use std::io::{IsTerminal, Read};
@@ -212,8 +213,8 @@ pub async fn get(to: &Endpoints, flags: &GetFlags) -> Result<Output, Failure> {
         path.push_str(&format!("&revision={revision}"));
     }
     let asked = to.ask(Method::GET, &path, Bytes::new()).await;
-    let (_, answer) = asked.map_err(|failure| match failure.kind.as_str() {
-        NO_SUCH_KEY => Failure {
+    let (_, answer) = asked.map_err(|failure| match failure.answer {
+        Some(ErrorKind::NotFound) => Failure {
             detail: format!("there is no key {}", name(&key)),
             ..failure
         },

@@ -22,9 +22,6 @@ A key that exists as long as a service runs:
   raftwerk put alive/web1 10.0.0.5 --lease $LEASE
   raftwerk lease keep $LEASE";
 
-/// The kind of error for a lease that has ended.
-pub const ENDED: &str = "unknown_lease";
-
 /// The verbs of `lease`.
 #[derive(Debug, Subcommand)]
 pub enum What {

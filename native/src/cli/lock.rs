@@ -11,15 +11,16 @@ pub use queue::Queue;
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, PAUSE};
-use super::lease::{self, ENDED, Keeper};
+use super::lease::{self, Keeper};
 use super::output::{Failure, Output, complain, emit};
 use super::words::shown;
 use crate::signals::Signals;
 use clap::{Args, value_parser};
 use hyper::body::Bytes;
-use hyper::http::{Method, StatusCode};
+use hyper::http::Method;
 use raftwerk_wire::client::Item;
 use raftwerk_wire::lease::NewLease;
+use raftwerk_wire::problem::ErrorKind;
 use rustix::process::Signal;
 use serde_json::json;
 use std::ffi::OsString;
@@ -140,7 +141,7 @@ async fn acquire<'a>(
         let seconds = wait?;
         sleep(Duration::from_secs(seconds.into())).await;
         Some(Failure {
-            status: Some(StatusCode::PRECONDITION_FAILED.as_u16()),
+            answer: Some(ErrorKind::PreconditionFailed),
             ..Failure::new(
                 "locked",
                 format!("another contender is still ahead after {seconds} s"),
@@ -222,7 +223,7 @@ pub async fn release(to: &Endpoints, lease: i64) {
     if let Err(failure) = to
         .ask(Method::DELETE, &lease::path(lease), Bytes::new())
         .await
-        && failure.kind != ENDED
+        && failure.answer != Some(ErrorKind::UnknownLease)
     {
         let why = failure.detail;
         complain(&format!(

@@ -3,10 +3,10 @@
 use super::ClientFlags;
 use super::endpoints::{Endpoints, read, url};
 use super::output::{Failure, Output};
-use crate::members::ChangeRequest;
 use clap::{Args, Subcommand};
 use hyper::body::Bytes;
 use hyper::http::Method;
+use raftwerk_wire::client::ChangeRequest;
 use raftwerk_wire::client::{MemberChange, MemberList, TransferTo, Transferred};
 use serde::Serialize;
 use serde_json::json;

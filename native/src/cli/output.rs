@@ -1,7 +1,8 @@
 //! What a command prints, and its exit status.
 
+use raftwerk_wire::problem::ErrorKind;
 use serde_json::{Value, json};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, Write};
 use std::process::ExitCode;
 
 /// The output of a successful command, in both forms.
@@ -15,17 +16,14 @@ pub struct Output {
     pub note: Option<String>,
 }
 
-/// The kind of error for a key that does not exist.
-pub const NO_SUCH_KEY: &str = "not_found";
-
 /// How a command ended that did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// It may have been done.
     pub unknown: bool,
-    /// The HTTP status, if there was an answer.
-    pub status: Option<u16>,
-    /// Short name.
+    /// What a server has answered, if one has.
+    pub answer: Option<ErrorKind>,
+    /// Short name, for the output only.
     pub kind: String,
     /// What is wrong, and what to do.
     pub detail: String,
@@ -48,7 +46,7 @@ impl Failure {
         let (kind, detail) = (kind.to_string(), detail.into());
         Failure {
             unknown: false,
-            status: None,
+            answer: None,
             kind,
             detail,
         }
@@ -56,12 +54,12 @@ impl Failure {
 
     /// The exit status.
     pub fn code(&self, kind: Kind) -> u8 {
-        match self.status {
+        match self.answer {
             _ if self.is_open(kind) => 2,
             // Any server may answer 404; only a node proves that the key does not exist.
-            Some(404) if kind == Kind::Lookup && self.kind == NO_SUCH_KEY => 1,
+            Some(ErrorKind::NotFound) if kind == Kind::Lookup => 1,
             _ if kind == Kind::Lookup => 2,
-            Some(412) => 3,
+            Some(answer) if answer.status() == 412 => 3,
             _ => 1,
         }
     }
@@ -73,7 +71,7 @@ impl Failure {
         } else {
             "failed"
         };
-        json!({"outcome": outcome, "status": self.status, "kind": self.kind, "detail": self.detail})
+        json!({"outcome": outcome, "status": self.answer.map(ErrorKind::status), "kind": self.kind, "detail": self.detail})
     }
 
     /// Whether something may have been done. A question changes nothing.
@@ -152,7 +150,7 @@ pub fn emit(output: &Output, json: bool) -> Result<bool, Failure> {
     };
     match written.and_then(|()| out.flush()) {
         Ok(()) => Ok(true),
-        Err(why) if why.kind() == ErrorKind::BrokenPipe => Ok(false),
+        Err(why) if why.kind() == io::ErrorKind::BrokenPipe => Ok(false),
         Err(why) => Err(Failure::new("output", format!("cannot print: {why}"))),
     }
 }
@@ -184,7 +182,7 @@ fn pretty(value: &Value) -> Vec<u8> {
 fn write(bytes: &[u8]) -> io::Result<()> {
     let mut out = io::stdout().lock();
     match out.write_all(bytes).and_then(|()| out.flush()) {
-        Err(why) if why.kind() == ErrorKind::BrokenPipe => Ok(()),
+        Err(why) if why.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         written => written,
     }
 }
@@ -197,17 +195,17 @@ mod tests {
     #[test]
     fn the_exit_status_says_what_is_known() {
         let (down, unknown) = (Failure::new("unreachable", ""), Failure::unknown(""));
-        let answered = |status, kind| Failure {
-            status: Some(status),
-            ..Failure::new(kind, "")
+        let answered = |kind: ErrorKind| Failure {
+            answer: Some(kind),
+            ..Failure::new(kind.name(), "")
         };
         for (failure, codes) in [
             (down, [1, 1, 2]),
             (unknown, [2, 1, 2]),
-            (answered(404, NO_SUCH_KEY), [1, 1, 1]),
-            (answered(404, "http"), [1, 1, 2]),
-            (answered(412, "precondition_failed"), [3, 3, 2]),
-            (answered(400, "bad_key"), [1, 1, 2]),
+            (answered(ErrorKind::NotFound), [1, 1, 1]),
+            (answered(ErrorKind::Unrecognized(404)), [1, 1, 2]),
+            (answered(ErrorKind::PreconditionFailed), [3, 3, 2]),
+            (answered(ErrorKind::BadKey), [1, 1, 2]),
         ] {
             let kinds = [Kind::Change, Kind::Question, Kind::Lookup];
             assert_eq!(kinds.map(|kind| failure.code(kind)), codes, "{failure:?}");

@@ -6,7 +6,7 @@
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, encode, read};
-use super::output::{Failure, NO_SUCH_KEY, Output};
+use super::output::{Failure, Output};
 use super::progress::Progress;
 use super::words;
 use crate::client::stream::ResponseStream;
@@ -16,6 +16,7 @@ use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_disk::backup::{Bad, Head, Reader};
 use raftwerk_kv::{KeyValue, MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 use raftwerk_wire::transaction::TxnResult;
 use serde_json::json;
@@ -175,7 +176,7 @@ fn check(file: &Path, below: &[u8]) -> Result<(), String> {
 async fn compare_all(to: &Endpoints, file: &Path, below: &Arc<[u8]>) -> Result<Plan, Failure> {
     let path = format!("/v1/backup?prefix={}", encode(below));
     match to.open(&path).await {
-        Err(refusal) if refusal.kind == "across_ranges" => {}
+        Err(refusal) if refusal.answer == Some(ErrorKind::AcrossRanges) => {}
         there => return compare(there?, file, below, |_| true).await,
     }
     let (map, mut all) = (super::range::look(to).await?.map, Plan::default());
@@ -392,13 +393,13 @@ impl Writer {
                     }
                     return Ok(true);
                 }
-                Err(failure) if failure.status == Some(412) => break,
+                Err(failure) if failure.answer == Some(ErrorKind::PreconditionFailed) => break,
                 Err(failure) => failure,
             };
             if self.near.take().is_some() {
                 continue;
             }
-            let passes = failure.unknown || matches!(failure.status, None | Some(503));
+            let passes = failure.unknown || failure.answer.is_none_or(|kind| kind.status() == 503);
             if !passes || since.elapsed() > self.patience {
                 return Err(failure);
             }
@@ -407,7 +408,7 @@ impl Writer {
         // The change may come from an earlier attempt whose answer was lost.
         match self.to.ask(Method::GET, &path, Bytes::new()).await {
             Ok((_, found)) => Ok(found.body == value),
-            Err(failure) if failure.kind == NO_SUCH_KEY => Ok(false),
+            Err(failure) if failure.answer == Some(ErrorKind::NotFound) => Ok(false),
             Err(failure) => Err(failure),
         }
     }

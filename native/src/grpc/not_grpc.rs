@@ -5,8 +5,7 @@ use super::frames::{DATA, END_HEADERS, END_STREAM, FRAME_BYTES, HEADERS, Reader}
 use super::streams::SharedStreams;
 use super::{Code, Head, Messages, Service, call, hpack, serve};
 use crate::limits::{FIRST_REQUEST_TIMEOUT, REQUEST_HEAD_BYTES};
-use crate::problem::ApiError;
-use axum::http::StatusCode;
+use crate::problem::{ApiError, ErrorKind};
 use bytes::BytesMut;
 use futures_util::{StreamExt, stream};
 use std::future::poll_fn;
@@ -22,9 +21,9 @@ pub(super) async fn refuse(streams: SharedStreams, id: u32, head: Head) {
     let body = async { while !call::take(&streams, id, 1, FRAME_BYTES).await.is_empty() {} };
     let _ = timeout(FIRST_REQUEST_TIMEOUT, body).await;
     let error = if head.is_grpc {
-        ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", WHY)
+        ApiError::new(ErrorKind::WrongMethod, WHY)
     } else {
-        ApiError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "not_grpc", WHY)
+        ApiError::new(ErrorKind::NotGrpc, WHY)
     };
     // The first byte turns the dynamic table off.
     let mut block = vec![0x20];

@@ -26,6 +26,7 @@ use crate::peers::Peers;
 use crate::records::UsedIds;
 use axum::http::Method;
 use raftwerk_wire::client::{MemberChange, Problem, Status};
+use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -202,11 +203,11 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
         return Ok(());
     }
     Err(match serde_json::from_slice::<Problem>(&answer.body) {
-        Ok(problem) if ["id_used", "id_in_use"].contains(&problem.kind.as_str()) => {
+        Ok(problem) if matches!(problem.error_kind(), ErrorKind::IdUsed | ErrorKind::IdInUse) => {
             Refusal::Permanent(problem.detail)
         }
         // Without TLS, a node cannot prove that it is one.
-        Ok(problem) if problem.kind == "unauthenticated" => {
+        Ok(problem) if problem.error_kind() == ErrorKind::Unauthenticated => {
             let status = seed.status(client).await.map_err(Refusal::Temporary)?;
             if status.members.iter().any(|member| member.id == id) {
                 return Ok(());

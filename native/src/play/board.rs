@@ -11,7 +11,7 @@ use crate::api::subscriber::Class;
 use crate::clock;
 use crate::leadership::{Leadership, Leaderships};
 use crate::past::{End, Past, in_order};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::extract::ws::Utf8Bytes;
@@ -246,7 +246,8 @@ pub async fn past(State(board): State<Arc<Board>>) -> Result<Response<Body>, Api
     let end = End::now();
     let (cluster, items) = board.last_minutes(end.clock);
     let text = spawn_blocking(move || encode(cluster, end, in_order(items))).await;
-    let text = text.map_err(|_| ApiError::later("stopping", "the supervisor is stopping"))?;
+    let text =
+        text.map_err(|_| ApiError::new(ErrorKind::Stopping, "the supervisor is stopping"))?;
     answer(text).await
 }
 

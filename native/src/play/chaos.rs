@@ -10,7 +10,7 @@ use super::fleet::{Fleet, FleetError};
 use super::say;
 use crate::client::{Client, Limits};
 use crate::limits::JSON_BODY_BYTES;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::request_body;
 use axum::body::Body;
 use axum::extract::State;
@@ -132,7 +132,7 @@ impl FaultHandler {
         }
         if from == to {
             let detail = format!("node {from} has no link to itself");
-            return Err(ApiError::bad("bad_fault", detail));
+            return Err(ApiError::new(ErrorKind::BadFault, detail));
         }
         let mut cuts = self.cuts.lock().await;
         let new = if cut {
@@ -208,7 +208,11 @@ impl FaultHandler {
         let mut carried_out = Vec::new();
         if !self.fleet.answers(node, ORDER).await {
             let detail = format!("node {node} does not answer; its links are set when it restarts");
-            return (node, carried_out, Some(failed("no_answer", detail)));
+            return (
+                node,
+                carried_out,
+                Some(ApiError::new(ErrorKind::NoAnswer, detail)),
+            );
         }
         let cut = orders
             .cut
@@ -269,19 +273,19 @@ impl FaultHandler {
             .client
             .request(Method::POST, &url, headers, body, limits)
             .await;
-        let answer = sent.map_err(|why| failed("no_answer", format!("node {node}: {why}")))?;
+        let answer =
+            sent.map_err(|why| ApiError::new(ErrorKind::NoAnswer, format!("node {node}: {why}")))?;
         if answer.status.is_success() {
             return Ok(());
         }
         let problem = serde_json::from_slice::<Problem>(&answer.body);
         let detail = problem.map_or_else(|_| answer.status.to_string(), |problem| problem.detail);
-        let status = match answer.status {
-            StatusCode::CONFLICT => StatusCode::CONFLICT,
-            _ => StatusCode::BAD_GATEWAY,
+        let kind = match answer.status {
+            StatusCode::CONFLICT => ErrorKind::Refused,
+            _ => ErrorKind::RefusedByNode,
         };
         Err(ApiError::new(
-            status,
-            "refused",
+            kind,
             format!("node {node} refused: {detail}"),
         ))
     }
@@ -294,21 +298,15 @@ fn one(done: String) -> FaultReport {
     }
 }
 
-fn failed(kind: &str, detail: String) -> ApiError {
-    ApiError::new(StatusCode::BAD_GATEWAY, kind, detail)
-}
-
 impl From<FleetError> for ApiError {
     fn from(cannot: FleetError) -> ApiError {
         match cannot {
             FleetError::NoSuchNode(node) => {
                 let detail = format!("there is no node {node}");
-                ApiError::new(StatusCode::NOT_FOUND, "no_such_node", detail)
+                ApiError::new(ErrorKind::NoSuchNode, detail)
             }
-            FleetError::Refused(why) => ApiError::new(StatusCode::CONFLICT, "refused", why),
-            FleetError::Failed(why) => {
-                ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, "failed", why)
-            }
+            FleetError::Refused(why) => ApiError::new(ErrorKind::Refused, why),
+            FleetError::Failed(why) => ApiError::new(ErrorKind::Failed, why),
         }
     }
 }
@@ -317,8 +315,8 @@ impl From<PartitionError> for ApiError {
     fn from(error: PartitionError) -> ApiError {
         match error {
             PartitionError::NoSuchNode(node) => FleetError::NoSuchNode(node).into(),
-            PartitionError::Twice(node) => ApiError::bad(
-                "bad_fault",
+            PartitionError::Twice(node) => ApiError::new(
+                ErrorKind::BadFault,
                 format!("node {node} is named twice; name it once"),
             ),
         }

@@ -13,11 +13,11 @@ use crate::client::stream::{ResponseStream, begin};
 use crate::client::{Client, ClientError, Limits, Response as Answer};
 use crate::leadership;
 use crate::limits::GRACE;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::request_body;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use axum::response::{IntoResponse, Response};
 use futures_util::stream::try_unfold;
 use raftwerk_wire::view::NodeCondition;
@@ -123,26 +123,23 @@ impl Forwarder {
                 Err(ClientError::NotSent(_)) => {}
                 Err(ClientError::Unknown(why)) if twice => lost = Some(why),
                 Err(ClientError::Unknown(why)) => return Err(unknown(&request.path, &why)),
-                Err(ClientError::Invalid(why)) => return Err(ApiError::bad("bad_request", why)),
+                Err(ClientError::Invalid(why)) => {
+                    return Err(ApiError::new(ErrorKind::BadRequest, why));
+                }
                 Err(why @ ClientError::TooLarge { .. }) => {
-                    let kind = "answer_too_large";
-                    return Err(ApiError::new(
-                        StatusCode::BAD_GATEWAY,
-                        kind,
-                        why.to_string(),
-                    ));
+                    return Err(ApiError::new(ErrorKind::AnswerTooLarge, why.to_string()));
                 }
             }
         }
         Err(match lost {
             Some(_) if reads => ApiError::read_timeout(),
             Some(why) => unknown(&request.path, &why),
-            None if asked.is_empty() => ApiError::later(
-                "no_node",
+            None if asked.is_empty() => ApiError::new(
+                ErrorKind::NoNode,
                 "no node is running. Nothing was done; restart one in the page",
             ),
-            None => ApiError::later(
-                "unreachable",
+            None => ApiError::new(
+                ErrorKind::Unreachable,
                 "no node could be reached. Nothing was done; try again shortly",
             ),
         })
@@ -230,14 +227,14 @@ impl Forwarder {
         let is = match self.board.fleet().condition(node) {
             None => {
                 let detail = format!("there is no node {node}");
-                return Err(ApiError::new(StatusCode::NOT_FOUND, "no_such_node", detail));
+                return Err(ApiError::new(ErrorKind::NoSuchNode, detail));
             }
             Some((NodeCondition::Up, _)) => return Ok(node),
             Some((NodeCondition::Frozen, _)) => "frozen",
             Some(_) => "down",
         };
         let detail = format!("node {node} is {is}. Nothing was done; ask another node");
-        Err(ApiError::later("node_down", detail))
+        Err(ApiError::new(ErrorKind::NodeDown, detail))
     }
 }
 
@@ -250,8 +247,8 @@ pub fn take_node(query: &str) -> Result<(Option<u64>, String), ApiError> {
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         if let Some(node) = pair.strip_prefix("node=") {
             let node = node.parse().map_err(|_| {
-                ApiError::bad(
-                    "bad_node",
+                ApiError::new(
+                    ErrorKind::BadNode,
                     format!("node={node}: name the node by its number"),
                 )
             })?;

@@ -9,7 +9,7 @@
 use super::board::Board;
 use crate::api::subscriber::{End, Subscriber, reason};
 use crate::api::websocket::{self, TRY_AGAIN, Upgrade, hang_up};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::extract::State;
 use axum::extract::ws::WebSocket;
 use axum::response::{IntoResponse, Response};
@@ -52,7 +52,7 @@ pub async fn observe(
     };
     let Ok(place) = Arc::clone(&pages.places).try_acquire_owned() else {
         let detail = format!("{PAGES} pages are connected already; close one and reload this one");
-        return ApiError::later("too_many_pages", detail).into_response();
+        return ApiError::new(ErrorKind::TooManyPages, detail).into_response();
     };
     let upgrade = upgrade
         .max_message_size(INCOMING_BYTES)

@@ -12,11 +12,11 @@ use crate::api::{accepted, wrong_method};
 use crate::client::Client;
 use crate::guard::Guard;
 use crate::limits::PLAY_REQUESTS;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::{poll, ui};
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{StatusCode, Uri};
+use axum::http::Uri;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get, post};
@@ -117,11 +117,11 @@ async fn enter(
     restore_host(request.headers_mut());
     if let Err(error) = entrance.guard.check(request.method(), request.headers()) {
         // Programs written for the supervisor know one kind for both reasons.
-        return error.of_kind("forbidden").into_response();
+        return ApiError::new(ErrorKind::Forbidden, &error.problem().detail).into_response();
     }
     let Ok(_place) = entrance.places.try_acquire() else {
         let why = "too many requests are under way. Nothing was done; try again shortly";
-        return ApiError::later("overloaded", why).into_response();
+        return ApiError::new(ErrorKind::Overloaded, why).into_response();
     };
     let (path, query) = (
         request.uri().path(),
@@ -130,7 +130,7 @@ async fn enter(
     if matches!(path, "/v1/chaos" | "/v1/past") && !matches!(take_node(query), Ok((None, _))) {
         let why =
             "`raftwerk play` answers this itself, for all nodes. Nothing was done; leave out node";
-        return ApiError::bad("bad_parameter", why).into_response();
+        return ApiError::new(ErrorKind::BadParameter, why).into_response();
     }
     match accepted::check(request).await {
         Ok(request) => next.run(request).await,
@@ -152,10 +152,10 @@ async fn metrics(State(board): State<Arc<Board>>) -> ApiError {
         .map(|node| format!("{}/metrics", node.url))
         .collect();
     let detail = format!("every node has its own metrics: {}", urls.join(", "));
-    ApiError::new(StatusCode::NOT_FOUND, "no_such_path", detail)
+    ApiError::new(ErrorKind::NoSuchPath, detail)
 }
 
 async fn unknown(uri: Uri) -> impl IntoResponse {
     let detail = format!("there is nothing at {}", uri.path());
-    ApiError::new(StatusCode::NOT_FOUND, "no_such_path", detail)
+    ApiError::new(ErrorKind::NoSuchPath, detail)
 }

@@ -3,7 +3,7 @@
 
 use super::forward::{Forwarder, forward_long};
 use crate::open_files::Shares;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
@@ -19,7 +19,7 @@ static WATCHES: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(Shares::no
 pub async fn watch(State(to): State<Forwarder>, request: Request) -> Response {
     let Ok(permit) = WATCHES.try_acquire() else {
         let why = "too many watches are open on this port; end one, or ask a node itself";
-        return ApiError::later("overloaded", why).into_response();
+        return ApiError::new(ErrorKind::Overloaded, why).into_response();
     };
     let response = forward_long(State(to.clone()), request).await;
     let node = response.headers().get(HEADER_NODE);

@@ -9,6 +9,7 @@ use crate::grpc::Status;
 use crate::peer_url::PeerUrl;
 use crate::settings::{Member, Settings};
 use raftwerk_wire::client::{MemberChange, MemberStatus};
+use raftwerk_wire::problem::ErrorKind;
 
 const NOT_FOUND: Status = NotFound.says("etcdserver: member not found");
 
@@ -198,13 +199,13 @@ fn unused_urls(
 async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, Status> {
     let changed = call.server.change_members(change).await;
     let list = changed.map_err(|error| match error.kind() {
-        "unknown_member" => NOT_FOUND,
-        "silent_member" | "not_caught_up" => FailedPrecondition
+        ErrorKind::UnknownMember => NOT_FOUND,
+        ErrorKind::SilentMember | ErrorKind::NotCaughtUp => FailedPrecondition
             .says("etcdserver: can only promote a learner member which is in sync with leader"),
-        "not_possible" => {
+        ErrorKind::NotPossible | ErrorKind::Inapplicable => {
             Unknown.says("etcdserver: re-configuration failed due to not enough started members")
         }
-        "no_living_majority" => Unavailable.says("etcdserver: unhealthy cluster"),
+        ErrorKind::NoLivingMajority => Unavailable.says("etcdserver: unhealthy cluster"),
         _ => error.into(),
     })?;
     Ok(described(call, list.members))

@@ -6,7 +6,7 @@ use crate::grpc::Code::{
     ResourceExhausted, Unavailable,
 };
 use crate::grpc::Status;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use raftwerk_kv::{CommandError, StoreError};
 use tokio::task::JoinError;
 
@@ -57,20 +57,21 @@ impl From<StoreError> for Status {
 impl From<ApiError> for Status {
     fn from(error: ApiError) -> Status {
         match error.kind() {
-            "no_leader" | "no_majority" | "outcome_unknown" | "timeout" => TIMED_OUT,
-            "leader_lost" | "lost" | "transferring" => {
+            ErrorKind::NoLeader
+            | ErrorKind::NoMajority
+            | ErrorKind::OutcomeUnknown
+            | ErrorKind::Timeout => TIMED_OUT,
+            ErrorKind::LeaderLost | ErrorKind::Lost | ErrorKind::Transferring => {
                 Unavailable.says("etcdserver: leader changed")
             }
-            "fenced" | "stopping" => STOPPED,
-            "corrupt" => DataLoss.says("etcdserver: corrupt cluster"),
-            "unauthenticated" => crate::access::AccessError::Anonymous.into(),
-            "no_space" => NO_SPACE,
-            "overloaded" => BUSY,
-            "too_large" => TOO_LARGE,
+            ErrorKind::Fenced | ErrorKind::Stopping => STOPPED,
+            ErrorKind::Corrupt => DataLoss.says("etcdserver: corrupt cluster"),
+            ErrorKind::Unauthenticated => crate::access::AccessError::Anonymous.into(),
+            ErrorKind::NoSpace => NO_SPACE,
+            ErrorKind::Overloaded => BUSY,
+            ErrorKind::TooLarge => TOO_LARGE,
             // etcd has no words for the rest.
-            _ if error.problem().status < 500 => {
-                FailedPrecondition.because(&error.problem().detail)
-            }
+            kind if kind.status() < 500 => FailedPrecondition.because(&error.problem().detail),
             _ => Unavailable.because(&error.problem().detail),
         }
     }

@@ -8,7 +8,7 @@ use crate::figures::machine::Usage;
 use crate::figures::{GroupSample, History, Sample};
 use crate::limits::JSON_BODY_BYTES;
 use crate::past::End;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
@@ -83,7 +83,10 @@ pub fn is_request_of_client(server: &Server, request: &Request<Body>) -> bool {
 pub async fn keep_copy(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let mut part: Part = serde_json::from_slice(&call.body).map_err(|error| {
-        ApiError::bad("bad_parameter", format!("these are not samples: {error}"))
+        ApiError::new(
+            ErrorKind::BadParameter,
+            format!("these are not samples: {error}"),
+        )
     })?;
     part.set_to_own_clock();
     let is_of_peer = |sample: &Sample| server.peers.ids().any(|id| id == sample.node);

@@ -1,64 +1,63 @@
 //! The words for each refusal of the core.
 
-use crate::problem::ApiError;
-use axum::http::StatusCode;
+use crate::problem::{ApiError, ErrorKind};
 use raftwerk_core::{BadMembers, Refusal};
 
 /// The API error for a refusal of the core.
 pub fn error(why: Refusal) -> ApiError {
     match why {
         Refusal::NotLeader { .. } => ApiError::no_leader(),
-        Refusal::Overloaded => ApiError::later(
-            "overloaded",
+        Refusal::Overloaded => ApiError::new(
+            ErrorKind::Overloaded,
             "this node has too many requests waiting. Nothing was done; try again shortly",
         ),
         Refusal::TooLarge => {
             let why = "the command is too large. Nothing was done";
-            ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", why)
+            ApiError::new(ErrorKind::TooLarge, why)
         }
         Refusal::Transferring => {
             let why = "leadership is being transferred. Nothing was done; try again shortly";
-            ApiError::later("transferring", why)
+            ApiError::new(ErrorKind::Transferring, why)
         }
         Refusal::LeaderLost => {
             let why = "the leader changed during the request. Nothing was changed; try again";
-            ApiError::later("leader_lost", why)
+            ApiError::new(ErrorKind::LeaderLost, why)
         }
         Refusal::TimedOut => {
             let why = "no majority of the voters answered in time. Nothing was changed; try again";
-            ApiError::later("no_majority", why)
+            ApiError::new(ErrorKind::NoMajority, why)
         }
         Refusal::Fenced => {
             let why = "this node has stopped because of an error. Nothing was done; ask another \
                        node";
-            ApiError::later("fenced", why)
+            ApiError::new(ErrorKind::Fenced, why)
         }
         Refusal::ChangePending => {
             let why = "another membership change is in progress. Nothing was changed; try again \
                        later";
-            ApiError::new(StatusCode::CONFLICT, "change_pending", why)
+            ApiError::new(ErrorKind::ChangePending, why)
         }
         Refusal::NotVoter => {
             let why = "that node is not a voter, so it cannot lead. The leader has not changed";
-            ApiError::bad("not_voter", why)
+            ApiError::new(ErrorKind::NotVoter, why)
         }
         Refusal::NoTarget => {
             let why = "the leader has not heard from another voter lately, so none can take over. \
                        The leader has not changed; try again shortly";
-            ApiError::later("no_target", why)
+            ApiError::new(ErrorKind::NoTarget, why)
         }
         Refusal::Suspect => {
             let why = "the log of that node is damaged, so it cannot lead until it has recovered. \
                        The leader has not changed";
-            ApiError::later("suspect", why)
+            ApiError::new(ErrorKind::Suspect, why)
         }
         Refusal::NotReady => {
             let why = "the leader was elected only just now, and cannot change the members yet. \
                        Nothing was changed; try again shortly";
-            ApiError::later("not_ready", why)
+            ApiError::new(ErrorKind::NotReady, why)
         }
-        Refusal::BadMembers(why) => ApiError::bad(
-            "bad_members",
+        Refusal::BadMembers(why) => ApiError::new(
+            ErrorKind::BadMembers,
             match why {
                 BadMembers::NoVoters => "there would be no voter left. Nothing was changed",
                 BadMembers::TwoRoles(_) => {
@@ -69,13 +68,13 @@ pub fn error(why: Refusal) -> ApiError {
                 }
             },
         ),
-        Refusal::Disabled => ApiError::bad(
-            "not_possible",
+        Refusal::Disabled => ApiError::new(
+            ErrorKind::Inapplicable,
             "lease reads are disabled. Start every node with --lease-reads, or use another mode, \
              such as read=quorum",
         ),
-        Refusal::UnknownMember => ApiError::bad(
-            "not_possible",
+        Refusal::UnknownMember => ApiError::new(
+            ErrorKind::Inapplicable,
             "the node named, or this node itself, is not a member of the cluster. Nothing was \
              changed",
         ),

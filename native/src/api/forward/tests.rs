@@ -75,7 +75,7 @@ fn an_end_is_read_as_what_it_proves() {
     );
     assert_eq!(meaning(&put, Err(ClientError::Unknown(why()))), "unknown");
     let read = judge(&call(Method::GET, &[]), Err(ClientError::Unknown(why())));
-    assert!(matches!(read, Attempt::Unknown(error) if error.kind() == "timeout"));
+    assert!(matches!(read, Attempt::Unknown(error) if error.kind() == ErrorKind::Timeout));
 }
 
 /// A member is not a key that could be read.

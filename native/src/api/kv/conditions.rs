@@ -3,7 +3,7 @@
 //! Such a header protects a value, so a write honours it or is refused; it is never ignored. The
 //! tag of a value is the revision that wrote it.
 
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::ui::names_tag;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, header};
@@ -93,7 +93,7 @@ fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>
 }
 
 fn bad(detail: impl Into<String>) -> ApiError {
-    ApiError::bad("bad_condition", detail)
+    ApiError::new(ErrorKind::BadCondition, detail)
 }
 
 #[cfg(test)]

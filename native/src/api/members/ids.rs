@@ -5,7 +5,7 @@
 
 use crate::api::{Answer, Server, json};
 use crate::options::MAX_NODE_ID;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::settings::Settings;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -23,9 +23,9 @@ pub async fn reserve(State(server): State<Arc<Server>>) -> Answer {
             .chain(server.peers.ids());
         used.add(known.map(|id| [id, id]).chain([[0, settings.last_id]]));
         let free = used.0.first().map(|[_, last]| last.saturating_add(1));
-        settings.last_id = free.filter(|id| *id <= MAX_NODE_ID).ok_or_else(|| {
-            ApiError::new(StatusCode::CONFLICT, "not_possible", "all ids were used")
-        })?;
+        settings.last_id = free
+            .filter(|id| *id <= MAX_NODE_ID)
+            .ok_or_else(|| ApiError::new(ErrorKind::NotPossible, "all ids were used"))?;
         Ok::<_, ApiError>(settings.last_id)
     };
     Ok(json(StatusCode::OK, &server.change_settings(next).await?))

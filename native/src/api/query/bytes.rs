@@ -8,7 +8,7 @@
 //! as U+FFFD and two hexadecimal digits, and [`key_of`] finds the key again.
 
 use super::Query;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::borrow::Cow;
@@ -89,7 +89,7 @@ pub fn last_key(cursor: &[u8]) -> Option<Vec<u8>> {
 /// It is not a cursor.
 pub fn next(query: &Query) -> Result<Option<Vec<u8>>, ApiError> {
     let why = "next must be the value of \"next\" in the previous page";
-    let key = |cursor| last_key(cursor).ok_or_else(|| ApiError::bad("bad_parameter", why));
+    let key = |cursor| last_key(cursor).ok_or_else(|| ApiError::new(ErrorKind::BadParameter, why));
     query.bytes("next").map(key).transpose()
 }
 

@@ -8,7 +8,7 @@ use crate::inbox::{AdminRequest, Request};
 use crate::limits::{RANGE_REPORTS, TAKE_OVER};
 use crate::options::placement::PlacementOptions;
 use crate::options::{NodeOptions, ValidOptions};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use raftwerk_wire::ranges::{
     Action, Health, HealthTracker, NodeLabel, NodeState, REPLICAS, RangeChange, RangeMap,
     RangesView, Step,
@@ -203,7 +203,7 @@ impl Server {
     async fn add_ranges(&self, missing: &mut Vec<RangeChange>) -> Result<(), ApiError> {
         while let Some(range) = missing.first() {
             match self.change_ranges(range).await {
-                Err(why) if why.kind() == "not_possible" => {
+                Err(why) if why.kind() == ErrorKind::NotPossible => {
                     warn!("--ranges: {}", why.problem().detail)
                 }
                 added => added?,

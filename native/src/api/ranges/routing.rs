@@ -4,9 +4,9 @@
 //! catches up with the map, and routes once more.
 
 use crate::api::{Answer, ApiCall, Server};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Response, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, Response};
 use raftwerk_kv::{Command, Keys, Operation, Transaction};
 use raftwerk_wire::client::HEADER_SESSION;
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN, keys_of};
@@ -27,8 +27,8 @@ pub fn address(headers: &mut HeaderMap, range: &str) {
 
 /// 503: the request was routed by a map that is no longer true.
 pub fn old_map() -> ApiError {
-    ApiError::later(
-        "old_map",
+    ApiError::new(
+        ErrorKind::OldMap,
         "the ranges have changed meanwhile. Nothing was done; try again",
     )
 }
@@ -39,7 +39,7 @@ pub fn across(one: &str, other: &str) -> ApiError {
         "this spans the ranges {one} and {other}, which have no revision in common. Nothing was done; ask \
          for one range at a time, by its keys or with --range (the header Raftwerk-Range)"
     );
-    ApiError::new(StatusCode::CONFLICT, "across_ranges", why)
+    ApiError::new(ErrorKind::AcrossRanges, why)
 }
 
 impl ApiCall {
@@ -77,7 +77,7 @@ impl Server {
             .map(|range| self.server_of(range, forwarded));
         server.ok_or_else(|| {
             let why = format!("there is no range {name:?}; `raftwerk range list` shows them");
-            ApiError::new(StatusCode::NOT_FOUND, "no_such_range", why)
+            ApiError::new(ErrorKind::NoSuchRange, why)
         })
     }
 
@@ -160,7 +160,7 @@ impl Server {
         call: &ApiCall,
         error: Option<&ApiError>,
     ) -> bool {
-        error.is_some_and(|error| error.kind() == "old_map")
+        error.is_some_and(|error| error.kind() == ErrorKind::OldMap)
             && !call.forwarded()
             && Box::pin(self.refresh_settings(true)).await.is_ok()
     }
@@ -220,7 +220,7 @@ fn wrong_range(range: &str) -> ApiError {
         "these keys are in range {range}, which has its own revisions, sessions and leases. Nothing was \
          done; name it with --range {range}, the header Raftwerk-Range, or a port of --etcd-range"
     );
-    ApiError::new(StatusCode::CONFLICT, "wrong_range", why)
+    ApiError::new(ErrorKind::WrongRange, why)
 }
 
 fn has_lease(transaction: &Transaction) -> bool {

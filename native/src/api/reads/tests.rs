@@ -25,7 +25,7 @@ const NO_LEADER: Refusal = Refusal::NotLeader {
 async fn asked(
     news: &watch::Sender<Leadership>,
     says: Vec<Result<ReadOutcome, ApiError>>,
-) -> (Result<u64, String>, usize) {
+) -> (Result<u64, ErrorKind>, usize) {
     let says = RefCell::new(says.into_iter());
     let look = || {
         let said = says.borrow_mut().next();
@@ -33,10 +33,7 @@ async fn asked(
     };
     let ended = again(news.subscribe(), look).await;
     let ended = ended.map(|found| found.revision);
-    (
-        ended.map_err(|error| error.kind().to_string()),
-        says.take().count(),
-    )
+    (ended.map_err(|error| error.kind()), says.take().count())
 }
 
 #[tokio::test]
@@ -51,9 +48,9 @@ async fn a_read_without_its_answer_is_asked_for_again_without_a_new_leader() {
         assert_eq!(asked(&news, says).await, (Ok(7), 0), "{why:?}");
     }
     let says = vec![no(Refusal::Overloaded), found()];
-    assert_eq!(asked(&news, says).await, (Err("overloaded".into()), 1));
+    assert_eq!(asked(&news, says).await, (Err(ErrorKind::Overloaded), 1));
     let says = vec![no(Refusal::TimedOut), no(Refusal::Fenced), found()];
-    assert_eq!(asked(&news, says).await, (Err("fenced".into()), 1));
+    assert_eq!(asked(&news, says).await, (Err(ErrorKind::Fenced), 1));
 }
 
 #[tokio::test]
@@ -64,7 +61,7 @@ async fn the_same_leader_may_be_back_and_who_had_none_to_begin_with_waits_less()
     });
     let no = |why| Ok(ReadOutcome::Refused(why));
     let says = vec![no(NO_LEADER), found()];
-    assert_eq!(asked(&news, says).await, (Err("no_leader".into()), 1));
+    assert_eq!(asked(&news, says).await, (Err(ErrorKind::NoLeader), 1));
     let says = vec![no(Refusal::LeaderLost), no(NO_LEADER), found()];
     let back = async {
         tokio::task::yield_now().await;

@@ -9,7 +9,7 @@ use crate::api::ranges::{across, old_map};
 use crate::api::{Answer, ApiCall, Server, closed};
 use crate::client::events::{EventReader, WatchEvent};
 use crate::limits::{REQUEST, RETRY_DELAY};
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use axum::body::{Body, BodyDataStream, Bytes};
 use axum::http::header;
 use axum::response::IntoResponse;
@@ -51,7 +51,7 @@ pub async fn open(main: Arc<Server>, call: ApiCall, keys: Keys, mut names: Vec<S
         id.to_str()
             .ok()
             .and_then(parse)
-            .ok_or_else(|| ApiError::bad("bad_parameter", why))
+            .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, why))
     });
     let (resumed, follows) = (resumed.transpose()?, follows(&query)?);
     for name in resumed.iter().flat_map(Covered::keys) {
@@ -170,7 +170,7 @@ impl Part {
             match self.read().await {
                 Ok(update) => return Ok(update.map(|update| (update, self))),
                 Err(why)
-                    if why.problem().status < 503
+                    if why.kind().status() < 503
                         || failing.get_or_insert_with(Instant::now).elapsed() > REQUEST =>
                 {
                     return Err(why);
@@ -203,7 +203,7 @@ impl Part {
                     Some(Ok(piece)) => {
                         let events = reader
                             .feed(&piece)
-                            .map_err(|why| ApiError::bad("answer_too_large", why))?;
+                            .map_err(|why| ApiError::new(ErrorKind::UnreadableEvent, why))?;
                         self.events = events.into();
                     }
                     None if !self.follows => return Ok(None),

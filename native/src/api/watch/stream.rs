@@ -80,7 +80,7 @@ impl Stream {
         let piece = match piece {
             Ok(piece) => piece,
             // Another event would complete this one. The client learns the reason when it resumes.
-            Err(why) if self.inside_event => return Err(io::Error::other(why.kind())),
+            Err(why) if self.inside_event => return Err(io::Error::other(why.kind().name())),
             Err(why) => {
                 self.ended = true;
                 end(&why)
@@ -118,7 +118,7 @@ impl Stream {
     /// Checks that this node still learns of changes.
     async fn check_node(&self) -> Result<(), ApiError> {
         if let Some(why) = self.server.peers.outside() {
-            return Err(ApiError::outside(&why));
+            return Err(why.error());
         }
         if self.until == Until::LeaderIsLost {
             let mut news = self.server.leader.clone();

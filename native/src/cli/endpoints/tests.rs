@@ -106,20 +106,26 @@ async fn what_did_nothing_is_tried_again() {
 /// A leader of an earlier version reports the end of a living lease when it has just stepped down.
 #[tokio::test]
 async fn a_lease_has_ended_only_if_it_is_not_shown_either() {
-    use crate::cli::lease::{ENDED, Keeper};
+    use crate::cli::lease::Keeper;
     const GONE: &str = "HTTP/1.1 404 x\r\nconnection: close\r\n\r\n{\"status\":404,\"kind\":\"unknown_lease\",\"detail\":\"\"}";
     const KEPT: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{\"lease\":7,\"seconds\":9}";
     let old = node(LEADS, |n| if matches!(n, 1 | 2) { KEPT } else { GONE }).await;
     let to = Endpoints::new(&[old.url], 60).unwrap();
     assert_eq!(Keeper::start(&to, 7).await.unwrap().lease.seconds, 9);
-    assert_eq!(Keeper::start(&to, 7).await.err().unwrap().kind, ENDED);
+    assert_eq!(
+        Keeper::start(&to, 7).await.err().unwrap().answer,
+        Some(ErrorKind::UnknownLease)
+    );
 }
 
 #[tokio::test]
 async fn what_cannot_succeed_ends_at_once() {
     let strict = node(LEADS, |_| FORBIDDEN).await;
     let error = ask(&[&strict.url], Method::PUT).await.unwrap_err();
-    assert_eq!((error.status, error.unknown), (Some(403), false));
+    assert_eq!(
+        (error.answer.map(ErrorKind::status), error.unknown),
+        (Some(403), false)
+    );
     assert_eq!(strict.requests.load(SeqCst), 1);
 }
 
@@ -162,7 +168,10 @@ async fn a_write_that_a_proxy_refuses_is_unknown() {
     let proxy = proxy.await;
     for status in [500, 502, 503, 504] {
         let error = ask(&[&proxy.url], Method::PUT).await.unwrap_err();
-        assert_eq!((error.status, error.unknown), (Some(status), true));
+        assert_eq!(
+            (error.answer.map(ErrorKind::status), error.unknown),
+            (Some(status), true)
+        );
     }
 }
 

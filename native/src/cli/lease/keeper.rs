@@ -3,7 +3,7 @@
 //! That time counts from the moment when a request was sent, since the leader begins to count
 //! later. The clock is the one that continues while the machine sleeps.
 
-use super::{ENDED, path};
+use super::path;
 use crate::cli::endpoints::{Endpoints, PAUSE, read};
 use crate::cli::output::Failure;
 use crate::clock;
@@ -11,6 +11,7 @@ use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_core::Time;
 use raftwerk_wire::lease::LeaseTime;
+use raftwerk_wire::problem::ErrorKind;
 use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -45,7 +46,10 @@ impl<'a> Keeper<'a> {
                 }
                 // A leader of an earlier version also reports the end when it has just stepped
                 // down. It does show the lease then.
-                Err(failure) if failure.kind == ENDED && ask(Method::GET).await.is_ok() => {
+                Err(failure)
+                    if failure.answer == Some(ErrorKind::UnknownLease)
+                        && ask(Method::GET).await.is_ok() =>
+                {
                     sleep(PAUSE).await;
                 }
                 Err(failure) => return Err(failure),
@@ -61,7 +65,9 @@ impl<'a> Keeper<'a> {
             let attempt = Keeper::start(self.to, self.lease.lease);
             match timeout(self.share(20).max(ATTEMPT), attempt).await {
                 Ok(Ok(kept)) => self.renewed.set(kept.renewed.get()),
-                Ok(Err(failure)) if failure.kind == ENDED => return failure,
+                Ok(Err(failure)) if failure.answer == Some(ErrorKind::UnknownLease) => {
+                    return failure;
+                }
                 _ => sleep(PAUSE).await,
             }
         }

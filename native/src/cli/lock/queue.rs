@@ -13,6 +13,7 @@ use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_kv::MAX_KEY_BYTES;
 use raftwerk_wire::client::{Item, ListPage};
+use raftwerk_wire::problem::ErrorKind;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
@@ -113,7 +114,9 @@ impl<'a> Queue<'a> {
         loop {
             match feed.next().await {
                 Ok(update) if update.changes.is_empty() => {}
-                Err(failure) if failure.kind != "compacted" => return Err(failure),
+                Err(failure) if failure.answer != Some(ErrorKind::Compacted) => {
+                    return Err(failure);
+                }
                 // A compaction may hide the event. The caller reads the queue again in any case.
                 _ => return Ok(()),
             }

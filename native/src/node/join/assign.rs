@@ -14,6 +14,7 @@ use axum::http::Method;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{DataDir, new_id};
 use raftwerk_wire::client::{Problem, Status};
+use raftwerk_wire::problem::ErrorKind;
 use std::net::TcpListener;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -212,7 +213,7 @@ impl Search<'_> {
             .ask(&self.client, Method::POST, "/v1/cluster/ids", &[])
             .await?;
         match serde_json::from_slice::<Problem>(&answer.body) {
-            Ok(problem) if problem.kind == "no_such_path" => {
+            Ok(problem) if problem.error_kind() == ErrorKind::NoSuchPath => {
                 Err("its version assigns no ids: upgrade it, or use --id and --cluster".to_string())
             }
             Ok(problem) => Err(problem.detail),

@@ -8,7 +8,7 @@ use crate::api::policy::ListenerPolicy;
 use crate::client::Client;
 use crate::client::seeds::{self, Seed, read_status};
 use crate::options::NodeOptions;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::shutdown::ShutdownPhase;
 use crate::tls::Tls;
 use axum::Router;
@@ -34,7 +34,7 @@ pub async fn serve(
     let answer = move || {
         let state = serde_json::json!(*state.borrow()).to_string();
         let why = "this node has no cluster yet; its log says what it waits for";
-        std::future::ready(([(HEADER, state)], ApiError::later("starting", why)))
+        std::future::ready(([(HEADER, state)], ApiError::new(ErrorKind::Starting, why)))
     };
     // A probe must not restart a node that only waits for others.
     let alive = get(|| async { "ok\n" });

@@ -2,7 +2,7 @@
 
 use crate::rig::Rig;
 use axum::http::Method;
-use raftwerk_native::admission::Outside;
+use raftwerk_wire::problem::ErrorKind;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -101,82 +101,34 @@ async fn every_route_is_documented() {
     );
 }
 
-/// Where the sources name a kind of error: it is the first word in quotes that follows.
-const KINDS: [&str; 8] = [
-    "Trouble::new(",
-    "Trouble::bad(",
-    "Trouble::later(",
-    ".of_kind(",
-    "conflict(",
-    "failed(",
-    "let kind = \"",
-    "=> (",
-];
-
 #[test]
 fn the_kinds_of_errors_are_those_of_the_page() {
-    let mut folders = vec![std::path::PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src")];
-    let (by, note) = (Vec::new(), std::path::PathBuf::new());
-    let outside = [
-        Outside::Removed,
-        Outside::EmptyDisk { by, note },
-        Outside::Waiting(Vec::new()),
-    ];
-    let mut kinds = BTreeSet::from(outside.map(|why| why.kind().to_string()));
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(folder).expect("readable") {
-            let path = entry.expect("readable").path();
-            if path
-                .file_stem()
-                .is_some_and(|name| ["cli", "etcd", "options"].iter().any(|own| name == *own))
-            {
-                // The command line and etcd's API have errors of their own.
-                continue;
-            }
-            if path.is_dir() {
-                folders.push(path);
-                continue;
-            }
-            let text = std::fs::read_to_string(&path).expect("text");
-            let text = text.split("#[cfg(test)]").next().unwrap_or_default();
-            for call in KINDS {
-                kinds.extend(text.split(call).skip(1).filter_map(|rest| kind(call, rest)));
+    let mut documented = BTreeSet::new();
+    for row in PAGE
+        .split("| status | kinds |")
+        .skip(1)
+        .flat_map(str::lines)
+    {
+        if let [_, statuses, names, ..] = row.split('|').collect::<Vec<_>>()[..] {
+            for name in names.split('`').skip(1).step_by(2) {
+                let is_sent = |kind: &&ErrorKind| {
+                    kind.name() == name && statuses.contains(&kind.status().to_string())
+                };
+                let kinds = Vec::from_iter(ErrorKind::ALL.iter().filter(is_sent));
+                assert!(
+                    !kinds.is_empty(),
+                    "docs/http-api.md has {name} with{statuses}, which nothing returns"
+                );
+                documented.extend(kinds.iter().map(|kind| (kind.status(), kind.name())));
             }
         }
     }
-    let tables = PAGE.split("| status | kinds |").skip(1);
-    let rows = tables.flat_map(str::lines);
-    let rows = rows.filter_map(|line| line.split('|').nth(2));
-    let words = rows.flat_map(|row| row.split('`').skip(1).step_by(2));
-    let documented: BTreeSet<String> = words.map(str::to_string).collect();
-    let lacks: Vec<&String> = kinds.difference(&documented).collect();
-    assert!(
-        lacks.is_empty(),
-        "docs/http-api.md lacks {lacks:?}: add them to the table of errors"
-    );
-    let gone: Vec<&String> = documented.difference(&kinds).collect();
-    assert!(
-        gone.is_empty(),
-        "docs/http-api.md has {gone:?}, which nothing returns"
-    );
-}
-
-/// The kind in the arguments of a call, unless it comes from elsewhere.
-fn kind(call: &str, rest: &str) -> Option<String> {
-    let arguments = rest.split([';', ')']).next()?;
-    let word = match call {
-        "=> (" => arguments
-            .trim_start()
-            .strip_prefix('"')?
-            .split('"')
-            .next()?,
-        _ if call.ends_with('"') => arguments.split('"').next()?,
-        _ => arguments.split('"').nth(1)?,
-    };
-    let plain = word
-        .bytes()
-        .all(|byte| byte.is_ascii_lowercase() || byte == b'_');
-    plain.then(|| word.to_string())
+    for kind in ErrorKind::ALL {
+        assert!(
+            documented.contains(&(kind.status(), kind.name())),
+            "docs/http-api.md lacks {kind:?}: add it to the table of errors"
+        );
+    }
 }
 
 /// Requests made from `/v1/openapi.json`, valid and not, and whether the answers are as described.

@@ -6,6 +6,7 @@ use crate::api::Server;
 use crate::limits::{LEADERLESS, RETRY_DELAY};
 use crate::shutdown::{ShutdownPhase, reached};
 use raftwerk_kv::{Answer, Command, Request};
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -75,7 +76,7 @@ impl Removal {
             match server.submit(request.clone(), false).await {
                 Ok(applied) => return Some(applied.answer),
                 // A range has taken the key, which it does only after the key is gone.
-                Err(error) if error.kind() == "old_map" => return None,
+                Err(error) if error.kind() == ErrorKind::OldMap => return None,
                 Err(_) => sleep(RETRY_DELAY).await,
             }
         }

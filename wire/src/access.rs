@@ -1,28 +1,47 @@
 //! The JSON of `/v1/tokens` and `/v1/access`. The changes are also the verbs of `raftwerk access`.
 
-use crate::access::Right;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use utoipa::ToSchema;
+
+/// What may be done with keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "clap", derive(clap::ValueEnum), value(rename_all = "lower"))]
+#[serde(rename_all = "lowercase")]
+pub enum Right {
+    /// Get, list, compare and watch.
+    Read,
+    /// Put and delete.
+    Write,
+    /// Both.
+    ReadWrite,
+}
 
 /// Body of `POST /v1/tokens`.
-#[derive(Deserialize, ToSchema)]
+#[derive(Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Login {
+    /// The name of the user.
     pub user: String,
+    /// Its password.
     pub password: String,
 }
 
 /// A token for the header `Authorization: Bearer`.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Token {
+    /// The token.
     pub token: String,
     /// All nodes accept it for this long, and each for this long after its last use there.
     pub seconds: u64,
 }
 
 /// Body of `POST /v1/access`.
-#[derive(Debug, Serialize, Deserialize, ToSchema, clap::Subcommand)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "clap", derive(clap::Subcommand))]
 #[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
 pub enum AccessChange {
     /// Require a user for every request. The user root must have the role root.
@@ -34,7 +53,7 @@ pub enum AccessChange {
         /// Its name.
         user: String,
         /// Its password.
-        #[schema(min_length = 1)]
+        #[cfg_attr(feature = "openapi", schema(min_length = 1))]
         password: Option<String>,
     },
     /// Change the password of a user, which ends its tokens.
@@ -42,7 +61,7 @@ pub enum AccessChange {
         /// The user.
         user: String,
         /// The new password.
-        #[schema(min_length = 1)]
+        #[cfg_attr(feature = "openapi", schema(min_length = 1))]
         password: String,
     },
     /// Delete a user.
@@ -84,11 +103,11 @@ pub enum AccessChange {
         key: String,
         /// All keys that begin with it.
         #[serde(default)]
-        #[arg(long)]
+        #[cfg_attr(feature = "clap", arg(long))]
         prefix: bool,
         /// With --prefix: allow an empty KEY, which matches every key.
         #[serde(skip)]
-        #[arg(long, requires = "prefix")]
+        #[cfg_attr(feature = "clap", arg(long, requires = "prefix"))]
         all: bool,
     },
     /// Take back a permission.
@@ -99,13 +118,14 @@ pub enum AccessChange {
         key: String,
         /// It was permitted as a prefix.
         #[serde(default)]
-        #[arg(long)]
+        #[cfg_attr(feature = "clap", arg(long))]
         prefix: bool,
     },
 }
 
 /// Answer of `GET /v1/access`.
-#[derive(Serialize, Deserialize, ToSchema)]
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AccessList {
     /// Whether requests need a user.
     pub enabled: bool,
@@ -116,8 +136,10 @@ pub struct AccessList {
 }
 
 /// A right for an interval of keys.
-#[derive(Serialize, Deserialize, ToSchema)]
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyPermission {
+    /// What may be done.
     pub right: Right,
     /// The first key.
     pub key: String,
