@@ -62,7 +62,7 @@ kinds! {
     NotHere = 400 "not_here": "Only `raftwerk play` can inject this fault.",
     Inapplicable = 400 "not_possible": "The request names a node or a mode that this cluster does not have.",
     NotVoter = 400 "not_voter": "A learner cannot lead.",
-    UnreadableEvent = 400 "answer_too_large": "An event of a watch at another node cannot be read.",
+    UnreadableEvent = 400 "answer_too_large": "An event of a watch over ranges is too long, or cannot be read.",
     Unauthenticated = 401 "unauthenticated": "Credentials are missing or wrong.",
     Denied = 403 "denied": "The user lacks the right.",
     ForeignHost = 403 "foreign_host": "The node does not have the name in the `Host` header.",

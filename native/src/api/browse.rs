@@ -10,10 +10,10 @@ mod scan;
 pub use bodies::{BrowsePage, VersionPage};
 
 use super::forward::ServedBy;
-use super::kv::{aged, limit_of};
+use super::kv::{ReadStamp, limit_of};
 use super::query::bytes;
 use super::reads::own_path;
-use super::{Answer, ApiCall, Server, json_in, room, stamped};
+use super::{Answer, ApiCall, Server, json_in, room};
 use crate::access::Right;
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
@@ -85,28 +85,23 @@ async fn routed(
     let names = main.parts(call, &keys, path.is_some()).await?;
     if names.len() < 2 {
         let server = main.route(call, || vec![keys]).await?;
-        return server.with_range(page(&server, call, path, listing).await);
+        let found = page(&server, call, path, listing).await?;
+        return server.with_range(respond(&server, found).await);
     }
     // Unlike a list, this needs every range: each adds to the counts.
     let part = |name: String| async move {
         let server = main.named(name.as_bytes(), false).await?;
-        let response = page(&server, &call.part(&name), path, listing).await?;
-        Ok::<_, ApiError>((name, response))
+        let found = page(&server, &call.part(&name), path, listing).await?;
+        let page = found
+            .value(|found| found.body, ApiError::wrong_result)
+            .await?;
+        Ok::<_, ApiError>((name, page))
     };
     let mut parts = stream::iter(names).map(part).buffered(RANGES);
     let mut whole = BrowsePage::default();
     while let Some(part) = parts.next().await {
-        let (name, response) = part?;
-        if !response.status().is_success() {
-            return Ok(response);
-        }
-        let text = axum::body::to_bytes(response.into_body(), usize::MAX).await;
-        let part = serde_json::from_slice(&text.unwrap_or_default());
-        whole.join(
-            name,
-            part.map_err(|_| ApiError::wrong_result())?,
-            listing.limit,
-        );
+        let (name, page) = part?;
+        whole.join(name, page, listing.limit);
     }
     let part = room(bodies::json_bound(&whole.items)).await?;
     Ok(json_in(part, StatusCode::OK, &whole))
@@ -118,7 +113,7 @@ async fn page(
     call: &ApiCall,
     path: Option<ReadPath>,
     listing: &Listing,
-) -> Answer {
+) -> Result<ServedBy<Found<BrowsePage>>, ApiError> {
     let listing = listing.clone();
     look(server, call, path, || {
         let keys = Keys::prefix(&listing.prefix);
@@ -154,7 +149,7 @@ pub async fn versions(State(main): State<Arc<Server>>, request: Request<Body>) -
     loop {
         let keys = || Keys::One(key.clone());
         let server = main.route(&call, || vec![keys()]).await?;
-        let answer = look(&server, &call, path, || {
+        let found = look(&server, &call, path, || {
             server.check_map(&call, || Some(keys()))?;
             server.authorize(&call.caller, |rights| rights.key(Right::Read, &key))?;
             let key = key.clone();
@@ -164,22 +159,30 @@ pub async fn versions(State(main): State<Arc<Server>>, request: Request<Body>) -
             })
         })
         .await;
-        if !main.has_newer_map(&call, answer.as_ref().err()).await {
-            return server.with_range(answer);
+        if !main.has_newer_map(&call, found.as_ref().err()).await {
+            return server.with_range(respond(&server, found?).await);
         }
     }
 }
 
-/// Answers from a clone of the store. `prepare` runs after the read, when rights and ranges are at
+/// The body of an answer, before it is encoded.
+struct Found<T> {
+    body: T,
+    /// A bound for its length.
+    bytes: usize,
+    stamp: ReadStamp,
+}
+
+/// Reads from a clone of the store. `prepare` runs after the read, when rights and ranges are at
 /// least as new as that store. The work that it returns makes the body, and a bound for its length.
 async fn look<T, W>(
     server: &Server,
     call: &ApiCall,
     path: Option<ReadPath>,
     prepare: impl FnOnce() -> Result<W, ApiError>,
-) -> Answer
+) -> Result<ServedBy<Found<T>>, ApiError>
 where
-    T: Serialize + Send + 'static,
+    T: Send + 'static,
     W: FnOnce(&Store) -> (usize, T) + Send + 'static,
 {
     let found = match server.read(call, path, Query::All).await? {
@@ -193,8 +196,9 @@ where
             );
             return Err(ApiError::new(ErrorKind::TooOld, why));
         }
-        ServedBy::Leader(response) => return Ok(response),
+        ServedBy::Leader(response) => return Ok(ServedBy::Leader(response)),
     };
+    let stamp = ReadStamp::of(&found, path);
     let QueryResult::All(store) = found.result else {
         return Err(ApiError::wrong_result());
     };
@@ -209,9 +213,19 @@ where
         work(&store)
     });
     let (bytes, body) = done.await.map_err(|_| ApiError::stopping())?;
+    Ok(ServedBy::ThisNode(Found { body, bytes, stamp }))
+}
+
+async fn respond<T: Serialize + Send + 'static>(
+    server: &Server,
+    found: ServedBy<Found<T>>,
+) -> Answer {
+    let Found { body, bytes, stamp } = match found {
+        ServedBy::ThisNode(found) => found,
+        ServedBy::Leader(response) => return Ok(response),
+    };
     let part = room(bytes.min(LIST_BYTES)).await?;
     let encode = tokio::task::spawn_blocking(move || json_in(part, StatusCode::OK, &body));
     let response = encode.await.map_err(|_| ApiError::stopping())?;
-    let response = stamped(response, server.id, found.term, found.revision);
-    Ok(aged(response, found.age_ms.filter(|_| path.is_none())))
+    Ok(stamp.add_to(response, server.id))
 }

@@ -45,6 +45,7 @@ use raftwerk_kv::Answer;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SEQUENCE, HEADER_SESSION, Problem};
 use raftwerk_wire::ranges::HEADER_RANGE;
 use raftwerk_wire::watch::HEADER_LAST_EVENT;
+use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -55,6 +56,29 @@ pub enum ServedBy<T> {
     ThisNode(T),
     /// The leader, with this response.
     Leader(Response<Body>),
+}
+
+impl<T> ServedBy<T> {
+    /// The result as a value, for a caller that does not just pass the leader's response on. `own` turns
+    /// the result of this node into that value.
+    pub async fn value<V: DeserializeOwned>(
+        self,
+        own: impl FnOnce(T) -> V,
+        unreadable: fn() -> ApiError,
+    ) -> Result<V, ApiError> {
+        let (head, body) = match self {
+            ServedBy::ThisNode(result) => return Ok(own(result)),
+            ServedBy::Leader(response) => response.into_parts(),
+        };
+        // It is in memory already, within the limit of a forwarded request.
+        let body = axum::body::to_bytes(body, usize::MAX)
+            .await
+            .unwrap_or_default();
+        if head.status.is_success() {
+            return serde_json::from_slice(&body).map_err(|_| unreadable());
+        }
+        Err(serde_json::from_slice(&body).map_or_else(|_| unreadable(), ApiError::from_problem))
+    }
 }
 
 /// How one attempt ended.

@@ -13,7 +13,7 @@ use super::txn::refused;
 use super::{Answer, ApiCall, Server, json_in, room, stamped};
 use crate::access::Right;
 use crate::inbox;
-use crate::inbox::answer::{AppliedWrite, QueryResult};
+use crate::inbox::answer::{AppliedWrite, QueryResult, ReadResult};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
 use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
@@ -454,8 +454,29 @@ fn stamp(node: u64, error: ApiError, term: u64) -> Response<Body> {
     response
 }
 
+/// When a read was made, for the headers of its answer.
+pub(super) struct ReadStamp {
+    term: u64,
+    revision: u64,
+    age: Option<u64>,
+}
+
+impl ReadStamp {
+    pub fn of(found: &ReadResult, path: Option<ReadPath>) -> ReadStamp {
+        ReadStamp {
+            term: found.term,
+            revision: found.revision,
+            age: found.age_ms.filter(|_| path.is_none()),
+        }
+    }
+
+    pub fn add_to(self, response: Response<Body>, node: u64) -> Response<Body> {
+        aged(stamped(response, node, self.term, self.revision), self.age)
+    }
+}
+
 /// Adds the age of a stale read. A node that has just started may not know it.
-pub(super) fn aged(mut response: Response<Body>, age: Option<u64>) -> Response<Body> {
+fn aged(mut response: Response<Body>, age: Option<u64>) -> Response<Body> {
     if let Some(age) = age {
         let name = HeaderName::from_static(HEADER_AGE);
         response.headers_mut().insert(name, HeaderValue::from(age));

@@ -59,7 +59,7 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
             format!("this is not a membership change: {error}. Examples: {like}"),
         )
     })?;
-    server.change(&call, wish).await
+    changed(&server, &call, wish).await
 }
 
 /// `DELETE /v1/cluster/members/{id}`, also with `?force=true`.
@@ -73,7 +73,16 @@ pub async fn remove(State(server): State<Arc<Server>>, request: Request<Body>) -
     };
     let force = call.parameters()?.widens("force")?;
     let change = MemberChange::Remove { id };
-    server.change(&call, ChangeRequest { change, force }).await
+    changed(&server, &call, ChangeRequest { change, force }).await
+}
+
+async fn changed(server: &Server, call: &ApiCall, wish: ChangeRequest) -> Answer {
+    Ok(match server.change(call, wish).await? {
+        ServedBy::Leader(response) => response,
+        ServedBy::ThisNode((list, term)) => {
+            stamped(json(StatusCode::OK, &list), server.id, term, 0)
+        }
+    })
 }
 
 /// `POST /v1/cluster/transfer`: with `{"to":2}`, or with `{}` to let the leader choose.
@@ -88,7 +97,12 @@ pub async fn transfer(State(server): State<Arc<Server>>, request: Request<Body>)
         let detail = format!(r#"this is not a transfer: {error}. Example: {{"to":2}}"#);
         ApiError::new(ErrorKind::BadTransfer, detail)
     })?;
-    server.transfer(&call, to).await
+    Ok(match server.transfer(&call, to).await? {
+        ServedBy::Leader(response) => response,
+        ServedBy::ThisNode((done, term)) => {
+            stamped(json(StatusCode::OK, &done), server.id, term, 0)
+        }
+    })
 }
 
 impl Server {
@@ -109,21 +123,31 @@ impl Server {
         Ok(status)
     }
 
-    async fn transfer(&self, call: &ApiCall, to: Option<u64>) -> Answer {
+    /// Returns the new leader, with the term in which the old one was asked.
+    async fn transfer(
+        &self,
+        call: &ApiCall,
+        to: Option<u64>,
+    ) -> Result<ServedBy<(Transferred, u64)>, ApiError> {
         self.check_transfer(to).await?;
         match self.order(call, AdminRequest::Transfer(to)).await? {
-            ServedBy::Leader(response) => Ok(response),
+            ServedBy::Leader(response) => Ok(ServedBy::Leader(response)),
             ServedBy::ThisNode(ended) => match ended.outcome {
                 Outcome::HandedOver(leader) => {
-                    let answer = json(StatusCode::OK, &Transferred { leader: leader.0 });
-                    Ok(stamped(answer, self.id, ended.term, 0))
+                    let done = Transferred { leader: leader.0 };
+                    Ok(ServedBy::ThisNode((done, ended.term)))
                 }
                 outcome => Err(words::not_transferred(outcome)),
             },
         }
     }
 
-    async fn change(&self, call: &ApiCall, wish: ChangeRequest) -> Answer {
+    /// Returns the members after the change, with its term.
+    async fn change(
+        &self,
+        call: &ApiCall,
+        wish: ChangeRequest,
+    ) -> Result<ServedBy<(MemberList, u64)>, ApiError> {
         self.check(&wish.change)?;
         self.check_removal(&wish)?;
         let until = Instant::now() + REQUEST;
@@ -139,12 +163,11 @@ impl Server {
             let _ = self.peers.learn(*id, &url);
         }
         match done {
-            ServedBy::Leader(response) => Ok(response),
+            ServedBy::Leader(response) => Ok(ServedBy::Leader(response)),
             ServedBy::ThisNode(ended) => match ended.outcome {
                 Outcome::Committed(_) => {
                     let list = self.member_list(&ended.members);
-                    let response = json(StatusCode::OK, &list);
-                    Ok(stamped(response, self.id, ended.term, 0))
+                    Ok(ServedBy::ThisNode((list, ended.term)))
                 }
                 outcome => Err(words::not_changed(outcome)),
             },

@@ -3,6 +3,7 @@
 //! It begins with a linearizable read, so a watch without a start gets no write that was finished
 //! before the request, and every write that begins after the answer.
 
+mod feed;
 mod merged;
 mod stream;
 
@@ -18,11 +19,11 @@ use crate::watches::WatchRefusal;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, Request, Response, header};
+use feed::{Feed, Until};
 use futures_util::StreamExt;
 use raftwerk_kv::{Command, Compacted, Keys, Watch};
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
 use std::sync::Arc;
-use stream::Until;
 
 /// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
 pub async fn watch(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
@@ -42,22 +43,45 @@ pub async fn watch(State(server): State<Arc<Server>>, request: Request<Body>) ->
         if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
             server.refresh_settings(true).await?;
         }
-        let answer = open(&server, &call).await;
-        if !server.has_newer_map(&call, answer.as_ref().err()).await {
-            return answer;
+        let opened = open(&server, &call).await;
+        if !server.has_newer_map(&call, opened.as_ref().err()).await {
+            return Ok(match opened? {
+                Opened::Elsewhere(response) => response,
+                Opened::Here {
+                    feed,
+                    term,
+                    revision,
+                } => {
+                    let mut response = Response::new(stream::body(*feed));
+                    let form = HeaderValue::from_static(EVENT_STREAM);
+                    response.headers_mut().insert(header::CONTENT_TYPE, form);
+                    stamped(response, server.id, term, revision)
+                }
+            });
         }
     }
 }
 
+/// The watch of one group.
+enum Opened {
+    Here {
+        feed: Box<Feed>,
+        term: u64,
+        revision: u64,
+    },
+    /// The events of a node that has a replica.
+    Elsewhere(Response<Body>),
+}
+
 /// Opens the watch of the range that the request names, or else of `main`.
-async fn open(main: &Arc<Server>, call: &ApiCall) -> Answer {
+async fn open(main: &Arc<Server>, call: &ApiCall) -> Result<Opened, ApiError> {
     let server = main.route(call, Vec::new).await?;
     if !server.has_store() {
         let response = server.forward_stream(call).await?;
         let closing = async move { super::closed(&server).await };
-        return Ok(
-            response.map(|body| Body::from_stream(body.into_data_stream().take_until(closing)))
-        );
+        let until_closed =
+            |body: Body| Body::from_stream(body.into_data_stream().take_until(closing));
+        return Ok(Opened::Elsewhere(response.map(until_closed)));
     }
     let query = call.parameters()?;
     let keys = requested(&query, 0)?.keys;
@@ -71,7 +95,7 @@ async fn open(main: &Arc<Server>, call: &ApiCall) -> Answer {
     };
     let found = match server.read_checked(call, path, what).await? {
         ServedBy::ThisNode(found) => found,
-        ServedBy::Leader(response) => return Ok(response),
+        ServedBy::Leader(response) => return Ok(Opened::Elsewhere(response)),
     };
     let QueryResult::Watcher(watcher) = found.result else {
         return Err(ApiError::wrong_result());
@@ -81,11 +105,11 @@ async fn open(main: &Arc<Server>, call: &ApiCall) -> Answer {
         Some(_) => Until::LeaderIsLost,
         None => Until::NodeStops,
     };
-    let body = stream::body(Arc::clone(&server), watcher.map_err(refused)?, until, call);
-    let mut response = Response::new(body);
-    let form = HeaderValue::from_static(EVENT_STREAM);
-    response.headers_mut().insert(header::CONTENT_TYPE, form);
-    Ok(stamped(response, server.id, found.term, found.revision))
+    Ok(Opened::Here {
+        feed: Box::new(Feed::new(server, watcher.map_err(refused)?, until, call)),
+        term: found.term,
+        revision: found.revision,
+    })
 }
 
 /// The revision after which the watch begins; `None`: the current one.

@@ -1,18 +1,18 @@
 //! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
 
-use super::{aged, fitting, json_bound, limit_of, merged, path_of};
+use super::{ReadStamp, fitting, json_bound, limit_of, merged, path_of};
 use crate::api::forward::ServedBy;
 use crate::api::query::{self, Query, bytes};
 use crate::api::ranges::across;
 use crate::api::txn::refused;
-use crate::api::{Answer, ApiCall, Server, json_in, room, stamped};
-use crate::budget::Part;
+use crate::api::{Answer, ApiCall, Server, json_in, room};
+
 use crate::inbox::{self, answer::QueryResult};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::problem::ApiError;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Request, Response, StatusCode};
+use axum::http::{Request, StatusCode};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Page, Payload, Range};
 use raftwerk_wire::client::ListPage;
@@ -82,8 +82,12 @@ async fn routed(main: &Arc<Server>, call: &ApiCall, listing: &Listing) -> Answer
     }
 }
 
-/// The page of one group.
-pub async fn page(server: &Server, call: &ApiCall, listing: &Listing) -> Answer {
+/// The page of one group, and when it was read.
+pub async fn read(
+    server: &Server,
+    call: &ApiCall,
+    listing: &Listing,
+) -> Result<ServedBy<(Page, ReadStamp)>, ApiError> {
     let Listing {
         path,
         prefix,
@@ -105,8 +109,9 @@ pub async fn page(server: &Server, call: &ApiCall, listing: &Listing) -> Answer 
     };
     let found = match server.read_checked(call, path, what).await? {
         ServedBy::ThisNode(found) => found,
-        ServedBy::Leader(response) => return Ok(response),
+        ServedBy::Leader(response) => return Ok(ServedBy::Leader(response)),
     };
+    let mut stamp = ReadStamp::of(&found, path);
     let page = match found.result {
         QueryResult::Page(page) => page,
         QueryResult::Range(read) => {
@@ -119,31 +124,40 @@ pub async fn page(server: &Server, call: &ApiCall, listing: &Listing) -> Answer 
         }
         _ => return Err(ApiError::wrong_result()),
     };
-    let (bytes, revision) = (json_bound(&page.items), page.revision);
-    let part = room(bytes).await?;
-    let response = if bytes < LARGE {
-        encode_page(part, &page)
-    } else {
-        let _writer = WRITERS.acquire().await;
-        let written = spawn_blocking(move || encode_page(part, &page)).await;
-        written.map_err(|_| ApiError::stopping())?
-    };
-    let response = stamped(response, server.id, found.term, revision);
-    Ok(aged(response, found.age_ms.filter(|_| path.is_none())))
+    stamp.revision = page.revision;
+    Ok(ServedBy::ThisNode((page, stamp)))
 }
 
-fn encode_page(part: Part, page: &Page) -> Response<Body> {
+async fn page(server: &Server, call: &ApiCall, listing: &Listing) -> Answer {
+    let (page, stamp) = match read(server, call, listing).await? {
+        ServedBy::ThisNode(found) => found,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    let bytes = json_bound(&page.items);
+    let encode = move |part| json_in(part, StatusCode::OK, &shown(&page));
+    let part = room(bytes).await?;
+    let response = if bytes < LARGE {
+        encode(part)
+    } else {
+        let _writer = WRITERS.acquire().await;
+        let written = spawn_blocking(move || encode(part)).await;
+        written.map_err(|_| ApiError::stopping())?
+    };
+    Ok(stamp.add_to(response, server.id))
+}
+
+/// As much of a page as fits into an answer.
+pub fn shown(page: &Page) -> ListPage {
     let items = fitting(&page.items, &mut { LIST_BYTES });
     let more = page.more || items.len() < page.items.len();
     let last = items.len().checked_sub(1).map(|last| &page.items[last]);
-    let list = ListPage {
+    ListPage {
         next: last.filter(|_| more).map(|last| bytes::cursor(&last.key)),
         items,
         more,
         revision: page.revision,
         revisions: Vec::new(),
-    };
-    json_in(part, StatusCode::OK, &list)
+    }
 }
 
 /// The key after which a page begins. If both parameters name one, the later key counts.

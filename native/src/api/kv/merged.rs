@@ -63,14 +63,10 @@ pub async fn page(
             continue;
         }
         let server = main.named(name.as_bytes(), false).await?;
-        let response = list::page(&server, &call.part(name), listing).await?;
-        if !response.status().is_success() {
-            return Ok(response);
-        }
-        let text = axum::body::to_bytes(response.into_body(), usize::MAX)
-            .await
-            .unwrap_or_default();
-        let page: ListPage = serde_json::from_slice(&text).map_err(|_| ApiError::wrong_result())?;
+        let found = list::read(&server, &call.part(name), listing).await?;
+        let page = found
+            .value(|(page, _)| list::shown(&page), ApiError::wrong_result)
+            .await?;
         revisions.push(RangeRevision {
             range: name.clone(),
             revision: page.revision,

@@ -4,18 +4,20 @@
 //! newer than that id, so it is watched from its beginning. When a replica moves or its node stops, the
 //! watch of that group continues at another one.
 
-use super::{follows, stream::end};
+use super::feed::{Feed, Item};
+use super::stream::{change, end};
+use super::{Opened, follows};
 use crate::api::ranges::{across, old_map};
 use crate::api::{Answer, ApiCall, Server, closed};
 use crate::client::events::{EventReader, WatchEvent};
-use crate::limits::{REQUEST, RETRY_DELAY};
+use crate::limits::{REQUEST, RETRY_DELAY, WATCH_EVENT_BYTES};
 use crate::problem::{ApiError, ErrorKind};
 use axum::body::{Body, BodyDataStream, Bytes};
 use axum::http::header;
 use axum::response::IntoResponse;
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
-use raftwerk_kv::Keys;
+use raftwerk_kv::{Event, Keys};
 use raftwerk_wire::ranges::MAIN;
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT, WatchUpdate};
 use std::collections::{BTreeMap, VecDeque};
@@ -32,8 +34,19 @@ struct Part {
     call: ApiCall,
     name: String,
     follows: bool,
-    stream: Option<(BodyDataStream, EventReader)>,
-    events: VecDeque<WatchEvent>,
+    source: Option<Source>,
+}
+
+enum Source {
+    Here(Box<Feed>),
+    Elsewhere(Events),
+}
+
+/// The server-sent events of another node.
+struct Events {
+    body: BodyDataStream,
+    reader: EventReader,
+    read: VecDeque<WatchEvent>,
 }
 
 struct Merged {
@@ -81,8 +94,7 @@ pub async fn open(main: Arc<Server>, call: ApiCall, keys: Keys, mut names: Vec<S
             call,
             name,
             follows,
-            stream: None,
-            events: VecDeque::new(),
+            source: None,
         }
         .next()
     });
@@ -175,7 +187,7 @@ impl Part {
                 {
                     return Err(why);
                 }
-                Err(_) => self.stream = None,
+                Err(_) => self.source = None,
             }
             sleep(RETRY_DELAY / 2).await;
         }
@@ -183,33 +195,77 @@ impl Part {
 
     /// The next revision; `None` at the end of a watch that does not follow.
     async fn read(&mut self) -> Result<Option<WatchUpdate>, ApiError> {
+        let source = match &mut self.source {
+            Some(source) => source,
+            empty => empty.insert(match super::open(&self.main, &self.call).await? {
+                Opened::Here { feed, .. } => Source::Here(feed),
+                Opened::Elsewhere(response) => Source::Elsewhere(Events {
+                    body: response.into_body().into_data_stream(),
+                    reader: EventReader::default(),
+                    read: VecDeque::new(),
+                }),
+            }),
+        };
+        let update = match source {
+            Source::Here(feed) => whole_revision(feed).await?,
+            Source::Elsewhere(events) => events.next().await?,
+        };
+        let Some(mut update) = update else {
+            return if self.follows {
+                Err(ApiError::no_leader())
+            } else {
+                Ok(None)
+            };
+        };
+        self.call
+            .headers
+            .insert(HEADER_LAST_EVENT, update.revision.into());
+        update.range = Some(self.name.clone());
+        Ok(Some(update))
+    }
+}
+
+/// Joins the parts of the next revision: the events of other groups must not come between them.
+async fn whole_revision(feed: &mut Feed) -> Result<Option<WatchUpdate>, ApiError> {
+    let (mut changes, mut bytes) = (Vec::new(), 0);
+    let revision = loop {
+        let update = match feed.next().await? {
+            None => return Ok(None),
+            Some(Item::Progress(revision)) => break revision,
+            Some(Item::Changes(update)) => update,
+        };
+        bytes += update.events.iter().map(Event::bytes).sum::<usize>();
+        if bytes > WATCH_EVENT_BYTES {
+            let why = format!("a revision has more than {WATCH_EVENT_BYTES} bytes");
+            return Err(ApiError::new(ErrorKind::UnreadableEvent, why));
+        }
+        changes.extend(update.events.iter().map(change));
+        if !update.fragment {
+            break update.revision;
+        }
+    };
+    Ok(Some(WatchUpdate {
+        revision,
+        changes,
+        ..WatchUpdate::default()
+    }))
+}
+
+impl Events {
+    async fn next(&mut self) -> Result<Option<WatchUpdate>, ApiError> {
         loop {
-            match (self.events.pop_front(), &mut self.stream) {
-                (Some(WatchEvent::Update(update)), _) => {
-                    self.call
-                        .headers
-                        .insert(HEADER_LAST_EVENT, update.revision.into());
-                    return Ok(Some(WatchUpdate {
-                        range: Some(self.name.clone()),
-                        ..update
-                    }));
-                }
-                (Some(WatchEvent::End(why)), _) => return Err(ApiError::from_problem(why)),
-                (None, None) => {
-                    let body = super::open(&self.main, &self.call).await?.into_body();
-                    self.stream = Some((body.into_data_stream(), EventReader::default()));
-                }
-                (None, Some((body, reader))) => match body.next().await {
-                    Some(Ok(piece)) => {
-                        let events = reader
-                            .feed(&piece)
-                            .map_err(|why| ApiError::new(ErrorKind::UnreadableEvent, why))?;
-                        self.events = events.into();
-                    }
-                    None if !self.follows => return Ok(None),
-                    _ => return Err(ApiError::no_leader()),
-                },
+            match self.read.pop_front() {
+                Some(WatchEvent::Update(update)) => return Ok(Some(update)),
+                Some(WatchEvent::End(why)) => return Err(ApiError::from_problem(why)),
+                None => {}
             }
+            let Some(piece) = self.body.next().await else {
+                return Ok(None);
+            };
+            let read = self.reader.feed(&piece.map_err(|_| ApiError::no_leader())?);
+            self.read = read
+                .map_err(|why| ApiError::new(ErrorKind::UnreadableEvent, why))?
+                .into();
         }
     }
 }
