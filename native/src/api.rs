@@ -36,33 +36,26 @@ mod browse;
 mod chaos;
 mod checks;
 mod chosen;
-pub(crate) mod connection;
 mod cors;
 mod dns;
 pub(crate) mod etcd;
 mod figures;
 pub(crate) mod forward;
-mod forwarded;
 mod forwarding;
-mod hangup;
 mod kv;
 mod layer;
 mod leases;
-pub(crate) mod listener;
 mod members;
 mod observe;
+mod older_versions;
 mod openapi;
-mod parse_errors;
 pub(crate) mod past;
-pub(crate) mod permits;
-pub(crate) mod policy;
 pub mod query;
 mod ranges;
 mod reads;
 pub(crate) mod relay;
 mod sessions;
 mod settings;
-mod socket;
 mod status;
 pub mod subscriber;
 mod txn;
@@ -78,10 +71,11 @@ pub use kv::session;
 use crate::access::{Caller, Logins};
 use crate::budget::{ANSWERS, Part};
 use crate::client::Client;
+use crate::grpc::{Head, Messages};
 use crate::guard::Guard;
 use crate::inbox::Inbox;
 use crate::leadership::Leaderships;
-use crate::limits::{FORWARDED_REQUESTS, GRPC_STREAMS, HTTP_REQUESTS, PEER_READ_BYTES};
+use crate::limits::{HTTP_REQUESTS, PEER_READ_BYTES};
 use crate::metrics::Metrics;
 use crate::observe::Observer;
 use crate::open_files::Shares;
@@ -90,6 +84,7 @@ use crate::peer_url::PeerUrl;
 use crate::peers::Peers;
 use crate::problem::{ApiError, ErrorKind};
 use crate::shutdown::{ShutdownPhase, Stages, reached};
+use crate::tls::Remote;
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
@@ -98,6 +93,10 @@ use axum::http::{
 };
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any, delete, get, post};
+use futures_util::future::BoxFuture;
+use hyper::upgrade::OnUpgrade;
+use raftwerk_net::limits::{FORWARDED_REQUESTS, GRPC_STREAMS};
+use raftwerk_net::listener;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_NODE, HEADER_REVISION, HEADER_TERM};
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use std::sync::Arc;
@@ -285,7 +284,7 @@ impl Server {
         let server = self;
         let routes = Server::routes(Arc::clone(&server));
         tokio::select! {
-            () = listener::serve(listeners, routes, Some(Arc::clone(&server)), phases) => {}
+            () = listener::serve(listeners, routes, Some(server.clone()), phases) => {}
             () = server.keep_member_list() => {}
             () = server.keep_placement() => {}
             () = server.keep_figures() => {}
@@ -332,6 +331,20 @@ impl Server {
         ids.sort_unstable();
         let known = ids.into_iter().filter_map(|id| Some((id, self.url(id)?)));
         known.collect()
+    }
+}
+
+impl listener::Protocols for Server {
+    fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Messages {
+        etcd::call(self, head, remote, requests)
+    }
+
+    fn most_calls(&self) -> usize {
+        self.most_streams
+    }
+
+    fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()> {
+        Box::pin(async { self.reply_to_all(upgrade).await.unwrap_or_default() })
     }
 }
 

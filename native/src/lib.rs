@@ -17,30 +17,21 @@
 // What every part may need.
 pub mod access;
 pub mod admission;
-pub mod budget;
 pub mod clock;
 pub mod error;
 pub mod figures;
-pub mod grpc;
-pub mod guard;
 pub mod leadership;
 mod leases;
 pub mod limits;
 pub mod logging;
 pub mod metrics;
-pub mod open_files;
-pub mod problem;
 pub mod progress;
-pub mod request_body;
 pub mod settings;
-pub mod shutdown;
 pub mod signals;
 pub mod watches;
 
 // The parts of a node, and how they reach its event loop.
-pub mod client;
 pub mod dns;
-pub mod forwarding;
 pub mod inbox;
 pub mod members;
 pub mod observe;
@@ -48,7 +39,7 @@ pub mod options;
 pub mod past;
 pub mod peers;
 pub mod records;
-pub mod tls;
+pub mod seeds;
 pub mod ui;
 pub mod unapplied;
 
@@ -62,6 +53,9 @@ mod poll;
 pub use error::NodeError;
 pub use node::run;
 pub use options::{NodeOptions, PageFn};
+pub use raftwerk_net::{
+    budget, client, forwarding, grpc, guard, open_files, problem, request_body, shutdown, tls,
+};
 pub use raftwerk_wire::peer_url;
 // For callers of functions that take headers (`tests/decoders`).
 #[doc(hidden)]

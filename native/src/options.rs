@@ -297,7 +297,7 @@ impl NodeOptions {
             wrong.push(why.to_string());
         }
         for text in &self.join {
-            if let Err(why) = crate::client::seeds::check(text) {
+            if let Err(why) = crate::seeds::check(text) {
                 wrong.push(format!("--join: {why}"));
             }
         }

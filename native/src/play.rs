@@ -32,7 +32,6 @@ pub use folder::{Cluster, DEFAULT_NODES, MAX_NODES};
 #[doc(hidden)]
 pub use forward::take_node;
 
-use crate::api::{listener, policy::ListenerPolicy};
 use crate::client::Client;
 use crate::open_files;
 use crate::shutdown::ShutdownPhase;
@@ -40,6 +39,7 @@ use crate::signals::Signals;
 use board::Board;
 use fleet::{Fleet, FleetError, Launch};
 use folder::Folder;
+use raftwerk_net::listener::{self, ListenerPolicy};
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::net::{Ipv4Addr, TcpStream};

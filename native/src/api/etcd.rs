@@ -15,7 +15,7 @@ mod maintenance;
 mod methods;
 pub(super) mod probes;
 mod profile;
-pub(super) mod proxy;
+mod proxy;
 mod range;
 mod requests;
 mod responses;
@@ -29,9 +29,9 @@ pub(crate) mod proto {
 pub(super) use profile::Profile;
 
 use super::Server;
-use super::permits::ConnectionState;
+
 use crate::access::Caller;
-use crate::grpc::{self, Head, Messages, Status};
+use crate::grpc::{Head, Messages, Status};
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
 use crate::limits::{ETCD_PATIENCE, LIST_MAX, RETRY_DELAY};
@@ -49,30 +49,15 @@ use tokio::time::{Instant, sleep};
 /// The default of `--etcd-version`. Kubernetes asks for the progress of watches from 3.5.13 on.
 pub(super) const VERSION: &str = "3.5.21";
 
-/// A connection of a gRPC client.
-pub(super) struct Connection {
-    pub server: Arc<Server>,
-    pub activity: Arc<ConnectionState>,
-    pub remote: Arc<Remote>,
-}
-
-impl grpc::Service for Connection {
-    fn call(&self, head: Head, requests: Messages) -> Messages {
-        let server = Arc::clone(&self.server);
-        let remote = Some(Arc::clone(&self.remote));
-        methods::run(
-            Call::new(server, head, remote).at_port(self.remote.port),
-            requests,
-        )
-    }
-
-    fn most_calls(&self) -> usize {
-        self.server.most_streams
-    }
-
-    fn set_busy(&self, busy: bool) {
-        self.activity.set_busy(busy);
-    }
+/// The responses to a call over gRPC.
+pub(super) fn call(
+    server: Arc<Server>,
+    head: Head,
+    remote: &Arc<Remote>,
+    requests: Messages,
+) -> Messages {
+    let call = Call::new(server, head, Some(Arc::clone(remote)));
+    methods::run(call.at_port(remote.port), requests)
 }
 
 /// One call of a method.
@@ -134,7 +119,7 @@ impl Call {
 
     /// Executes a command. What the store refuses is an error.
     async fn write(&self, command: Command) -> Result<Answer, Status> {
-        command.validate()?;
+        command.validate().map_err(errors::invalid)?;
         self.server.check_claims(|| keys_of(&command))?;
         self.server
             .check_command::<Status>(&self.caller, &command)
@@ -145,7 +130,7 @@ impl Call {
         let anonymous = self.caller.is_anonymous();
         let applied = self.retry_during_election(|| self.server.submit(request.clone(), anonymous));
         match applied.await?.answer {
-            Answer::Refused(error) => Err(error.into()),
+            Answer::Refused(error) => Err(errors::refused(error)),
             answer => Ok(answer),
         }
     }
@@ -173,13 +158,13 @@ impl Call {
             })
         };
         let found = if matches!(range.keys, Keys::One(_))
-            || (range.revision == 0 && count()?.count <= LIST_MAX as u64)
+            || (range.revision == 0 && count().map_err(errors::refused)?.count <= LIST_MAX as u64)
         {
             store.read(&range)
         } else {
             spawn_blocking(move || store.read(&range)).await?
         };
-        Ok((revision, found?))
+        Ok((revision, found.map_err(errors::refused)?))
     }
 
     /// Executes a transaction; one that only reads needs no entry in the log.
@@ -187,7 +172,7 @@ impl Call {
         if !transaction.only_reads() {
             return self.write(Command::Transaction(transaction)).await;
         }
-        transaction.validate()?;
+        transaction.validate().map_err(errors::invalid)?;
         let store = self.store(fresh).await?;
         self.server.authorize(&self.caller, |rights| {
             rights.transaction(&transaction, &store)
@@ -195,7 +180,9 @@ impl Call {
         for keys in keys_of(&Command::Transaction(transaction.clone())) {
             self.check_range(&keys)?;
         }
-        Ok(spawn_blocking(move || store.look(transaction)).await??)
+        spawn_blocking(move || store.look(transaction))
+            .await?
+            .map_err(errors::refused)
     }
 
     /// Opens a watch. Returns it behind the revision of the store.

@@ -31,7 +31,7 @@ mod refusal;
 pub(super) use refusal::error;
 
 use super::ranges::{HEADER_ROUTED, address};
-use super::{ApiCall, Server};
+use super::{ApiCall, Server, older_versions};
 use crate::client::{ClientError, Limits, Response as Reply};
 use crate::inbox::answer::{AdminEnd, AdminOutcome, AppliedWrite, WriteOutcome};
 use crate::inbox::{AdminRequest, Request};
@@ -185,7 +185,7 @@ impl Server {
                 && self
                     .authorize(&call.caller, |rights| rights.root())
                     .is_err();
-            if unchecked || self.peers.level(leader) < Some(crate::forwarding::LEVEL) {
+            if unchecked || !older_versions::takes_typed_writes(self.peers.level(leader)) {
                 return Box::pin(self.forward(call, leader, term, until)).await;
             }
             self.propose_at(
@@ -427,7 +427,7 @@ impl Server {
             return Attempt::NotExecuted(ApiError::no_leader());
         };
         self.metrics.forwarded.inc();
-        let (headers, uplink) = (self.forwarded_headers(call), self.uplink(leader));
+        let uplink = self.uplink(leader);
         // Values may be longer than the page limit; room for JSON around both.
         let limits = Limits {
             connect: CONNECT,
@@ -436,11 +436,24 @@ impl Server {
             body: 3 * LIST_BYTES,
         };
         let url = format!("{url}{}", call.target);
-        let (method, body) = (call.method.clone(), call.body.clone());
-        let room = call.room.clone();
-        let answer = uplink
-            .line
-            .request(method, &url, headers, body, limits, room);
+        let answer = async {
+            let (method, headers, body) = (
+                call.method.clone(),
+                self.forwarded_headers(call),
+                call.body.clone(),
+            );
+            let sent = uplink
+                .line
+                .request(method, &url, headers, body, limits, call.room.clone());
+            if let Some(answer) = sent.await? {
+                return Ok(answer);
+            }
+            let headers = self.forwarded_headers(call);
+            uplink
+                .single
+                .request(call, &url, headers, limits.until(until))
+                .await
+        };
         tokio::select! {
             answer = answer => judge(call, answer).map(ServedBy::Leader),
             () = overtaken(self.leader.clone(), term) => {

@@ -3,11 +3,11 @@
 use super::forward::{Attempt, CONNECT, Rule, meaning, overtaken, unreachable};
 use super::{Server, closed};
 use crate::access::Caller;
-use crate::client::ClientError;
+use crate::client::{ClientError, Limits};
 use crate::forwarding::{self, ForwardedRequest, Reply};
 use crate::inbox::Query;
 use crate::inbox::answer::{AppliedWrite, QueryResult};
-use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, FORWARDED_REQUESTS, REQUEST};
+use crate::limits::{FORWARD, REQUEST};
 use crate::problem::{ApiError, ErrorKind};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
@@ -15,6 +15,7 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use raftwerk_core::{Payload, ReadPath};
 use raftwerk_kv::{Answer, Command, Request};
+use raftwerk_net::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, FORWARDED_REQUESTS};
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use std::pin::pin;
 use std::sync::atomic::Ordering::Relaxed;
@@ -117,11 +118,15 @@ impl Server {
         let open = || {
             let (client, url) = (self.client.clone(), self.address(leader));
             async move {
-                let url = url.ok_or("its address is not known")?;
-                let opened = client
-                    .upgrade(&url, forwarding::PATH, forwarding::PROTOCOL, CONNECT)
-                    .await?;
-                opened.ok_or_else(|| format!("node {leader} has to be upgraded"))
+                let not_sent = |why: &str| ClientError::NotSent(format!("node {leader} {why}"));
+                let url = url.ok_or_else(|| not_sent("has no known address"))?;
+                let limits = Limits {
+                    connect: CONNECT,
+                    total: FORWARD,
+                    ..Limits::default()
+                };
+                let opened = client.upgrade(&url, forwarding::PATH, forwarding::PROTOCOL, limits);
+                opened.await?.ok_or_else(|| not_sent("has to be upgraded"))
             }
         };
         let (uplink, group) = (self.uplink(leader), self.group());
@@ -150,7 +155,7 @@ impl Server {
     }
 
     /// Serves the forwarded requests of another node until it or this one stops.
-    pub(super) async fn serve_forwarded(&self, upgrade: OnUpgrade) -> Option<()> {
+    pub(super) async fn reply_to_all(&self, upgrade: OnUpgrade) -> Option<()> {
         let (reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
         let replies = forwarding::messages(reader, MAX_FRAME_BYTES)
             .take_until(closed(self))

@@ -1,7 +1,7 @@
 //! The one layer around all routes: checks every request, limits how many are in progress, and adds
 //! the headers that every answer has.
 
-use super::{Server, accepted, chosen, connection::is_reserved_for, cors, figures};
+use super::{Server, accepted, chosen, cors, figures};
 use crate::access::supervisor;
 use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
@@ -9,6 +9,7 @@ use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::IntoResponse;
+use raftwerk_net::listener::is_reserved_for;
 use raftwerk_wire::client::HEADER_NODE;
 use std::sync::Arc;
 use std::time::Instant;

@@ -6,6 +6,7 @@
 pub mod bytes;
 
 use crate::problem::{ApiError, ErrorKind};
+use raftwerk_net::percent::decode;
 
 /// Most parameters of one request.
 const MAX_PARAMETERS: usize = 16;
@@ -175,22 +176,6 @@ pub fn encode(bytes: &[u8]) -> String {
         }
     }
     text
-}
-
-/// Percent-decoding; `None` when a sequence is broken.
-pub(super) fn decode(text: &str) -> Option<Vec<u8>> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        if byte == b'%' {
-            let mut digit = || char::from(rest.next()?).to_digit(16);
-            let value = digit()? * 16 + digit()?;
-            bytes.push(u8::try_from(value).ok()?);
-        } else {
-            bytes.push(byte);
-        }
-    }
-    Some(bytes)
 }
 
 #[cfg(test)]

@@ -2,12 +2,18 @@
 //! so their batches.
 
 use super::Server;
-use super::etcd::proxy::Channel;
+use super::forward::CONNECT;
+use super::older_versions::SingleRequests;
+use crate::client::Limits;
+use crate::client::channel::{Channel, ChannelOptions};
 use crate::client::line::Line;
 use crate::forwarding::Forwarder;
 use crate::open_files::Shares;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+
+/// Bytes of a call of the etcd API that the other node has sent, and the client has not read yet.
+const CALL_WINDOW_BYTES: u32 = 64 << 10;
 
 /// The connections to one node. Each is opened when it is first needed.
 pub struct Uplink {
@@ -15,6 +21,8 @@ pub struct Uplink {
     pub forwarder: Forwarder,
     /// For other requests over HTTP.
     pub line: Line,
+    /// Instead of that, if the node is too old for it.
+    pub single: SingleRequests,
     /// For calls of the etcd API.
     pub channel: Channel,
 }
@@ -30,11 +38,21 @@ impl Server {
             return Arc::clone(known);
         }
         all.retain(|other, _| self.url(*other).is_some());
-        let line = Line::new(self.client.clone(), Shares::now().forwards);
+        let client = || self.client.clone();
+        let options = ChannelOptions {
+            limits: Limits {
+                connect: CONNECT,
+                total: CONNECT,
+                ..Limits::default()
+            },
+            window_bytes: CALL_WINDOW_BYTES,
+            pings: true,
+        };
         let new = Uplink {
             forwarder: Forwarder::default(),
-            line,
-            channel: Channel::default(),
+            line: Line::new(client()),
+            single: SingleRequests::new(client(), Shares::now().forwards),
+            channel: Channel::new(client(), options),
         };
         Arc::clone(all.entry(node).or_insert(Arc::new(new)))
     }

@@ -99,11 +99,8 @@ pub async fn bench(to: &Endpoints, flags: &BenchFlags) -> Result<Output, Failure
     let mut connections = Vec::new();
     for url in to.urls().iter().cycle().take(count) {
         let url = PeerUrl::parse(url).map_err(|why| Failure::new("bad_endpoint", why))?;
-        let opened = Connection::open(to, url.clone(), flags.api).await;
-        connections
-            .push(opened.map_err(|why| {
-                Failure::new("unreachable", format!("cannot reach {url}: {why}"))
-            })?);
+        let opened = Connection::open(to, url, flags.api).await;
+        connections.push(opened.map_err(|why| Failure::new("unreachable", why.to_string()))?);
     }
     let load = Load {
         flags,

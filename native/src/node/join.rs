@@ -17,13 +17,13 @@ pub mod record;
 pub mod removal;
 
 use crate::client::Client;
-use crate::client::seeds::{self, Seed};
 use crate::error::NodeError;
 use crate::limits::{JOIN, JOIN_PAUSE};
 use crate::logging;
 use crate::options::{ClusterInfo, NodeOptions};
 use crate::peers::Peers;
 use crate::records::UsedIds;
+use crate::seeds::{self, Seed};
 use axum::http::Method;
 use raftwerk_wire::client::{MemberChange, Problem, Status};
 use raftwerk_wire::problem::ErrorKind;

@@ -9,8 +9,8 @@
 //! has replaced entries.
 
 use super::Peers;
-use crate::client::seeds::{self, Seed};
 use crate::peer_url::PeerUrl;
+use crate::seeds::{self, Seed};
 use futures_util::future::join_all;
 use raftwerk_wire::client::Status;
 use std::collections::BTreeSet;

@@ -19,7 +19,7 @@ use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use axum::response::{IntoResponse, Response};
-use futures_util::stream::try_unfold;
+
 use raftwerk_wire::view::NodeCondition;
 use std::sync::Arc;
 use std::time::Duration;
@@ -283,11 +283,7 @@ fn pass_on(answer: ResponseStream) -> Response {
     let mut headers = passed(&answer.headers);
     let length = answer.length.map(HeaderValue::from);
     headers.extend(length.map(|length| (header::CONTENT_LENGTH, length)));
-    let pieces = try_unfold(answer, async |mut answer| {
-        let piece = answer.next().await?;
-        Ok::<_, ClientError>(piece.map(|piece| (piece, answer)))
-    });
-    let mut response = Response::new(Body::from_stream(pieces));
+    let mut response = Response::new(answer.into_body());
     *response.headers_mut() = headers;
     response
 }

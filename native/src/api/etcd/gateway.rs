@@ -5,11 +5,10 @@ use super::Call;
 use super::errors::TIMED_OUT;
 use super::methods::{self, METHODS};
 use crate::api::Server;
-use crate::api::hangup::Hangup;
 use crate::api::websocket::{Upgrade, hang_up};
 use crate::budget::ANSWERS;
 use crate::grpc::{Code, Head, Messages, Status, deadline};
-use crate::limits::{BUDGET_SMALL, GATEWAY_BODY_BYTES};
+use crate::limits::GATEWAY_BODY_BYTES;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::extract::ws::{Message, WebSocket};
@@ -19,6 +18,9 @@ use futures_util::{FutureExt, SinkExt, Stream, StreamExt, stream};
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind};
 use prost_reflect::{MessageDescriptor, MethodDescriptor, SerializeOptions};
+use raftwerk_net::limits::BUDGET_SMALL;
+use raftwerk_net::listener::Endless;
+use raftwerk_net::listener::Hangup;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::convert::Infallible;
@@ -47,10 +49,6 @@ const ENDED_BY_HANGUP: [&str; 6] = [
 ];
 
 const CANCELED: Status = Code::Canceled.says("context canceled");
-
-/// Marks a response that may go on for ever.
-#[derive(Clone, Copy)]
-pub struct Endless;
 
 /// `POST /v3/...` and `/v3beta/...`.
 pub async fn serve(

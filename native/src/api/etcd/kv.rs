@@ -3,6 +3,7 @@
 use super::errors::{COMPACTED, LEARNER, WRONG_ANSWER};
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, requests, responses};
+use crate::api::etcd::errors::refused;
 use crate::grpc::Status;
 use crate::limits::LIST_MAX;
 use raftwerk_kv::{Answer, Command, Operation, Put, StoreError, Transaction};
@@ -36,10 +37,10 @@ pub async fn put(call: Call, request: pb::PutRequest) -> Result<pb::PutResponse,
     let written = call.write(command).await;
     // If both are missing, etcd reports the key in a transaction, but the lease here.
     if request.lease != 0
-        && written.as_ref().err() == Some(&StoreError::NoSuchKey.into())
+        && written.as_ref().err() == Some(&refused(StoreError::NoSuchKey))
         && call.store(true).await?.lease(request.lease).is_none()
     {
-        return Err(StoreError::NoSuchLease.into());
+        return Err(refused(StoreError::NoSuchLease));
     }
     let (header, prev_kv) = match written? {
         Answer::Put { revision, .. } => (call.header(revision), None),

@@ -4,6 +4,7 @@ use super::errors::{NO_LEADER, TIMED_OUT, WRONG_ANSWER};
 use super::methods::Requests;
 use super::{Call, pb};
 use crate::access::{Right, Rights};
+use crate::api::etcd::errors::refused;
 use crate::grpc::Status;
 use crate::limits::{ETCD_PATIENCE, RETRY_DELAY};
 use bytes::Bytes;
@@ -45,7 +46,7 @@ pub async fn revoke(
 ) -> Result<pb::LeaseRevokeResponse, Status> {
     let leases = vec![request.id];
     match call.write(Command::RevokeLeases { leases }).await? {
-        Answer::LeasesRevoked { count: 0, .. } => Err(StoreError::NoSuchLease.into()),
+        Answer::LeasesRevoked { count: 0, .. } => Err(refused(StoreError::NoSuchLease)),
         Answer::LeasesRevoked { revision, .. } => Ok(pb::LeaseRevokeResponse {
             header: call.header(revision),
         }),

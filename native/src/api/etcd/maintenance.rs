@@ -5,6 +5,7 @@ use super::pb::{self, alarm_request::AlarmAction};
 use super::proto::mvccpb::KeyValue;
 use super::{Call, responses};
 use crate::api::backup;
+use crate::api::etcd::errors::refused;
 use crate::grpc::Code::{FailedPrecondition, InvalidArgument};
 use crate::grpc::Status;
 use crate::settings::{Alarm, Settings};
@@ -118,7 +119,7 @@ pub async fn hash_kv(call: Call, request: pb::HashKvRequest) -> Result<pb::HashK
         let revision = match u64::try_from(request.revision) {
             Ok(0) => newest,
             Ok(asked) if asked > newest => {
-                return Err(StoreError::Future { revision: newest }.into());
+                return Err(refused(StoreError::Future { revision: newest }));
             }
             Ok(asked) if Some(asked) > compacted => asked,
             _ => return Err(COMPACTED),

@@ -14,7 +14,7 @@ const BAD_COMPARE: Status = InvalidArgument.says("unknown result or target in a 
 /// The keys that `key` and `range_end` name.
 pub fn keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {
     Ok(match end {
-        _ if key.is_empty() => return Err(CommandError::EmptyKey.into()),
+        _ if key.is_empty() => return Err(super::errors::invalid(CommandError::EmptyKey)),
         [] => Keys::One(key.into()),
         [0] => Keys::From(key.into()),
         _ => Keys::Between(key.into(), end.into()),
@@ -52,7 +52,7 @@ fn between(least: i64, most: i64) -> RangeInclusive<u64> {
 
 pub fn put(request: &pb::PutRequest) -> Result<Operation, Status> {
     if request.key.is_empty() {
-        return Err(CommandError::EmptyKey.into());
+        return Err(super::errors::invalid(CommandError::EmptyKey));
     }
     if request.ignore_value && !request.value.is_empty() {
         return Err(InvalidArgument.says("etcdserver: value is provided"));
@@ -90,7 +90,12 @@ pub fn transaction(request: &pb::TxnRequest) -> Result<Transaction, Status> {
 }
 
 fn operation(operation: &pb::RequestOp) -> Result<Operation, Status> {
-    match operation.request.as_ref().ok_or(StoreError::NoSuchKey)? {
+    match operation
+        .request
+        .as_ref()
+        .ok_or(StoreError::NoSuchKey)
+        .map_err(super::errors::refused)?
+    {
         Request::RequestRange(request) => range(request).map(Operation::Range),
         Request::RequestPut(request) => put(request),
         Request::RequestDeleteRange(request) => delete(request),

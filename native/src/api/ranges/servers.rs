@@ -9,9 +9,9 @@ use crate::client::{Limits, stream};
 use crate::limits::WATCH_SILENCE;
 use crate::peers::groups::LocalReplica;
 use crate::problem::ApiError;
-use axum::body::Body;
+
 use axum::http::{Response, header};
-use futures_util::stream::try_unfold;
+
 use raftwerk_kv::Keys;
 use raftwerk_wire::ranges::KeyRange;
 use std::collections::BTreeMap;
@@ -136,10 +136,7 @@ impl Server {
         };
         let mut headers = answer.headers.clone();
         headers.remove(header::TRANSFER_ENCODING);
-        let pieces = try_unfold(answer, |mut answer| async {
-            answer.next().await.map(|piece| Some((piece?, answer)))
-        });
-        let mut response = Response::new(Body::from_stream(pieces));
+        let mut response = Response::new(answer.into_body());
         *response.headers_mut() = headers;
         Ok(response)
     }

@@ -1,11 +1,11 @@
 //! The URL of a node that has `--join` and no `--advertise`. It is derived at every start, since a
 //! container may get another address each time.
 
-use crate::client::seeds;
 use crate::error::NodeError;
 use crate::limits::{JOIN, JOIN_PAUSE};
 use crate::logging;
 use crate::options::{ListenUrl, NodeOptions};
+use crate::seeds;
 use raftwerk_disk::identity::{Addresses, read_small};
 use std::net::{IpAddr, TcpListener};
 use tokio::time::{Instant, sleep};

@@ -3,18 +3,18 @@
 //! It answers 503 with its state in a header. So one request distinguishes it from a member.
 
 use super::founding::Newcomer;
-use crate::api::listener;
-use crate::api::policy::ListenerPolicy;
 use crate::client::Client;
-use crate::client::seeds::{self, Seed, read_status};
 use crate::options::NodeOptions;
 use crate::problem::{ApiError, ErrorKind};
+use crate::seeds::{self, Seed, read_status};
 use crate::shutdown::ShutdownPhase;
 use crate::tls::Tls;
 use axum::Router;
 use axum::http::Method;
 use axum::routing::get;
 use futures_util::future::join_all;
+use raftwerk_net::listener;
+use raftwerk_net::listener::ListenerPolicy;
 use raftwerk_wire::client::Status;
 use std::io;
 use std::net::TcpListener;

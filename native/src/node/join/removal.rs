@@ -4,9 +4,9 @@
 //! proof that the removal is committed.
 
 use crate::client::Client;
-use crate::client::seeds::{self, Seed};
 use crate::options::NodeOptions;
 use crate::records::UsedIds;
+use crate::seeds::{self, Seed};
 use axum::http::Method;
 use futures_util::future::join_all;
 use raftwerk_wire::client::Status;

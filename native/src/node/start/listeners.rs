@@ -1,10 +1,10 @@
 //! Opens the listening sockets of a node.
 
-use crate::api::listener::Listener;
-use crate::api::policy::ListenerPolicy;
 use crate::error::NodeError;
 use crate::options::{ListenUrl, NodeOptions};
 use crate::tls::Tls;
+use raftwerk_net::listener::Listener;
+use raftwerk_net::listener::ListenerPolicy;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;

@@ -7,14 +7,14 @@
 
 use super::files::{Files, at};
 use super::provider;
-use raftwerk_disk::identity::private;
+
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use std::error::Error;
-use std::fs::File;
+use std::fs::{DirBuilder, File};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 use tokio_rustls::rustls::sign::CertifiedKey;
@@ -29,7 +29,7 @@ const KEY: &str = "ca.key";
 pub fn create(folder: &Path) -> Result<(), String> {
     let create = || -> Result<(), Box<dyn Error>> {
         if !folder.exists() {
-            private::directory(folder)?;
+            make_folder(folder)?;
         }
         // Nodes on one machine may share the folder, and start at the same moment.
         let lock = File::open(folder)?;
@@ -82,6 +82,18 @@ fn params() -> CertificateParams {
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyCertSign, CrlSign];
     params
+}
+
+/// Makes a private folder. After a power failure it is there only if those that hold it were synced.
+fn make_folder(folder: &Path) -> io::Result<()> {
+    let folder = std::path::absolute(folder)?;
+    let missing = folder.ancestors().take_while(|at| !at.exists()).count();
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&folder)?;
+    let mut parents = folder.ancestors().skip(1).take(missing);
+    parents.try_for_each(|parent| File::open(parent)?.sync_all())
 }
 
 /// Writes a private file, as a whole or not at all.

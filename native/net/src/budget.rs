@@ -2,7 +2,7 @@
 //!
 //! Only large bodies count. Small ones are bounded by the number of connections, and never wait
 //! behind large ones. When memory is short, clients that read their answers slowly are disconnected
-//! (`api::socket`).
+//! (`listener::socket`).
 
 use crate::limits::{ANSWERS_BYTES, BODIES_BYTES, BUDGET_SMALL, BUDGET_WAIT};
 use axum::body::Bytes;

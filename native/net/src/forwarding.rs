@@ -5,7 +5,9 @@
 //! parsed it and will word the answer, so the leader does little more than propose.
 
 use crate::client::ClientError;
-use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, FORWARDED_REQUESTS, REQUEST};
+use crate::limits::{
+    FORWARDED_BATCH, FORWARDED_REPLY_BYTES, FORWARDED_REQUESTS, FORWARDED_TIMEOUT,
+};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::{Stream, StreamExt, stream};
 use hyper::upgrade::Upgraded;
@@ -25,9 +27,6 @@ pub const PATH: &str = "/v1/propose";
 
 /// The protocol to which it is upgraded.
 pub const PROTOCOL: &str = "raftwerk-propose";
-
-/// The feature level from which a leader takes forwarder.
-pub const LEVEL: u8 = 5;
 
 const ENDED: &str = "the connection has ended";
 
@@ -99,7 +98,7 @@ impl Forwarder {
         open: impl FnOnce() -> F,
     ) -> Result<Reply, ClientError>
     where
-        F: Future<Output = Result<Upgraded, String>> + Send + 'static,
+        F: Future<Output = Result<Upgraded, ClientError>> + Send + 'static,
     {
         let (waiter, reply) = oneshot::channel();
         {
@@ -124,11 +123,11 @@ impl Forwarder {
 }
 
 async fn connection(
-    open: impl Future<Output = Result<Upgraded, String>>,
+    open: impl Future<Output = Result<Upgraded, ClientError>>,
     mut queue: mpsc::Receiver<Queued>,
 ) {
     let why = match open.await {
-        Err(why) => why,
+        Err(why) => why.to_string(),
         Ok(socket) => {
             exchange(TokioIo::new(socket), &mut queue).await;
             ENDED.to_string()
@@ -147,9 +146,12 @@ async fn exchange(socket: impl AsyncRead + AsyncWrite, queue: &mut mpsc::Receive
     let (mut id, mut batch) = (0, Vec::new());
     let send = async {
         // An idle connection ends before a firewall can forget it.
-        while timeout(4 * REQUEST, queue.recv_many(&mut batch, FORWARDED_BATCH))
-            .await
-            .ok()?
+        while timeout(
+            4 * FORWARDED_TIMEOUT,
+            queue.recv_many(&mut batch, FORWARDED_BATCH),
+        )
+        .await
+        .ok()?
             > 0
         {
             // The connections of clients first deliver what has arrived, so that it shares this write.
@@ -164,7 +166,7 @@ async fn exchange(socket: impl AsyncRead + AsyncWrite, queue: &mut mpsc::Receive
             write(&mut writer, &bytes).await?;
         }
         // Replies may still come.
-        sleep(REQUEST).await;
+        sleep(FORWARDED_TIMEOUT).await;
         Some(())
     };
     let receive = async {
@@ -236,7 +238,7 @@ pub fn encode(messages: impl IntoIterator<Item = impl Message>) -> Vec<u8> {
 /// Sends bytes. `None`: the connection is broken, or the other side does not read.
 pub async fn write(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> Option<()> {
     let sent = async { writer.write_all(bytes).await.and(writer.flush().await) };
-    timeout(REQUEST, sent).await.ok()?.ok()
+    timeout(FORWARDED_TIMEOUT, sent).await.ok()?.ok()
 }
 
 #[cfg(test)]

@@ -1,11 +1,12 @@
 //! Answers that are too long for memory, read piece by piece.
 
-use super::{Client, ClientError, Connection, Limits, build, late, read, unanswered};
+use super::connection::{late, read};
+use super::{Client, ClientError, Connection, Limits, build};
 use crate::budget::Part;
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
 use hyper::http::{HeaderMap, Method, StatusCode, header};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// An answer whose body is still arriving.
 pub struct ResponseStream {
@@ -31,12 +32,10 @@ pub async fn begin(
     limits: Limits,
 ) -> Result<Result<ResponseStream, super::Response>, ClientError> {
     let (node, request) = build(Method::GET, url, headers, Bytes::new())?;
-    let end = Instant::now() + limits.total;
-    let (mut connection, _) = super::open(client, &node, end, limits).await?;
+    let mut connection = client.connect(&node, limits).await?;
     let authority = node.authority;
-    let sent = timeout(limits.total, connection.send_request(request)).await;
-    let answer = sent.map_err(|_| late(&authority, limits))?;
-    let answer = answer.map_err(|why| unanswered(&authority, &why))?;
+    let sent = timeout(limits.total, connection.send(request)).await;
+    let answer = sent.map_err(|_| late(&authority, limits))??;
     if answer.status() != StatusCode::OK {
         let refusal = timeout(
             limits.total,
@@ -62,6 +61,17 @@ impl ResponseStream {
     /// Sets the longest silence between two pieces.
     pub fn allow_silence(&mut self, silence: std::time::Duration) {
         self.limits.total = silence;
+    }
+
+    /// The pieces as the body of a response, for a server that passes them on.
+    pub fn into_body(self) -> axum::body::Body {
+        axum::body::Body::from_stream(futures_util::stream::try_unfold(
+            self,
+            async |mut answer| {
+                let piece = answer.next().await?;
+                Ok::<_, ClientError>(piece.map(|piece| (piece, answer)))
+            },
+        ))
     }
 
     /// The next piece; `None`: this was all.

@@ -9,6 +9,7 @@
 
 mod call;
 pub mod deadline;
+pub mod errors;
 mod frames;
 mod hpack;
 mod not_grpc;

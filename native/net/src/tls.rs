@@ -5,7 +5,7 @@
 //! authority. Everyone else gets the certificate for clients.
 //!
 //! `options` names the files, `files` reads them, `authority` makes certificates that are not given,
-//! and `configs` hands them to rustls. `api::policy` and `client::dial` shake hands.
+//! and `configs` hands them to rustls. `listener::policy` and `client::dial` shake hands.
 
 mod authority;
 mod configs;

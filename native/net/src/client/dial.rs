@@ -1,9 +1,10 @@
 //! A connection to a node, ready for HTTP: with TLS where that is due.
 
 use super::connect::{Patience, connect, distrust};
-use super::{Client, ClientError};
-use crate::peer_url::PeerUrl;
+use super::connection::unreachable;
+use super::{Client, ClientError, Limits};
 use crate::tls::{ClientTlsOptions, Tls, client_config};
+use raftwerk_wire::peer_url::PeerUrl;
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
@@ -52,7 +53,8 @@ impl Client {
     }
 
     /// A client with the same certificates that connects only to this address.
-    pub(super) fn pinned(&self, address: SocketAddr) -> Client {
+    #[must_use]
+    pub fn pinned(&self, address: SocketAddr) -> Client {
         Client {
             trust: self.trust.clone(),
             pin: Some(address),
@@ -70,12 +72,27 @@ impl Client {
             .map_err(|why| why.to_string())
     }
 
-    /// The same, with [`ClientError::Invalid`] where another attempt would not help.
-    pub(super) async fn try_dial(
+    /// The same within the limits of a request, with an error that names the node.
+    pub(super) async fn dial_within(
         &self,
-        url: &PeerUrl,
-        patience: Patience,
+        node: &PeerUrl,
+        limits: Limits,
     ) -> Result<Stream, ClientError> {
+        let patience = Patience {
+            name: limits.total,
+            connect: limits.connect,
+        };
+        match timeout(limits.total, self.try_dial(node, patience)).await {
+            Err(_) => Err(unreachable(node, "no connection in time")),
+            Ok(Err(ClientError::Invalid(why))) => {
+                Err(ClientError::Invalid(format!("cannot use {node}: {why}")))
+            }
+            Ok(stream) => stream.map_err(|why| unreachable(node, why)),
+        }
+    }
+
+    /// Fails with [`ClientError::Invalid`] where another attempt would not help.
+    async fn try_dial(&self, url: &PeerUrl, patience: Patience) -> Result<Stream, ClientError> {
         let not_sent = |why: io::Error| ClientError::NotSent(why.to_string());
         let config = self.config(url)?;
         let pin = self.pin.map(|address| address.to_string());

@@ -1,5 +1,7 @@
-//! A small HTTP/1.1 client, for the command line, for the supervisor of `raftwerk play`, and for a
-//! node that forwards requests to the leader.
+//! The client with which commands, the supervisor of `raftwerk play` and nodes talk to nodes.
+//!
+//! [`Client::request`] is the usual way. All others rest on the same `connection`: `stream` reads a
+//! long answer in pieces, and `line` sends many requests at once. `channel` makes gRPC calls.
 //!
 //! Guarantees:
 //!
@@ -11,31 +13,31 @@
 //!
 //! It follows no redirects, since it talks only to nodes.
 
+pub mod channel;
 pub mod connect;
+mod connection;
 mod dial;
 pub mod events;
 pub mod line;
-pub mod seeds;
-pub mod stream;
-mod upgrade;
 
+pub mod stream;
+
+pub use connection::Connection;
 pub use dial::{Stream, address};
 
-use crate::budget::{ANSWERS, Part};
-use crate::peer_url::PeerUrl;
-use connect::Patience;
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper::body::{Body, Bytes, Incoming};
-use hyper::client::conn::http1::{SendRequest, handshake};
+use crate::budget::Part;
+use http_body_util::Full;
+use hyper::body::Bytes;
 use hyper::http::uri::{Authority, PathAndQuery, Uri};
 use hyper::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
-use hyper_util::rt::TokioIo;
+use raftwerk_wire::peer_url::PeerUrl;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 /// Idle connections kept for one address.
 const MAX_IDLE: usize = 16;
@@ -62,6 +64,15 @@ impl Default for Limits {
             total: Duration::from_secs(10),
             body: 16 * 1024 * 1024,
         }
+    }
+}
+
+impl Limits {
+    /// The same with the time that is left until `end`.
+    #[must_use]
+    pub fn until(self, end: Instant) -> Limits {
+        let total = end.saturating_duration_since(Instant::now());
+        Limits { total, ..self }
     }
 }
 
@@ -121,8 +132,6 @@ impl fmt::Display for ClientError {
 
 impl std::error::Error for ClientError {}
 
-type Connection = SendRequest<Full<Bytes>>;
-
 /// Connections without a request, by address, and since when.
 type Idle = BTreeMap<PeerUrl, Vec<(Instant, Connection)>>;
 
@@ -164,41 +173,25 @@ impl Client {
         body: impl Into<Bytes>,
         limits: Limits,
     ) -> Result<Response, ClientError> {
-        let (node, mut request) = build(method, url, headers, body.into())?;
-        let authority = &node.authority;
+        let (node, request) = build(method, url, headers, body.into())?;
         let end = Instant::now() + limits.total;
         loop {
-            let (mut connection, place) = match self.take_idle(&node) {
-                Some(connection) => (connection, None),
-                None => open(self, &node, end, limits).await?,
+            let (mut connection, was_idle) = match self.take_idle(&node) {
+                Some(connection) => (connection, true),
+                None => (self.connect(&node, limits.until(end)).await?, false),
             };
-            let sent = timeout_at(end, connection.try_send_request(request)).await;
-            if let (Some(place), false) = (place, matches!(sent, Ok(Ok(_)))) {
-                connect::distrust(authority, place);
+            match connection
+                .exchange(request.clone(), end, limits, Part::default())
+                .await
+            {
+                // The server had closed it meanwhile, so another connection is tried.
+                Err(ClientError::NotSent(_)) if was_idle => {}
+                Err(error) => return Err(error),
+                Ok(response) => {
+                    self.keep(node, connection);
+                    return Ok(response);
+                }
             }
-            let answer = match sent {
-                Err(_) => return Err(late(authority, limits)),
-                Ok(Ok(answer)) => answer,
-                Ok(Err(mut error)) => match error.take_message() {
-                    // An idle connection had ended. Nothing was sent, so a new connection is tried.
-                    Some(unsent) if place.is_none() => {
-                        request = unsent;
-                        continue;
-                    }
-                    Some(_) => {
-                        let why = format!("{authority} closed the connection before the request");
-                        return Err(ClientError::NotSent(why));
-                    }
-                    None => return Err(unanswered(authority, error.error())),
-                },
-            };
-            let response =
-                match timeout_at(end, read(authority, answer, limits, Part::default())).await {
-                    Err(_) => return Err(late(authority, limits)),
-                    Ok(response) => response?,
-                };
-            self.keep(node, connection);
-            return Ok(response);
         }
     }
 
@@ -296,82 +289,6 @@ fn split(url: &str) -> Result<(bool, Authority, PathAndQuery), String> {
         authority,
         path.unwrap_or_else(|| PathAndQuery::from_static("/")),
     ))
-}
-
-/// A new connection, and the address it was made to.
-async fn open(
-    client: &Client,
-    node: &PeerUrl,
-    end: Instant,
-    limits: Limits,
-) -> Result<(Connection, Option<SocketAddr>), ClientError> {
-    let authority = &node.authority;
-    let not_sent = |why: String| ClientError::NotSent(format!("cannot reach {authority}: {why}"));
-    let patience = Patience {
-        name: limits.total,
-        connect: limits.connect,
-    };
-    let stream = match timeout_at(end, client.try_dial(node, patience)).await {
-        Err(_) => return Err(not_sent("no connection in time".to_string())),
-        Ok(Err(ClientError::Invalid(why))) => {
-            return Err(ClientError::Invalid(format!("cannot use {node}: {why}")));
-        }
-        Ok(stream) => stream.map_err(|why| not_sent(why.to_string()))?,
-    };
-    let place = address(&stream);
-    let (connection, driver) = handshake(TokioIo::new(stream))
-        .await
-        .map_err(|why| not_sent(why.to_string()))?;
-    // It ends when the connection is dropped; its errors arrive through the request as well.
-    tokio::spawn(async move { drop(driver.await) });
-    Ok((connection, place))
-}
-
-/// Reads the whole answer, into memory that was reserved for it or is reserved now.
-async fn read(
-    authority: &str,
-    answer: hyper::Response<Incoming>,
-    limits: Limits,
-    room: Part,
-) -> Result<Response, ClientError> {
-    let (parts, body) = answer.into_parts();
-    let length = body.size_hint().exact().map(usize::try_from);
-    let length = length.map_or(limits.body, |length| length.unwrap_or(limits.body));
-    let part = if room.is_large() {
-        Some(room)
-    } else {
-        ANSWERS.take(length.min(limits.body)).await
-    };
-    let Some(part) = part else {
-        let why = format!("{authority} answered, but there is no free memory for the answer");
-        return Err(ClientError::Unknown(why));
-    };
-    match Limited::new(body, limits.body).collect().await {
-        Ok(body) => Ok(Response {
-            status: parts.status,
-            headers: parts.headers,
-            body: part.hold(body.to_bytes()),
-        }),
-        Err(why) if why.is::<LengthLimitError>() => Err(ClientError::TooLarge {
-            status: parts.status,
-            limit: limits.body,
-        }),
-        Err(why) => Err(ClientError::Unknown(format!(
-            "the answer of {authority} broke off: {why}"
-        ))),
-    }
-}
-
-fn unanswered(authority: &str, error: &hyper::Error) -> ClientError {
-    match dial::refusal(error) {
-        Some(why) => ClientError::Invalid(format!("{authority} refuses the connection: {why}")),
-        None => ClientError::Unknown(format!("no answer from {authority}: {error}")),
-    }
-}
-
-fn late(authority: &str, limits: Limits) -> ClientError {
-    let seconds = limits.total.as_secs_f32();
-    ClientError::Unknown(format!("no answer from {authority} within {seconds:.1} s"))
 }
 
 #[cfg(test)]

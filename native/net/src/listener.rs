@@ -1,13 +1,26 @@
 //! The listening sockets: each connection gets a permit (`permits`) and is served (`connection`).
 
-use super::Server;
-use super::connection::connection;
-use super::permits::Permits;
-use super::policy::ListenerPolicy;
+mod connection;
+mod hangup;
+mod line;
+mod parse_errors;
+mod permits;
+mod policy;
+mod socket;
+
+pub use connection::{Endless, is_reserved_for};
+pub use hangup::Hangup;
+pub use policy::ListenerPolicy;
+
+use crate::grpc::{Head, Messages};
 use crate::open_files::Shares;
 use crate::shutdown::{ShutdownPhase, Stages, reached};
+use crate::tls::Remote;
 use axum::Router;
-use futures_util::future::join_all;
+use connection::connection;
+use futures_util::future::{BoxFuture, join_all};
+use hyper::upgrade::OnUpgrade;
+use permits::Permits;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -20,12 +33,24 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// A listening socket with its rules.
 pub type Listener = (TcpListener, ListenerPolicy);
 
+/// What a node serves besides the routes of HTTP.
+pub trait Protocols: Send + Sync {
+    /// Answers a gRPC call, as [`Service::call`](crate::grpc::Service::call) does.
+    fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Messages;
+
+    /// The most calls in progress on one gRPC connection.
+    fn most_calls(&self) -> usize;
+
+    /// Serves a connection over which another node sends [writes](crate::forwarding).
+    fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()>;
+}
+
 /// Serves until the node stops, then lets the requests in progress finish. `node` serves what is
 /// not HTTP/1; the supervisor of `raftwerk play` has none.
 pub async fn serve(
     listeners: Vec<Listener>,
     routes: Router,
-    node: Option<Arc<Server>>,
+    node: Option<Arc<dyn Protocols>>,
     phases: Stages,
 ) {
     let permits = Arc::new(Permits::new(Shares::now()));
@@ -37,7 +62,7 @@ async fn accept(
     (listener, policy): Listener,
     permits: &Arc<Permits>,
     routes: &Router,
-    node: Option<&Arc<Server>>,
+    node: Option<&Arc<dyn Protocols>>,
     phases: &Stages,
 ) {
     let serve = |stream, permit| {

@@ -2,7 +2,7 @@
 //! together.
 
 use crate::budget::BODIES;
-use crate::limits::{BODY_DRAIN_BYTES, REQUEST};
+use crate::limits::{BODY_DRAIN_BYTES, BODY_TIMEOUT};
 use crate::problem::{ApiError, ErrorKind};
 use axum::body::{Body, Bytes, HttpBody};
 use http_body_util::BodyExt;
@@ -28,7 +28,7 @@ pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiErro
         let kept = if part.is_some() { limit } else { 0 };
         (part, collect(first, body, kept).await)
     };
-    match timeout(REQUEST, read).await {
+    match timeout(BODY_TIMEOUT, read).await {
         Ok((None, _)) => Err(ApiError::new(
             ErrorKind::Overloaded,
             "too many large requests are in progress. Nothing was done; try again shortly",

@@ -4,7 +4,7 @@ use super::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
 use super::streams::SharedStreams;
 use super::{Code, Messages, Status, deadline, hpack};
 use crate::budget::{ANSWERS, BODIES};
-use crate::limits::{BUDGET_SMALL, GRPC_MESSAGE_BYTES, REQUEST, SLOW_TIME_SHORT};
+use crate::limits::{BODY_TIMEOUT, BUDGET_SMALL, GRPC_MESSAGE_BYTES, SLOW_TIME_SHORT};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
 use std::future::poll_fn;
@@ -53,8 +53,8 @@ async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Resul
             "grpc: received message larger than max ({length} vs. {GRPC_MESSAGE_BYTES})"
         )));
     }
-    let busy = Code::ResourceExhausted.says("etcdserver: too many requests");
-    let part = BODIES.take(length).await.ok_or(busy)?;
+
+    let part = BODIES.take(length).await.ok_or(super::errors::BUSY)?;
     let mut message = Vec::with_capacity(length);
     let read = async {
         while message.len() < length {
@@ -65,7 +65,7 @@ async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Resul
         }
     };
     let late = Code::Unavailable.says("the request did not arrive in time. Nothing was done");
-    timeout(REQUEST, read).await.or(Err(late))?;
+    timeout(BODY_TIMEOUT, read).await.or(Err(late))?;
     Ok(part.hold(message))
 }
 

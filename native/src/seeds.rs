@@ -3,8 +3,8 @@
 
 mod srv;
 
-use super::connect::addresses;
-use super::{Client, ClientError, Limits, Response};
+use crate::client::connect::addresses;
+use crate::client::{Client, ClientError, Limits, Response};
 use crate::peer_url::PeerUrl;
 use futures_util::future::join_all;
 use hyper::http::{HeaderMap, Method, StatusCode};

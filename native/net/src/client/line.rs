@@ -3,20 +3,20 @@
 //! It begins as an HTTP/1.1 request for [`PATH`], which is upgraded to HTTP/2. So any number of
 //! requests share it, and those that arrive together are sent together. Each keeps the guarantees
 //! of [`ClientError`]. Reads have a second connection like this, since an answer that waits for
-//! memory delays all others on its connection. A leader of an earlier version does not know the
-//! path. Then each request uses a connection of its own, and their number is limited.
+//! memory delays all others on its connection.
 
-use super::{Client, ClientError, Limits, Response, build, late, read};
+use super::connection::unreachable;
+use super::{Client, ClientError, Connection, Limits, Response, build};
 use crate::budget::Part;
 use crate::limits::{FORWARD_LIVE, FORWARD_SILENCE, FORWARD_WINDOW_BYTES};
-use crate::peer_url::PeerUrl;
 use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::client::conn::http2;
 use hyper::http::{HeaderMap, Method};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
+use raftwerk_wire::peer_url::PeerUrl;
 use std::time::Duration;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 /// The path of the request that opens the connection.
@@ -34,9 +34,7 @@ type Sender = http2::SendRequest<Full<Bytes>>;
 pub struct Line {
     reads: Mutex<Option<(String, Route)>>,
     writes: Mutex<Option<(String, Route)>>,
-    /// For leaders of earlier versions.
     client: Client,
-    single: Semaphore,
 }
 
 /// How one node is reached.
@@ -44,26 +42,26 @@ pub struct Line {
 enum Route {
     /// Over this connection, which all requests share.
     Shared(Sender),
-    /// Over a connection for each request, until this time.
-    Separate(Instant),
+    /// It does not know the path, and is not asked again until this time.
+    Unsupported(Instant),
     /// Not at all: connecting failed at this time, and why.
     Failed(Instant, ClientError),
 }
 
 impl Line {
-    /// Without a connection yet. At most `single` connections serve one request each.
+    /// Without a connection yet.
     #[must_use]
-    pub fn new(client: Client, single: usize) -> Line {
+    pub fn new(client: Client) -> Line {
         Line {
             reads: Mutex::default(),
             writes: Mutex::default(),
             client,
-            single: Semaphore::new(single),
         }
     }
 
     /// Sends one request and reads the whole answer, as [`Client::request`] does. `room` is memory
-    /// that was already reserved for the answer.
+    /// that was already reserved for the answer. `None`: that node is too old to have a line, and nothing was
+    /// sent.
     ///
     /// # Errors
     /// See [`ClientError`].
@@ -75,52 +73,27 @@ impl Line {
         body: Bytes,
         limits: Limits,
         room: Part,
-    ) -> Result<Response, ClientError> {
+    ) -> Result<Option<Response>, ClientError> {
         let end = Instant::now() + limits.total;
-        let (node, mut request) = build(method.clone(), url, headers.clone(), body.clone())?;
-        let authority = &node.authority;
+        let route = match method {
+            Method::GET => &self.reads,
+            _ => &self.writes,
+        };
+        let (node, request) = build(method, url, headers, body)?;
         loop {
-            let route = match method {
-                Method::GET => &self.reads,
-                _ => &self.writes,
-            };
-            let mut sender = match reach(&self.client, route, &node, end, limits).await? {
-                Route::Shared(sender) => sender,
+            let mut connection = match reach(&self.client, route, &node, end, limits).await? {
+                Route::Shared(sender) => Connection::shared(&node, sender),
                 Route::Failed(_, why) => return Err(why),
-                Route::Separate(_) => {
-                    let busy = || {
-                        ClientError::NotSent(format!(
-                            "too many requests are waiting for {authority}"
-                        ))
-                    };
-                    let free = timeout_at(end, self.single.acquire()).await;
-                    let _permit = free.ok().and_then(Result::ok).ok_or_else(busy)?;
-                    let total = end.saturating_duration_since(Instant::now());
-                    let limits = Limits { total, ..limits };
-                    let sent = self.client.request(method, url, headers, body, limits);
-                    return sent.await;
-                }
+                Route::Unsupported(_) => return Ok(None),
             };
-            let sent = timeout_at(end, sender.try_send_request(request)).await;
-            let answer = match sent {
-                Err(_) => return Err(late(authority, limits)),
-                Ok(Ok(answer)) => answer,
-                Ok(Err(mut error)) => match error.take_message() {
-                    // The connection had ended before, so nothing of this request was sent.
-                    Some(unsent) => {
-                        request = unsent;
-                        continue;
-                    }
-                    None => {
-                        let why = format!("no answer from {authority}: {}", error.error());
-                        return Err(ClientError::Unknown(why));
-                    }
-                },
-            };
-            return match timeout_at(end, read(authority, answer, limits, room)).await {
-                Err(_) => Err(late(authority, limits)),
-                Ok(response) => response,
-            };
+            match connection
+                .exchange(request.clone(), end, limits, room.clone())
+                .await
+            {
+                // The connection had ended before, so a new one is tried.
+                Err(ClientError::NotSent(_)) if Instant::now() < end => {}
+                answer => return answer.map(Some),
+            }
         }
     }
 }
@@ -142,7 +115,7 @@ async fn reach(
     {
         let good = match route {
             Route::Shared(sender) => !sender.is_closed(),
-            Route::Separate(until) => asked < *until,
+            Route::Unsupported(until) => asked < *until,
             // A request that waited for that attempt does not wait for another one.
             Route::Failed(at, _) => asked < *at,
         };
@@ -151,19 +124,16 @@ async fn reach(
         }
     }
     let opened = timeout_at(end, open(client, node, limits)).await;
-    let opened = opened.unwrap_or_else(|_| Err("no connection in time".to_string()));
-    let route = opened.unwrap_or_else(|why| {
-        let why = format!("cannot reach {authority}: {why}");
-        Route::Failed(Instant::now(), ClientError::NotSent(why))
-    });
+    let opened = opened.unwrap_or_else(|_| Err(unreachable(node, "no connection in time")));
+    let route = opened.unwrap_or_else(|why| Route::Failed(Instant::now(), why));
     *to = Some((authority.to_string(), route.clone()));
     Ok(route)
 }
 
 /// Connects, and asks for the upgrade.
-async fn open(client: &Client, node: &PeerUrl, limits: Limits) -> Result<Route, String> {
-    let Some(upgraded) = client.upgrade(node, PATH, PROTOCOL, limits.connect).await? else {
-        return Ok(Route::Separate(Instant::now() + ASK_AGAIN));
+async fn open(client: &Client, node: &PeerUrl, limits: Limits) -> Result<Route, ClientError> {
+    let Some(upgraded) = client.upgrade(node, PATH, PROTOCOL, limits).await? else {
+        return Ok(Route::Unsupported(Instant::now() + ASK_AGAIN));
     };
     let shaken = http2::Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
@@ -174,7 +144,7 @@ async fn open(client: &Client, node: &PeerUrl, limits: Limits) -> Result<Route, 
         .keep_alive_while_idle(true)
         .handshake(upgraded)
         .await;
-    let (sender, driver) = shaken.map_err(|why| why.to_string())?;
+    let (sender, driver) = shaken.map_err(|why| unreachable(node, why))?;
     tokio::spawn(async move { drop(driver.await) });
     Ok(Route::Shared(sender))
 }

@@ -7,15 +7,14 @@ use super::hangup::Hangup;
 use super::parse_errors::{ExplainErrors, Phase};
 use super::permits::{ConnectionPermit, ConnectionState, Permits};
 use super::policy::ListenerPolicy;
-use super::{Server, etcd, figures, forwarded};
-use crate::client::line;
+use super::{Protocols, line};
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, LAST_REQUEST, PERMIT_WAIT, REQUEST_HEAD, REQUEST_HEAD_BYTES,
 };
 use crate::problem::{ApiError, ErrorKind};
 use crate::shutdown::{ShutdownPhase, Stages, reached};
 use crate::tls::Remote;
-use crate::{forwarding, grpc};
+use crate::{client, forwarding, grpc};
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
@@ -57,7 +56,7 @@ const RESERVED: [&str; 12] = [
 
 /// The paths and protocols with which other nodes pass requests on.
 const UPGRADES: [(&str, &str); 2] = [
-    (line::PATH, line::PROTOCOL),
+    (client::line::PATH, client::line::PROTOCOL),
     (forwarding::PATH, forwarding::PROTOCOL),
 ];
 
@@ -75,8 +74,33 @@ pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
 fn is_for_nodes<T>(request: &Request<T>) -> bool {
     matches!(
         request.uri().path(),
-        figures::BETWEEN_NODES | "/v1/cluster/ids" | "/v1/forward" | "/v1/peer" | "/v1/propose"
+        "/v1/cluster/figures" | "/v1/cluster/ids" | "/v1/forward" | "/v1/peer" | "/v1/propose"
     ) || request.headers().contains_key(HEADER_FORWARDED)
+}
+
+/// Marks a response that may go on for ever.
+#[derive(Clone, Copy)]
+pub struct Endless;
+
+/// The connection of a gRPC client.
+struct Calls {
+    node: Arc<dyn Protocols>,
+    activity: Arc<ConnectionState>,
+    remote: Arc<Remote>,
+}
+
+impl grpc::Service for Calls {
+    fn call(&self, head: grpc::Head, requests: grpc::Messages) -> grpc::Messages {
+        Arc::clone(&self.node).call(head, &self.remote, requests)
+    }
+
+    fn most_calls(&self) -> usize {
+        self.node.most_calls()
+    }
+
+    fn set_busy(&self, busy: bool) {
+        self.activity.set_busy(busy);
+    }
 }
 
 /// What the requests of one connection share.
@@ -99,7 +123,7 @@ pub async fn connection(
     permit: ConnectionPermit,
     policy: ListenerPolicy,
     routes: Router,
-    node: Option<Arc<Server>>,
+    node: Option<Arc<dyn Protocols>>,
     phases: Stages,
 ) {
     let activity = Arc::clone(permit.activity());
@@ -157,10 +181,10 @@ pub async fn connection(
     }
     let upgrade = context.forwards().take();
     match (upgrade, node, http.into_parts()) {
-        (Some((line::PROTOCOL, upgrade)), ..) => {
-            forwarded::serve(upgrade, context.routes.clone(), &context.remote, phases).await;
+        (Some((client::line::PROTOCOL, upgrade)), ..) => {
+            line::serve(upgrade, context.routes.clone(), &context.remote, phases).await;
         }
-        (Some((_, upgrade)), Some(server), _) => drop(server.serve_forwarded(upgrade).await),
+        (Some((_, upgrade)), Some(node), _) => node.serve_forwarded(upgrade).await,
         (None, node, Some(parts)) if is_grpc => {
             if context.crowded && !context.permits.make_room(&activity).await {
                 return;
@@ -173,12 +197,12 @@ pub async fn connection(
             };
             let socket = parts.io.into_inner().into_inner();
             let input = parts.read_buf.into();
-            let Some(server) = node else {
+            let Some(node) = node else {
                 return Box::pin(grpc::serve_without_calls(socket, input, closing)).await;
             };
-            let service = etcd::Connection {
+            let service = Calls {
                 remote: Arc::clone(&context.remote),
-                server,
+                node,
                 activity: Arc::clone(&activity),
             };
             let _ = grpc::serve(socket, input, service, closing).await;
@@ -210,10 +234,10 @@ impl Context {
             ApiError::new(ErrorKind::NodesOnly, why).into_response()
         } else if let Some((_, protocol)) = UPGRADES
             .iter()
-            .find(|(path, to)| forwarded::is_wanted(&request, path, to))
+            .find(|(path, to)| line::is_wanted(&request, path, to))
         {
             *self.forwards() = Some((protocol, hyper::upgrade::on(request)));
-            forwarded::agree(protocol)
+            line::agree(protocol)
         } else {
             let routes = TowerToHyperService::new(self.routes.clone());
             routes.call(request).await?
@@ -225,11 +249,7 @@ impl Context {
             if has_events {
                 response = response.map(|events| self.hangup.clone().probe(events));
             }
-            let watch = has_events
-                || response
-                    .extensions()
-                    .get::<etcd::gateway::Endless>()
-                    .is_some();
+            let watch = has_events || response.extensions().get::<Endless>().is_some();
             self.activity.set_busy(watch);
             if watch {
                 self.permits.begin_stream(&self.activity);

@@ -1,0 +1,46 @@
+//! The errors of a node in the words of etcd, whose clients look the texts up in tables.
+
+use super::Code::{DataLoss, FailedPrecondition, InvalidArgument, ResourceExhausted, Unavailable};
+use super::Status;
+use crate::problem::{ApiError, ErrorKind};
+use tokio::task::JoinError;
+
+/// A limit is reached.
+pub const BUSY: Status = ResourceExhausted.says("etcdserver: too many requests");
+/// The disk or the quota is full.
+pub const NO_SPACE: Status = ResourceExhausted.says("etcdserver: mvcc: database space exceeded");
+/// The node is stopping.
+pub const STOPPED: Status = Unavailable.says("etcdserver: server stopped");
+/// No answer came in time; a write may have been executed.
+pub const TIMED_OUT: Status = Unavailable.says("etcdserver: request timed out");
+/// The request is too long.
+pub const TOO_LARGE: Status = InvalidArgument.says("etcdserver: request is too large");
+
+impl From<ApiError> for Status {
+    fn from(error: ApiError) -> Status {
+        match error.kind() {
+            ErrorKind::NoLeader
+            | ErrorKind::NoMajority
+            | ErrorKind::OutcomeUnknown
+            | ErrorKind::Timeout => TIMED_OUT,
+            ErrorKind::LeaderLost | ErrorKind::Lost | ErrorKind::Transferring => {
+                Unavailable.says("etcdserver: leader changed")
+            }
+            ErrorKind::Fenced | ErrorKind::Stopping => STOPPED,
+            ErrorKind::Corrupt => DataLoss.says("etcdserver: corrupt cluster"),
+            ErrorKind::Unauthenticated => InvalidArgument.says("etcdserver: user name is empty"),
+            ErrorKind::NoSpace => NO_SPACE,
+            ErrorKind::Overloaded => BUSY,
+            ErrorKind::TooLarge => TOO_LARGE,
+            // etcd has no words for the rest.
+            kind if kind.status() < 500 => FailedPrecondition.because(&error.problem().detail),
+            _ => Unavailable.because(&error.problem().detail),
+        }
+    }
+}
+
+impl From<JoinError> for Status {
+    fn from(_: JoinError) -> Status {
+        STOPPED
+    }
+}

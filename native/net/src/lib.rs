@@ -1,0 +1,33 @@
+//! The network side of a node and of the command line: sockets, TLS, HTTP and gRPC, with their limits.
+//!
+//! It knows nothing about Raft or the store. A server gives [`listener::serve`] its routes, and
+//! whoever talks to a node uses a [`client::Client`].
+//!
+//! | module         | is                                                                |
+//! |----------------|-------------------------------------------------------------------|
+//! | `listener`     | accepts connections, limits their number, and serves each         |
+//! | `grpc`         | the part of HTTP/2 that a gRPC server needs                       |
+//! | `client`       | the HTTP and gRPC client, which knows "not sent" from "unknown"   |
+//! | `forwarding`   | the connection over which a node sends writes to the leader       |
+//! | `tls`          | certificates, and who is at the other end of a connection         |
+//! | `guard`        | refuses requests from pages of other servers                      |
+//! | `problem`      | errors as HTTP responses                                          |
+//! | `request_body` | reads a body within its limits                                    |
+//! | `percent`      | decodes `%41` in URLs and in the errors of gRPC                   |
+//! | `budget`       | the memory that all bodies share                                  |
+//! | `open_files`   | the sockets that this process may open                            |
+//! | `shutdown`     | the phases in which a server stops                                |
+
+pub mod budget;
+pub mod client;
+pub mod forwarding;
+pub mod grpc;
+pub mod guard;
+pub mod limits;
+pub mod listener;
+pub mod open_files;
+pub mod percent;
+pub mod problem;
+pub mod request_body;
+pub mod shutdown;
+pub mod tls;

@@ -1,0 +1,108 @@
+//! The bounds of connections, requests and their memory, each with its unit.
+
+use std::time::Duration;
+
+/// Streams of other nodes that are relayed to pages at the same time.
+pub const OBSERVE_RELAYS: usize = 64;
+
+/// A connection without a request is kept open this long after no new ones are taken: a request
+/// may be on its way on it.
+pub const LAST_REQUEST: Duration = Duration::from_millis(25);
+
+/// Connections of clients and browsers; fewer where the process may open few files (`open_files`).
+pub const CONNECTIONS: usize = 2_048;
+
+/// Further connections, for peers, probes, operators and requests that other nodes forward.
+pub const CONNECTIONS_RESERVED: usize = 256;
+
+/// When all permits of clients are taken, a connection that was idle for this long may be closed.
+pub const IDLE_CLOSED_AFTER: Duration = Duration::from_secs(1);
+
+/// A client waits this long for a permit before it is refused.
+pub const PERMIT_WAIT: Duration = Duration::from_millis(200);
+
+/// When all permits of clients are taken, a new connection must send its first request within this
+/// time.
+pub const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A connection to a port with TLS is closed unless its handshake ends within this time.
+pub const TLS_HANDSHAKE: Duration = Duration::from_secs(5);
+
+/// A connection is closed if its client reads less than [`SLOW_BYTES`] in this time, although there
+/// is more.
+pub const SLOW_TIME: Duration = Duration::from_secs(10);
+
+/// The same, while others wait for the memory of its answer.
+pub const SLOW_TIME_SHORT: Duration = Duration::from_secs(1);
+
+/// See [`SLOW_TIME`].
+pub const SLOW_BYTES: usize = 64 << 10;
+
+/// A connection must send the head of a request within this time, also between requests.
+pub const REQUEST_HEAD: Duration = Duration::from_secs(60);
+
+/// Longest head of a request; also what is read from a connection at a time.
+pub const REQUEST_HEAD_BYTES: usize = 64 << 10;
+
+/// Requests in progress at the same time that other nodes forwarded, or that are about the cluster.
+pub const FORWARDED_REQUESTS: u32 = 4_096;
+
+/// Connections for single requests to a leader of an earlier version, which supports no shared one.
+pub const FORWARD_CONNECTIONS: usize = 64;
+
+/// Bytes in flight on a connection for forwarded requests, which the other side has not read yet.
+pub const FORWARD_WINDOW_BYTES: u32 = 16 << 20;
+
+/// Interval of the pings on such a connection.
+pub const FORWARD_LIVE: Duration = Duration::from_secs(1);
+
+/// The other side must answer a ping within this time.
+pub const FORWARD_SILENCE: Duration = Duration::from_secs(2);
+
+/// Forwarded requests, or replies to them, that are sent with one write.
+pub const FORWARDED_BATCH: usize = 256;
+
+/// Longest reply to a forwarded request; the answer of the store in it has half of that at most.
+pub const FORWARDED_REPLY_BYTES: usize = 512 << 20;
+
+/// Calls in progress on one gRPC connection.
+pub const GRPC_STREAMS: usize = 32_768;
+
+/// Longest message of a gRPC client, as in etcd.
+pub const GRPC_MESSAGE_BYTES: usize = 2 << 20;
+
+/// Bytes that the calls of one connection have received and not read yet.
+pub const GRPC_WINDOW_BYTES: usize = 8 << 20;
+
+/// Bytes that wait to be sent on one connection before its calls have to wait.
+pub const GRPC_BUFFER_BYTES: usize = 64 << 10;
+
+/// Interval of the pings on a gRPC connection.
+pub const GRPC_PING: Duration = Duration::from_secs(120);
+
+/// Bodies of requests in memory, all together.
+pub const BODIES_BYTES: usize = 64 << 20;
+
+/// Bodies of answers in memory, all together, until the client has read them.
+pub const ANSWERS_BYTES: usize = 64 << 20;
+
+/// Bodies up to this length do not count: the number of requests bounds them.
+pub const BUDGET_SMALL: usize = 16 << 10;
+
+/// A body waits this long for its part of that memory; then the request is refused.
+pub const BUDGET_WAIT: Duration = Duration::from_secs(1);
+
+/// Bytes read and discarded after a body that is too long, so that the client gets the error.
+pub const BODY_DRAIN_BYTES: usize = 8 << 20;
+
+/// Open watches of a node; fewer where the process may open few files (`open_files`).
+pub const WATCHES: usize = 16_384;
+
+/// Longest revision that the command line reads from a watch, in bytes of JSON.
+pub const WATCH_EVENT_BYTES: usize = 256 << 20;
+
+/// The body of a request, or a message of a gRPC call, must arrive within this time.
+pub const BODY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A leader replies to a forwarded request within this time, and the other node reads the reply.
+pub const FORWARDED_TIMEOUT: Duration = Duration::from_secs(5);
