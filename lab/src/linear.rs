@@ -2,9 +2,8 @@
 //!
 //! A history is linearizable if every operation can be assigned one moment between its call and its
 //! answer so that, in the order of these moments, a single store would have given the same answers
-//! (Herlihy and Wing 1990; thesis 6.3 promises it). The search is that of Wing and Gong (1993) with
-//! the memo of Lowe (2017), applied per key: a history is linearizable if and only if the history
-//! of each key is.
+//! (Herlihy and Wing 1990; thesis 6.3 promises it). The crate `porcupine-rs` searches for such an
+//! order, one key at a time: a history is linearizable if and only if the history of each key is.
 //!
 //! **What is checked of an answer.** The value, whether a comparison succeeded, and every part of
 //! the key's record that the answer contains: version, create revision, mod revision. The revision
@@ -20,42 +19,31 @@
 //! outcome says nothing. Times are exact: an operation called in the same microsecond in which
 //! another is answered is concurrent with it.
 //!
-//! **Bounds.** There is no recursion, no hash map and no clock, so the same history gives the same
-//! verdict everywhere, after the same number of states. A search that would exceed its [`Limit`]
-//! ends with [`Verdict::GaveUp`], which says nothing about the history.
+//! **Bounds.** No clock is involved, so the same history gives the same verdict everywhere. A search
+//! that would exceed its [`Limit`] ends with [`Verdict::GaveUp`], which says nothing about the history.
 //!
-//! | file      | content                                                         |
-//! |-----------|-----------------------------------------------------------------|
-//! | `record`  | records the operations of a world's clients and their answers   |
-//! | `answers` | converts operations and answers for the checker                 |
-//! | `state`   | what is known about a key; `model`: the effect of an operation  |
-//! | `prepare` | one key's part of a history, sorted and numbered                |
-//! | `memo`    | the configurations searched so far, and how each was reached    |
-//! | `search`  | the search                                                      |
-//! | `explain` | turns a result into an order or two facts; `words` phrases them |
+//! | file        | content                                                       |
+//! |-------------|---------------------------------------------------------------|
+//! | `record`    | records the operations of a world's clients and their answers |
+//! | `answers`   | converts the simulator's operations and the store's answers   |
+//! | `model`     | what is known about a key, and how an operation changes it    |
+//! | `pending`   | writes with an unknown outcome                                |
+//! | `translate` | hands one key's operations to `porcupine-rs`, within a limit  |
+//! | `words`     | the report of a failure                                       |
 
 mod answers;
-mod explain;
-mod memo;
 mod model;
-mod prepare;
+mod pending;
 mod record;
-mod search;
-mod state;
+mod translate;
 mod words;
 
 pub use raftwerk_kv::{Expect, Payload};
 pub use record::Recorder;
 pub(crate) use record::UNRECORDED;
-pub use state::Detail;
 
-use prepare::KeyHistory;
-use search::{Ending, Search};
 use std::collections::BTreeMap;
 use std::fmt;
-
-/// Limit of the first attempt on a key, plus eight more configurations per operation.
-const FIRST_STATES: u64 = 10_000;
 
 /// What a client asked of one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -143,53 +131,37 @@ pub struct Operation {
     pub outcome: Outcome,
 }
 
-/// The resources that a search may use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limit {
-    /// Configurations stored for one key.
-    pub states: u64,
-    /// Approximate bytes of memory for them.
-    pub bytes: u64,
-}
-
-impl Default for Limit {
-    /// Takes at most a few seconds and about 100 megabytes.
-    fn default() -> Limit {
-        Limit {
-            states: 1_000_000,
-            bytes: 96 << 20,
+impl Operation {
+    /// The time and the content of its answer, if it has one.
+    fn answer(&self) -> Option<(u64, &Response)> {
+        match &self.outcome {
+            Outcome::Answered { at, response } => Some((*at, response)),
+            Outcome::Unknown | Outcome::Failed => None,
         }
     }
 }
 
-/// One step of an order.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Step {
-    /// Index of the operation in the history.
-    pub operation: usize,
-    /// A moment between its call and its answer; never before that of the previous step.
-    pub at: u64,
-    /// The key's value after it.
-    pub value: Option<Payload>,
+/// The resources that the search may use for one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limit {
+    /// States of the key in which an answer is tried.
+    pub states: u64,
+    /// Approximate bytes of memory. A key with n operations needs at least n * n / 8.
+    pub bytes: u64,
 }
 
-/// An order of the operations on a key. Operations with an unknown outcome that are missing need
-/// not have happened.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Order {
-    /// The key.
-    pub key: Payload,
-    /// The operations in this order.
-    pub steps: Vec<Step>,
+impl Limit {
+    /// Takes some seconds at most, and is enough for about 50,000 operations on one key.
+    pub const DEFAULT: Limit = Limit {
+        states: 1_000_000,
+        bytes: 1 << 30,
+    };
 }
 
-/// Half of a contradiction.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fact {
-    /// Indexes of the operations that it is about.
-    pub operations: Vec<usize>,
-    /// The fact, as a sentence.
-    pub text: String,
+impl Default for Limit {
+    fn default() -> Limit {
+        Limit::DEFAULT
+    }
 }
 
 /// Why there is no order.
@@ -197,36 +169,31 @@ pub struct Fact {
 pub struct Impossible {
     /// The key. If there are several, the first one by its bytes.
     pub key: Payload,
-    /// Index of the first impossible operation: just before its answer, everything could be
-    /// explained, whatever happened later.
+    /// Index of the operation whose answer ends the longest order that was found.
     pub operation: usize,
-    /// The longest order of the operations called before that answer, in which all earlier answers
-    /// are explained. Operations that were answered later count as unknown.
-    pub order: Order,
-    /// The answer of that operation, and what the others allow. Together the answers of both facts
-    /// contradict each other.
-    pub facts: [Fact; 2],
-    /// How much of these answers the contradiction needs.
-    pub detail: Detail,
-    /// Whether each of these answers was shown to be necessary for the contradiction. False if that
-    /// would have taken too long; then the operation may also be one that only later answers make
-    /// impossible.
-    pub minimal: bool,
+    /// That answer and the state of the key at the end of that order, in words.
+    pub report: String,
+}
+
+impl fmt::Display for Impossible {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.report)
+    }
 }
 
 /// The result of [`check`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// An order for every key.
-    Linearizable(Vec<Order>),
+    /// There is an order for every key.
+    Linearizable,
     /// There is none.
-    Impossible(Box<Impossible>),
+    Impossible(Impossible),
     /// The limit was reached before an order was found or excluded; no key is known to be
     /// impossible.
     GaveUp {
         /// The first key that was too hard.
         key: Payload,
-        /// Configurations searched by then.
+        /// States tried by then.
         states: u64,
     },
 }
@@ -238,61 +205,16 @@ pub enum Verdict {
 #[must_use]
 pub fn check(history: &[Operation], limit: Limit) -> Verdict {
     let mut keys: BTreeMap<&[u8], Vec<usize>> = BTreeMap::new();
-    for (place, operation) in history.iter().enumerate() {
-        keys.entry(&operation.key).or_default().push(place);
+    for (index, operation) in history.iter().enumerate() {
+        keys.entry(&operation.key).or_default().push(index);
     }
-    let mut orders = Vec::with_capacity(keys.len());
     let mut gave_up = None;
-    for places in keys.values() {
-        match check_key(history, places, limit) {
-            Verdict::Linearizable(mut order) => orders.append(&mut order),
-            Verdict::Impossible(found) => return Verdict::Impossible(found),
-            verdict => gave_up = gave_up.or(Some(verdict)),
+    for indexes in keys.values() {
+        match translate::check_key(history, indexes, limit) {
+            Verdict::Linearizable => {}
+            impossible @ Verdict::Impossible(_) => return impossible,
+            undecided @ Verdict::GaveUp { .. } => gave_up = gave_up.or(Some(undecided)),
         }
     }
-    gave_up.unwrap_or(Verdict::Linearizable(orders))
-}
-
-/// Looks for an order of the operations on one key, first with a low limit. That is mostly enough;
-/// otherwise the answer at which it stopped is often impossible by itself.
-fn check_key(history: &[Operation], places: &[usize], limit: Limit) -> Verdict {
-    let prepared = KeyHistory::of(history, places);
-    let little = Limit {
-        states: limit.states.min(FIRST_STATES + 8 * places.len() as u64),
-        ..limit
-    };
-    match attempt(history, places, &prepared, little) {
-        Verdict::GaveUp { .. } if little != limit => attempt(history, places, &prepared, limit),
-        verdict => verdict,
-    }
-}
-
-fn attempt(
-    history: &[Operation],
-    places: &[usize],
-    prepared: &KeyHistory,
-    limit: Limit,
-) -> Verdict {
-    let key = &history[places[0]].key;
-    let mut search = Search::new(prepared, limit);
-    let impossible = match search.run() {
-        Ending::Found(last) => {
-            return Verdict::Linearizable(vec![explain::order(history, key, &search, last)]);
-        }
-        Ending::Impossible => Some(explain::impossible(history, places, &search, limit)),
-        Ending::GaveUp => explain::impossible_here(history, places, &search, limit),
-    };
-    match impossible {
-        Some(found) => Verdict::Impossible(Box::new(found)),
-        None => Verdict::GaveUp {
-            key: key.clone(),
-            states: search.memo.states(),
-        },
-    }
-}
-
-impl fmt::Display for Impossible {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.facts[0].text, self.facts[1].text)
-    }
+    gave_up.unwrap_or(Verdict::Linearizable)
 }

@@ -15,10 +15,7 @@ const EFFORT: Effort = Effort {
     watches: false,
     order: true,
     refine: true,
-    limit: Limit {
-        states: 200_000,
-        bytes: 32 << 20,
-    },
+    limit: Limit::DEFAULT,
 };
 
 /// Plays a scenario to its end, forks first where they leave, and returns its trace.

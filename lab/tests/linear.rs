@@ -1,10 +1,5 @@
-//! Linearizability: histories written by hand, and ten thousand random ones on which three judges
-//! must agree.
+//! Linearizability: the model accepts and refuses the right histories.
 
-mod agree;
 mod by_hand;
-mod judges;
-mod random;
 mod records;
-mod reference;
 mod simulated;

@@ -28,10 +28,10 @@ impl Action {
     }
 
     /// The value that it may write.
-    pub(crate) fn written(&self) -> Option<&Payload> {
+    pub(super) fn value_mut(&mut self) -> Option<&mut Payload> {
         match self {
             Action::Put(value) => Some(value),
-            Action::CompareAndSet { value, .. } => value.as_ref(),
+            Action::CompareAndSet { value, .. } => value.as_mut(),
             Action::Get | Action::Delete => None,
         }
     }

@@ -28,17 +28,13 @@ pub struct Effort {
 }
 
 impl Default for Effort {
-    /// Checks watches, and linearizability for at most a second; the trace is not judged.
+    /// Checks watches and linearizability; the trace is not judged.
     fn default() -> Effort {
-        let limit = Limit {
-            states: 200_000,
-            bytes: 32 << 20,
-        };
         Effort {
             order: true,
             refine: false,
             watches: true,
-            limit,
+            limit: Limit::DEFAULT,
         }
     }
 }
@@ -100,7 +96,7 @@ impl Judges {
         let history = self.recorder.history(world);
         judged.operations = history.len() as u64;
         match linear::check(&history, self.effort.limit) {
-            Verdict::Linearizable(_) => {}
+            Verdict::Linearizable => {}
             Verdict::Impossible(found) => world.report_history(found.to_string()),
             Verdict::GaveUp { key, states } => {
                 let key = show_bytes(&key);

@@ -67,38 +67,26 @@ pub fn unknown(client: u64, action: Action, called: u64) -> Operation {
     asked(client, action, called, Outcome::Unknown)
 }
 
-pub fn order_of(history: &[Operation]) -> Vec<usize> {
-    match check(history, Limit::default()) {
-        Verdict::Linearizable(orders) => orders
-            .iter()
-            .flat_map(|order| order.steps.iter().map(|step| step.operation))
-            .collect(),
-        other => panic!("there is an order: {other:?}"),
-    }
+pub fn has_order(history: &[Operation]) -> bool {
+    check(history, Limit::default()) == Verdict::Linearizable
 }
 
 pub fn contradiction(history: &[Operation]) -> Impossible {
     match check(history, Limit::default()) {
-        Verdict::Impossible(impossible) => {
-            assert!(impossible.minimal);
-            *impossible
-        }
+        Verdict::Impossible(impossible) => impossible,
         other => panic!("there is no order: {other:?}"),
     }
 }
 
 #[test]
 fn nothing_has_an_order() {
-    assert_eq!(
-        check(&[], Limit::default()),
-        Verdict::Linearizable(Vec::new())
-    );
+    assert!(has_order(&[]));
 }
 
 #[test]
 fn one_open_operation_has_an_order() {
-    assert!(order_of(&[unknown(1, put("1"), 5)]).is_empty());
-    assert!(order_of(&[unknown(1, Action::Get, 5)]).is_empty());
+    assert!(has_order(&[unknown(1, put("1"), 5)]));
+    assert!(has_order(&[unknown(1, Action::Get, 5)]));
 }
 
 #[test]
@@ -111,21 +99,12 @@ fn a_stale_read_contradicts_the_write_before_it() {
     ];
     let found = contradiction(&history);
     assert_eq!(found.operation, 2);
-    assert_eq!(found.facts[0].operations, [2]);
-    assert_eq!(found.facts[1].operations, [1]);
     assert_eq!(
         found.to_string(),
-        "C2's get x (0.025 ms to 0.030 ms) read 1. But C1's put x=2 (0.012 ms to 0.020 ms) was \
-         done: x can only have been 2."
+        "C2's get x (0.025 ms to 0.030 ms) read 1. But the longest order that explains the other \
+         answers leaves x at 2 (version 2, created at revision 2 or later, changed at \
+         revision 3 or later), and the store at revision 3 or later."
     );
-    let steps: Vec<_> = found
-        .order
-        .steps
-        .iter()
-        .map(|s| (s.operation, s.at))
-        .collect();
-    assert_eq!(steps, [(0, 0), (1, 12)]);
-    assert_eq!(found.order.steps[1].value, Some(bytes("2")));
 }
 
 #[test]
@@ -136,41 +115,24 @@ fn two_reads_that_go_back_contradict_each_other() {
         read(2, Some("2"), 30, 40),
         read(3, Some("1"), 50, 60),
     ];
-    let found = contradiction(&history);
-    assert_eq!(found.operation, 3);
-    // The second write is still under way, so the read proves that it happened, not its end.
-    assert_eq!(found.facts[1].operations, [2]);
+    assert_eq!(contradiction(&history).operation, 3);
 }
 
 #[test]
 fn a_lost_write_is_missed_by_the_read_after_it() {
-    let found = contradiction(&[done(1, put("1"), 0, 10), read(2, None, 11, 12)]);
-    assert_eq!(found.operation, 1);
-    assert_eq!(found.facts[1].operations, [0]);
     assert_eq!(
-        found.facts[1].text,
-        "But C1's put x=1 (0.000 ms to 0.010 ms) was done: x can only have been 1."
+        contradiction(&[done(1, put("1"), 0, 10), read(2, None, 11, 12)]).operation,
+        1
     );
 }
 
 #[test]
 fn a_phantom_was_never_written() {
     let history = [done(1, put("1"), 0, 10), read(2, Some("7"), 11, 12)];
-    let found = contradiction(&history);
-    assert_eq!(found.operation, 1);
-    assert!(found.facts[1].operations.is_empty());
-    assert_eq!(
-        found.facts[0].text,
-        "C2's get x (0.011 ms to 0.012 ms) read 7."
-    );
+    assert_eq!(contradiction(&history).operation, 1);
     // A write that began only afterwards cannot explain it either.
     let history = [read(2, Some("7"), 11, 12), done(1, put("7"), 13, 20)];
-    let found = contradiction(&history);
-    assert_eq!(found.operation, 0);
-    assert_eq!(
-        found.facts[1].text,
-        "But no operation that had begun by then explains it: x can only have been absent."
-    );
+    assert_eq!(contradiction(&history).operation, 0);
 }
 
 #[test]
@@ -181,7 +143,7 @@ fn an_unknown_write_may_appear_later() {
         read(2, None, 30, 40),
         read(2, Some("1"), 50, 60),
     ];
-    assert_eq!(order_of(&history), [1, 2, 0, 3]);
+    assert!(has_order(&history));
     // But not before it is called, and not twice.
     let early = [read(2, Some("1"), 0, 10), unknown(1, put("1"), 11)];
     assert_eq!(contradiction(&early).operation, 0);
@@ -202,7 +164,28 @@ fn an_unknown_write_may_never_appear() {
         done(2, put("2"), 21, 25),
         read(2, Some("2"), 30, 40),
     ];
-    assert_eq!(order_of(&history), [1, 2, 3]);
+    assert!(has_order(&history));
+}
+
+#[test]
+fn an_unknown_write_may_explain_an_answer_that_began_before_it() {
+    assert!(has_order(&[
+        read(2, Some("1"), 0, 10),
+        unknown(1, put("1"), 10)
+    ]));
+}
+
+#[test]
+fn two_unknown_writes_may_appear_in_either_order_but_each_only_once() {
+    let mut history = vec![
+        unknown(1, put("1"), 0),
+        unknown(2, put("2"), 1),
+        read(3, Some("2"), 10, 11),
+        read(3, Some("1"), 12, 13),
+    ];
+    assert!(has_order(&history));
+    history.push(read(3, Some("2"), 14, 15));
+    assert_eq!(contradiction(&history).operation, 4);
 }
 
 #[test]
@@ -216,7 +199,7 @@ fn what_certainly_failed_never_happened() {
         asked(1, put("1"), 0, Outcome::Failed),
         read(2, None, 10, 20),
     ];
-    assert_eq!(order_of(&history), [1]);
+    assert!(has_order(&history));
 }
 
 #[test]
@@ -229,16 +212,10 @@ fn of_two_racing_comparisons_one_wins() {
         ]
     };
     let loses = race(failed_cas(2, cas(Some("0"), "2"), 10, 20));
-    assert_eq!(order_of(&loses), [0, 1, 2]);
+    assert!(has_order(&loses));
     let wins_too = race(done(2, cas(Some("0"), "2"), 10, 20));
-    let found = contradiction(&wins_too);
-    assert_eq!(found.operation, 1);
-    // There was only one 0 to find, whenever it was written.
-    assert_eq!(found.facts[1].operations, [2]);
-    assert_eq!(
-        found.facts[0].text,
-        "C1's put x=1 if =0 (0.010 ms to 0.030 ms) succeeded and so found 0."
-    );
+    // There was only one 0 to find: after the first of them, the second is impossible.
+    assert_eq!(contradiction(&wins_too).operation, 2);
     let loses_against_nobody = [
         done(1, put("0"), 0, 5),
         failed_cas(2, cas(Some("0"), "2"), 10, 20),
@@ -254,7 +231,7 @@ fn an_unknown_comparison_may_explain_a_lost_race() {
         failed_cas(2, cas(Some("0"), "2"), 10, 20),
         read(3, Some("1"), 30, 40),
     ];
-    assert_eq!(order_of(&history), [0, 1, 2, 3]);
+    assert!(has_order(&history));
     // It can only happen while the key has the expected value.
     let history = [
         done(1, put("0"), 0, 5),
@@ -274,17 +251,10 @@ fn a_delete_is_seen() {
         done(1, cas(None, "2"), 13, 14),
         read(2, Some("2"), 15, 16),
     ];
-    assert_eq!(order_of(&history), [0, 1, 2, 3, 4]);
+    assert!(has_order(&history));
     let mut ghost = history.to_vec();
     ghost[2] = read(2, Some("1"), 11, 12);
-    let found = contradiction(&ghost);
-    assert_eq!(found.operation, 2);
-    assert_eq!(found.facts[1].operations, [1]);
-    assert!(
-        found.facts[1]
-            .text
-            .ends_with("x can only have been absent.")
-    );
+    assert_eq!(contradiction(&ghost).operation, 2);
 }
 
 #[test]
@@ -294,11 +264,11 @@ fn called_in_the_microsecond_of_an_answer_is_concurrent() {
         done(1, put("2"), 10, 20),
         read(2, Some("1"), 20, 20),
     ];
-    assert_eq!(order_of(&tied), [0, 2, 1]);
+    assert!(has_order(&tied));
     let mut after = tied.to_vec();
     after[2] = read(2, Some("1"), 21, 21);
     // The first write may as well have come second, in the microsecond they share.
-    assert_eq!(order_of(&after), [1, 0, 2]);
+    assert!(has_order(&after));
     after[1] = done(1, put("2"), 11, 20);
     assert_eq!(contradiction(&after).operation, 2);
 }
@@ -312,9 +282,7 @@ fn everything_in_one_microsecond_is_concurrent() {
         done(4, put("3"), 7, 7),
         read(5, None, 7, 7),
     ];
-    let order = order_of(&history);
-    assert_eq!(order[0], 4);
-    assert_eq!(order.len(), 5);
+    assert!(has_order(&history));
 }
 
 #[test]
@@ -324,7 +292,7 @@ fn keys_are_judged_apart() {
     let history = [done(1, put("1"), 0, 5), other, read(1, Some("1"), 6, 7)];
     let found = contradiction(&history);
     assert_eq!((found.operation, &*found.key), (1, b"y".as_slice()));
-    assert_eq!(order_of(&[history[0].clone(), history[2].clone()]), [0, 1]);
+    assert!(has_order(&[history[0].clone(), history[2].clone()]));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Histories written by hand whose answers contain versions and revisions.
 
-use super::by_hand::{asked, bytes, contradiction, order_of, put, read, unknown};
+use super::by_hand::{asked, bytes, contradiction, has_order, put, read, unknown};
 use raftwerk_lab::linear::{Action, Expect, Observation, Operation, Outcome, Record, Response};
 
 fn record(value: &str, version: u64, created: u64, modified: u64) -> Observation {
@@ -43,27 +43,15 @@ fn versions_and_revisions_of_an_answer_count() {
             ),
         ]
     };
-    assert_eq!(order_of(&history(2, 2, 5)), [0, 1, 2]);
+    assert!(has_order(&history(2, 2, 5)));
     let too_many = contradiction(&history(3, 2, 5));
     assert_eq!(too_many.operation, 2);
-    assert!(too_many.facts[1].operations.is_empty());
     let wrong_version = contradiction(&history(1, 2, 5));
     assert_eq!(wrong_version.operation, 2);
-    // That the second write found version 1 is enough.
-    assert_eq!(wrong_version.facts[1].operations, [1]);
-    assert!(
-        wrong_version.facts[1]
-            .text
-            .ends_with("x can only have been 1 (version 2)."),
-        "{wrong_version}"
-    );
     assert_eq!(contradiction(&history(2, 3, 5)).operation, 2);
     let stale = contradiction(&history(2, 2, 4));
     assert_eq!(stale.operation, 2);
-    assert!(
-        stale.facts[1].text.contains("changed at revision 5"),
-        "{stale}"
-    );
+    assert!(stale.report.contains("changed at revision 5"), "{stale}");
 }
 
 #[test]
@@ -77,7 +65,7 @@ fn a_revision_that_nobody_was_told_lies_between_its_neighbours() {
         ]
     };
     for modified in 5..9 {
-        assert_eq!(order_of(&history(modified)), [0, 1, 2, 3]);
+        assert!(has_order(&history(modified)));
     }
     assert_eq!(contradiction(&history(4)).operation, 2);
     assert_eq!(contradiction(&history(9)).operation, 3);
@@ -91,11 +79,7 @@ fn a_put_that_came_too_low_is_found() {
     ];
     let found = contradiction(&history);
     assert_eq!(found.operation, 1);
-    assert_eq!(found.facts[1].operations, [0]);
-    assert!(
-        found.facts[0].text.ends_with("was done, at revision 7."),
-        "{found}"
-    );
+    assert!(found.report.contains("was done, at revision 7."), "{found}");
 }
 
 #[test]
@@ -111,7 +95,24 @@ fn a_comparison_with_a_revision_needs_that_revision() {
             read(1, None, 10, 11),
         ]
     };
-    assert_eq!(order_of(&history(7)), [0, 1, 2]);
+    assert!(has_order(&history(7)));
     assert_eq!(contradiction(&history(6)).operation, 1);
     assert_eq!(contradiction(&history(0)).operation, 1);
+}
+
+/// Each version needs a write, even if no client ever sees its value.
+#[test]
+fn a_version_counts_the_unknown_writes_that_happened() {
+    let history = |version| {
+        let hidden = |number: u64| unknown(number, put(&format!("hidden {number}")), number);
+        let mut history: Vec<Operation> = (1..=60).map(hidden).collect();
+        history.extend((61..=80).map(|number| unknown(number, Action::Delete, number)));
+        history.push(unknown(81, put("seen"), 81));
+        let shown = record("seen", version, 2, 500);
+        history.push(response(82, Action::Get, (90, 91), shown, 0));
+        history
+    };
+    assert!(has_order(&history(30)));
+    assert!(has_order(&history(61)));
+    assert_eq!(contradiction(&history(62)).operation, 81);
 }

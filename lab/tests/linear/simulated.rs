@@ -22,7 +22,7 @@ fn histories_of_storms_have_an_order() {
             .filter(|one| is_unknown(&one.outcome))
             .count();
         match check(&history, Limit::default()) {
-            Verdict::Linearizable(_) => {}
+            Verdict::Linearizable => {}
             Verdict::Impossible(found) => panic!("seed {seed}: {found}"),
             Verdict::GaveUp { key, states } => {
                 panic!("seed {seed}: gave up on {key:?} after {states} states")
@@ -77,8 +77,9 @@ fn a_write_that_lying_disks_lose_is_missed() {
     match check(&recorder.history(&world), Limit::default()) {
         Verdict::Impossible(found) => {
             assert_eq!(found.operation, 1);
-            assert_eq!(found.facts[1].operations, [0]);
-            assert!(found.facts[0].text.ends_with("read nothing."), "{found}");
+            let report =
+                "read nothing. But the longest order that explains the other answers leaves x at 1";
+            assert!(found.report.contains(report), "{found}");
         }
         other => panic!("the write is lost: {other:?}"),
     }

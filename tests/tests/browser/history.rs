@@ -133,7 +133,7 @@ fn there_is_an_order_of_what_clients_of_real_processes_saw() -> Result<()> {
     println!("{} operations, {answered} answered", history.len());
     ensure!(answered >= ANSWERED, "only {answered} answers");
     match check(&history, Limit::default()) {
-        Verdict::Linearizable(_) => {}
+        Verdict::Linearizable => {}
         Verdict::Impossible(found) => bail!("{found}\n{:#?}", history[found.operation]),
         Verdict::GaveUp { key, states } => bail!("no verdict on {key:?} after {states} states"),
     }

@@ -1,0 +1,114 @@
+//! Writes with an unknown outcome, which may happen at any time after their call, or never.
+//!
+//! The usual translation gives such a write an answer at the end of time. The search then tries
+//! every subset of these writes before every other operation, and a storm has dozens of them. So
+//! they are part of the state instead: from its call on a write is *pending*, and pending writes
+//! happen only when an answer needs them. Several choices may explain an answer, so the state of
+//! the search is a list of [`Candidate`]s, as in Porcupine's nondeterministic models.
+
+use super::model::State;
+use super::{Action, Observation, Response};
+
+/// One way to explain the answers so far.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Candidate {
+    pub state: State,
+    /// How often each of the key's unanswered writes, by its number, can still happen.
+    pending: Vec<u32>,
+}
+
+impl Candidate {
+    /// Before any operation.
+    pub const START: Candidate = Candidate {
+        state: State::EMPTY,
+        pending: Vec::new(),
+    };
+
+    /// The unanswered write with this number has been called, perhaps not for the first time.
+    pub fn with_pending(&self, write: usize) -> Candidate {
+        let mut next = self.clone();
+        next.pending.resize(self.pending.len().max(write + 1), 0);
+        next.pending[write] += 1;
+        next
+    }
+
+    /// Whether this one can explain every future that the other can.
+    fn covers(&self, other: &Candidate) -> bool {
+        let mut counts = self.pending.iter().zip(&other.pending);
+        self.state.covers(&other.state) && counts.all(|(mine, theirs)| mine >= theirs)
+    }
+
+    /// The candidates in which one more of the pending writes has happened.
+    fn successors(&self, writes: &[Action]) -> Vec<Candidate> {
+        let after = |write: usize| {
+            let left = self.pending[write].checked_sub(1)?;
+            let state = self.state.clone().unanswered(&writes[write])?;
+            let mut pending = self.pending.clone();
+            pending[write] = left;
+            Some(Candidate { state, pending })
+        };
+        (0..self.pending.len()).filter_map(after).collect()
+    }
+}
+
+/// The candidates after an answered operation, before which any of the pending `writes` may have
+/// happened. `proceed` is asked before each candidate is tried; if it refuses, the result is empty.
+pub(super) fn after(
+    candidates: &[Candidate],
+    writes: &[Action],
+    action: &Action,
+    response: &Response,
+    mut proceed: impl FnMut() -> bool,
+) -> Vec<Candidate> {
+    let (mut reached, mut explained) = (candidates.to_vec(), Vec::new());
+    let mut tried = 0;
+    while let Some(candidate) = reached.get(tried).cloned() {
+        tried += 1;
+        if !proceed() {
+            return Vec::new();
+        }
+        if let Some(state) = candidate.state.clone().answered(action, response) {
+            let pending = candidate.pending.clone();
+            add(&mut explained, Candidate { state, pending });
+            // More writes could only lead to the same record, with fewer of them left.
+            if is_complete(&response.shown) {
+                continue;
+            }
+        }
+        for next in candidate.successors(writes) {
+            if next.state.floor <= latest_change(response) {
+                add(&mut reached, next);
+            }
+        }
+    }
+    explained
+}
+
+/// Adds a candidate, unless another one covers it.
+fn add(candidates: &mut Vec<Candidate>, new: Candidate) {
+    if !candidates.iter().any(|known| known.covers(&new)) {
+        candidates.push(new);
+    }
+}
+
+/// Whether an answer leaves nothing open about the key.
+fn is_complete(shown: &Observation) -> bool {
+    match shown {
+        Observation::Unknown => false,
+        Observation::Absent => true,
+        Observation::Present(record) => {
+            let numbers = [record.version, record.create_revision, record.mod_revision];
+            numbers.iter().all(Option::is_some)
+        }
+    }
+}
+
+/// The highest revision that a change of the key before this answer can have.
+fn latest_change(response: &Response) -> u64 {
+    let shown = match &response.shown {
+        Observation::Present(record) => record.mod_revision,
+        Observation::Absent | Observation::Unknown => None,
+    };
+    let known = shown.into_iter().chain(response.revision);
+    known.min().unwrap_or(u64::MAX)
+}

@@ -1,0 +1,222 @@
+//! Translates the operations on one key for `porcupine-rs`, and its result into a verdict.
+//!
+//! The crate can end a search only by the clock, and a seed must have the same verdict on every
+//! machine. So the model counts its own work. At the limit it refuses every operation, which ends
+//! the search at once, and the result counts as undecided.
+
+use super::model::State;
+use super::pending::{self, Candidate};
+use super::{
+    Action, Expect, Impossible, Limit, Observation, Operation, Outcome, Payload, Verdict, words,
+};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+/// About how many bytes the search stores for a state, beside one bit for each operation.
+const STATE_BYTES: u64 = 400;
+
+/// Checks the operations at these indexes of the history, which all have the same key.
+pub(super) fn check_key(history: &[Operation], indexes: &[usize], limit: Limit) -> Verdict {
+    let (events, writes) = events(history, indexes);
+    let search = Search {
+        history,
+        writes,
+        state_bytes: STATE_BYTES + events.len() as u64 / 8,
+        progress: Mutex::new(Progress {
+            left: limit,
+            gave_up: false,
+            dead_end: None,
+        }),
+    };
+    let time = |micros| i64::try_from(micros).expect("a run is shorter than 2^63 microseconds");
+    let operation = |(called, returned, event)| porcupine_rs::Operation::<KeyModel> {
+        client_id: None,
+        call_time: time(called),
+        return_time: time(returned),
+        op: (&search, event),
+        metadata: None,
+    };
+    let operations: Vec<_> = events.into_iter().map(operation).collect();
+    if porcupine_rs::check_operations(&operations) {
+        return Verdict::Linearizable;
+    }
+    let progress = search.progress.lock().expect("no step has panicked");
+    let key = history[indexes[0]].key.clone();
+    if progress.gave_up {
+        let states = limit.states - progress.left.states;
+        return Verdict::GaveUp { key, states };
+    }
+    let dead_end = progress.dead_end.as_ref().expect("an answer was refused");
+    Verdict::Impossible(Impossible {
+        key,
+        operation: dead_end.operation,
+        report: words::report(&history[dead_end.operation], &dead_end.state),
+    })
+}
+
+/// What the search puts into an order.
+#[derive(Clone, Copy, Debug)]
+enum Event {
+    /// The answered operation with this index in the history.
+    Answered(usize),
+    /// The unanswered write with this number is called, and is pending from then on.
+    Pending(usize),
+}
+
+/// The events with their earliest and latest time, and the distinct unanswered writes.
+fn events(history: &[Operation], indexes: &[usize]) -> (Vec<(u64, u64, Event)>, Vec<Action>) {
+    let mentioned: BTreeSet<&Payload> = indexes
+        .iter()
+        .flat_map(|index| mentioned_values(&history[*index]))
+        .collect();
+    let (mut events, mut writes, mut stand_in) = (Vec::new(), Vec::new(), None);
+    for &index in indexes {
+        let (operation, called) = (&history[index], history[index].called);
+        match operation.outcome {
+            Outcome::Answered { at, .. } => {
+                assert!(at >= called, "operation {index} ends before it is called");
+                events.push((called, at, Event::Answered(index)));
+            }
+            Outcome::Unknown if operation.action != Action::Get => {
+                // Values that no operation mentions cannot be told apart, so the first stands in
+                // for all. Their writes are then equal, and it only matters how many happen.
+                let mut write = operation.action.clone();
+                if let Some(value) = write.value_mut()
+                    && !mentioned.contains(&*value)
+                {
+                    *value = stand_in.get_or_insert_with(|| value.clone()).clone();
+                }
+                let known = writes.iter().position(|other| *other == write);
+                let number = known.unwrap_or(writes.len());
+                if known.is_none() {
+                    writes.push(write);
+                }
+                events.push((called, called, Event::Pending(number)));
+            }
+            Outcome::Unknown | Outcome::Failed => {}
+        }
+    }
+    (events, writes)
+}
+
+/// The value that an operation expects, and the one that its answer shows.
+fn mentioned_values(operation: &Operation) -> impl Iterator<Item = &Payload> {
+    let expected = match &operation.action {
+        Action::CompareAndSet {
+            expect: Expect::Value(value),
+            ..
+        } => Some(value),
+        _ => None,
+    };
+    let shown = match operation.answer().map(|(_, response)| &response.shown) {
+        Some(Observation::Present(record)) => Some(&record.value),
+        _ => None,
+    };
+    expected.into_iter().chain(shown)
+}
+
+/// What all steps of one search share. A model of the crate has no `self`, so each event carries it.
+#[derive(Debug)]
+struct Search<'a> {
+    history: &'a [Operation],
+    /// The distinct unanswered writes, by their numbers.
+    writes: Vec<Action>,
+    state_bytes: u64,
+    progress: Mutex<Progress>,
+}
+
+#[derive(Debug)]
+struct Progress {
+    left: Limit,
+    gave_up: bool,
+    /// The one that the search met furthest into the history.
+    dead_end: Option<DeadEnd>,
+}
+
+impl Progress {
+    /// Takes this much from the limit; false if the search must end.
+    fn spend(&mut self, states: u64, bytes: u64) -> bool {
+        self.gave_up |= states > self.left.states || bytes > self.left.bytes;
+        if !self.gave_up {
+            self.left.states -= states;
+            self.left.bytes -= bytes;
+        }
+        !self.gave_up
+    }
+}
+
+/// An answer that did not fit the state in which it was tried.
+#[derive(Debug)]
+struct DeadEnd {
+    /// The length of the order before it. Of the answers that are refused after the longest order,
+    /// the earliest is the one that cannot wait any longer.
+    rank: (usize, Reverse<u64>),
+    operation: usize,
+    state: State,
+}
+
+/// One key, as `porcupine-rs` sees it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Key {
+    /// How many events are in the order so far.
+    ordered: usize,
+    candidates: Vec<Candidate>,
+}
+
+impl Search<'_> {
+    /// The candidates after an event; none if it cannot come next.
+    fn step(&self, key: &Key, event: Event) -> Vec<Candidate> {
+        let mut progress = self.progress.lock().expect("no step has panicked");
+        let candidates = match event {
+            Event::Pending(write) => {
+                let with_write = |candidate: &Candidate| candidate.with_pending(write);
+                key.candidates.iter().map(with_write).collect()
+            }
+            Event::Answered(index) => {
+                let operation = &self.history[index];
+                let (at, response) = operation.answer().expect("it is answered");
+                let (action, proceed) = (&operation.action, || progress.spend(1, 0));
+                let next = pending::after(&key.candidates, &self.writes, action, response, proceed);
+                let rank = (key.ordered, Reverse(at));
+                if next.is_empty() && progress.dead_end.as_ref().is_none_or(|end| rank > end.rank) {
+                    progress.dead_end = Some(DeadEnd {
+                        rank,
+                        operation: index,
+                        state: key.candidates[0].state.clone(),
+                    });
+                }
+                next
+            }
+        };
+        if progress.spend(0, self.state_bytes * candidates.len() as u64) {
+            candidates
+        } else {
+            Vec::new()
+        }
+    }
+}
+
+#[derive(Clone)]
+struct KeyModel<'a>(std::marker::PhantomData<&'a ()>);
+
+impl<'a> porcupine_rs::Model for KeyModel<'a> {
+    type State = Key;
+    type Op = (&'a Search<'a>, Event);
+    type Metadata = ();
+
+    fn init() -> Key {
+        Key {
+            ordered: 0,
+            candidates: vec![Candidate::START],
+        }
+    }
+
+    fn step(key: &Key, (search, event): &Self::Op) -> (bool, Key) {
+        let next = Key {
+            ordered: key.ordered + 1,
+            candidates: search.step(key, *event),
+        };
+        (!next.candidates.is_empty(), next)
+    }
+}
