@@ -306,14 +306,14 @@ fn scopes_are_listed_and_wrong_words_are_named() {
         assert!(listed.contains(scope.name) && listed.contains(scope.about));
     }
     for (words, message) in [
-        (vec!["--scopes"], "unknown option --scopes"),
+        (vec!["--scopes"], "unexpected argument '--scopes'"),
         (vec!["--scope", "all"], "unknown scope all"),
-        (vec!["--states", "0"], "--states must be above zero"),
+        (vec!["--states", "0"], "invalid value '0' for '--states"),
         (
             vec!["--states", "many"],
-            "--states needs a number, not many",
+            "invalid value 'many' for '--states",
         ),
-        (vec!["--delays", "16"], "--delays must be below 16"),
+        (vec!["--delays", "16"], "16 is not in 1..16"),
     ] {
         let output = binary(&words);
         assert_eq!(output.status.code(), Some(2));

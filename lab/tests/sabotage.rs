@@ -118,13 +118,17 @@ fn with_nothing_broken_nothing_is_found() {
 #[test]
 fn wrong_words_are_named() {
     for (words, text) in [
-        (vec!["--only", "e99"], "there is no rule e99"),
-        (vec!["--max-seeds", "0"], "above zero, not 0"),
-        (vec!["--sedes", "4"], "unknown option --sedes"),
+        (vec!["--only", "e99"], "there is no such rule"),
+        (
+            vec!["--max-seeds", "0"],
+            "invalid value '0' for '--max-seeds",
+        ),
+        (vec!["--sedes", "4"], "unexpected argument '--sedes'"),
         (
             vec!["--write", "--only", "e1-vote"],
-            "the page covers all rules",
+            "'--write' cannot be used with '--only",
         ),
+        (vec!["--check", "--mend"], "cannot be used with"),
     ] {
         let output = sabotage(&words);
         assert_eq!(output.status.code(), Some(2));

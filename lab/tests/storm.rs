@@ -61,7 +61,7 @@ fn a_storm_of_nothing_is_refused() {
     let output = storm(&["--seed", "7", "--steps", "0"]);
     assert_eq!(output.status.code(), Some(2));
     let message = String::from_utf8(output.stderr).unwrap();
-    assert!(message.contains("above zero"));
+    assert!(message.contains("invalid value '0' for '--steps"));
 }
 
 #[test]
@@ -78,13 +78,10 @@ fn a_storm_that_shows_nothing_is_a_failure() {
 #[test]
 fn wrong_words_are_named() {
     for (words, message) in [
-        (vec!["--sedes", "4"], "unknown option --sedes"),
-        (vec!["--seeds"], "--seeds needs a number"),
-        (vec!["--seeds", "many"], "--seeds needs a number, not many"),
-        (
-            vec!["--course", "calm"],
-            "there is no course calm; there are storm, reads",
-        ),
+        (vec!["--sedes", "4"], "unexpected argument '--sedes'"),
+        (vec!["--seeds"], "a value is required for '--seeds"),
+        (vec!["--seeds", "many"], "invalid value 'many' for '--seeds"),
+        (vec!["--course", "calm"], "possible values: storm, reads"),
     ] {
         let output = storm(&words);
         assert_eq!(output.status.code(), Some(2));

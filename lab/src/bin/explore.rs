@@ -5,36 +5,19 @@
 //! status 1. It also exits with 1 when a scope has more worlds than the default limit; a limit
 //! given with `--states` is the caller's choice. With `--json` the last line is one object.
 
+use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser, value_parser};
 use raftwerk_lab::explore::{
     Judging, Order, Progress, Report, Scope, broken_scopes, explore, scopes,
 };
 use serde_json::{Value, json};
 use std::io::{IsTerminal, Write};
+use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
-
-/// Printed for `--help`. The three scopes it names are those with `Judging::Steps`.
-const USAGE: &str = "\
-usage: explore [--scope NAME]... [--states N] [--delays N] [--threads N]
-               [--ways] [--broken] [--list] [--json]
-
-  --scope NAME  search this scope (default: all)
-  --states N    most worlds per scope (default 10000000). A world takes about 60 bytes,
-                and each path to it another 40; paths are not limited. Without this
-                option, a scope with more worlds is a failure: the status is 1
-  --delays N    how often messages may arrive out of order, in scopes that deliver them
-                in order (default: the scope's)
-  --threads N   how many scopes at once (default: one per core)
-  --ways        check every path through every scope against the reference machine, also
-                where there are so many that by default it checks each step once
-                (election, lease, lease-late)
-  --broken      search worlds with a broken host or network: each must have a violation, or
-                the status is 1
-  --list        list the scopes with their purpose
-  --json        end with one line of JSON";
 
 /// Most worlds of one scope, unless `--states` gives another limit.
 const MOST_STATES: usize = 10_000_000;
@@ -42,13 +25,36 @@ const MOST_STATES: usize = 10_000_000;
 /// Time between two progress updates on a terminal.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Searches small worlds of the real core, in every schedule, for a violation.
+#[derive(Parser)]
+#[command(name = "explore", args_override_self = true)]
 struct Options {
-    scopes: Vec<Scope>,
-    /// Most worlds of one scope, if given on the command line.
-    states: Option<usize>,
-    threads: usize,
+    /// Search this scope; may be repeated [default: all]
+    #[arg(long = "scope", value_name = "NAME")]
+    names: Vec<String>,
+    /// Most worlds of one scope. A world takes about 60 bytes, and each path to it another 40; paths
+    /// are not limited. Without this option, a scope with more than 10000000 worlds is a failure
+    #[arg(long, value_name = "N")]
+    states: Option<NonZeroUsize>,
+    /// How often messages may arrive out of order, in scopes that deliver them in order [default:
+    /// the scope's]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..16))]
+    delays: Option<u8>,
+    /// How many scopes to search at once
+    #[arg(long, value_name = "N", default_value_t = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN))]
+    threads: NonZeroUsize,
+    /// Check every path through every scope against the reference machine, also where there are so
+    /// many that by default each step is checked once (election, lease, lease-late)
+    #[arg(long)]
+    ways: bool,
+    /// Search worlds with a broken host or network: each must have a violation, or the status is 1
+    #[arg(long)]
     broken: bool,
+    /// List the scopes with their purpose
+    #[arg(long)]
     list: bool,
+    /// End with one line of JSON
+    #[arg(long)]
     json: bool,
 }
 
@@ -59,64 +65,37 @@ struct SearchRun {
     seconds: f64,
 }
 
-fn parse() -> Result<Options, String> {
-    let mut options = Options {
-        scopes: Vec::new(),
-        states: None,
-        threads: std::thread::available_parallelism().map_or(1, usize::from),
-        broken: false,
-        list: false,
-        json: false,
-    };
-    let mut words = std::env::args().skip(1);
-    let (mut names, mut delays, mut ways) = (Vec::new(), None, false);
-    while let Some(word) = words.next() {
-        match word.as_str() {
-            "--json" => options.json = true,
-            "--ways" => ways = true,
-            "--broken" => options.broken = true,
-            "--list" => options.list = true,
-            "--help" | "-h" => return Err(String::new()),
-            "--scope" => names.push(words.next().ok_or("--scope needs a name")?),
-            "--states" => options.states = Some(number(&word, words.next())?),
-            "--delays" => delays = Some(number(&word, words.next())?),
-            "--threads" => options.threads = number(&word, words.next())?,
-            _ => return Err(format!("unknown option {word}")),
-        }
-    }
-    options.scopes = if options.broken {
-        broken_scopes()
-    } else {
-        scopes()
-    };
-    if let Some(unknown) = names.iter().find(|name| !options.knows(name)) {
-        return Err(format!("unknown scope {unknown}; --list names them"));
-    }
-    let wanted = |scope: &Scope| names.is_empty() || names.iter().any(|name| name == scope.name);
-    options.scopes.retain(wanted);
-    let by_steps = |scope: &&mut Scope| ways && scope.judging == Judging::Steps;
-    for scope in options.scopes.iter_mut().filter(by_steps) {
-        scope.judging = Judging::Ways;
-    }
-    if let Some(delays) = delays {
-        let delays = u8::try_from(delays).ok().filter(|delays| *delays < 16);
-        let delays = delays.ok_or("--delays must be below 16")?;
-        let in_turn = |scope: &&mut Scope| scope.order == Order::InTurn;
-        for scope in options.scopes.iter_mut().filter(in_turn) {
-            scope.budgets.delays = delays;
-        }
-    }
-    Ok(options)
-}
-
 impl Options {
-    fn knows(&self, name: &str) -> bool {
-        self.scopes.iter().any(|scope| scope.name == name)
+    /// The scopes to search, changed as the options ask.
+    fn scopes(&self) -> Result<Vec<Scope>, String> {
+        let mut chosen = if self.broken {
+            broken_scopes()
+        } else {
+            scopes()
+        };
+        let is_known = |name: &String| chosen.iter().any(|scope| scope.name == name);
+        if let Some(unknown) = self.names.iter().find(|name| !is_known(name)) {
+            return Err(format!("unknown scope {unknown}; --list names them"));
+        }
+        if !self.names.is_empty() {
+            chosen.retain(|scope| self.names.iter().any(|name| name == scope.name));
+        }
+        for scope in &mut chosen {
+            if self.ways && scope.judging == Judging::Steps {
+                scope.judging = Judging::Ways;
+            }
+            if let Some(delays) = self.delays
+                && scope.order == Order::InTurn
+            {
+                scope.budgets.delays = delays;
+            }
+        }
+        Ok(chosen)
     }
 
     /// Most worlds of one scope.
     fn most(&self) -> usize {
-        self.states.unwrap_or(MOST_STATES)
+        self.states.map_or(MOST_STATES, usize::from)
     }
 
     /// What is wrong with a finished search; `None` if nothing is. A sound scope must have no
@@ -139,29 +118,15 @@ impl Options {
     }
 }
 
-fn number(option: &str, value: Option<String>) -> Result<usize, String> {
-    let value = value.ok_or_else(|| format!("{option} needs a number"))?;
-    match value.parse() {
-        Ok(0) => Err(format!("{option} must be above zero")),
-        Ok(number) => Ok(number),
-        Err(_) => Err(format!("{option} needs a number, not {value}")),
-    }
-}
-
 fn main() -> ExitCode {
-    let options = match parse() {
-        Ok(options) => options,
-        Err(why) if why.is_empty() => {
-            println!("{USAGE}");
-            return ExitCode::SUCCESS;
-        }
-        Err(why) => {
-            eprintln!("{why}\n{USAGE}");
-            return ExitCode::from(2);
-        }
-    };
+    let options = Options::parse();
+    let scopes = options.scopes().unwrap_or_else(|why| {
+        Options::command()
+            .error(ErrorKind::InvalidValue, why)
+            .exit()
+    });
     if options.list {
-        for scope in &options.scopes {
+        for scope in &scopes {
             println!("{:22} {}", scope.name, scope.about);
         }
         return ExitCode::SUCCESS;
@@ -169,7 +134,7 @@ fn main() -> ExitCode {
     // A panic of the core is reported as a finding; the hook would print it a second time.
     std::panic::set_hook(Box::new(|_| {}));
     let begun = Instant::now();
-    let all = search_all(&options);
+    let all = search_all(&options, &scopes);
     let is_fine = |searched: &&SearchRun| {
         let report = searched.result.as_ref();
         report.is_ok_and(|report| options.lacks(report).is_none())
@@ -183,13 +148,13 @@ fn main() -> ExitCode {
     }
 }
 
-fn search_all(options: &Options) -> Vec<SearchRun> {
+fn search_all(options: &Options, scopes: &[Scope]) -> Vec<SearchRun> {
     let next = AtomicUsize::new(0);
     let done = Mutex::new(Vec::new());
     std::thread::scope(|threads| {
-        for _ in 0..options.threads.min(options.scopes.len()) {
+        for _ in 0..options.threads.get().min(scopes.len()) {
             threads.spawn(|| {
-                while let Some(scope) = options.scopes.get(next.fetch_add(1, Ordering::Relaxed)) {
+                while let Some(scope) = scopes.get(next.fetch_add(1, Ordering::Relaxed)) {
                     let searched = search(scope, options.most());
                     println!("{}", line(&searched));
                     let mut done = done.lock().unwrap_or_else(|held| held.into_inner());
@@ -201,7 +166,7 @@ fn search_all(options: &Options) -> Vec<SearchRun> {
     let mut done = done.into_inner().unwrap_or_else(|held| held.into_inner());
     let place = |searched: &SearchRun| {
         let is_it = |scope: &Scope| scope.name == searched.scope;
-        options.scopes.iter().position(is_it)
+        scopes.iter().position(is_it)
     };
     done.sort_by_key(place);
     done
@@ -357,12 +322,9 @@ mod tests {
 
     fn options(states: Option<usize>, broken: bool) -> Options {
         Options {
-            scopes: Vec::new(),
-            states,
-            threads: 1,
+            states: states.and_then(NonZeroUsize::new),
             broken,
-            list: false,
-            json: false,
+            ..Options::parse_from(["explore"])
         }
     }
 
@@ -399,7 +361,8 @@ mod tests {
         let all = scopes().into_iter();
         let once = all.filter(|scope| scope.judging == Judging::Steps);
         let names: Vec<&str> = once.map(|scope| scope.name).collect();
-        assert!(USAGE.contains(&format!("({})", names.join(", "))));
-        assert!(USAGE.contains(&format!("default {MOST_STATES}")));
+        let help = Options::command().render_help().to_string();
+        assert!(help.contains(&format!("({})", names.join(", "))));
+        assert!(help.contains(&format!("more than {MOST_STATES} worlds")));
     }
 }

@@ -5,38 +5,45 @@
 //! `--json` the last line is one object that holds the time of every trial, in microseconds, in
 //! ascending order.
 
+use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser, value_parser};
 use raftwerk_lab::figures::{
     Assumptions, Line, PATIENCE, RANDOMNESS, REASONS, Rules, SCALE, trial,
 };
 use serde_json::{Value, json};
-use std::process::ExitCode;
 
-fn main() -> ExitCode {
-    let (mut most, mut as_json, mut reasons) = (u64::MAX, false, false);
-    let mut args = std::env::args().skip(1);
-    while let Some(arg) = args.next() {
-        match (arg.as_str(), args.len()) {
-            ("--json", _) => as_json = true,
-            ("--reasons", _) if cfg!(feature = "sabotage") => reasons = true,
-            ("--trials", 1..) => {
-                let number = args.next().and_then(|number| number.parse().ok());
-                let Some(number) = number.filter(|number| *number > 0) else {
-                    eprintln!("figures: --trials needs a number above zero");
-                    return ExitCode::FAILURE;
-                };
-                most = number;
-            }
-            _ => {
-                eprintln!("usage: figures [--trials N] [--reasons] [--json]");
-                return ExitCode::FAILURE;
-            }
-        }
+/// Repeats figure 16 of the extended Raft paper in the simulator.
+#[derive(Parser)]
+#[command(name = "figures", args_override_self = true)]
+struct Options {
+    /// Play at most N crashes for each line
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    trials: Option<u64>,
+    /// Play the lines that test why the others differ from the paper's (needs the feature `sabotage`)
+    #[arg(long)]
+    reasons: bool,
+    /// End with one line of JSON
+    #[arg(long)]
+    json: bool,
+}
+
+fn main() {
+    let options = Options::parse();
+    if options.reasons && !cfg!(feature = "sabotage") {
+        let why = "--reasons breaks rules: build with `--features sabotage`";
+        Options::command()
+            .error(ErrorKind::InvalidValue, why)
+            .exit();
     }
-    let all = if reasons { tried(most) } else { figure(most) };
-    if as_json {
+    let most = options.trials.unwrap_or(u64::MAX);
+    let all = if options.reasons {
+        tried(most)
+    } else {
+        figure(most)
+    };
+    if options.json {
         println!("{all}");
     }
-    ExitCode::SUCCESS
 }
 
 /// Both panels, for each set of rules.

@@ -51,7 +51,8 @@ fn wrong(course: &Course, seed: u64, steps: u64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Mode, Options};
+    use crate::Options;
+    use clap::Parser;
     use raftwerk_sim::Setup;
 
     /// Nothing is broken except the disks, which forget what they reported as synced.
@@ -69,14 +70,7 @@ mod tests {
             setup,
             play: |world, steps| while world.events() < steps && world.step() {},
         };
-        let options = Options {
-            max_seeds: 6,
-            only: None,
-            steps: 4_000,
-            threads: 1,
-            json: false,
-            mode: Mode::Control,
-        };
+        let options = Options::parse_from(["sabotage", "--steps", "4000", "--threads", "1"]);
         let courses = [course("honest", Setup::storm), course("lying", lying)];
         let (wrong, object) = control(&options, 6, &courses);
         assert_eq!(object["violations"].as_u64(), Some(wrong.len() as u64 / 2));

@@ -18,6 +18,7 @@ mod link;
 mod taught;
 mod written;
 
+use clap::{Args, Parser, value_parser};
 use raftwerk_lab::sabotage::page::{self, Detection, ExplorerResult, NO_PANIC, RuleReport};
 use raftwerk_lab::sabotage::{HARM, Plan, Target, Who, lessons, plans};
 use raftwerk_lab::{COURSES, Course};
@@ -26,28 +27,11 @@ use serde_json::{Value, json};
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
+use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-
-const USAGE: &str = "\
-usage: sabotage [--max-seeds N] [--only ID] [--steps N] [--threads N] [--json]
-                [--write | --mend | --check | --control | --judges | --tests]
-
-  --max-seeds N  most seeds for each rule (default 500)
-  --only ID      only this rule; also prints the lines of the core that implement it, and a link
-                 that opens the failing world in the playground
-  --steps N      events of the random phase of each seed (default 20000)
-  --threads N    how many rules at once (default: one per core)
-  --json         end with one line of JSON
-  --write        also look for the harm done, and write lab/SABOTAGE.md
-  --mend         write lab/SABOTAGE.md, but search only for what no longer holds
-  --check        repeat the seeds and searches that lab/SABOTAGE.md names, and play every course
-                 except the storm 60 times with nothing broken
-  --control      break nothing: play every course with --max-seeds seeds
-  --judges       let each judge look alone, with at most --max-seeds seeds of a rule
-  --tests        for every rule of the core, name the core's own test that notices";
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/SABOTAGE.md");
 
@@ -57,66 +41,66 @@ const MOST_PANICS: usize = 50;
 /// Most seeds in which to look for the harm of a rule.
 const HARM_SEEDS: u64 = 200;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
-    Hunt,
-    Write,
-    Mend,
-    Check,
-    Control,
-    Judges,
-    Tests,
-}
-
-#[derive(Clone)]
+/// Breaks the rules of the core one by one and reports which check noticed.
+#[derive(Clone, Parser)]
+#[command(name = "sabotage", args_override_self = true)]
 struct Options {
+    /// Most seeds for each rule
+    #[arg(long, value_name = "N", default_value_t = 500, value_parser = value_parser!(u64).range(1..))]
     max_seeds: u64,
+    /// Break only this rule; also prints the lines of the core that implement it, and a link that
+    /// opens the failing world in the playground
+    #[arg(long, value_name = "ID", value_parser = rule, conflicts_with_all = ["write", "mend"])]
     only: Option<String>,
+    /// Events in the random phase of each seed
+    #[arg(long, value_name = "N", default_value_t = 20_000, value_parser = value_parser!(u64).range(1..))]
     steps: u64,
-    threads: usize,
+    /// How many rules to break at once
+    #[arg(long, value_name = "N", default_value_t = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN))]
+    threads: NonZeroUsize,
+    /// End with one line of JSON
+    #[arg(long)]
     json: bool,
+    #[command(flatten)]
     mode: Mode,
 }
 
-fn parse() -> Result<Options, String> {
-    let mut options = Options {
-        max_seeds: 500,
-        only: None,
-        steps: 20_000,
-        threads: std::thread::available_parallelism().map_or(1, usize::from),
-        json: false,
-        mode: Mode::Hunt,
-    };
-    let mut words = std::env::args().skip(1);
-    while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
-        let number = |text: String| match text.parse() {
-            Ok(0) | Err(_) => Err(format!("{word} needs a number above zero, not {text}")),
-            Ok(number) => Ok(number),
-        };
-        match word.as_str() {
-            "--help" | "-h" => return Err(String::new()),
-            "--json" => options.json = true,
-            "--write" => options.mode = Mode::Write,
-            "--mend" => options.mode = Mode::Mend,
-            "--check" => options.mode = Mode::Check,
-            "--control" => options.mode = Mode::Control,
-            "--judges" => options.mode = Mode::Judges,
-            "--tests" => options.mode = Mode::Tests,
-            "--only" => options.only = Some(value()?),
-            "--max-seeds" => options.max_seeds = number(value()?)?,
-            "--steps" => options.steps = number(value()?)?,
-            "--threads" => options.threads = number(value()?)? as usize,
-            _ => return Err(format!("unknown option {word}")),
-        }
+/// What to do instead of looking for the first seed that notices each rule; one of them at most.
+#[derive(Clone, Copy, Args)]
+#[group(multiple = false)]
+struct Mode {
+    /// Also look for the harm done, and write lab/SABOTAGE.md
+    #[arg(long)]
+    write: bool,
+    /// Write lab/SABOTAGE.md, but search only for what no longer holds
+    #[arg(long)]
+    mend: bool,
+    /// Repeat the seeds and searches that lab/SABOTAGE.md names, and play every course except the
+    /// storm 60 times with nothing broken
+    #[arg(long)]
+    check: bool,
+    /// Break nothing: play every course with --max-seeds seeds
+    #[arg(long)]
+    control: bool,
+    /// Let each judge look alone, with at most --max-seeds seeds of a rule
+    #[arg(long)]
+    judges: bool,
+    /// For every rule of the core, name the core's own test that notices
+    #[arg(long)]
+    tests: bool,
+}
+
+impl Mode {
+    fn writes_the_page(self) -> bool {
+        self.write || self.mend
     }
-    let known = |name: &String| plans().iter().any(|plan| plan.name() == name);
-    match &options.only {
-        Some(name) if !known(name) => Err(format!("there is no rule {name}")),
-        Some(_) if matches!(options.mode, Mode::Write | Mode::Mend) => {
-            Err("the page covers all rules: omit --only".to_string())
-        }
-        _ => Ok(options),
+}
+
+fn rule(name: &str) -> Result<String, &'static str> {
+    if plans().iter().any(|plan| plan.name() == name) {
+        Ok(name.to_string())
+    } else {
+        Err("there is no such rule; lab/SABOTAGE.md lists them")
     }
 }
 
@@ -200,7 +184,7 @@ fn harm(plan: &Plan, options: &Options, progress: &dyn Fn(u64)) -> Option<(&'sta
 /// Calls a function for each item of a list, on this many threads, and shows the progress.
 fn each<T: Sync, R: Send>(
     list: &[T],
-    threads: usize,
+    threads: NonZeroUsize,
     name: impl Fn(&T) -> &'static str + Sync,
     what: impl Fn(&T, &dyn Fn(u64)) -> R + Sync,
 ) -> Vec<R> {
@@ -223,7 +207,7 @@ fn each<T: Sync, R: Send>(
         }
     };
     std::thread::scope(|scope| {
-        (0..threads.min(list.len())).for_each(|_| {
+        (0..threads.get().min(list.len())).for_each(|_| {
             scope.spawn(work);
         });
     });
@@ -237,18 +221,8 @@ fn each<T: Sync, R: Send>(
 }
 
 fn main() -> ExitCode {
-    let options = match parse() {
-        Ok(options) => options,
-        Err(why) if why.is_empty() => {
-            println!("{USAGE}");
-            return ExitCode::SUCCESS;
-        }
-        Err(why) => {
-            eprintln!("{why}\n{USAGE}");
-            return ExitCode::from(2);
-        }
-    };
-    if options.mode == Mode::Tests {
+    let options = Options::parse();
+    if options.mode.tests {
         let of_core = plans().into_iter().filter(Plan::is_of_core);
         of_core.for_each(|plan| println!("{} {}", plan.name(), plan.test));
         return ExitCode::SUCCESS;
@@ -256,10 +230,10 @@ fn main() -> ExitCode {
     // A panic is reported with its seed; the hook would print it a second time.
     std::panic::set_hook(Box::new(|_| {}));
     let (wrong, object) = match options.mode {
-        Mode::Hunt | Mode::Write | Mode::Mend => find(&options),
-        Mode::Check => written::check(&options),
-        Mode::Judges => judges::compare(&options),
-        Mode::Control | Mode::Tests => control::control(&options, options.max_seeds, &COURSES),
+        Mode { check: true, .. } => written::check(&options),
+        Mode { judges: true, .. } => judges::compare(&options),
+        Mode { control: true, .. } => control::control(&options, options.max_seeds, &COURSES),
+        _ => find(&options),
     };
     wrong.iter().for_each(|line| println!("{line}"));
     if options.json {
@@ -283,7 +257,7 @@ fn chosen(options: &Options) -> Vec<Plan> {
 /// Everything that the page says about a rule.
 fn examine(plan: &Plan, options: &Options, progress: &dyn Fn(u64)) -> RuleReport {
     let caught = hunt(plan, options, progress);
-    let writes = matches!(options.mode, Mode::Write | Mode::Mend);
+    let writes = options.mode.writes_the_page();
     let looks = writes || caught.is_none();
     RuleReport {
         plan: *plan,
@@ -311,15 +285,13 @@ fn difference(found: &RuleReport) {
 fn find(options: &Options) -> (Vec<String>, Value) {
     let plans = chosen(options);
     let page = std::fs::read_to_string(PAGE).unwrap_or_default();
-    let found = each(
-        &plans,
-        options.threads,
-        Plan::name,
-        |plan, progress| match options.mode {
-            Mode::Mend => written::mended(plan, options, &page, progress),
-            _ => examine(plan, options, progress),
-        },
-    );
+    let found = each(&plans, options.threads, Plan::name, |plan, progress| {
+        if options.mode.mend {
+            written::mended(plan, options, &page, progress)
+        } else {
+            examine(plan, options, progress)
+        }
+    });
     for found in &found {
         println!("{}", line(found));
         if options.only.is_some() {
@@ -329,7 +301,7 @@ fn find(options: &Options) -> (Vec<String>, Value) {
     }
     let mut wrong: Vec<String> = found.iter().filter_map(surprise).collect();
     wrong.extend(taught::wrong(options));
-    if matches!(options.mode, Mode::Write | Mode::Mend)
+    if options.mode.writes_the_page()
         && let Err(why) = std::fs::write(PAGE, page::write(&found, &lessons()))
     {
         wrong.push(format!("{PAGE}: {why}"));

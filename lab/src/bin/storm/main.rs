@@ -16,7 +16,7 @@ mod ranges;
 mod smaller;
 mod summary;
 
-use options::{Options, USAGE};
+use options::Options;
 use raftwerk_lab::{Effort, Report};
 use raftwerk_sim::{Recording, Run};
 use ranges::RangeTotal;
@@ -128,17 +128,7 @@ fn each_seed<R, T: Default + Send>(
 }
 
 fn main() -> ExitCode {
-    let options = match Options::parse(std::env::args().skip(1)) {
-        Ok(options) => options,
-        Err(why) if why.is_empty() => {
-            println!("{USAGE}");
-            return ExitCode::SUCCESS;
-        }
-        Err(why) => {
-            eprintln!("{why}\n{USAGE}");
-            return ExitCode::from(2);
-        }
-    };
+    let options = Options::read();
     // A panic is reported below, with its seed; the hook would print it a second time.
     std::panic::set_hook(Box::new(|_| {}));
     let begun = Instant::now();

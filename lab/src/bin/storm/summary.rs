@@ -1,6 +1,6 @@
 //! The combined results of many seeds, and how they are printed.
 
-use crate::options::{Options, Smaller};
+use crate::options::Options;
 use crate::smaller::{command, reproduction};
 use raftwerk_lab::Report;
 use raftwerk_sim::{Counts, FaultCounts, PANIC};
@@ -102,11 +102,7 @@ impl Total {
             } = failure;
             lines.push(format!("seed {seed}, event {event}: {check}: {detail}"));
             lines.push(format!("  reproduce: {}", command(&options.words(*seed))));
-            let shrinks = match options.smaller {
-                Smaller::First => number == 0,
-                Smaller::All => true,
-                Smaller::None => false,
-            };
+            let shrinks = options.shrink || (number == 0 && !options.no_shrink);
             lines.extend(reproduction(options, *seed, check, shrinks));
         }
         if self.failures.len() > REPORTED {
@@ -214,8 +210,7 @@ pub mod tests {
 
     /// Options that shrink nothing.
     pub fn options() -> Options {
-        let words = ["--steps", "1", "--no-shrink"].map(str::to_string);
-        Options::parse(words.into_iter()).unwrap()
+        clap::Parser::parse_from(["storm", "--steps", "1", "--no-shrink"])
     }
 
     fn failing() -> Report {

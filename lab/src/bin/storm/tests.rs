@@ -101,7 +101,7 @@ fn every_failure_that_is_reported_has_a_link_and_the_first_is_made_smaller() {
     let options = Options {
         course: Some(&LYING),
         steps: 6_000,
-        smaller: options::Smaller::First,
+        no_shrink: false,
         ..options(0, 8)
     };
     let mut total = run_all(&options, &|seed, effort| options.report(seed, effort));
