@@ -293,6 +293,16 @@ pub const STEPS: &[Step] = &[
         },
     ),
     step(
+        "core-package",
+        When::Soak,
+        "the core builds from its package alone, with and without its features",
+        |workspace| {
+            let package = "package -p raftwerk-core --allow-dirty";
+            cargo(workspace, package)?;
+            cargo(workspace, &format!("{package} --all-features"))
+        },
+    ),
+    step(
         "installed",
         When::Soak,
         "the page of the server that is installed without a checkout",

@@ -1,0 +1,197 @@
+//! Three nodes replicate a bank account, and keep it when their leader crashes.
+//!
+//! Run it with `cargo run -p raftwerk-core --example three_nodes`.
+//!
+//! The core decides what to do, and its host does it. A host brings four things:
+//!
+//! | part          | here                    | in a server                      |
+//! |---------------|-------------------------|----------------------------------|
+//! | state machine | [`Account`]             | yours                            |
+//! | disk          | a [`Durable`] in memory | a log file that is synced        |
+//! | network       | a list of messages      | sockets, which may lose messages |
+//! | clock         | a counter               | a monotonic clock                |
+//!
+//! [`Node::drive`] is the part that every host has. Snapshots, reads and changes of members are left
+//! out; `src/io.rs` describes them.
+
+use raftwerk_core::trace::Role;
+use raftwerk_core::{
+    ClusterId, Config, Durable, EntryBody, Members, Message, NodeId, Outcome, Output, Raft, Span,
+    Ticket, Time,
+};
+use std::collections::BTreeMap;
+
+/// The state machine. It must be deterministic: the same commands give the same balance on every node.
+#[derive(Default)]
+struct Account {
+    balance: u64,
+}
+
+impl Account {
+    /// A command is an amount to deposit, or to withdraw if it is negative. To the core it is only bytes.
+    fn apply(&mut self, command: &[u8]) {
+        let amount = i64::from_le_bytes(command.try_into().expect("only amounts are proposed"));
+        // An overdraft is refused here, because the balance is not yet known when it is proposed.
+        if let Some(balance) = self.balance.checked_add_signed(amount) {
+            self.balance = balance;
+        }
+    }
+}
+
+/// One node: the core, and what its host keeps for it.
+struct Node {
+    raft: Raft,
+    disk: Durable,
+    account: Account,
+    /// How the proposals at this node have ended. A server would answer its clients instead.
+    outcomes: BTreeMap<Ticket, Outcome>,
+}
+
+impl Node {
+    /// Starts a node from its disk. The account is empty until the committed log is applied again.
+    fn boot(id: NodeId, disk: Durable, now: Time) -> Node {
+        // The seed spreads the election timeouts, so each node needs its own.
+        let config = Config::server(id, ClusterId(1), id.0);
+        Node {
+            raft: Raft::boot(config, disk.clone(), now).expect("the disk is intact"),
+            disk,
+            account: Account::default(),
+            outcomes: BTreeMap::new(),
+        }
+    }
+
+    /// Does what the core asks for, until it asks for nothing more.
+    fn drive(&mut self, now: Time, network: &mut Vec<Message>) {
+        loop {
+            let (mut written, mut applied) = (None, None);
+            while let Some(output) = self.raft.poll() {
+                match output {
+                    Output::Write(write) => {
+                        self.disk.perform(&write);
+                        written = Some(write.seq);
+                    }
+                    Output::Send(message) => network.push(message),
+                    Output::Apply { from, to } => {
+                        for entry in self.raft.entries(from, to) {
+                            // The other entries are the core's own, such as the list of members.
+                            if let EntryBody::Command(command) = &entry.body {
+                                self.account.apply(command);
+                            }
+                        }
+                        applied = Some(to);
+                    }
+                    Output::Settled { ticket, outcome } => {
+                        self.outcomes.insert(ticket, outcome);
+                    }
+                    _ => {}
+                }
+            }
+            // Reports are inputs, so they wait until `poll` has returned `None`. They may cause more
+            // outputs: a follower acknowledges entries only when it knows that they are on its disk.
+            if written.is_none() && applied.is_none() {
+                return;
+            }
+            if let Some(seq) = written {
+                self.raft.persisted(now, seq);
+            }
+            if let Some(index) = applied {
+                self.raft.applied(now, index);
+            }
+        }
+    }
+}
+
+/// The running nodes, the messages between them, and the time.
+struct Cluster {
+    nodes: BTreeMap<NodeId, Node>,
+    network: Vec<Message>,
+    now: Time,
+}
+
+impl Cluster {
+    /// Three nodes, whose new disks hold only the list of members.
+    fn new() -> Cluster {
+        let (ids, now) = ([1, 2, 3].map(NodeId), Time(0));
+        let disk = Durable::bootstrap(&Members::of_voters(ids));
+        let nodes = ids.map(|id| (id, Node::boot(id, disk.clone(), now)));
+        Cluster {
+            nodes: nodes.into(),
+            network: Vec::new(),
+            now,
+        }
+    }
+
+    /// Lets a millisecond pass: messages arrive, timers fire, and every node is driven.
+    fn tick(&mut self) {
+        self.now = self.now + Span::millis(1);
+        for message in std::mem::take(&mut self.network) {
+            // A message to a crashed node is lost. The core sends again what is still needed.
+            if let Some(node) = self.nodes.get_mut(&message.to) {
+                node.raft.receive(self.now, message);
+            }
+        }
+        for node in self.nodes.values_mut() {
+            if node.raft.deadline() <= self.now {
+                node.raft.expire(self.now);
+            }
+            node.drive(self.now, &mut self.network);
+        }
+    }
+
+    /// Lets time pass until `look` finds something.
+    fn wait_for<T>(&mut self, look: impl Fn(&Cluster) -> Option<T>) -> T {
+        for _ in 0..10_000 {
+            if let Some(found) = look(self) {
+                return found;
+            }
+            self.tick();
+        }
+        panic!("nothing was found within ten simulated seconds");
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        let leads = |id: &NodeId| self.nodes[id].raft.view().role() == Role::Leader;
+        self.nodes.keys().copied().find(leads)
+    }
+
+    /// Proposes an amount at the leader and waits until a majority has it on disk. The ticket is any
+    /// number that no open request at this node has; the outcome names it.
+    fn book(&mut self, leader: NodeId, ticket: Ticket, amount: i64) {
+        let node = self.nodes.get_mut(&leader).expect("the leader runs");
+        let command = amount.to_le_bytes().into();
+        // A real client is ready for `Refusal::NotLeader` here, and for `Outcome::Unknown` below.
+        let proposed = node.raft.propose(self.now, ticket, command);
+        proposed.expect("the node leads");
+        let outcome = self.wait_for(|all| all.nodes[&leader].outcomes.get(&ticket).copied());
+        assert!(matches!(outcome, Outcome::Committed(_)), "{outcome:?}");
+        let balance = self.nodes[&leader].account.balance;
+        println!("{amount:+} is committed; the balance is {balance}");
+    }
+}
+
+fn main() {
+    let mut cluster = Cluster::new();
+    let first = cluster.wait_for(Cluster::leader);
+    println!("node {} leads", first.0);
+    cluster.book(first, Ticket(1), 100);
+    cluster.book(first, Ticket(2), -30);
+
+    // A crash loses everything but the disk.
+    let disk = cluster.nodes.remove(&first).expect("it runs").disk;
+    let second = cluster.wait_for(Cluster::leader);
+    println!("node {} has crashed; node {} leads", first.0, second.0);
+    cluster.book(second, Ticket(3), -500);
+    cluster.book(second, Ticket(4), 5);
+
+    let restarted = Node::boot(first, disk, cluster.now);
+    cluster.nodes.insert(first, restarted);
+    let agrees = |node: &Node| node.account.balance == 75;
+    cluster.wait_for(|all| all.nodes.values().all(agrees).then_some(()));
+    println!("node {} is back; all three have a balance of 75", first.0);
+}
+
+/// `main` panics unless all three nodes end with the right balance.
+#[test]
+fn the_account_survives_the_crash_of_the_leader() {
+    main();
+}
