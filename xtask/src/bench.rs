@@ -51,6 +51,11 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         "the machine is busy (load {load}), so the tables would be wrong. Wait until the load is below \
          {MOST_LOAD}, or use --quick, which writes nothing"
     );
+    ensure!(
+        quick || said_by("git", &["status", "--porcelain", "--", ":/", ":/!docs"]).is_empty(),
+        "the tables name the commit that was measured, and there are changes outside docs/. Commit \
+         them, or use --quick, which writes nothing"
+    );
     benchmark(workspace, quick, crate::has(args, "--json"))
 }
 
@@ -134,7 +139,7 @@ fn machine() -> Value {
         "system": std::env::consts::OS,
         "architecture": std::env::consts::ARCH,
         "date": said_by("date", &["-u", "+%Y-%m-%d"]),
-        "commit": said_by("git", &["describe", "--always", "--dirty"]),
+        "commit": said_by("git", &["rev-parse", "--short", "HEAD"]),
         "load_before": load(),
     })
 }
@@ -258,7 +263,6 @@ fn table(result: &Value) -> Result<String> {
             column("messages", &|count| format!("{count:.2}"))?,
         )?;
     }
-    write!(out, "\n{}", targets(result)?)?;
     let versions = list(&core["contestants"])?.iter();
     let versions = versions.map(|one| format!("{} {}", text(&one["name"]), text(&one["version"])));
     let simulator = &result["simulator"];
@@ -273,55 +277,6 @@ fn table(result: &Value) -> Result<String> {
         simulator["violations"],
     )?;
     Ok(out)
-}
-
-/// The targets next to the measurements.
-fn targets(result: &Value) -> Result<String> {
-    let mut out = "| target | measured | reached |\n|---|---|---|\n".to_owned();
-    let cells = list(&result["core"]["cells"])?;
-    for (other, times) in [("raft", 3.0), ("openraft", 5.0)] {
-        let mut ratios = Vec::new();
-        for cell in cells {
-            let contestants = list(&cell["contestants"])?;
-            let ours = number(&contestants[0]["per_second"])?;
-            for contestant in contestants.iter().filter(|one| one["name"] == other) {
-                ratios.push(ours / number(&contestant["per_second"])?);
-            }
-        }
-        let reached = ratios.iter().filter(|ratio| **ratio >= times).count();
-        let (least, most) = ends(&ratios);
-        writeln!(
-            out,
-            "| {times}x `{other}` in every cell | {least:.2}x to {most:.2}x | in {reached} of {} |",
-            cells.len()
-        )?;
-    }
-    let full = cells.iter().filter(|cell| cell["per_drain"] == 256);
-    let counts = full.map(|cell| number(&cell["contestants"][0]["allocations"]));
-    let (_, most) = ends(&counts.collect::<Result<Vec<f64>>>()?);
-    writeln!(
-        out,
-        "| at most 1 allocation per entry at 256 per drain | {most:.2} at most | {} |",
-        yes(most <= 1.0)
-    )?;
-    let steps = number(&result["simulator"]["steps_per_second_per_thread"])?;
-    writeln!(
-        out,
-        "| 300,000 steps of the simulator per second and core | {} | {} |",
-        grouped(steps as u64),
-        yes(steps >= 300_000.0)
-    )?;
-    Ok(out)
-}
-
-/// The least and the greatest value.
-fn ends(values: &[f64]) -> (f64, f64) {
-    let least = values.iter().copied().fold(f64::INFINITY, f64::min);
-    (least, values.iter().copied().fold(0.0, f64::max))
-}
-
-const fn yes(reached: bool) -> &'static str {
-    if reached { "yes" } else { "**no**" }
 }
 
 /// The value as a list.

@@ -76,7 +76,7 @@ pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
     if !quick {
         page::fill_section(
             &workspace.root.join("docs/measurements.md"),
-            "## The server",
+            "## The server beside etcd 3.4",
             &text,
         )?;
     }

@@ -1,6 +1,7 @@
 //! `cargo xtask bench ranges`: what more ranges and more nodes cost.
 //!
 //! `RAFTWERK_BASELINE` may name another build, which is compared with this one on a cluster without ranges.
+//! That result is only printed: it helps to judge a change, and says nothing to a user.
 
 use super::{Bench, Results};
 use crate::bench::cluster::{Cluster, System, request};
@@ -46,7 +47,7 @@ pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
     }
     if let Some(baseline) = std::env::var_os("RAFTWERK_BASELINE") {
         let share = 100.0 * bench.beside(Path::new(&baseline))?;
-        text += &format!("\nWithout ranges: {share:.1} % of the baseline's writes.\n");
+        eprintln!("Without ranges: {share:.1} % of the baseline's writes.");
     }
     if !quick {
         page::fill_section(

@@ -1,4 +1,4 @@
-//! The results of the server as Markdown: first beside the goals, then load by load.
+//! The results of the server as Markdown: first as ratios to etcd, then load by load.
 
 use std::fmt::Write;
 use std::iter::zip;
@@ -6,25 +6,24 @@ use std::iter::zip;
 use anyhow::Result;
 
 use super::{LOADS, Results, WATCH_TURNS};
-use crate::bench::yes;
 use crate::chart::grouped;
 
 const WRITES: &[&str] = &["writes, 16", "writes, 64", "writes, 256"];
 const HTTP: &[&str] = &["HTTP writes, 16", "HTTP writes, 64", "HTTP writes, 256"];
 
-/// What is compared, its loads and field, and the goal. Above 1, more is better.
+/// What is compared, with its loads and its field.
 #[rustfmt::skip]
-const GOALS: [(&str, &[&str], &str, f64); 10] = [
-    ("writes a second; 16, 64, 256 clients", WRITES, "per_second", 3.0),
-    ("their p99", WRITES, "p99_ms", 1.0 / 3.0),
-    ("their server CPU", WRITES, "server_us", 0.25),
-    ("HTTP writes a second", HTTP, "per_second", 4.0),
-    ("their p99", HTTP, "p99_ms", 1.0 / 3.0),
-    ("linearizable reads a second", &["reads, 64"], "per_second", 4.0),
-    ("one client, p50", &["writes, 1"], "p50_ms", 2.0 / 3.0),
-    ("resident memory", &["filled"], "resident", 0.5),
-    ("without mapped files", &["filled"], "without_files", 0.5),
-    ("gap after the leader is killed", &["killed"], "longest_gap_ms", 1.0),
+const RATIOS: [(&str, &[&str], &str); 10] = [
+    ("writes a second; 16, 64, 256 clients", WRITES, "per_second"),
+    ("their p99", WRITES, "p99_ms"),
+    ("their server CPU", WRITES, "server_us"),
+    ("HTTP writes a second", HTTP, "per_second"),
+    ("their p99", HTTP, "p99_ms"),
+    ("linearizable reads a second", &["reads, 64"], "per_second"),
+    ("one client, p50", &["writes, 1"], "p50_ms"),
+    ("resident memory", &["filled"], "resident"),
+    ("without mapped files", &["filled"], "without_files"),
+    ("gap after the leader is killed", &["killed"], "longest_gap_ms"),
 ];
 
 pub fn write(results: &Results) -> Result<String> {
@@ -44,20 +43,13 @@ pub fn write(results: &Results) -> Result<String> {
             rounded(median(etcd(load, field)))
         )
     };
-    let mut out = "| etcd = 1 | goal | measured | reached |\n|---|---:|---:|---|\n".to_owned();
-    for (what, loads, field, goal) in GOALS {
+    let mut out = "| what | Raftwerk, with etcd = 1 |\n|---|---:|\n".to_owned();
+    for (what, loads, field) in RATIOS {
         let ratios = loads
             .iter()
             .map(|load| median(ratios(ours(load, field), etcd(load, field))));
-        let reached = ratios.clone().all(|ratio| {
-            if goal > 1.0 {
-                ratio >= goal
-            } else {
-                ratio <= goal
-            }
-        });
         let ratios = ratios.map(rounded).collect::<Vec<_>>().join(", ");
-        writeln!(out, "| {what} | {goal:.2} | {ratios} | {} |", yes(reached))?;
+        writeln!(out, "| {what} | {ratios} |")?;
     }
     out += "\nRaftwerk / etcd; CPU and log syncs per request, of all nodes together:\n\n\
             | load, clients | a second | p50 ms | p99 ms | servers µs | driver µs | syncs |\n\
@@ -81,7 +73,7 @@ pub fn write(results: &Results) -> Result<String> {
     write!(
         out,
         "\nMemory of a node with {} keys: {} MiB, without mapped files {}. Gap: {} ms. A watched \
-         cluster does {share:.1} ± {error:.1} % of its writes (mean and standard error; goal: 97).",
+         cluster does {share:.1} ± {error:.1} % of its writes (mean and standard error).",
         rounded(median(ours("filled", "answered"))),
         both("filled", "resident"),
         both("filled", "without_files"),
