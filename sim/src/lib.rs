@@ -19,7 +19,7 @@
 //! | `snapshot`     | a serialized state machine; hosts send it in chunks               |
 //! | `cache`        | writes that a lying disk has only reported                        |
 //! | `clock`        | a node's own time                                                 |
-//! | `node`         | one host: core, state machine, disk, waiting clients              |
+//! | `node`         | one host: a replica of `raftwerk-node` and its disk               |
 //! | `clients`      | sessions, timeouts, retries, hints; `workload`: random operations |
 //! | `faults`       | random faults and when they end                                   |
 //! | `world`        | all of it behind one `step`; `watch`: observers                   |

@@ -1,12 +1,11 @@
-//! One simulated host: the core, its state machine, its disk, and the clients waiting for an
-//! answer.
+//! One simulated host: a replica of `raftwerk_node`, with a clock and a disk.
 //!
-//! The host keeps the contract of `raftwerk_core::io`. It drains everything after its inputs and
-//! performs writes in order. It applies entries once per life, in batches that take time, and
-//! reports them when they are done. A crash leaves only the disk: the state machine is rebuilt from
-//! the snapshot in force and the log after it.
+//! The host drives the replica as the server does. It drains everything after its inputs and
+//! performs writes in order, but it applies entries in batches that take time. A crash leaves only
+//! the disk: the store is rebuilt from the snapshot in force and the log after it.
 
-mod service;
+mod applying;
+mod clients;
 mod snapshots;
 
 use crate::checks::NodeSummary;
@@ -18,11 +17,11 @@ use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{DiskModel, HostModel, Setup};
 use crate::snapshot::Snapshot;
-use raftwerk_core::{Durable, Index, Raft, Time};
-use raftwerk_kv::{Answer, DecodeError, Store};
+use clients::SimReplica;
+use raftwerk_core::{Durable, Raft, Time};
+use raftwerk_kv::Store;
+use raftwerk_node::{Input, Options, Replica};
 use raftwerk_wire::view::NodeCondition;
-pub(crate) use service::ClientAnswer;
-use service::Wait;
 pub(crate) use snapshots::{ChunkOutcome, Sending, Snapshots, StreamStart};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -51,19 +50,13 @@ pub(crate) struct Node {
     /// The clock that its core gets its time from.
     pub clock: Clock,
     /// `None` while crashed.
-    pub raft: Option<Box<Raft>>,
-    pub store: Store,
+    pub replica: Option<Box<SimReplica>>,
     pub disk: Disk,
-    /// Last index applied in this life, last one of the current batch, last one handed out.
-    pub applied: u64,
+    /// The last entry of the current batch, and when that is done.
     applying: u64,
-    pub given: u64,
-    /// When the current batch is done.
     apply_at: u64,
-    waits: Vec<Wait>,
-    /// Answers of applied entries, kept while a client waits for one.
-    answers: VecDeque<(Index, Answer)>,
-    tickets: u64,
+    /// The last ticket of the life before.
+    last_ticket: u64,
     /// Messages that arrived while it was frozen or busy.
     pub inbox: VecDeque<Flight>,
     /// Until when the host processes no input.
@@ -117,16 +110,11 @@ impl Node {
             condition: NodeCondition::Crashed,
             presence,
             clock: Clock::default(),
-            raft: None,
-            store: Store::new(),
+            replica: None,
             disk: Disk::new(durable).lying(setup.disk.lies),
-            applied: 0,
             applying: 0,
-            given: 0,
             apply_at: NEVER,
-            waits: Vec::new(),
-            answers: VecDeque::new(),
-            tickets: 0,
+            last_ticket: 0,
             inbox: VecDeque::new(),
             busy_until: None,
             snapshots: Snapshots::new(stream(Purpose::Snapshot)),
@@ -156,12 +144,18 @@ impl Node {
     pub fn start(&mut self, setup: &Setup, now: u64, listen: bool) -> Result<(), String> {
         let config = setup.config(self.id, self.boot.bits());
         let durable = self.disk.open();
-        self.load_from_disk()
-            .map_err(|why| format!("S{} cannot load its snapshot: {why}", self.id))?;
+        let store = self
+            .disk
+            .snapshot()
+            .map(|snapshot| snapshot.load())
+            .transpose();
+        let store = store.map_err(|why| format!("S{} cannot load its snapshot: {why}", self.id))?;
         let raft = Raft::boot(config, durable, self.time(now));
         let mut raft = raft.map_err(|why| format!("S{} cannot start: {why}", self.id))?;
         raft.listen(listen);
-        self.raft = Some(Box::new(raft));
+        let replica = Replica::new(raft, store.unwrap_or_default(), self.options());
+        self.applying = replica.applied().0;
+        self.replica = Some(Box::new(replica));
         self.condition = NodeCondition::Up;
         (self.timer, self.timer_cause) = (Time::NEVER, 0);
         Ok(())
@@ -169,16 +163,13 @@ impl Node {
 
     /// Stops at once: only the disk remains, with few or none of the unsynced writes.
     pub fn crash(&mut self, model: &DiskModel) {
-        self.raft = None;
+        self.last_ticket = self.last_ticket();
+        self.replica = None;
         self.condition = NodeCondition::Crashed;
-        self.store = Store::new();
-        (self.applied, self.applying, self.given) = (0, 0, 0);
-        self.apply_at = NEVER;
+        (self.applying, self.apply_at) = (0, NEVER);
         // The log comes last: a lying disk lies about everything written after a certain point.
         self.snapshots.crash(&mut self.disk, model, &mut self.tear);
         self.disk.crash(model, &mut self.tear);
-        self.waits.clear();
-        self.answers.clear();
         self.inbox.clear();
         self.busy_until = None;
         self.loading = None;
@@ -186,14 +177,36 @@ impl Node {
         (self.failed, self.spoiled) = (false, false);
     }
 
-    /// Loads the state machine from the snapshot in force, before any entry is applied.
-    fn load_from_disk(&mut self) -> Result<(), DecodeError> {
-        if let Some(snapshot) = self.disk.snapshot() {
-            self.store = snapshot.load()?;
-            let last = snapshot.meta.last.index.0;
-            (self.applied, self.applying, self.given) = (last, last, last);
+    fn options(&self) -> Options {
+        Options {
+            node: self.id,
+            last_ticket: self.last_ticket,
+            #[cfg(feature = "sabotage")]
+            fault: self.careless.and_then(crate::setup::HostRule::fault),
+            ..Options::default()
         }
-        Ok(())
+    }
+
+    fn last_ticket(&self) -> u64 {
+        let replica = self.replica.as_ref();
+        replica.map_or(self.last_ticket, |replica| replica.last_ticket())
+    }
+
+    /// Its core, while it runs.
+    pub fn raft(&self) -> Option<&Raft> {
+        self.replica.as_ref().map(|replica| replica.raft())
+    }
+
+    /// Its store, while it runs.
+    pub fn store(&self) -> Option<&Store> {
+        self.replica.as_ref().map(|replica| replica.store())
+    }
+
+    /// Gives an input to the replica, if it runs, at a moment of the world.
+    pub fn input(&mut self, now: u64, input: Input) {
+        if let Some(replica) = &mut self.replica {
+            replica.input(self.clock.at(now), input);
+        }
     }
 
     /// The time on its own clock at a moment of the world.
@@ -221,8 +234,8 @@ impl Node {
 
     /// The same on the node's own clock.
     pub fn timer_by_its_clock(&self) -> Time {
-        match (&self.raft, self.condition) {
-            (Some(raft), NodeCondition::Up) => raft.deadline(),
+        match (&self.replica, self.condition) {
+            (Some(replica), NodeCondition::Up) => replica.deadline(),
             _ => Time::NEVER,
         }
     }
@@ -306,28 +319,30 @@ impl Node {
     pub fn memory(&self) -> u64 {
         // Stores share their rows; between two copies only a few chunks differ.
         const STORE: u64 = 8 << 10;
-        let log = self.raft.as_ref().map_or(0, |raft| {
+        let log = self.raft().map_or(0, |raft| {
             raft.view().last().index.0 - raft.view().base().index.0
         });
         let entry = size_of::<raftwerk_core::Entry>() as u64;
         let disk = self.disk.device().entries.len() as u64;
-        log * entry + disk * 2 + STORE + (size_of::<Raft>() + size_of::<Node>()) as u64
+        log * entry + disk * 2 + STORE + (size_of::<SimReplica>() + size_of::<Node>()) as u64
     }
 
     /// Hashes everything that determines the future.
     pub fn hash(&self, to: &mut impl Hasher) {
         to.write_u8(self.condition as u8);
         self.presence.hash(to);
-        to.write_u64(self.raft.as_ref().map_or(0, |raft| raft.digest()));
+        to.write_u64(self.raft().map_or(0, |raft| raft.digest()));
         to.write_u64(self.deadline());
         self.clock.hash(to);
         (self.sync_at, self.stalled, self.busy_until).hash(to);
         (self.failing, self.failed).hash(to);
-        (self.applied, self.applying, self.given, self.apply_at).hash(to);
-        self.store.hash(to);
+        (self.applied(), self.applying, self.given(), self.apply_at).hash(to);
+        self.store().unwrap_or(&Store::new()).hash(to);
         self.disk.hash(to);
-        self.waits.hash(to);
-        to.write_u64(self.tickets);
+        self.hash_waiting(to);
+        to.write_u64(self.last_ticket());
+        let replica = self.replica.as_ref();
+        replica.is_some_and(|one| one.wants_snapshot()).hash(to);
         (&self.snapshots, &self.loading).hash(to);
         self.inbox
             .iter()

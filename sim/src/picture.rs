@@ -168,7 +168,7 @@ impl World {
 
     /// The voters and, during a joint change, the old ones, as known by the node with the newest log.
     fn voters(&self) -> (Vec<u64>, Vec<u64>) {
-        let rafts = self.nodes.iter().filter_map(|node| node.raft.as_ref());
+        let rafts = self.nodes.iter().filter_map(|node| node.raft());
         let newest = rafts.max_by_key(|raft| raft.view().last());
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
         match newest.and_then(|raft| raft.view().membership()) {
@@ -197,11 +197,11 @@ fn client_flight(
 }
 
 fn card(node: &Node, now: u64) -> NodeCard {
-    let view = match &node.raft {
-        Some(raft) => {
-            let mut view = NodeView::of(raft, &node.store, now, SHOWN_ENTRIES);
+    let view = match node.raft().zip(node.store()) {
+        Some((raft, store)) => {
+            let mut view = NodeView::of(raft, store, now, SHOWN_ENTRIES);
             // Nodes report the beginning of long keys and values; here all of them can be read.
-            let page = node.store.range(b"", None, view.store.items.len());
+            let page = store.range(b"", None, view.store.items.len());
             for (shown, item) in view.store.items.iter_mut().zip(&page.items) {
                 shown.key = String::from_utf8_lossy(&item.key).into_owned();
                 shown.value = String::from_utf8_lossy(&item.value).into_owned();
@@ -214,7 +214,7 @@ fn card(node: &Node, now: u64) -> NodeCard {
 }
 
 fn outline(node: &Node, now: u64) -> NodeCard {
-    let view = match &node.raft {
+    let view = match node.raft() {
         Some(raft) => by_the_world(node, NodeView::outline(raft, now)),
         None => on_disk(node, now, 0),
     };

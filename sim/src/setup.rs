@@ -97,6 +97,17 @@ pub enum HostRule {
 
 #[cfg(feature = "sabotage")]
 impl HostRule {
+    /// The fault of a replica that breaks it, if it is a rule of the replica.
+    pub(crate) fn fault(self) -> Option<raftwerk_node::Fault> {
+        use raftwerk_node::Fault;
+        match self {
+            HostRule::Sessions => Some(Fault::NoSessions),
+            HostRule::StaleSequence => Some(Fault::StaleSequence),
+            HostRule::LeaseAgain => Some(Fault::NoSecondLook),
+            HostRule::SnapshotSessions | HostRule::NewId => None,
+        }
+    }
+
     /// Its name, and what happens without it.
     #[must_use]
     pub const fn name_and_effect(self) -> (&'static str, &'static str) {

@@ -68,6 +68,13 @@ fn the_same_seed_gives_the_same_run() {
     assert_eq!(hash_trail_digest(1, 500), hash_trail_digest(1, 500));
 }
 
+/// Links and saved runs hold hashes of the world, and are only the same run if these still match.
+#[test]
+fn storms_have_the_hashes_that_they_had_in_e3c4c09() {
+    let all = (0..20).fold(0, |all, seed| all ^ hash_trail_digest(seed, 5_000));
+    assert_eq!(all, 0x1572_6acc_b903_f0e4);
+}
+
 #[test]
 fn listening_changes_nothing() {
     let setup = Setup::storm(4);

@@ -160,7 +160,14 @@ pub const STEPS: &[Step] = &[
     .needing(&[browser::NEEDS]),
     step(
         "playground",
-        When::Changed(&["web/", "static/", "sim/", "tests/src/", "tests/tests/"]),
+        When::Changed(&[
+            "web/",
+            "static/",
+            "node/",
+            "sim/",
+            "tests/src/",
+            "tests/tests/",
+        ]),
         "a real browser: every panel of the page, every lesson, and a Live that falls behind",
         |workspace| browser::run(workspace, &PANELS),
     )
@@ -229,7 +236,7 @@ pub const STEPS: &[Step] = &[
     ),
     step(
         "judges",
-        When::Changed(&["native/", "kv/", "tests/judges/"]),
+        When::Changed(&["native/", "kv/", "node/", "tests/judges/"]),
         "a part of etcd's own suite, and Patroni's driver",
         |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"]),
     )

@@ -53,7 +53,9 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
 }
 
 /// Where tests are.
-const ROOMS: &[&str] = &["core", "kv", "wire", "sim", "lab", "native", "tests"];
+const ROOMS: &[&str] = &[
+    "core", "kv", "wire", "node", "sim", "lab", "native", "tests",
+];
 
 /// Every test function of these rooms, by its name.
 fn tests_of(rooms: &[&str]) -> BTreeSet<String> {

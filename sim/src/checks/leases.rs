@@ -11,7 +11,7 @@ impl Checks {
         let now = self.now;
         // Each by its own clock: this compares what the nodes believe.
         let lease = |node: &Node| {
-            let end = node.raft.as_ref()?.view().lease()?;
+            let end = node.raft()?.view().lease()?;
             (end > node.time(now)).then(|| node.clock.when(end))
         };
         let Some(own) = lease(&nodes[at]) else {

@@ -39,7 +39,7 @@ impl NodeSummary {
 impl Checks {
     /// A node has started: its term is at least the disk's, and its log is what the disk holds.
     pub fn on_boot(&mut self, node: &Node) -> NodeSummary {
-        let Some(raft) = &node.raft else {
+        let Some((raft, store)) = node.raft().zip(node.store()) else {
             return NodeSummary::default();
         };
         let now = NodeSummary::of(raft);
@@ -57,7 +57,7 @@ impl Checks {
         self.on_members(&[], raft, &now, &now);
         if now.snapshot != LogId::ORIGIN {
             self.in_force(node.id, now.snapshot);
-            self.on_load(node.id, now.snapshot.index.0, &node.store);
+            self.on_load(node.id, now.snapshot.index.0, store);
         }
         if let Some(snapshot) = node.disk.snapshot() {
             self.on_snapshot(node.id, snapshot);
@@ -67,14 +67,16 @@ impl Checks {
 
     /// A node was drained: its own numbers must be consistent now.
     pub fn on_drained(&mut self, nodes: &[Node], at: usize) -> NodeSummary {
-        if let Some(raft) = &nodes[at].raft {
+        if let Some(raft) = nodes[at].raft() {
             if let Err(broken) = raft.check() {
                 self.fail(Check::Node, broken.to_string());
             }
             self.open_for_a_reason(&nodes[at], raft);
             self.fit_to_lead(raft, nodes[at].time(self.now));
             self.in_touch_to_lead(raft, nodes[at].time(self.now));
-            self.at_work_on(&nodes[at], raft);
+            if nodes[at].is_at_work() {
+                self.at_work_on(nodes[at].applied(), raft);
+            }
             if raft.view().config().switches.lease_reads {
                 self.one_lease(nodes, at);
             }
@@ -86,7 +88,7 @@ impl Checks {
     /// compare with next time.
     pub fn on_input(&mut self, nodes: &[Node], at: usize) -> NodeSummary {
         let node = &nodes[at];
-        let Some(raft) = &node.raft else {
+        let Some(raft) = node.raft() else {
             return node.summary;
         };
         let (was, now) = (node.summary, NodeSummary::of(raft));
@@ -315,7 +317,7 @@ impl Checks {
 
     fn look_at_everything(&mut self, nodes: &[Node]) {
         for node in nodes {
-            if let Some(raft) = &node.raft {
+            if let Some((raft, store)) = node.raft().zip(node.store()) {
                 self.note_entries(node.id, raft, 1, raft.view().last().index.0);
                 let commit = raft.view().commit().0;
                 let was = NodeSummary {
@@ -327,7 +329,7 @@ impl Checks {
                     ..NodeSummary::of(raft)
                 };
                 self.committed_more(nodes, node.id, raft, &was, &now);
-                self.on_load(node.id, node.applied, &node.store);
+                self.on_load(node.id, node.applied(), store);
             }
         }
         // Every committed entry must also stay on a majority of disks later.

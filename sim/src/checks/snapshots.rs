@@ -6,7 +6,6 @@
 //! machine at that index, and its sessions against the requests executed in them.
 
 use super::{Check, Checks};
-use crate::node::Node;
 use crate::snapshot::Snapshot;
 use raftwerk_core::{LogId, Raft};
 use raftwerk_kv::Store;
@@ -104,12 +103,11 @@ impl Checks {
         self.on_load(node, last, store);
     }
 
-    /// A node was drained: the entries that its state machine is applying must still be in its log,
-    /// unless it is loading a snapshot (trap S9).
-    pub(super) fn at_work_on(&mut self, node: &Node, raft: &Raft) {
+    /// A state machine is applying entries: they must still be in the log (trap S9).
+    pub(super) fn at_work_on(&mut self, applied: u64, raft: &Raft) {
         let first = raft.view().first().0;
-        if node.is_at_work() && first > node.applied + 1 {
-            let (id, applied) = (node.id, node.applied);
+        if first > applied + 1 {
+            let id = raft.view().id().0;
             let detail =
                 format!("S{id} has applied {applied} and continues, but its log begins at {first}");
             self.fail(Check::Snapshots, detail);

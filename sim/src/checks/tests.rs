@@ -176,7 +176,11 @@ fn a_state_machine_that_differs_is_seen() {
     let node = leader % 3 + 1;
     world.act(&Intervention::Crash(node)).unwrap();
     world.act(&Intervention::Restart(node)).unwrap();
-    world.nodes[node as usize - 1].store.apply(1, 0, b"junk");
+    let replica = world.nodes[node as usize - 1].replica.as_mut().unwrap();
+    let mut store = replica.store().clone();
+    store.apply(1, 0, b"junk");
+    let options = raftwerk_node::Options::default();
+    **replica = raftwerk_node::Replica::new(replica.raft().clone(), store, options);
     let found = failing_checks(&mut world, 1_000_000);
     assert!(found.contains(name(Check::SameState)), "{found:?}");
 }
@@ -197,7 +201,7 @@ fn what_falls_changes_or_is_cut_or_counted_wrongly_is_seen() {
     // As if the leader, in a later term than its entries, had just moved its commit index.
     let (mut world, leader) = settled();
     let seen = world.nodes[leader as usize - 1].summary;
-    let raft = world.nodes[leader as usize - 1].raft.clone().unwrap();
+    let raft = world.nodes[leader as usize - 1].raft().cloned().unwrap();
     let later = super::NodeSummary {
         term: seen.term + 1,
         ..seen
@@ -224,7 +228,7 @@ fn what_falls_changes_or_is_cut_or_counted_wrongly_is_seen() {
 fn a_promise_the_disk_does_not_hold_is_seen() {
     let (world, leader) = settled();
     let node = &world.nodes[leader as usize - 1];
-    let raft = node.raft.clone().unwrap();
+    let raft = node.raft().cloned().unwrap();
     let send = |body| Message {
         cluster: ClusterId(1),
         from: NodeId(leader),
@@ -273,7 +277,7 @@ fn a_promise_the_disk_does_not_hold_is_seen() {
 fn a_vote_forgotten_in_a_crash_is_seen() {
     let (world, leader) = settled();
     let node = &world.nodes[leader as usize - 1];
-    let (raft, mut disk) = (node.raft.clone().unwrap(), node.disk.clone());
+    let (raft, mut disk) = (node.raft().cloned().unwrap(), node.disk.clone());
     let mut checks = Checks::default();
     let mut vote = |to: u64, term: u64| {
         let (cluster, from) = (ClusterId(1), NodeId(leader));

@@ -34,14 +34,10 @@ fn untold(world: &World) -> Option<NodeId> {
     let leader = world.leaders().next();
     let term = leader.and_then(|leader| {
         let leader = world.nodes.iter().find(|node| node.id == leader.0)?;
-        Some(leader.raft.as_ref()?.view().term())
+        Some(leader.raft()?.view().term())
     });
     let waits = |node: &&Node| {
-        let Some(raft) = node
-            .raft
-            .as_ref()
-            .filter(|_| node.condition == NodeCondition::Up)
-        else {
+        let Some(raft) = node.raft().filter(|_| node.condition == NodeCondition::Up) else {
             return false;
         };
         let view = raft.view();

@@ -18,7 +18,8 @@ use crate::rng::Stream;
 use crate::setup::HostRule;
 use crate::setup::{DiskModel, Setup, SnapshotModel};
 use crate::snapshot::Snapshot;
-use raftwerk_core::{Index, Lane, SnapshotMeta};
+use raftwerk_core::{Lane, SnapshotMeta};
+use raftwerk_kv::Store;
 use sending::Outgoing;
 pub(crate) use sending::{Sending, StreamStart};
 use std::sync::Arc;
@@ -26,8 +27,6 @@ use std::sync::Arc;
 /// The snapshots that a host is working on.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Snapshots {
-    /// The core has asked for one.
-    asked: bool,
     /// Being written, and when that is done.
     taking: Option<(Arc<Snapshot>, u64)>,
     outgoing: Vec<Outgoing>,
@@ -64,7 +63,6 @@ pub(crate) struct ChunkOutcome {
 impl Snapshots {
     pub fn new(pace: Stream) -> Snapshots {
         Snapshots {
-            asked: false,
             taking: None,
             outgoing: Vec::new(),
             incoming: None,
@@ -107,11 +105,6 @@ impl Snapshots {
     pub fn resend_at(&self) -> u64 {
         let again = self.outgoing.iter().map(|outgoing| outgoing.again);
         again.min().unwrap_or(NEVER)
-    }
-
-    /// The core asks for a snapshot.
-    pub fn ask(&mut self) {
-        self.asked = true;
     }
 
     /// Stores the bytes of a chunk. Returns how much is here now; `None` if the chunk needs no
@@ -173,35 +166,29 @@ impl Incoming {
 impl Node {
     // ------------------------------------------------------------------ taking
 
-    /// Starts to write the state machine to disk, if the core has asked for a snapshot and none is
-    /// under way.
+    /// Starts to write the store to disk, if the replica begins a snapshot.
     pub fn begin_snapshot(&mut self, now: u64, model: &SnapshotModel) {
-        if !self.snapshots.asked || self.snapshots.taking.is_some() {
-            return;
-        }
-        let raft = self.raft.as_ref();
-        // `None` while a received snapshot is being installed.
-        let meta = raft.and_then(|raft| raft.snapshot_meta(Index(self.applied)));
-        if let Some(meta) = meta {
-            let snapshot = Arc::new(self.written_down(meta));
+        let replica = self.replica.as_mut();
+        let meta = replica.and_then(|replica| replica.begin_snapshot(self.clock.at(now)));
+        if let (Some(meta), Some(store)) = (meta, self.store()) {
+            let snapshot = Arc::new(self.written_down(store, meta));
             let takes = self.snapshots.pace.within(model.take_min, model.take_max);
             self.snapshots.taking = Some((snapshot, now + takes));
-            self.snapshots.asked = false;
         }
     }
 
     #[cfg(not(feature = "sabotage"))]
-    fn written_down(&self, meta: SnapshotMeta) -> Snapshot {
-        Snapshot::of(&self.store, meta)
+    fn written_down(&self, store: &Store, meta: SnapshotMeta) -> Snapshot {
+        Snapshot::of(store, meta)
     }
 
-    /// The state machine as this host writes it, which may break a rule.
+    /// The store as this host writes it, which may break a rule.
     #[cfg(feature = "sabotage")]
-    fn written_down(&self, meta: SnapshotMeta) -> Snapshot {
+    fn written_down(&self, store: &Store, meta: SnapshotMeta) -> Snapshot {
         if self.careless == Some(HostRule::SnapshotSessions) {
-            Snapshot::of(&self.store.without_sessions(), meta)
+            Snapshot::of(&store.without_sessions(), meta)
         } else {
-            Snapshot::of(&self.store, meta)
+            Snapshot::of(store, meta)
         }
     }
 
@@ -225,7 +212,7 @@ impl Node {
         setup: &Setup,
     ) -> ChunkOutcome {
         let (lane, meta) = (chunk.lane, &chunk.meta);
-        let commit = self.raft.as_ref().map(|raft| raft.view().commit());
+        let commit = self.raft().map(|raft| raft.view().commit());
         let got = |upto, staged| ChunkAck {
             lane,
             last: meta.last,

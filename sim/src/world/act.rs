@@ -12,6 +12,7 @@ use crate::intervention::Intervention;
 use crate::setup::MILLION;
 use raftwerk_core::trace::Timer;
 use raftwerk_core::{Members, NodeId};
+use raftwerk_node::Input;
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Frozen, Up};
 
 impl World {
@@ -82,9 +83,9 @@ impl World {
             Intervention::Freeze(node) => self.freeze(*node),
             Intervention::Thaw(node) => self.thaw(*node),
             Intervention::TimeOut(node) => self.time_out(*node),
-            Intervention::Beat(node) => self.feed(*node as usize - 1, 0, |raft, now| {
-                raft.fire(now, Timer::Heartbeat)
-            }),
+            Intervention::Beat(node) => {
+                self.feed(*node as usize - 1, 0, Input::Fire(Timer::Heartbeat))
+            }
             Intervention::CompleteWrite(node) => self.complete_write(*node as usize - 1),
             Intervention::StallDisk(node) => self.stall(*node, true),
             Intervention::ResumeDisk(node) => self.stall(*node, false),
@@ -173,9 +174,7 @@ impl World {
     }
 
     pub(super) fn time_out(&mut self, node: u64) {
-        self.feed(node as usize - 1, 0, |raft, now| {
-            raft.fire(now, Timer::Election)
-        });
+        self.feed(node as usize - 1, 0, Input::Fire(Timer::Election));
     }
 
     /// A hanging disk finishes no write; the current one completes soon after the disk continues.

@@ -5,26 +5,22 @@
 //! request still gets a ticket, which must end.
 
 use super::World;
-use crate::checks::TicketKind;
 use crate::faults::{AdminAction, AdminRequest};
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, NodeId, Raft, Refusal, Ticket, Time};
+use raftwerk_node::{self as machine, Request};
 use raftwerk_wire::explain;
 use raftwerk_wire::view::NodeCondition::Up;
 
 impl World {
     /// Asks a node to transfer leadership.
     pub(super) fn ask_transfer(&mut self, node: u64, to: Option<u64>) {
-        self.order(node, TicketKind::Transfer, move |raft, now, ticket| {
-            raft.transfer(now, ticket, to.map(NodeId))
-        });
+        self.administer(node, machine::AdminRequest::Transfer(to));
     }
 
     /// Asks a node to change the members.
     pub(super) fn ask_change(&mut self, node: u64, target: Members) {
-        self.order(node, TicketKind::Change, move |raft, now, ticket| {
-            raft.reconfigure(now, ticket, target)
-        });
+        self.administer(node, machine::AdminRequest::Reconfigure(target.into()));
     }
 
     /// Sends a request of the fault plan to a leader. False if there is nothing to ask for, or if
@@ -35,7 +31,7 @@ impl World {
             self.ask_transfer(request.at, to);
             return true;
         }
-        let raft = self.nodes[request.at as usize - 1].raft.as_ref();
+        let raft = self.nodes[request.at as usize - 1].raft();
         let now = raft.and_then(|raft| raft.view().membership());
         let target = now.and_then(|now| request.what.members(&now.members));
         let Some(target) = target.filter(|target| self.may_become(target)) else {
@@ -68,7 +64,7 @@ impl World {
         node: u64,
         order: impl FnOnce(&mut Raft, Time, Ticket) -> Result<(), Refusal>,
     ) -> Result<(), String> {
-        let mut raft = self.nodes[node as usize - 1].raft.clone();
+        let mut raft = self.nodes[node as usize - 1].raft().cloned();
         let ticket = Ticket(u64::MAX);
         let now = self.nodes[node as usize - 1].time(self.now);
         let taken = raft.as_mut().map(|raft| order(raft, now, ticket));
@@ -79,25 +75,13 @@ impl World {
         }
     }
 
-    fn order(
-        &mut self,
-        node: u64,
-        taken: TicketKind,
-        order: impl FnOnce(&mut Raft, Time, Ticket) -> Result<(), Refusal>,
-    ) {
+    fn administer(&mut self, node: u64, what: machine::AdminRequest) {
         let at = node as usize - 1;
         let now = self.nodes[at].time(self.now);
-        let ticket = self.nodes[at].next_ticket();
-        let Some(raft) = &mut self.nodes[at].raft else {
+        let Some((replica, mut host)) = self.nodes[at].hosted(&mut self.checks) else {
             return;
         };
-        if order(raft, now, ticket).is_ok() {
-            if taken == TicketKind::Change {
-                self.checks.on_accepted(raft);
-            }
-            self.nodes[at].use_ticket();
-            self.checks.on_taken(node, ticket, taken);
-        }
+        replica.request(now, Request::Admin(what), None, &mut host);
         self.input_given(at, 0);
         self.drain(at, 0);
     }

@@ -1,16 +1,16 @@
-//! One input and its drain: the outputs of a core become writes, messages and answers.
+//! One input and its drain: the outputs of a replica become writes, messages and answers.
 
 use super::World;
 use crate::checks::Check;
-use crate::network::{Content, Place, Reply, ReplyBody};
-use crate::node::ClientAnswer;
+use crate::network::{Content, Place, Reply};
 use raftwerk_core::{Fence, Output, Raft, Time};
+use raftwerk_node::Input;
 use raftwerk_wire::view::EventView;
 
 impl World {
     /// Gives one input to a running node and drains it. `cause` is the event that led to it.
-    pub(super) fn feed(&mut self, at: usize, cause: u64, to: impl FnOnce(&mut Raft, Time)) {
-        self.give(at, cause, to);
+    pub(super) fn feed(&mut self, at: usize, cause: u64, input: Input) {
+        self.give(at, cause, input);
         self.drain(at, cause);
     }
 
@@ -31,29 +31,34 @@ impl World {
     /// Takes all outputs of a node, then runs every check on it.
     pub(super) fn drain(&mut self, at: usize, cause: u64) {
         let writes = self.nodes[at].disk.waiting();
-        let mut answers = Vec::new();
-        while self.drain_once(at, &mut answers) && self.nodes[at].begin_apply(self.now, &self.host)
-        {
-            let to = self.nodes[at].apply(&mut self.checks);
-            self.give(at, cause, |raft, now| raft.applied(now, to));
+        let now = self.nodes[at].time(self.now);
+        if let Some((replica, mut host)) = self.nodes[at].hosted(&mut self.checks) {
+            let last_ticket = replica.last_ticket();
+            replica.advance(now, &mut host);
+            if replica.last_ticket() > last_ticket {
+                self.input_given(at, cause);
+            }
+        }
+        loop {
+            while self.drain_once(at) && self.nodes[at].begin_apply(self.now, &self.host) {
+                self.apply(at, cause);
+            }
+            let hosted = self.nodes[at].hosted(&mut self.checks);
+            let again = hosted.is_some_and(|(replica, mut host)| replica.serve(now, &mut host));
+            while let Some(reply) = self.nodes[at].next_reply(now, &mut self.checks) {
+                self.reply(reply);
+            }
+            if !again {
+                break;
+            }
         }
         self.nodes[at].end_old_streams();
         self.nodes[at].begin_snapshot(self.now, &self.setup.snapshots);
-        let now = self.nodes[at].time(self.now);
-        answers.extend(self.nodes[at].ready(now, &mut self.checks));
-        for ClientAnswer {
-            client,
-            attempt,
-            result,
-        } in answers
-        {
-            self.reply(at, client, attempt, result);
-        }
         self.name_causes(at, cause, writes);
         self.arrange_node(at);
         self.nodes[at].summary = self.checks.on_drained(&self.nodes, at);
         let fenced = |raft: &Raft| raft.view().fenced().is_some();
-        if self.nodes[at].failed && self.nodes[at].raft.as_deref().is_some_and(fenced) {
+        if self.nodes[at].failed && self.nodes[at].raft().is_some_and(fenced) {
             // A server that has stopped for good ends its process.
             self.crash(self.nodes[at].id);
         }
@@ -64,34 +69,36 @@ impl World {
         }
     }
 
-    /// One drain of the core; false if it does not run.
-    fn drain_once(&mut self, at: usize, answers: &mut Vec<ClientAnswer>) -> bool {
-        let Some(mut raft) = self.nodes[at].raft.take() else {
-            return false;
-        };
+    /// One drain of the replica; false if it does not run.
+    fn drain_once(&mut self, at: usize) -> bool {
+        let (id, now) = (self.nodes[at].id, self.nodes[at].time(self.now));
         let mut reached = 0;
-        let (node, now) = (self.nodes[at].id, self.nodes[at].time(self.now));
-        let mut next = raft.poll();
-        if raft.view().commit().0 > self.nodes[at].summary.commit {
-            // A membership change has committed more entries: the checks must know before any
-            // client is answered.
-            self.nodes[at].raft = Some(raft);
-            self.nodes[at].summary = self.checks.on_input(&self.nodes, at);
-            raft = self.nodes[at].raft.take().expect("just put there");
+        while let Some(replica) = &mut self.nodes[at].replica {
+            let given = replica.applicable().0;
+            let output = replica.poll();
+            if replica.halted().is_some() {
+                // No memory rots in this world, and all nodes run one version.
+                let detail = format!("S{id} has halted at an entry that it cannot read");
+                self.checks.fail(Check::Node, detail);
+                break;
+            }
+            if replica.raft().view().commit().0 > self.nodes[at].summary.commit {
+                // A membership change has committed more entries: the checks must know before any
+                // client is answered.
+                self.nodes[at].summary = self.checks.on_input(&self.nodes, at);
+            }
+            let Some(output) = output else {
+                return true;
+            };
+            self.checks.on_output(id, now, given, &mut reached, &output);
+            self.take(at, output);
         }
-        while let Some(output) = next {
-            let given = self.nodes[at].given;
-            self.checks
-                .on_output(node, now, given, &mut reached, &output);
-            self.take(at, &raft, output, answers);
-            next = raft.poll();
-        }
-        self.nodes[at].raft = Some(raft);
-        true
+        false
     }
 
-    fn take(&mut self, at: usize, raft: &Raft, output: Output, answers: &mut Vec<ClientAnswer>) {
+    fn take(&mut self, at: usize, output: Output) {
         let node = &mut self.nodes[at];
+        let raft = node.raft().expect("it has just handed out this output");
         match output {
             Output::Write(write) => node.disk.submit(write, 0),
             Output::Send(message) => {
@@ -103,19 +110,8 @@ impl World {
                         .send(&mut self.queue, self.now, from, to, content);
                 }
             }
-            Output::Apply { to, .. } => node.hand_out(to),
-            Output::Settled { ticket, outcome } => answers.extend(node.settle(ticket, outcome)),
-            Output::ReadAt {
-                ticket,
-                index,
-                until,
-            } => {
-                self.checks.on_serve(node.id, node.given, index.0);
-                node.serve_at(ticket, index, until);
-            }
-            Output::ReadFailed { ticket, why } => answers.extend(node.give_up(ticket, why)),
+            Output::ReadAt { index, .. } => self.checks.on_serve(node.id, node.given(), index.0),
             Output::Removed => self.checks.on_removed(raft),
-            Output::Leader { .. } | Output::Members { .. } => {}
             Output::Trusted => {
                 if let Some(from) = node.disk.trusted() {
                     self.checks.on_disk_cut(&self.nodes, from.0);
@@ -135,20 +131,18 @@ impl World {
                     self.checks.fail(Check::DurableFirst, detail);
                 }
             }
-            Output::TakeSnapshot { .. } => node.snapshots.ask(),
             Output::Discard { meta } => node.disk.discard(&meta),
+            Output::Apply { .. }
+            | Output::Settled { .. }
+            | Output::ReadFailed { .. }
+            | Output::Leader { .. }
+            | Output::Members { .. }
+            | Output::TakeSnapshot { .. } => {}
         }
     }
 
-    pub(super) fn reply(&mut self, at: usize, client: u64, attempt: u64, result: ReplyBody) {
-        let node = self.nodes[at].id;
-        let reply = Reply {
-            client,
-            attempt,
-            node,
-            result,
-        };
-        let (from, to) = (Place::Node(node), Place::Client(client));
+    pub(super) fn reply(&mut self, reply: Reply) {
+        let (from, to) = (Place::Node(reply.node), Place::Client(reply.client));
         self.network
             .send(&mut self.queue, self.now, from, to, Content::Reply(reply));
     }
@@ -180,7 +174,7 @@ impl World {
             return;
         }
         let node = &mut self.nodes[at];
-        while let Some(mut event) = node.raft.as_mut().and_then(|raft| raft.poll_event()) {
+        while let Some(mut event) = node.replica.as_mut().and_then(|one| one.poll_event()) {
             // A trace of many nodes uses their common time, the world's.
             event.at = Time(self.now);
             self.traced += 1;

@@ -11,7 +11,7 @@ use crate::disk::SyncResult;
 use crate::network::{ClientRequest, Content, Flight, Place, ReplyBody};
 use crate::node::MAX_INBOX;
 use crate::queue::NEVER;
-use raftwerk_core::{Raft, Time};
+use raftwerk_node::Input;
 use raftwerk_wire::view::NodeCondition;
 
 /// Internal events of a node.
@@ -120,13 +120,13 @@ impl World {
         };
         match flight.content {
             Content::Peer(message) => {
-                let raft = self.nodes[at].raft.as_ref();
+                let raft = self.nodes[at].raft();
                 let arrival = raft.map(|raft| Arrival::new(raft, &message));
                 arrival
                     .iter()
                     .for_each(|arrival| self.checks.on_arrival(arrival));
-                self.give(at, flight.cause, |raft, now| raft.receive(now, message));
-                if let (Some(arrival), Some(raft)) = (arrival, &self.nodes[at].raft) {
+                self.give(at, flight.cause, Input::Message(message));
+                if let (Some(arrival), Some(raft)) = (arrival, self.nodes[at].raft()) {
                     let now = self.nodes[at].time(self.now);
                     self.checks.on_handled(raft, now, arrival);
                 }
@@ -145,7 +145,7 @@ impl World {
             Own::Apply => self.apply_done(at),
             Own::Timer => {
                 let cause = self.nodes[at].timer_cause;
-                self.give(at, cause, |raft, now| raft.expire(now));
+                self.give(at, cause, Input::Deadline);
                 cause
             }
             Own::Taken => self.snapshot_taken(at),
@@ -154,11 +154,10 @@ impl World {
         }
     }
 
-    /// Feeds one input to a core, if it runs; `cause` is the event that led to it.
-    pub(super) fn give(&mut self, at: usize, cause: u64, to: impl FnOnce(&mut Raft, Time)) {
-        let now = self.nodes[at].time(self.now);
-        if let Some(raft) = &mut self.nodes[at].raft {
-            to(raft, now);
+    /// Feeds one input to a replica, if it runs; `cause` is the event that led to it.
+    pub(super) fn give(&mut self, at: usize, cause: u64, input: Input) {
+        if self.nodes[at].replica.is_some() {
+            self.nodes[at].input(self.now, input);
             self.input_given(at, cause);
         }
     }
@@ -189,7 +188,7 @@ impl World {
         if let Some(cut) = synced.cut {
             self.checks.on_disk_cut(&self.nodes, cut.0);
         }
-        self.give(at, cause, |raft, now| raft.persisted(now, seq));
+        self.give(at, cause, Input::Persisted(seq));
         cause
     }
 
@@ -204,31 +203,30 @@ impl World {
         if let Some(cut) = failed.cut {
             self.checks.on_disk_cut(&self.nodes, cut.0);
         }
-        self.give(at, cause, |raft, now| raft.persist_failed(now, seq));
+        self.give(at, cause, Input::PersistFailed(seq));
         cause
     }
 
     fn apply_done(&mut self, at: usize) -> u64 {
         let cause = self.nodes[at].apply_cause;
-        let to = self.nodes[at].apply(&mut self.checks);
-        self.give(at, cause, |raft, now| raft.applied(now, to));
+        self.apply(at, cause);
         cause
+    }
+
+    /// The state machine is done with its batch.
+    pub(super) fn apply(&mut self, at: usize, cause: u64) {
+        self.nodes[at].apply(self.now, &mut self.checks);
+        self.input_given(at, cause);
     }
 
     fn node_asked(&mut self, at: usize, request: ClientRequest) -> u64 {
         let now = self.nodes[at].time(self.now);
-        let ClientRequest {
-            client,
-            attempt,
-            what,
-        } = request;
-        let reply = self.nodes[at].ask(now, client, attempt, what, &mut self.checks);
-        if let Some(result) = reply {
-            if let ReplyBody::Read { applied, age, .. } = &result {
-                let (node, drift) = (self.nodes[at].id, self.setup.faults.clocks.drift_ppm);
-                self.checks.on_stale(node, *applied, *age, drift);
+        if let Some(reply) = self.nodes[at].ask(now, request, &mut self.checks) {
+            if let ReplyBody::Read { applied, age, .. } = &reply.result {
+                let drift = self.setup.faults.clocks.drift_ppm;
+                self.checks.on_stale(reply.node, *applied, *age, drift);
             }
-            self.reply(at, client, attempt, result);
+            self.reply(reply);
         }
         self.input_given(at, 0);
         0

@@ -15,14 +15,14 @@ impl World {
     #[must_use]
     pub fn raft(&self, node: u64) -> Option<&Raft> {
         let place = usize::try_from(node.checked_sub(1)?).ok()?;
-        self.nodes.get(place)?.raft.as_deref()
+        self.nodes.get(place)?.raft()
     }
 
     /// The store of a node, while it runs.
     #[must_use]
     pub fn store(&self, node: u64) -> Option<&Store> {
-        self.raft(node)
-            .map(|_| &self.nodes[node as usize - 1].store)
+        let place = usize::try_from(node.checked_sub(1)?).ok()?;
+        self.nodes.get(place)?.store()
     }
 
     /// The change that the plain state machine made after so many others.

@@ -131,7 +131,7 @@ impl World {
     /// Nodes whose log was found damaged and is not trusted again.
     pub(crate) fn suspects(&self) -> impl Iterator<Item = u64> {
         let suspect = |node: &&Node| {
-            let raft = node.raft.as_ref();
+            let raft = node.raft();
             raft.is_some_and(|raft| raft.view().suspect().is_some())
         };
         self.nodes.iter().filter(suspect).map(|node| node.id)
@@ -144,7 +144,7 @@ impl World {
         let is_member = |id| members.is_none_or(|members| members.contains(NodeId(id)));
         let has = |node: &Node| {
             let up = node.condition == NodeCondition::Up;
-            !node.is_here() || up && (node.applied >= index || !is_member(node.id))
+            !node.is_here() || up && (node.applied() >= index || !is_member(node.id))
         };
         self.nodes.iter().all(has)
     }
@@ -152,7 +152,7 @@ impl World {
     /// How many committed entries the slowest node, member or not, has not applied.
     pub(crate) fn behind(&self) -> u64 {
         let here = self.nodes.iter().filter(|node| node.is_here());
-        let applied = here.map(|node| node.applied).min();
+        let applied = here.map(|node| node.applied()).min();
         self.committed().saturating_sub(applied.unwrap_or(0))
     }
 
@@ -180,8 +180,10 @@ impl World {
     /// The first keys in the store of the node that has applied most.
     #[must_use]
     pub fn keys(&self, most: usize) -> Vec<String> {
-        let newest = self.nodes.iter().max_by_key(|node| node.applied);
-        let page = newest.map(|node| node.store.range(b"", None, most));
+        let newest = self.nodes.iter().max_by_key(|node| node.applied());
+        let page = newest
+            .and_then(Node::store)
+            .map(|store| store.range(b"", None, most));
         let items = page.map(|page| page.items).unwrap_or_default();
         let text = |item: &raftwerk_kv::KeyValue| String::from_utf8_lossy(&item.key).into_owned();
         items.iter().map(text).collect()

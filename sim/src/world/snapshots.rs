@@ -5,6 +5,7 @@ use crate::checks::Check;
 use crate::network::{Chunk, ChunkAck, Content, Place};
 use crate::node::{ChunkOutcome, Sending, StreamStart};
 use raftwerk_core::{Lane, NodeId, SnapshotMeta};
+use raftwerk_node::Input;
 
 impl World {
     /// The core wants a snapshot sent.
@@ -30,7 +31,7 @@ impl World {
             self.post(at, from, Content::ChunkAck(got));
         }
         if let Some((lane, meta)) = staged {
-            self.give(at, cause, |raft, now| raft.staged(now, lane, meta));
+            self.give(at, cause, Input::Staged(lane, meta));
         }
         cause
     }
@@ -56,16 +57,16 @@ impl World {
     fn go_on(&mut self, at: usize, to: u64, sending: Sending, cause: u64) {
         match sending {
             Sending::Send(chunk) => self.post(at, to, Content::Chunk(Box::new(chunk))),
-            Sending::End(lane, outcome) => self.give(at, cause, |raft, now| {
-                raft.streamed(now, NodeId(to), lane, outcome);
-            }),
+            Sending::End(lane, outcome) => {
+                self.give(at, cause, Input::Streamed(NodeId(to), lane, outcome));
+            }
         }
     }
 
     /// The node's own snapshot is on disk.
     pub(super) fn snapshot_taken(&mut self, at: usize) -> u64 {
         if let Some(meta) = self.nodes[at].snapshot_taken(&mut self.checks) {
-            self.give(at, 0, |raft, now| raft.snapshotted(now, meta));
+            self.give(at, 0, Input::SnapshotTaken(meta));
         }
         0
     }
@@ -74,7 +75,7 @@ impl World {
     pub(super) fn snapshot_synced(&mut self, at: usize) -> u64 {
         if let Some((from, got, lane, meta)) = self.nodes[at].snapshot_synced(&mut self.checks) {
             self.post(at, from, Content::ChunkAck(got));
-            self.give(at, 0, |raft, now| raft.staged(now, lane, meta));
+            self.give(at, 0, Input::Staged(lane, meta));
         }
         0
     }

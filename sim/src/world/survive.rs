@@ -99,7 +99,7 @@ impl World {
     /// Every membership that may be in force without a new request, except for those known only to
     /// nodes that are down.
     fn members_in_force(&self) -> impl Iterator<Item = &Members> {
-        let rafts = self.nodes.iter().filter_map(|node| node.raft.as_ref());
+        let rafts = self.nodes.iter().filter_map(|node| node.raft());
         let known = rafts.clone().filter_map(|raft| raft.view().membership());
         let known = known.map(|membership| &membership.members);
         let taken_on = rafts.filter_map(|raft| raft.view().change());
@@ -110,7 +110,7 @@ impl World {
 
     /// The memberships that crashed nodes go by are on their disks.
     fn members_on_disks(&self) -> Vec<Members> {
-        let down = self.nodes.iter().filter(|node| node.raft.is_none());
+        let down = self.nodes.iter().filter(|node| node.raft().is_none());
         down.filter_map(|node| node.disk.device().members())
             .collect()
     }

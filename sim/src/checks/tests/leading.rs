@@ -17,9 +17,9 @@ fn failed_check(checks: &Checks) -> Option<&'static str> {
 
 fn leading() -> (World, Raft, NodeId) {
     let (world, leader) = settled();
-    let raft = world.nodes[leader as usize - 1].raft.clone().unwrap();
+    let raft = world.nodes[leader as usize - 1].raft().cloned().unwrap();
     let peer = NodeId(others(leader).next().unwrap());
-    (world, *raft, peer)
+    (world, raft, peer)
 }
 
 fn propose(raft: &mut Raft, now: Time, commands: u64) {
@@ -133,7 +133,7 @@ fn a_new_voter_that_does_not_keep_up_is_seen() {
         learners,
     };
     world.act(&change).unwrap();
-    let raft = world.nodes[node as usize - 1].raft.as_ref().unwrap();
+    let raft = world.nodes[node as usize - 1].raft().unwrap();
     let (view, now) = (raft.view(), Time(world.now()));
     let peers = view.peers();
     let fourth = peers.iter().find(|peer| peer.id == NodeId(4)).unwrap();
@@ -168,15 +168,14 @@ fn a_log_that_loses_what_the_state_machine_is_at_is_seen() {
     };
     world.act(&ask).unwrap();
     run(&mut world, 1_000_000);
-    let mut node = world.nodes[node as usize - 1].clone();
-    let raft = node.raft.clone().unwrap();
+    let node = &world.nodes[node as usize - 1];
+    let raft = node.raft().cloned().unwrap();
     assert!(raft.view().first() > Index(1), "it took a snapshot");
-    let judge = |node: &crate::node::Node| {
+    let judge = |applied| {
         let mut checks = Checks::default();
-        checks.at_work_on(node, &raft);
+        checks.at_work_on(applied, &raft);
         failed_check(&checks)
     };
-    assert_eq!(judge(&node), None);
-    node.applied = 0;
-    assert_eq!(judge(&node), Some(name(Check::Snapshots)));
+    assert_eq!(judge(node.applied()), None);
+    assert_eq!(judge(0), Some(name(Check::Snapshots)));
 }

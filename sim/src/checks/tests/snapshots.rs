@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 fn failing_checks(change: impl FnOnce(&mut Snapshot, &mut World)) -> BTreeSet<&'static str> {
     let (mut world, leader) = settled();
     let node = &world.nodes[leader as usize - 1];
-    let raft = node.raft.as_ref().expect("it leads");
-    let meta = raft.snapshot_meta(Index(node.applied)).expect("applied");
-    let mut snapshot = Snapshot::of(&node.store, meta);
+    let raft = node.raft().expect("it leads");
+    let meta = raft.snapshot_meta(Index(node.applied())).expect("applied");
+    let mut snapshot = Snapshot::of(node.store().expect("it runs"), meta);
     change(&mut snapshot, &mut world);
     world.checks.on_snapshot(leader, &snapshot);
     world.broken_checks().into_iter().collect()

@@ -12,6 +12,7 @@ use crate::setup::SnapshotModel;
 use crate::snapshot::Snapshot;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Lane, NodeId, SnapshotMeta, Streamed};
+use raftwerk_node::Input;
 use std::sync::Arc;
 
 /// A snapshot on its way to a peer.
@@ -92,7 +93,7 @@ impl Node {
         } else {
             // To the core it looks as if the peer had not answered for a while.
             outgoing.again = now + model.resend;
-            self.snapshots.ask();
+            self.input(now, Input::SnapshotDamaged);
             StreamStart::Rotten
         };
         self.snapshots.outgoing.retain(|other| other.to != to.0);
@@ -109,7 +110,7 @@ impl Node {
         }
         let lane = outgoing.swap_remove(place).lane;
         self.struck.once(Class::FoundSnapshot);
-        self.snapshots.ask();
+        self.input(now, Input::SnapshotDamaged);
         Sending::End(lane, Streamed::Failed)
     }
 
@@ -166,7 +167,7 @@ impl Node {
         if self.snapshots.outgoing.is_empty() {
             return;
         }
-        let view = self.raft.as_ref().map(|raft| raft.view());
+        let view = self.raft().map(|raft| raft.view());
         let leads = view.filter(|view| view.role() == Role::Leader);
         let term = leads.map(|view| view.term());
         let outgoing = &mut self.snapshots.outgoing;

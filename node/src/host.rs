@@ -1,0 +1,89 @@
+//! What a replica needs to know from its driver, and what the driver may observe.
+
+use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
+use raftwerk_kv::{Answer, Store};
+
+/// How a replica starts and behaves. The default does everything at once and by itself, which is
+/// easiest to follow in a lesson.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// The node that holds this replica. In a range, it differs from the id of the replica.
+    pub node: u64,
+    /// Tickets continue after this one, so that a trace can tell those of two lives apart.
+    pub last_ticket: u64,
+    /// The store is behind what it held before the last restart.
+    pub starting: bool,
+    /// Writes wait briefly at the leader in order to share a round.
+    pub gather_writes: bool,
+    /// The members take their snapshots one after another, not as soon as they are due.
+    pub stagger_snapshots: bool,
+    /// A read that outlives the leader's lease is proven again, not refused.
+    pub repeat_expired_reads: bool,
+    /// The driver forwards writes to the leader, so only the leader's disk has to have space.
+    pub forwarding: bool,
+    /// A rule that this replica breaks.
+    #[cfg(feature = "sabotage")]
+    pub fault: Option<crate::Fault>,
+}
+
+/// What the core has accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Accepted {
+    /// A write of a caller, which is now the last entry of the log.
+    Write,
+    /// The end of leases whose time is over, which is now the last entry of the log.
+    LeaseExpiry,
+    /// A read.
+    Read,
+    /// A transfer of leadership.
+    Transfer,
+    /// A change of the members.
+    Change,
+}
+
+/// The node around a replica. No method may block. The defaults describe a cluster of one group
+/// whose nodes all run this version.
+pub trait Host {
+    /// Whether the disk is so full that it must take no more writes of clients.
+    fn is_disk_full(&self) -> bool;
+
+    /// Whether a connection to this member is known to be open.
+    fn is_connected(&self, _member: NodeId) -> bool {
+        false
+    }
+
+    /// Whether a member ever had this id.
+    fn is_used(&self, _id: u64) -> bool {
+        false
+    }
+
+    /// Whether this node runs a version that cannot read the log.
+    fn is_too_old(&self, _node: NodeId) -> bool {
+        false
+    }
+
+    /// At the leader: encodes a command so that all members understand it.
+    ///
+    /// # Errors
+    /// That is not possible: names the oldest member.
+    fn in_common_form(
+        &self,
+        command: Payload,
+        _members: &Members,
+        _store: &Store,
+    ) -> Result<Payload, u64> {
+        Ok(command)
+    }
+
+    /// The core has accepted a request under this ticket.
+    fn accepted(&mut self, _raft: &Raft, _ticket: Ticket, _what: Accepted) {}
+
+    /// A committed command is next. Returns whether the store executes it, which must be the same
+    /// on every replica.
+    fn admit(&mut self, _store: &Store, _index: u64, _command: &[u8]) -> bool {
+        true
+    }
+
+    /// The store has executed a command.
+    fn applied(&mut self, _store: &Store, _command: &[u8], _answer: &Answer) {}
+}

@@ -1,0 +1,37 @@
+//! What a node does around the Raft core, as a machine of the same kind: it has no I/O, clock or
+//! threads, and it can be cloned. The server drives it, and so does the simulator.
+//!
+//! A [`Replica`] is one member of one Raft group: the core, the store, and the callers that wait for
+//! them. Its documentation has the loop that a driver runs.
+//!
+//! | file        | content                                                            |
+//! |-------------|--------------------------------------------------------------------|
+//! | `request`   | what callers ask for, and what they get back                       |
+//! | `host`      | what a replica needs to know from its driver, and its options      |
+//! | `replica`   | the machine; beside it writes, reads, admin requests and snapshots |
+//! | `waiting`   | the callers that wait, by ticket                                   |
+//! | `gathering` | writes that wait in order to share a round                         |
+//! | `leases`    | when leases end                                                    |
+//! | `schedule`  | when a member takes a snapshot that is due                         |
+//! | `members`   | what a requested change makes of the members                       |
+//! | `entries`   | whether entries are intact and readable                            |
+
+pub mod entries;
+mod gathering;
+mod host;
+mod leases;
+pub mod members;
+mod replica;
+mod request;
+mod schedule;
+mod waiting;
+
+pub use host::{Accepted, Host, Options};
+#[cfg(feature = "sabotage")]
+pub use replica::Fault;
+pub use replica::{Halt, Input, Replica};
+pub use request::{
+    AdminEnd, AdminOutcome, AdminRequest, AppliedWrite, ReadPermit, ReadRefusal, Reply, Request,
+    Subject, WriteOutcome,
+};
+pub use waiting::Stage;

@@ -1,0 +1,189 @@
+//! What a change that people request makes of the members.
+//!
+//! Each change is one step for a person; the core finds the way (direct, joint, with rounds of
+//! catching up). If the same change is requested twice, the second request changes nothing.
+
+use raftwerk_core::{Members, NodeId};
+use raftwerk_wire::client::MemberChange;
+
+/// Why a membership change is refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Objection {
+    /// The node named is not a member.
+    NotMember(u64),
+    /// A new node was given an id that another one had.
+    UsedId(u64),
+    /// The node named is not a learner.
+    NotLearner(u64),
+    /// The node named is not a voter.
+    NotVoter(u64),
+    /// There would be no voter left.
+    LastVoter(u64),
+    /// This new voter does not answer.
+    SilentVoter(u64),
+    /// Too few of the voters after the change answer.
+    NoMajority {
+        /// The voters after it.
+        voters: Vec<u64>,
+        /// Those that do not answer.
+        silent: Vec<u64>,
+    },
+    /// This new member runs a version that is too old for the contents of the log.
+    TooOld(u64),
+    /// Another change is under way: which, since when, and what it waits for.
+    Pending(String),
+}
+
+/// The members after a change; `is_used`: whether a member ever had an id.
+///
+/// # Errors
+/// Why the change is not possible.
+pub fn target(
+    now: &Members,
+    change: &MemberChange,
+    is_used: impl Fn(u64) -> bool,
+) -> Result<Members, Objection> {
+    let is_voter = |id: u64| now.voters.contains(&NodeId(id));
+    let is_learner = |id: u64| now.learners.contains(&NodeId(id));
+    let mut next = now.clone();
+    match change {
+        MemberChange::Add { id, .. } if now.contains(NodeId(*id)) => {}
+        MemberChange::Add { id, .. } if is_used(*id) => return Err(Objection::UsedId(*id)),
+        MemberChange::Add { id, .. } => next.learners.push(NodeId(*id)),
+        MemberChange::Promote { id } if is_voter(*id) => {}
+        MemberChange::Promote { id } if !is_learner(*id) => return Err(Objection::NotMember(*id)),
+        MemberChange::Promote { id } => promote(&mut next, *id),
+        MemberChange::Demote { id } if is_learner(*id) => {}
+        MemberChange::Demote { id } if !is_voter(*id) => return Err(Objection::NotMember(*id)),
+        MemberChange::Demote { id } => {
+            remove(&mut next, *id);
+            next.learners.push(NodeId(*id));
+        }
+        MemberChange::Remove { id } | MemberChange::Replace { id, .. }
+            if !now.contains(NodeId(*id)) && !is_used(*id) =>
+        {
+            return Err(Objection::NotMember(*id));
+        }
+        MemberChange::Remove { id } => remove(&mut next, *id),
+        // The same change, requested again.
+        MemberChange::Replace { id, by } if !now.contains(NodeId(*id)) && is_voter(*by) => {}
+        MemberChange::Replace { id, .. } if !now.contains(NodeId(*id)) => {
+            return Err(Objection::NotMember(*id));
+        }
+        MemberChange::Replace { id, .. } if !is_voter(*id) => return Err(Objection::NotVoter(*id)),
+        MemberChange::Replace { by, .. } if !now.contains(NodeId(*by)) => {
+            return Err(Objection::NotMember(*by));
+        }
+        MemberChange::Replace { by, .. } if !is_learner(*by) => {
+            return Err(Objection::NotLearner(*by));
+        }
+        MemberChange::Replace { id, by } => {
+            remove(&mut next, *id);
+            promote(&mut next, *by);
+        }
+    }
+    if next.voters.is_empty() {
+        let only = now.voters.first().map_or(0, |node| node.0);
+        return Err(Objection::LastVoter(only));
+    }
+    next.voters.sort_unstable();
+    next.learners.sort_unstable();
+    Ok(next)
+}
+
+fn promote(members: &mut Members, id: u64) {
+    members.learners.retain(|node| node.0 != id);
+    members.voters.push(NodeId(id));
+}
+
+fn remove(members: &mut Members, id: u64) {
+    members.voters.retain(|node| node.0 != id);
+    members.learners.retain(|node| node.0 != id);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn members(voters: &[u64], learners: &[u64]) -> Members {
+        let ids = |list: &[u64]| list.iter().copied().map(NodeId).collect::<Vec<_>>();
+        Members {
+            learners: ids(learners),
+            ..Members::of_voters(ids(voters))
+        }
+    }
+
+    /// All ids up to this one.
+    fn used(last: u64) -> impl Fn(u64) -> bool {
+        move |id| id <= last
+    }
+
+    #[test]
+    fn each_change_is_one_step_and_the_second_time_nothing() {
+        let now = members(&[1, 2, 3], &[4]);
+        let url = String::new();
+        for (change, next) in [
+            (
+                MemberChange::Add { id: 5, url },
+                members(&[1, 2, 3], &[4, 5]),
+            ),
+            (MemberChange::Promote { id: 4 }, members(&[1, 2, 3, 4], &[])),
+            (MemberChange::Demote { id: 2 }, members(&[1, 3], &[2, 4])),
+            (MemberChange::Remove { id: 3 }, members(&[1, 2], &[4])),
+            (MemberChange::Remove { id: 4 }, members(&[1, 2, 3], &[])),
+            (
+                MemberChange::Replace { id: 2, by: 4 },
+                members(&[1, 3, 4], &[]),
+            ),
+        ] {
+            let once = target(&now, &change, used(4));
+            assert_eq!(once.as_ref(), Ok(&next), "{change:?}");
+            let twice = target(&next, &change, used(5));
+            assert_eq!(twice, once, "{change:?} again");
+        }
+    }
+
+    #[test]
+    fn what_makes_no_sense_is_named() {
+        let now = members(&[1, 2], &[4]);
+        for (change, why) in [
+            (MemberChange::Promote { id: 9 }, Objection::NotMember(9)),
+            (MemberChange::Demote { id: 9 }, Objection::NotMember(9)),
+            (
+                MemberChange::Replace { id: 4, by: 2 },
+                Objection::NotVoter(4),
+            ),
+            (
+                MemberChange::Replace { id: 2, by: 1 },
+                Objection::NotLearner(1),
+            ),
+            (
+                MemberChange::Replace { id: 2, by: 9 },
+                Objection::NotMember(9),
+            ),
+            (
+                MemberChange::Replace { id: 9, by: 4 },
+                Objection::NotMember(9),
+            ),
+            (MemberChange::Remove { id: 9 }, Objection::NotMember(9)),
+            // Node 3 was a member once.
+            (
+                MemberChange::Add {
+                    id: 3,
+                    url: String::new(),
+                },
+                Objection::UsedId(3),
+            ),
+        ] {
+            assert_eq!(target(&now, &change, used(4)), Err(why), "{change:?}");
+        }
+        let one = members(&[1], &[4]);
+        for change in [
+            MemberChange::Remove { id: 1 },
+            MemberChange::Demote { id: 1 },
+        ] {
+            let refused = target(&one, &change, used(4));
+            assert_eq!(refused, Err(Objection::LastVoter(1)));
+        }
+    }
+}

@@ -1,0 +1,364 @@
+//! One member of one Raft group: the core, the store, and the callers that wait for them.
+
+mod admin;
+mod applying;
+mod reads;
+#[cfg(feature = "sabotage")]
+mod sabotage;
+mod snapshots;
+mod writes;
+
+use crate::gathering::Gathering;
+use crate::host::{Accepted, Host, Options};
+use crate::leases::Deadlines;
+use crate::request::{ReadPermit, ReadRefusal, Reply, Request};
+use crate::waiting::{Stage, Waiting};
+use raftwerk_core::trace::{Event, Role, Timer};
+use raftwerk_core::{
+    Index, Lane, LogId, Message, NodeId, Output, Raft, SnapshotMeta, Streamed, Ticket, Time,
+    WriteSeq,
+};
+use raftwerk_kv::Store;
+#[cfg(feature = "sabotage")]
+pub use sabotage::Fault;
+use std::collections::VecDeque;
+
+/// What happens to a replica, apart from requests.
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// A message of a peer has arrived.
+    Message(Message),
+    /// [`Replica::deadline`] has passed.
+    Deadline,
+    /// Fire this timer now, although it is not due.
+    Fire(Timer),
+    /// The connection to a peer went up (true) or down.
+    Link(NodeId, bool),
+    /// Every write up to this one is on disk.
+    Persisted(WriteSeq),
+    /// This write has failed.
+    PersistFailed(WriteSeq),
+    /// The disk has become full. A snapshot may free some space.
+    DiskFull,
+    /// Other nodes remember this one with another disk: it has lost its data.
+    Forgot,
+    /// The snapshot that [`Replica::begin_snapshot`] began is on disk.
+    SnapshotTaken(SnapshotMeta),
+    /// That snapshot could not be written.
+    SnapshotFailed,
+    /// The snapshot in force cannot be read, so a new one is due.
+    SnapshotDamaged,
+    /// A received snapshot is verified and on disk.
+    Staged(Lane, SnapshotMeta),
+    /// A snapshot was sent to a peer, or cannot be.
+    Streamed(NodeId, Lane, Streamed),
+}
+
+/// Why a replica has stopped for good, before an entry had any effect (see [`crate::entries`]).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Halt {
+    /// This entry is not what was proposed.
+    Damaged(LogId),
+    /// This entry is intact, but this version cannot read it.
+    Unreadable(LogId),
+}
+
+/// One member of one Raft group. `C` is whatever the driver needs to deliver a reply to a caller.
+///
+/// A driver repeats these steps, and then sleeps until [`deadline`](Self::deadline) or new input:
+///
+/// 1. Any number of [`input`](Self::input)s and [`request`](Self::request)s, then
+///    [`advance`](Self::advance).
+/// 2. [`poll`](Self::poll) until it returns `None`, and do what the outputs ask for.
+/// 3. [`apply`](Self::apply) what is committed, or [`install`](Self::install) a snapshot. This may
+///    also happen later, or in parts. It is an input, so go back to 2.
+/// 4. [`serve`](Self::serve), and deliver every [`poll_reply`](Self::poll_reply).
+/// 5. [`begin_snapshot`](Self::begin_snapshot).
+#[derive(Clone, Debug)]
+pub struct Replica<C> {
+    options: Options,
+    raft: Raft,
+    store: Store,
+    /// The last entry that the store has reached, and the last one that it may apply.
+    applied: Index,
+    applicable: Index,
+    last_ticket: u64,
+    gathering: Gathering<(Request, C)>,
+    waiting: Waiting<C>,
+    /// Committed writes that the store has yet to apply, in the order of the log.
+    committed: VecDeque<(Index, Ticket)>,
+    /// Requests that end when the store has reached an entry, in the order of their tickets.
+    due: Vec<(Ticket, Index)>,
+    /// Renewals of leases whose end is in the log, and not committed yet.
+    late_renewals: Vec<(C, i64, ReadPermit)>,
+    replies: VecDeque<(C, Reply)>,
+    /// When leases end, if this replica leads.
+    leases: Deadlines,
+    sent: applying::LastSent,
+    snapshots: snapshots::SnapshotWork,
+    /// The store has not caught up yet with what it held before the last restart.
+    starting: bool,
+    halted: Option<Halt>,
+}
+
+impl<C> Replica<C> {
+    /// A replica of a core that has just booted, and of the store that its snapshot holds.
+    #[must_use]
+    pub fn new(raft: Raft, store: Store, options: Options) -> Replica<C> {
+        let snapshot = raft.view().snapshot();
+        let applied = snapshot.map_or(Index(0), |meta| meta.last.index);
+        Replica {
+            options,
+            raft,
+            store,
+            applied,
+            applicable: applied,
+            last_ticket: options.last_ticket,
+            gathering: Gathering::new(),
+            waiting: Waiting::new(),
+            committed: VecDeque::new(),
+            due: Vec::new(),
+            late_renewals: Vec::new(),
+            replies: VecDeque::new(),
+            leases: Deadlines::default(),
+            sent: applying::LastSent::default(),
+            snapshots: snapshots::SnapshotWork::default(),
+            starting: options.starting,
+            halted: None,
+        }
+    }
+
+    // ------------------------------------------------------------------ input
+
+    /// Handles an input.
+    pub fn input(&mut self, now: Time, input: Input) {
+        match input {
+            Input::Message(message) => self.raft.receive(now, message),
+            Input::Deadline => self.raft.expire(now),
+            Input::Fire(timer) => self.raft.fire(now, timer),
+            Input::Link(peer, up) => self.raft.link(now, peer, up),
+            Input::Persisted(seq) => self.raft.persisted(now, seq),
+            Input::PersistFailed(seq) => self.raft.persist_failed(now, seq),
+            Input::DiskFull => self.snapshot_if_it_frees_space(),
+            Input::Forgot => self.raft.forgot(now),
+            Input::SnapshotTaken(meta) => {
+                self.snapshots.taking = false;
+                self.raft.snapshotted(now, meta);
+            }
+            Input::SnapshotFailed => self.snapshots.taking = false,
+            Input::SnapshotDamaged => self.snapshots.wanted = true,
+            Input::Staged(lane, meta) => self.raft.staged(now, lane, meta),
+            Input::Streamed(to, lane, outcome) => self.raft.streamed(now, to, lane, outcome),
+        }
+    }
+
+    /// Takes a request. Its reply may be ready at once.
+    pub fn request(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
+        match request {
+            Request::Write(_) if self.options.gather_writes => {
+                self.gathering.add((request, caller))
+            }
+            // A transfer of leadership must not overtake writes: they would be refused.
+            Request::Admin(_) if self.options.gather_writes => {
+                self.gathering.add_urgent((request, caller));
+            }
+            request => self.begin(now, request, caller, host),
+        }
+    }
+
+    /// Ends a round of inputs: proposes the writes that have waited long enough, and the end of
+    /// leases whose time is over.
+    pub fn advance(&mut self, now: Time, host: &mut impl Host) {
+        if self.options.gather_writes {
+            let view = self.raft.view();
+            let busy = view.role() == Role::Leader && view.commit() < view.last().index;
+            self.gathering.decide(busy, now);
+            while let Some((request, caller)) = self.gathering.pop() {
+                self.begin(now, request, caller, host);
+            }
+        }
+        self.end_leases(now, host);
+    }
+
+    fn begin(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
+        match request {
+            Request::Write(command) => self.write(now, command, caller, host),
+            Request::Read { path, subject } => match path {
+                Some(path) => self.read(now, path, subject, caller, host),
+                None => self.read_stale(now, subject, caller),
+            },
+            Request::Admin(what) => self.administer(now, what, caller, host),
+        }
+    }
+
+    // ----------------------------------------------------------------- output
+
+    /// The next output of the core, after the replica has done its part.
+    ///
+    /// The driver performs `Write`, `Send`, `Stream`, `Discard` and `Install`. All others are only
+    /// news, for logs and checks.
+    pub fn poll(&mut self) -> Option<Output> {
+        if self.halted.is_some() {
+            return None;
+        }
+        let output = self.raft.poll()?;
+        match &output {
+            Output::Send(message) => {
+                if let Some(entry) = self.sent.damaged_repeat(message) {
+                    self.halted = Some(Halt::Damaged(entry));
+                    return None;
+                }
+            }
+            Output::Apply { to, .. } => self.applicable = *to,
+            Output::Install { meta } => {
+                self.applicable = meta.last.index;
+                self.snapshots.installing = Some(meta.last.index);
+            }
+            Output::Settled { ticket, outcome } => self.settle(*ticket, *outcome),
+            Output::ReadAt {
+                ticket,
+                index,
+                until,
+            } => self.confirm(*ticket, *index, *until),
+            Output::ReadFailed { ticket, why } => {
+                self.finish(*ticket, Reply::Read(Err(ReadRefusal::Refused(*why))));
+            }
+            Output::Leader { .. } => self.sent.forget(),
+            Output::TakeSnapshot { at_least } => self.snapshot_is_due(*at_least),
+            Output::Write(_)
+            | Output::Stream { .. }
+            | Output::Discard { .. }
+            | Output::Members { .. }
+            | Output::Removed
+            | Output::Trusted
+            | Output::Fenced(_) => {}
+        }
+        Some(output)
+    }
+
+    /// Ends the requests that the store has caught up with. Returns whether a read had to be asked
+    /// of the core again: then go back to [`poll`](Self::poll).
+    ///
+    /// `now` must be read from the clock after the store last changed (trap L6): the process may
+    /// have been paused since, and the leader's lease may be over.
+    pub fn serve(&mut self, now: Time, host: &mut impl Host) -> bool {
+        if self.halted.is_some() {
+            return false;
+        }
+        self.count_leases_if_leading(now);
+        self.retry_late_renewals(now);
+        let last_ticket = self.last_ticket;
+        let mut due = std::mem::take(&mut self.due);
+        due.retain(|(ticket, index)| {
+            let reached = *index <= self.applied;
+            if reached && let Some((caller, stage)) = self.waiting.remove(*ticket) {
+                self.serve_one(now, caller, stage, host);
+            }
+            !reached
+        });
+        self.due = due;
+        self.last_ticket > last_ticket
+    }
+
+    fn serve_one(&mut self, now: Time, caller: C, stage: Stage, host: &mut impl Host) {
+        match stage {
+            Stage::Confirmed {
+                subject,
+                index,
+                lease,
+            } => {
+                let age = None;
+                self.serve_read(now, subject, ReadPermit { index, lease, age }, caller, host);
+            }
+            Stage::Applied(outcome) => self.reply(caller, Reply::Write(outcome)),
+            // A snapshot has taken the store past its entry, so its answer is not known here.
+            _ => self.reply(caller, Reply::Write(crate::WriteOutcome::Unknown)),
+        }
+    }
+
+    /// The next reply. Take all of them before the store changes again: see [`ReadPermit`].
+    pub fn poll_reply(&mut self) -> Option<(C, Reply)> {
+        self.replies.pop_front()
+    }
+
+    /// The next trace event of the core.
+    pub fn poll_event(&mut self) -> Option<Event> {
+        self.raft.poll_event()
+    }
+
+    // ------------------------------------------------------------------ state
+
+    /// When the replica needs its next turn, with [`Input::Deadline`].
+    #[must_use]
+    pub fn deadline(&self) -> Time {
+        self.raft.deadline().min(self.gathering.due())
+    }
+
+    /// The core.
+    #[must_use]
+    pub fn raft(&self) -> &Raft {
+        &self.raft
+    }
+
+    /// The store.
+    #[must_use]
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// Why the replica has stopped. From then on it sends, applies and serves nothing.
+    #[must_use]
+    pub fn halted(&self) -> Option<Halt> {
+        self.halted
+    }
+
+    /// The callers whose requests the core has accepted, oldest first.
+    pub fn waiting(&self) -> impl Iterator<Item = (Ticket, &C, &Stage)> {
+        self.waiting.iter()
+    }
+
+    /// How many they are.
+    #[must_use]
+    pub fn waiting_count(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// The number of the last ticket that the core has accepted.
+    #[must_use]
+    pub fn last_ticket(&self) -> u64 {
+        self.last_ticket
+    }
+
+    // ---------------------------------------------------------------- tickets
+
+    fn next_ticket(&self) -> Ticket {
+        Ticket(self.last_ticket + 1)
+    }
+
+    /// The core has accepted the next ticket.
+    fn accepted(&mut self, what: Accepted, host: &mut impl Host) -> Ticket {
+        let ticket = self.next_ticket();
+        self.last_ticket = ticket.0;
+        host.accepted(&self.raft, ticket, what);
+        ticket
+    }
+
+    /// A request ends when the store has reached this entry.
+    fn due_at(&mut self, ticket: Ticket, index: Index) {
+        let place = self.due.partition_point(|(other, _)| *other < ticket);
+        self.due.insert(place, (ticket, index));
+    }
+
+    fn finish(&mut self, ticket: Ticket, reply: Reply) {
+        if let Some((caller, _)) = self.waiting.remove(ticket) {
+            self.reply(caller, reply);
+        }
+    }
+
+    fn reply(&mut self, caller: C, reply: Reply) {
+        self.replies.push_back((caller, reply));
+    }
+}
+
+#[cfg(test)]
+mod tests;

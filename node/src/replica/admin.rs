@@ -1,0 +1,112 @@
+//! Admin requests at the leader: to change the members, or to transfer leadership.
+
+use super::Replica;
+use crate::host::{Accepted, Host};
+use crate::members::{self, Objection};
+use crate::request::{AdminEnd, AdminOutcome, AdminRequest, Reply};
+use crate::waiting::Stage;
+use raftwerk_core::trace::Role;
+use raftwerk_core::{Members, NodeId, Outcome, Refusal, Ticket, Time};
+use raftwerk_wire::client::MemberChange;
+use std::cmp::Reverse;
+
+impl<C> Replica<C> {
+    pub(super) fn administer(
+        &mut self,
+        now: Time,
+        what: AdminRequest,
+        caller: C,
+        host: &mut impl Host,
+    ) {
+        match self.ask_core(now, what, host) {
+            Ok(what) => {
+                let ticket = self.accepted(what, host);
+                self.waiting.push(ticket, caller, Stage::Admin);
+            }
+            Err(refusal) => self.reply(caller, Reply::Admin(refusal)),
+        }
+    }
+
+    pub(super) fn end_admin(&mut self, ticket: Ticket, outcome: Outcome) {
+        let end = AdminEnd {
+            outcome,
+            members: Box::new(self.members_in_force()),
+            term: self.raft.view().term().0,
+        };
+        self.finish(ticket, Reply::Admin(AdminOutcome::Ended(end)));
+    }
+
+    fn ask_core(
+        &mut self,
+        now: Time,
+        what: AdminRequest,
+        host: &impl Host,
+    ) -> Result<Accepted, AdminOutcome> {
+        let ticket = self.next_ticket();
+        let target = match what {
+            AdminRequest::Transfer(to) => {
+                let to = to.map(NodeId).or_else(|| self.successor(now, host));
+                let asked = self.raft.transfer(now, ticket, to);
+                asked.map_err(AdminOutcome::Refused)?;
+                return Ok(Accepted::Transfer);
+            }
+            AdminRequest::Reconfigure(target) => *target,
+            AdminRequest::Change(change) => {
+                if let MemberChange::Demote { id } | MemberChange::Remove { id } = change {
+                    self.raft.call_off(now, ticket, NodeId(id));
+                }
+                let target = self.members_after(&change, host);
+                target.map_err(|why| self.objection(why))?
+            }
+        };
+        let asked = self.raft.reconfigure(now, ticket, target);
+        asked.map_err(AdminOutcome::Refused)?;
+        Ok(Accepted::Change)
+    }
+
+    /// Only the leader knows whether a change is possible.
+    fn objection(&self, why: Objection) -> AdminOutcome {
+        let view = self.raft.view();
+        if view.role() == Role::Leader {
+            return AdminOutcome::Impossible(why);
+        }
+        AdminOutcome::Refused(Refusal::NotLeader {
+            hint: view.leader(),
+            term: view.term(),
+        })
+    }
+
+    fn members_in_force(&self) -> Members {
+        let membership = self.raft.view().membership();
+        membership.map_or_else(Members::default, |now| now.members.clone())
+    }
+
+    /// The members after a change, if all of them can read the log.
+    fn members_after(&self, change: &MemberChange, host: &impl Host) -> Result<Members, Objection> {
+        let in_force = self.members_in_force();
+        let target = members::target(&in_force, change, |id| host.is_used(id))?;
+        let all = target.all().into_iter();
+        let mut new = all.filter(|id| !in_force.contains(*id));
+        match new.find(|id| host.is_too_old(*id)) {
+            Some(old) => Err(Objection::TooOld(old.0)),
+            None => Ok(target),
+        }
+    }
+
+    /// The node to which leadership is transferred if the request names none (thesis 3.10): the
+    /// connected voter that has most of the log. To the core, a node that has just stopped
+    /// still looks alive; its closed connection shows that it is not. `None` leaves the choice to
+    /// the core.
+    fn successor(&self, now: Time, host: &impl Host) -> Option<NodeId> {
+        let view = self.raft.view();
+        let members = &view.membership()?.members;
+        let limit = view.config().timing.election_min;
+        let able = view.peers().into_iter().filter(|peer| {
+            let alive = peer.heard.is_some_and(|heard| now.since(heard) < limit);
+            let votes = members.voters.contains(&peer.id) && !peer.suspect;
+            alive && votes && host.is_connected(peer.id)
+        });
+        able.max_by_key(|peer| (peer.matched, Reverse(peer.id)))
+            .map(|peer| peer.id)
+    }
+}

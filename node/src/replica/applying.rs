@@ -1,0 +1,103 @@
+//! Applies committed entries (paper 5.3), and checks entries before they are applied or sent again.
+
+use super::{Halt, Replica};
+use crate::entries::damaged;
+use crate::host::Host;
+use crate::request::{AppliedWrite, WriteOutcome};
+use crate::waiting::Stage;
+use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId, Time};
+use raftwerk_kv::Answer;
+
+impl<C> Replica<C> {
+    /// The last entry that the store has reached.
+    #[must_use]
+    pub fn applied(&self) -> Index {
+        self.applied
+    }
+
+    /// The last entry that the core has handed out to be applied or installed.
+    #[must_use]
+    pub fn applicable(&self) -> Index {
+        self.applicable
+    }
+
+    /// Applies the entries up to `to`, unless the replica halts at one of them.
+    ///
+    /// # Panics
+    /// If `to` is not [`applicable`](Self::applicable), or a snapshot has to be installed first.
+    pub fn apply(&mut self, now: Time, to: Index, host: &mut impl Host) {
+        assert!(to <= self.applicable && !self.is_installing());
+        let entries = self.raft.entries(self.applied.next(), to);
+        if let Some(entry) = damaged(entries.clone()) {
+            self.halted.get_or_insert(Halt::Damaged(entry));
+        }
+        if self.halted.is_some() {
+            return;
+        }
+        for entry in entries {
+            let EntryBody::Command(command) = &entry.body else {
+                continue;
+            };
+            let LogId { term, index } = entry.id;
+            let outcome = if host.admit(&self.store, index.0, command) {
+                #[cfg(not(feature = "sabotage"))]
+                let answer = self.store.apply(index.0, 0, command);
+                #[cfg(feature = "sabotage")]
+                let answer = self.store.apply(index.0, 0, &self.without_session(command));
+                host.applied(&self.store, command, &answer);
+                if matches!(answer, Answer::Malformed) {
+                    self.halted = Some(Halt::Unreadable(entry.id));
+                    return;
+                }
+                if let Answer::LeaseGranted { lease, .. } = answer
+                    && let Some(lease) = self.store.lease(lease)
+                {
+                    self.leases.start(lease, now);
+                }
+                WriteOutcome::Applied(AppliedWrite {
+                    answer,
+                    term: term.0,
+                    index: index.0,
+                    leader: self.options.node,
+                })
+            } else {
+                WriteOutcome::OldMap
+            };
+            // A snapshot may have skipped some.
+            while self.committed.pop_front_if(|one| one.0 < index).is_some() {}
+            if let Some((_, ticket)) = self.committed.pop_front_if(|one| one.0 == index)
+                && let Some(stage) = self.waiting.stage(ticket)
+            {
+                *stage = Stage::Applied(outcome);
+            }
+        }
+        self.applied = to;
+        self.raft.applied(now, to);
+    }
+}
+
+/// The last entry that each peer was sent.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LastSent(Vec<(NodeId, Index)>);
+
+impl LastSent {
+    /// Records the entries of a message. Returns the first one that is sent again and is damaged
+    /// here.
+    pub fn damaged_repeat(&mut self, message: &Message) -> Option<LogId> {
+        let Body::Append { entries, .. } = &message.body else {
+            return None;
+        };
+        let last = entries.last()?.id.index;
+        let Some((_, sent)) = self.0.iter_mut().find(|(peer, _)| *peer == message.to) else {
+            self.0.push((message.to, last));
+            return None;
+        };
+        let before = std::mem::replace(sent, last.max(*sent));
+        damaged(entries.iter().take_while(|entry| entry.id.index <= before))
+    }
+
+    /// The leader has changed: what this node sent before does not matter any more.
+    pub fn forget(&mut self) {
+        self.0.clear();
+    }
+}

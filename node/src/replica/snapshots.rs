@@ -1,0 +1,79 @@
+//! When a snapshot is taken, and how a received one replaces the store (paper 7; traps S9, D5).
+//!
+//! The replica owns the store and the applied index, so both are copied and replaced together,
+//! between two entries. Everything slow is the driver's work: writing, sending and decoding.
+
+use super::Replica;
+use crate::schedule::Schedule;
+use raftwerk_core::{Index, SnapshotMeta, Time};
+use raftwerk_kv::Store;
+
+/// The snapshots that are due or in progress.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SnapshotWork {
+    /// A snapshot is due now.
+    pub wanted: bool,
+    /// A snapshot is due when this schedule says so.
+    schedule: Option<Schedule>,
+    /// A snapshot is being written.
+    pub taking: bool,
+    /// The last entry of the snapshot that has to replace the store next.
+    pub installing: Option<Index>,
+}
+
+impl<C> Replica<C> {
+    /// Begins a snapshot, if one is due and none is being written. The driver writes
+    /// [`store`](Self::store) as it is now, and reports the end as an [`Input`](crate::Input).
+    pub fn begin_snapshot(&mut self, now: Time) -> Option<SnapshotMeta> {
+        let work = &mut self.snapshots;
+        let schedule = work.schedule.as_mut();
+        work.wanted |= schedule.is_some_and(|schedule| schedule.is_due(self.applied, now));
+        // The store of a halted replica may hold more than its applied index says.
+        if !work.wanted || work.taking || self.halted.is_some() {
+            return None;
+        }
+        // `None` while a received snapshot is being installed.
+        let meta = self.raft.snapshot_meta(self.applied)?;
+        (work.wanted, work.schedule, work.taking) = (false, None, true);
+        Some(meta)
+    }
+
+    /// Whether a snapshot is due and has not begun.
+    #[must_use]
+    pub fn wants_snapshot(&self) -> bool {
+        self.snapshots.wanted
+    }
+
+    /// Whether the core has handed out a snapshot that is not installed yet.
+    #[must_use]
+    pub fn is_installing(&self) -> bool {
+        self.snapshots.installing.is_some()
+    }
+
+    /// Replaces the store by that of the snapshot that the last `Output::Install` named. Returns
+    /// the old one, since freeing a large store takes long.
+    ///
+    /// # Panics
+    /// If there was no such output.
+    pub fn install(&mut self, now: Time, store: Store) -> Store {
+        let last = self.snapshots.installing.take();
+        self.applied = last.expect("the core has handed out a snapshot");
+        self.raft.applied(now, self.applied);
+        std::mem::replace(&mut self.store, store)
+    }
+
+    /// The core has asked for a snapshot.
+    pub(super) fn snapshot_is_due(&mut self, at_least: Index) {
+        if self.options.stagger_snapshots {
+            let schedule = || Schedule::new(self.raft.view(), at_least);
+            self.snapshots.schedule.get_or_insert_with(schedule);
+        } else {
+            self.snapshots.wanted = true;
+        }
+    }
+
+    pub(super) fn snapshot_if_it_frees_space(&mut self) {
+        let covered = self.raft.view().snapshot().map(|meta| meta.last.index);
+        self.snapshots.wanted |= covered.unwrap_or_default() < self.applied;
+    }
+}

@@ -1,0 +1,80 @@
+//! The pace of the state machine: it applies entries in batches that take time, and loads snapshots.
+
+use super::Node;
+use crate::checks::Checks;
+use crate::queue::NEVER;
+use crate::setup::HostModel;
+use raftwerk_core::{Index, SnapshotMeta};
+
+impl Node {
+    /// The last entry applied in this life.
+    pub fn applied(&self) -> u64 {
+        self.replica.as_ref().map_or(0, |one| one.applied().0)
+    }
+
+    /// The last entry that the core has handed out in this life.
+    pub fn given(&self) -> u64 {
+        self.replica.as_ref().map_or(0, |one| one.applicable().0)
+    }
+
+    /// When the current batch is done.
+    pub fn apply_due(&self) -> u64 {
+        self.apply_at
+    }
+
+    /// Whether the state machine has entries to apply, and no snapshot to load.
+    pub fn is_at_work(&self) -> bool {
+        let installing = self.replica.as_ref().is_some_and(|one| one.is_installing());
+        self.given() > self.applied() && !installing
+    }
+
+    /// The core hands out a snapshot that is in force on disk. False if it is not there.
+    pub fn hand_out_snapshot(&mut self, meta: &SnapshotMeta) -> bool {
+        let snapshot = self.disk.snapshot();
+        self.loading = snapshot.filter(|one| one.meta == *meta).cloned();
+        // It may have rotted after it was received.
+        self.spoiled |= self.loading.take_if(|one| !one.is_whole()).is_some();
+        self.loading.is_some()
+    }
+
+    /// Starts the next batch if the state machine is idle and has work. True if the batch takes no
+    /// time: then it is already done.
+    pub fn begin_apply(&mut self, now: u64, model: &HostModel) -> bool {
+        let applied = self.applied();
+        if self.applying > applied || self.spoiled {
+            return false;
+        }
+        self.applying = match &self.loading {
+            Some(snapshot) => snapshot.meta.last.index.0,
+            None if self.is_at_work() => self.given().min(applied + model.apply_entries),
+            None => return false,
+        };
+        let takes = self.pace.within(model.apply_min, model.apply_max);
+        (self.apply_at, self.apply_cause) = (now + takes, 0);
+        takes == 0
+    }
+
+    /// The batch is done.
+    pub fn apply(&mut self, now: u64, checks: &mut Checks) {
+        self.apply_at = NEVER;
+        let (node, now, to) = (self.id, self.time(now), Index(self.applying));
+        let loading = self.loading.take();
+        let Some((replica, mut host)) = self.hosted(checks) else {
+            return;
+        };
+        let Some(snapshot) = loading else {
+            // Otherwise the snapshot to install is missing, which a check has reported.
+            if !replica.is_installing() {
+                replica.apply(now, to, &mut host);
+            }
+            return;
+        };
+        let last = snapshot.meta.last.index.0;
+        let store = snapshot.load().unwrap_or_else(|why| {
+            checks.on_unreadable(node, last, &why.to_string());
+            replica.store().clone()
+        });
+        checks.on_installed(node, last, &store);
+        replica.install(now, store);
+    }
+}

@@ -1,0 +1,174 @@
+//! Translates between simulated clients and the replica, and lets the checks see what it does.
+
+use super::Node;
+use crate::checks::{Checks, TicketKind};
+use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
+use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
+use raftwerk_kv::{Answer, Store};
+use raftwerk_node::{self as machine, Accepted, Host, ReadRefusal, Replica};
+use raftwerk_node::{Request, Stage, Subject, WriteOutcome};
+use std::hash::{Hash, Hasher};
+
+/// Most waiting client attempts of a node; more are refused as overload.
+const MAX_WAITING: usize = 1_024;
+
+/// A client's attempt that waits for its reply.
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Attempt {
+    client: u64,
+    attempt: u64,
+    /// The key, for reads.
+    key: Option<Payload>,
+}
+
+/// A replica of the simulator. Admin requests have no caller: their replies are not delivered.
+pub(crate) type SimReplica = Replica<Option<Attempt>>;
+
+/// The node around a replica.
+pub(crate) struct CheckedHost<'a> {
+    node: u64,
+    disk_full: bool,
+    checks: &'a mut Checks,
+}
+
+impl Host for CheckedHost<'_> {
+    fn is_disk_full(&self) -> bool {
+        self.disk_full
+    }
+
+    fn accepted(&mut self, raft: &Raft, ticket: Ticket, what: Accepted) {
+        let kind = match what {
+            Accepted::Write | Accepted::LeaseExpiry => TicketKind::Entry(raft.view().last()),
+            Accepted::Read => TicketKind::Read,
+            Accepted::Transfer => TicketKind::Transfer,
+            Accepted::Change => TicketKind::Change,
+        };
+        if matches!(kind, TicketKind::Entry(_) | TicketKind::Change) {
+            self.checks.on_accepted(raft);
+        }
+        self.checks.on_taken(self.node, ticket, kind);
+    }
+
+    fn applied(&mut self, store: &Store, command: &[u8], answer: &Answer) {
+        let (index, digest) = (store.applied(), store.digest());
+        self.checks
+            .on_apply(self.node, index, digest, command, answer);
+    }
+}
+
+impl Node {
+    /// The replica with its host, while the node runs.
+    pub fn hosted<'a>(
+        &mut self,
+        checks: &'a mut Checks,
+    ) -> Option<(&mut SimReplica, CheckedHost<'a>)> {
+        let host = CheckedHost {
+            node: self.id,
+            disk_full: self.disk.is_low(),
+            checks,
+        };
+        Some((self.replica.as_deref_mut()?, host))
+    }
+
+    /// Passes a client's request to the replica. Returns the reply if no wait is needed.
+    pub fn ask(&mut self, now: Time, request: ClientRequest, checks: &mut Checks) -> Option<Reply> {
+        let (client, attempt, node) = (request.client, request.attempt, self.id);
+        let (replica, mut host) = self.hosted(checks)?;
+        if replica.waiting_count() >= MAX_WAITING {
+            return Some(Reply {
+                client,
+                attempt,
+                node,
+                result: ReplyBody::Refused(Refusal::Overloaded),
+            });
+        }
+        let (request, key) = match request.what {
+            RequestBody::Write(command) => (Request::Write(command), None),
+            RequestBody::Read { key, mode } => {
+                let (path, subject) = (mode.path(), Subject::Store);
+                (Request::Read { path, subject }, Some(key))
+            }
+        };
+        let caller = Attempt {
+            client,
+            attempt,
+            key,
+        };
+        replica.request(now, request, Some(caller), &mut host);
+        self.next_reply(now, checks)
+    }
+
+    /// The next reply of the replica for a client.
+    pub fn next_reply(&mut self, now: Time, checks: &mut Checks) -> Option<Reply> {
+        let replica = self.replica.as_mut()?;
+        loop {
+            let (Some(caller), reply) = replica.poll_reply()? else {
+                continue;
+            };
+            let result = match reply {
+                machine::Reply::Write(outcome) => written(outcome),
+                machine::Reply::Read(Ok(permit)) => {
+                    checks.on_served(self.id, now, permit.lease);
+                    let key = caller.key.as_deref().unwrap_or_default();
+                    ReplyBody::Read {
+                        item: replica.store().get(key).cloned(),
+                        point: permit.index.0,
+                        applied: replica.applied().0,
+                        age: permit.age.map(|age| age.0),
+                    }
+                }
+                machine::Reply::Read(Err(ReadRefusal::Refused(why))) => ReplyBody::Refused(why),
+                machine::Reply::Read(Err(ReadRefusal::Starting)) => {
+                    ReplyBody::Refused(Refusal::NotReady)
+                }
+                machine::Reply::Admin(_) => continue,
+            };
+            return Some(Reply {
+                client: caller.client,
+                attempt: caller.attempt,
+                node: self.id,
+                result,
+            });
+        }
+    }
+
+    /// Hashes the clients that wait. Links hold hashes of runs, so this form must not change.
+    pub(super) fn hash_waiting(&self, to: &mut impl Hasher) {
+        let clients = || {
+            let all = self.replica.iter().flat_map(|replica| replica.waiting());
+            all.filter_map(|(ticket, caller, stage)| Some((ticket, caller.as_ref()?, stage)))
+        };
+        to.write_usize(clients().count());
+        for (ticket, caller, stage) in clients() {
+            let (until, lease) = match stage {
+                Stage::Committed(id) => (Some(Until::Written(*id)), None),
+                Stage::Confirmed { index, lease, .. } => (Some(Until::Read(index.0)), *lease),
+                _ => (None, None),
+            };
+            (ticket, caller, until, lease).hash(to);
+        }
+    }
+}
+
+/// The entry that a waiting client needs the store to reach.
+#[derive(Hash)]
+enum Until {
+    Written(LogId),
+    Read(u64),
+}
+
+fn written(outcome: WriteOutcome) -> ReplyBody {
+    match outcome {
+        WriteOutcome::Applied(write) => ReplyBody::Done {
+            id: LogId::new(write.term, write.index),
+            answer: write.answer,
+        },
+        WriteOutcome::Refused(why) => ReplyBody::Refused(why),
+        WriteOutcome::NoSpace => ReplyBody::Refused(Refusal::Overloaded),
+        WriteOutcome::Lost
+        | WriteOutcome::Damaged
+        | WriteOutcome::TooOld(_)
+        | WriteOutcome::OldMap => ReplyBody::Lost,
+        WriteOutcome::Unknown => ReplyBody::Unknown,
+    }
+}
