@@ -23,28 +23,32 @@
 //! | gRPC, `/v3/`                        | `etcd`     |
 //! | anything outside `/v1/`             | the embedded page |
 //!
+//! Handlers translate. They find the group of a request in `groups`, and use it through `group`.
+//!
 //! Guarantees: every error is `application/problem+json`; every wait and every body has a limit;
-//! whatever needs the leader follows one rule (`forward`); pages of other servers are refused
+//! whatever needs the leader follows one rule (`group`); pages of other servers are refused
 //! (`crate::guard`); a new route under `/v1/` is for root only (`checks`); a parameter, header or
 //! body that `openapi` does not list for a route is refused (`accepted`).
 
 pub(crate) mod accepted;
-mod alarms;
 mod backup;
 mod body;
 mod browse;
 mod chaos;
 mod checks;
 mod chosen;
+mod console;
 mod cors;
 mod dns;
 pub(crate) mod etcd;
 mod figures;
-pub(crate) mod forward;
-mod forwarding;
+mod forwarded;
+mod group;
+mod groups;
 mod kv;
 mod layer;
 mod leases;
+mod local_node;
 mod members;
 mod observe;
 mod older_versions;
@@ -52,15 +56,13 @@ mod openapi;
 pub(crate) mod past;
 pub mod query;
 mod ranges;
-mod reads;
 pub(crate) mod relay;
 mod sessions;
-mod settings;
 mod status;
 pub mod subscriber;
 mod txn;
 mod uplinks;
-pub(crate) mod users;
+mod users;
 mod watch;
 pub(crate) mod websocket;
 
@@ -68,40 +70,44 @@ pub(crate) mod websocket;
 #[doc(hidden)]
 pub use kv::session;
 
-use crate::access::{Caller, Logins};
+pub(crate) use group::{is_idempotent, unknown};
+
+use crate::access::Caller;
 use crate::budget::{ANSWERS, Part};
-use crate::client::Client;
 use crate::grpc::{Head, Messages};
-use crate::guard::Guard;
 use crate::inbox::Inbox;
 use crate::leadership::Leaderships;
-use crate::limits::{HTTP_REQUESTS, PEER_READ_BYTES};
+use crate::limits::PEER_READ_BYTES;
 use crate::metrics::Metrics;
 use crate::observe::Observer;
-use crate::open_files::Shares;
-use crate::options::{NodeOptions, PageFn, ValidOptions};
-use crate::peer_url::PeerUrl;
+use crate::options::{NodeOptions, ValidOptions};
 use crate::peers::Peers;
 use crate::problem::{ApiError, ErrorKind};
 use crate::shutdown::{ShutdownPhase, Stages, reached};
 use crate::tls::Remote;
 use axum::Router;
 use axum::body::{Body, Bytes};
-use axum::extract::State;
+use axum::extract::{FromRef, State};
 use axum::http::{
     HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header,
 };
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any, delete, get, post};
+use checks::Users;
+use console::Console;
+use etcd::Etcd;
+use figures::Sampler;
 use futures_util::future::BoxFuture;
+use group::{Group, Replica};
+use groups::Groups;
 use hyper::upgrade::OnUpgrade;
-use raftwerk_net::limits::{FORWARDED_REQUESTS, GRPC_STREAMS};
+use layer::Front;
+use local_node::LocalNode;
 use raftwerk_net::listener;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_NODE, HEADER_REVISION, HEADER_TERM};
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
+use ranges::Placer;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
-use tokio::sync::Semaphore;
 use websocket::Upgrade;
 
 /// What the routes share with the rest of the node.
@@ -120,59 +126,47 @@ pub struct Shared {
     pub phases: Stages,
 }
 
-/// The HTTP side of one node, for one group. Routes get that of `main`, which finds the others (`ranges`).
-#[derive(Clone)]
+/// The parts that serve the clients of one node. A handler names those that it needs as its `State`.
 pub struct Server {
-    /// The range that it serves; `None`: `main`.
-    range: Option<ranges::RangeScope>,
-    servers: Arc<ranges::Servers>,
-    placer: Arc<ranges::Placer>,
-    sampler: Arc<figures::Sampler>,
-    id: u64,
-    cluster: String,
-    /// The id of the cluster in the 64 bits of the etcd API.
-    short_cluster_id: u64,
-    /// The URL of this node.
-    own_url: PeerUrl,
-    profile: Arc<etcd::Profile>,
-    /// The version that is reported to etcd's clients.
-    etcd_version: String,
-    quota_bytes: Option<u64>,
-    /// Calls in progress on a gRPC connection. As in etcd, the gateway counts as one connection.
-    most_streams: usize,
-    gateway_streams: Arc<Semaphore>,
-    /// Has a receiver for each key of a lock that a call may still have to remove.
-    lock_cleanups: tokio::sync::watch::Sender<()>,
-    chaos: bool,
-    lease_reads: bool,
-    page: Option<PageFn>,
-    guard: Arc<Guard>,
-    /// The warning of a node that is open to other machines: without users, and with them.
-    unguarded: [Option<String>; 2],
-    logins: Arc<Logins>,
-    inbox: Arc<Inbox>,
-    peers: Arc<Peers>,
-    observer: Arc<Observer>,
-    metrics: Arc<Metrics>,
-    leader: Leaderships,
-    client: Client,
-    /// The connections over which requests are forwarded.
-    uplinks: Arc<uplinks::Uplinks>,
-    /// The last entry that this node has acknowledged on the leader's word.
-    acknowledged: Arc<AtomicU64>,
-    /// Permits for requests of clients.
-    requests: Arc<Semaphore>,
-    /// Permits for requests of other nodes, probes and operators.
-    reserved_requests: Arc<Semaphore>,
-    /// Permits for streams of other nodes that are relayed.
-    relays: Arc<Semaphore>,
-    phases: Stages,
+    groups: Arc<Groups>,
+    users: Arc<Users>,
+    front: Arc<Front>,
+    etcd: Arc<Etcd>,
+    console: Arc<Console>,
+    placer: Arc<Placer>,
+    sampler: Arc<Sampler>,
+    profile: etcd::Profile,
+}
+
+/// The state of the router.
+#[derive(Clone)]
+struct Parts(Arc<Server>);
+
+macro_rules! parts {
+    ($($part:ty = $($field:ident).+;)*) => {$(
+        impl FromRef<Parts> for Arc<$part> {
+            fn from_ref(parts: &Parts) -> Arc<$part> {
+                Arc::clone(&parts.0.$($field).+)
+            }
+        }
+    )*};
+}
+
+parts! {
+    Groups = groups;
+    Group = groups.main;
+    Users = users;
+    Front = front;
+    Etcd = etcd;
+    Console = console;
+    Placer = placer;
+    Sampler = sampler;
 }
 
 type Answer = Result<Response<Body>, ApiError>;
 
 /// All routes. A new one also belongs in `openapi` and docs/http-api.md; a test compares them.
-fn table() -> Vec<(&'static str, MethodRouter<Arc<Server>>)> {
+fn table() -> Vec<(&'static str, MethodRouter<Parts>)> {
     let key = get(kv::get).put(kv::put).delete(kv::delete);
     let lease = get(leases::show).post(leases::keep).delete(leases::revoke);
     let members = get(members::list).post(members::change);
@@ -227,50 +221,32 @@ impl Server {
             leader,
             phases,
         } = shared;
-        let shares = Shares::now();
-        let most_streams = options
-            .max_concurrent_streams
-            .map_or(GRPC_STREAMS, |most| GRPC_STREAMS.min(most as usize));
-        let client = peers.client.clone();
         let own_url = checked.urls[&options.id].clone();
-        let names = checked.urls.values().map(|url| url.host().to_string());
-        let names = names.chain(options.own_hosts(checked));
-        let exposed = options.exposed_urls().next();
-        let address = exposed.map_or(options.listen, |url| url.address);
-        let guard = Arc::new(Guard::new(address.ip(), names));
-        Server {
-            id: options.id,
-            cluster: options.cluster.to_string(),
-            short_cluster_id: (options.cluster.0 ^ (options.cluster.0 >> 64)) as u64,
-            range: None,
-            servers: Arc::default(),
-            placer: Arc::new(ranges::Placer::new(options, checked)),
-            sampler: Arc::new(figures::Sampler::new(options.data.clone())),
-            acknowledged: Arc::new(AtomicU64::new(0)),
-            profile: Arc::new(etcd::Profile::new(options, &own_url)),
-            etcd_version: options.etcd_version.clone().unwrap_or(etcd::VERSION.into()),
-            quota_bytes: options.quota_bytes,
-            most_streams,
-            gateway_streams: Arc::new(Semaphore::new(most_streams)),
-            lock_cleanups: tokio::sync::watch::Sender::default(),
-            own_url,
-            chaos: options.enable_chaos,
-            lease_reads: options.lease_reads,
-            page: options.page,
-            guard,
-            unguarded: [false, true].map(|users| options.unguarded(users)),
-            logins: Arc::new(Logins::new(options.token_seconds)),
+        let profile = etcd::Profile::new(options, &own_url);
+        let node = Arc::new(LocalNode::new(options, own_url, peers, phases));
+        let replica = Replica {
+            id: node.id,
             inbox,
-            peers,
             observer,
             metrics,
-            leader,
-            uplinks: Arc::default(),
-            client,
-            requests: Arc::new(Semaphore::new(HTTP_REQUESTS)),
-            reserved_requests: Arc::new(Semaphore::new(FORWARDED_REQUESTS as usize)),
-            relays: Arc::new(Semaphore::new(shares.relays)),
-            phases,
+            ended: None,
+        };
+        let main = Arc::new(Group::of_main(node, leader, replica));
+        let groups = Arc::new(Groups::new(Arc::clone(&main)));
+        let users = Arc::new(Users::new(&main, options.token_seconds));
+        Server {
+            front: Arc::new(Front::new(&main, users.clone(), options, checked)),
+            etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), options)),
+            console: Arc::new(Console::new(options)),
+            placer: Arc::new(Placer::new(&main, options, checked)),
+            sampler: Arc::new(Sampler::new(
+                groups.clone(),
+                users.clone(),
+                options.data.clone(),
+            )),
+            groups,
+            users,
+            profile,
         }
     }
 
@@ -280,17 +256,21 @@ impl Server {
         listeners: Vec<listener::Listener>,
         dns: Option<crate::dns::Sockets>,
     ) {
-        let phases = self.phases.clone();
-        let server = self;
-        let routes = Server::routes(Arc::clone(&server));
+        let (main, routes) = (&self.groups.main, Server::routes(Arc::clone(&self)));
+        let phases = main.node.phases.clone();
         tokio::select! {
-            () = listener::serve(listeners, routes, Some(server.clone()), phases) => {}
-            () = server.keep_member_list() => {}
-            () = server.keep_placement() => {}
-            () = server.keep_figures() => {}
-            () = dns::serve(&server, dns) => {}
+            () = listener::serve(listeners, routes, Some(self.clone()), phases) => {}
+            () = etcd::keep_member_list(main, &self.profile) => {}
+            () = self.placer.keep_placement() => {}
+            () = self.sampler.keep_figures() => {}
+            () = dns::serve(main, dns) => {}
         }
-        server.finish_lock_cleanups().await;
+        self.etcd.finish_lock_cleanups().await;
+    }
+
+    /// `--leave`: returns when this node has left the cluster, or will stop as a member.
+    pub async fn leave(&self) {
+        self.placer.leave().await;
     }
 
     fn routes(server: Arc<Server>) -> Router {
@@ -314,37 +294,28 @@ impl Server {
             .fallback(elsewhere)
             .method_not_allowed_fallback(wrong_method)
             .layer(axum::middleware::from_fn_with_state(
-                Arc::clone(&server),
+                Arc::clone(&server.front),
                 layer::layer,
             ))
-            .with_state(server)
-    }
-
-    /// The URL of a node.
-    fn url(&self, id: u64) -> Option<String> {
-        self.address(id).map(|url| url.to_string())
-    }
-
-    /// Every known node, with its URL.
-    fn known_nodes(&self) -> Vec<(u64, String)> {
-        let mut ids: Vec<u64> = self.peers.ids().chain([self.id]).collect();
-        ids.sort_unstable();
-        let known = ids.into_iter().filter_map(|id| Some((id, self.url(id)?)));
-        known.collect()
+            .with_state(Parts(server))
     }
 }
 
 impl listener::Protocols for Server {
     fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Messages {
-        etcd::call(self, head, remote, requests)
+        etcd::call(Arc::clone(&self.etcd), head, remote, requests)
     }
 
     fn most_calls(&self) -> usize {
-        self.most_streams
+        self.etcd.most_streams
     }
 
     fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()> {
-        Box::pin(async { self.reply_to_all(upgrade).await.unwrap_or_default() })
+        Box::pin(async {
+            forwarded::serve(&self.groups, upgrade)
+                .await
+                .unwrap_or_default()
+        })
     }
 }
 
@@ -420,12 +391,12 @@ impl ApiCall {
     }
 
     fn is_idempotent(&self) -> bool {
-        forward::is_idempotent(&self.method, self.path(), &self.headers)
+        is_idempotent(&self.method, self.path(), &self.headers)
     }
 }
 
 /// Opens the connection of a peer.
-async fn peer(State(server): State<Arc<Server>>, headers: HeaderMap, upgrade: Upgrade) -> Answer {
+async fn peer(State(main): State<Arc<Group>>, headers: HeaderMap, upgrade: Upgrade) -> Answer {
     if headers.contains_key(header::ORIGIN) {
         let why = "this route is for other nodes, not for browsers";
         return Err(ApiError::new(ErrorKind::ForeignOrigin, why));
@@ -435,33 +406,21 @@ async fn peer(State(server): State<Arc<Server>>, headers: HeaderMap, upgrade: Up
         .read_buffer_size(PEER_READ_BYTES)
         .max_message_size(MAX_FRAME_BYTES)
         .max_frame_size(MAX_FRAME_BYTES);
-    let peers = Arc::clone(&server.peers);
+    let peers = Arc::clone(&main.node.peers);
     let mut response = upgrade.on_upgrade(async move |socket| {
         tokio::select! {
-            () = crate::peers::accept::serve(&server.peers, headers, socket) => {}
-            () = reached(server.phases.clone(), ShutdownPhase::Over) => {}
+            () = crate::peers::accept::serve(&main.node.peers, headers, socket) => {}
+            () = reached(main.node.phases.clone(), ShutdownPhase::Over) => {}
         }
     });
     peers.add_level(response.headers_mut());
     Ok(response)
 }
 
-/// Returns when the connections of clients have to close, or the replica that serves them has ended.
-async fn closed(server: &Server) {
-    let closing = reached(server.phases.clone(), ShutdownPhase::Closing);
-    let Some(mut ended) = server.replica().map(|replica| replica.ended.clone()) else {
-        return closing.await;
-    };
-    tokio::select! {
-        () = closing => {}
-        _ = ended.changed() => {}
-    }
-}
-
 /// The page, or 404.
-async fn elsewhere(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+async fn elsewhere(State(front): State<Arc<Front>>, request: Request<Body>) -> Answer {
     let path = request.uri().path();
-    let page = match server.page {
+    let page = match front.page {
         Some(page) if !path.starts_with("/v1/") => page(path, request.headers()),
         _ => None,
     };
@@ -512,6 +471,15 @@ fn json_in<T: serde::Serialize>(part: Part, status: StatusCode, value: &T) -> Re
         }
         Err(error) => ApiError::new(ErrorKind::Internal, error.to_string()).into_response(),
     }
+}
+
+/// 204, for a write that this node has executed.
+fn no_content(leader: u64) -> Response<Body> {
+    (
+        StatusCode::NO_CONTENT,
+        [(HEADER_NODE, HeaderValue::from(leader))],
+    )
+        .into_response()
 }
 
 /// Adds node, term and revision to an answer.

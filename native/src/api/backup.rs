@@ -3,9 +3,10 @@
 //! Guarantees: the node keeps working meanwhile; at most [`BACKUPS`] are made at a time, since each
 //! holds on to overwritten values until it ends; a client that stops reading is disconnected.
 
-use super::reads::own_path;
-use super::{Answer, ApiCall, Server, stamped};
-use crate::api::forward::ServedBy;
+use super::group::{Group, ServedBy};
+use super::groups::Groups;
+use super::kv::own_path;
+use super::{Answer, ApiCall, stamped};
 use crate::inbox;
 use crate::inbox::answer::QueryResult;
 use crate::limits::JSON_BODY_BYTES;
@@ -87,7 +88,7 @@ impl Source {
 }
 
 /// `GET /v1/backup?read=&prefix=&uncommitted=`.
-pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let path = own_path(&query, "a backup")?;
@@ -97,23 +98,23 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
         return Err(ApiError::new(ErrorKind::BadParameter, why));
     }
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
-    let server = server.route(&call, || vec![Keys::prefix(&prefix)]).await?;
-    if !server.has_store() {
-        return server.forward_stream(&call).await;
+    let group = groups.route(&call, || vec![Keys::prefix(&prefix)]).await?;
+    if !group.has_store() {
+        return group.forward_stream(&call).await;
     }
     let place = place()?;
     let what = Source::query(path.is_some());
-    let found = match server.read_checked(&call, path, what).await? {
+    let found = match group.read_checked(&call, path, what).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(response),
     };
     let mut source = Source::of(found.result)?;
-    server.check_map(&call, || Some(Keys::prefix(&prefix)))?;
+    group.check_map(&call, || Some(Keys::prefix(&prefix)))?;
     if uncommitted {
-        source = source.with_uncommitted(server.range.is_none()).await?;
+        source = source.with_uncommitted(group.range.is_none()).await?;
     }
     let omitted = HeaderValue::from(source.unapplied.count());
-    let copy = copy(&server, source, prefix).await?;
+    let copy = copy(&group, source, prefix).await?;
     let (length, revision) = (copy.length(), copy.revision());
     let body = match call.method {
         Method::HEAD => Body::empty(),
@@ -127,7 +128,7 @@ pub async fn backup(State(server): State<Arc<Server>>, request: Request<Body>) -
     response
         .headers_mut()
         .insert(header::CONTENT_LENGTH, length);
-    Ok(stamped(response, server.id, found.term, revision))
+    Ok(stamped(response, group.node.id, found.term, revision))
 }
 
 /// The right to make a backup.
@@ -141,15 +142,11 @@ pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
 }
 
 /// Prepares a backup of the keys with a prefix.
-pub(super) async fn copy(
-    server: &Server,
-    source: Source,
-    prefix: Payload,
-) -> Result<Copy, ApiError> {
+pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Result<Copy, ApiError> {
     let Source { store, unapplied } = source;
     let head = Head {
-        cluster: server.cluster.clone(),
-        node: server.id,
+        cluster: group.node.cluster.clone(),
+        node: group.node.id,
         version: env!("CARGO_PKG_VERSION").to_string(),
         omitted_entries: unapplied.count(),
         last_term: unapplied.last().map(|last| last.term.0),

@@ -9,11 +9,11 @@ mod scan;
 
 pub use bodies::{BrowsePage, VersionPage};
 
-use super::forward::ServedBy;
-use super::kv::{ReadStamp, limit_of};
+use super::group::{Group, ServedBy};
+use super::groups::Groups;
+use super::kv::{ReadStamp, limit_of, own_path};
 use super::query::bytes;
-use super::reads::own_path;
-use super::{Answer, ApiCall, Server, json_in, room};
+use super::{Answer, ApiCall, json_in, room};
 use crate::access::Right;
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
@@ -44,7 +44,7 @@ const RANGES: usize = 8;
 static TURNS: Semaphore = Semaphore::const_new(SCANS);
 
 /// `GET /v1/browse?prefix=&show=&contains=&values=&limit=&next=&read=`.
-pub async fn browse(State(main): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn browse(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
     let query = call.parameters()?;
     let path = own_path(&query, "browsing")?;
@@ -68,30 +68,30 @@ pub async fn browse(State(main): State<Arc<Server>>, request: Request<Body>) -> 
         values: query.flag("values")?,
         limit: limit_of(&query)?,
     };
-    let answer = routed(&main, &call, path, &listing).await;
-    if main.has_newer_map(&call, answer.as_ref().err()).await {
-        return routed(&main, &call, path, &listing).await;
+    let answer = routed(&groups, &call, path, &listing).await;
+    if groups.has_newer_map(&call, answer.as_ref().err()).await {
+        return routed(&groups, &call, path, &listing).await;
     }
     answer
 }
 
 async fn routed(
-    main: &Arc<Server>,
+    groups: &Groups,
     call: &ApiCall,
     path: Option<ReadPath>,
     listing: &Listing,
 ) -> Answer {
     let keys = Keys::prefix(&listing.prefix);
-    let names = main.parts(call, &keys, path.is_some()).await?;
+    let names = groups.parts(call, &keys, path.is_some()).await?;
     if names.len() < 2 {
-        let server = main.route(call, || vec![keys]).await?;
-        let found = page(&server, call, path, listing).await?;
-        return server.with_range(respond(&server, found).await);
+        let group = groups.route(call, || vec![keys]).await?;
+        let found = page(&group, call, path, listing).await?;
+        return group.with_range(respond(&group, found).await);
     }
     // Unlike a list, this needs every range: each adds to the counts.
     let part = |name: String| async move {
-        let server = main.named(name.as_bytes(), false).await?;
-        let found = page(&server, &call.part(&name), path, listing).await?;
+        let group = groups.named(name.as_bytes(), false).await?;
+        let found = page(&group, &call.part(&name), path, listing).await?;
         let page = found
             .value(|found| found.body, ApiError::wrong_result)
             .await?;
@@ -109,18 +109,18 @@ async fn routed(
 
 /// The page of one group.
 async fn page(
-    server: &Server,
+    group: &Group,
     call: &ApiCall,
     path: Option<ReadPath>,
     listing: &Listing,
 ) -> Result<ServedBy<Found<BrowsePage>>, ApiError> {
     let listing = listing.clone();
-    look(server, call, path, || {
+    look(group, call, path, || {
         let keys = Keys::prefix(&listing.prefix);
-        server.check_map(call, || Some(keys.clone()))?;
-        let keys = server.visible(call, keys);
+        group.check_map(call, || Some(keys.clone()))?;
+        let keys = group.visible(call, keys);
         let (mut readable, mut restricted) = (vec![keys.clone()], false);
-        server.authorize(&call.caller, |rights| {
+        group.node.authorize(&call.caller, |rights| {
             restricted = rights.keys(Right::Read, &keys).is_err();
             readable = rights.readable(&keys);
             Ok(())
@@ -135,7 +135,7 @@ async fn page(
 }
 
 /// `GET /v1/versions?key=&revision=&limit=&whole=&read=`.
-pub async fn versions(State(main): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn versions(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
     let query = call.parameters()?;
     let path = own_path(&query, "versions")?;
@@ -148,10 +148,12 @@ pub async fn versions(State(main): State<Arc<Server>>, request: Request<Body>) -
     let (limit, whole) = (limit_of(&query)?, query.flag("whole")?);
     loop {
         let keys = || Keys::One(key.clone());
-        let server = main.route(&call, || vec![keys()]).await?;
-        let found = look(&server, &call, path, || {
-            server.check_map(&call, || Some(keys()))?;
-            server.authorize(&call.caller, |rights| rights.key(Right::Read, &key))?;
+        let group = groups.route(&call, || vec![keys()]).await?;
+        let found = look(&group, &call, path, || {
+            group.check_map(&call, || Some(keys()))?;
+            group
+                .node
+                .authorize(&call.caller, |rights| rights.key(Right::Read, &key))?;
             let key = key.clone();
             Ok(move |store: &Store| {
                 let page = scan::versions(store, &key, from, limit, whole);
@@ -159,8 +161,8 @@ pub async fn versions(State(main): State<Arc<Server>>, request: Request<Body>) -
             })
         })
         .await;
-        if !main.has_newer_map(&call, found.as_ref().err()).await {
-            return server.with_range(respond(&server, found?).await);
+        if !groups.has_newer_map(&call, found.as_ref().err()).await {
+            return group.with_range(respond(&group, found?).await);
         }
     }
 }
@@ -176,7 +178,7 @@ struct Found<T> {
 /// Reads from a clone of the store. `prepare` runs after the read, when rights and ranges are at
 /// least as new as that store. The work that it returns makes the body, and a bound for its length.
 async fn look<T, W>(
-    server: &Server,
+    group: &Group,
     call: &ApiCall,
     path: Option<ReadPath>,
     prepare: impl FnOnce() -> Result<W, ApiError>,
@@ -185,11 +187,11 @@ where
     T: Send + 'static,
     W: FnOnce(&Store) -> (usize, T) + Send + 'static,
 {
-    let found = match server.read(call, path, Query::All).await? {
+    let found = match group.read(call, path, Query::All).await? {
         ServedBy::ThisNode(found) => found,
         // These routes have no 404 of their own.
         ServedBy::Leader(response) if response.status() == StatusCode::NOT_FOUND => {
-            let range = server.range.as_ref().map_or("main", |range| &range.name);
+            let range = group.range.as_ref().map_or("main", |range| &range.name);
             let why = format!(
                 "the leader of range {range} runs an older version, which has no folders, search \
                  or versions: upgrade it, or list the keys with /v1/kv"
@@ -217,7 +219,7 @@ where
 }
 
 async fn respond<T: Serialize + Send + 'static>(
-    server: &Server,
+    group: &Group,
     found: ServedBy<Found<T>>,
 ) -> Answer {
     let Found { body, bytes, stamp } = match found {
@@ -227,5 +229,5 @@ async fn respond<T: Serialize + Send + 'static>(
     let part = room(bytes.min(LIST_BYTES)).await?;
     let encode = tokio::task::spawn_blocking(move || json_in(part, StatusCode::OK, &body));
     let response = encode.await.map_err(|_| ApiError::stopping())?;
-    Ok(stamp.add_to(response, server.id))
+    Ok(stamp.add_to(response, group.node.id))
 }

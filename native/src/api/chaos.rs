@@ -5,7 +5,9 @@
 //! nodes concerned, so that the page of any node can break the whole cluster.
 
 use super::checks::proxy_headers;
-use super::{Answer, ApiCall, Server, body};
+use super::console::Console;
+use super::group::Group;
+use super::{Answer, ApiCall, body};
 use crate::client::{Client, Limits};
 use crate::inbox::Urgent;
 use crate::limits::{CHAOS_PASSED_ON, JSON_BODY_BYTES};
@@ -21,137 +23,144 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 /// Injects one fault.
-pub async fn chaos(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
-    if !server.chaos {
+pub async fn chaos(
+    State(main): State<Arc<Group>>,
+    State(console): State<Arc<Console>>,
+    request: Request<Body>,
+) -> Answer {
+    if !console.chaos {
         let why = "fault injection is disabled; start the node with --enable-chaos to allow it";
         return Err(ApiError::new(ErrorKind::ChaosDisabled, why));
     }
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let fault: Chaos = body::read(&call.body).map_err(|error| ApiError::bad_fault(&error))?;
     if call.parameters()?.widens("everywhere")? {
-        server.spread(&fault, &call).await?;
+        spread(&main, &fault, &call).await?;
     } else {
-        server.carry_out(&fault)?;
+        carry_out(&main, &fault)?;
     }
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::NO_CONTENT;
     Ok(response)
 }
 
-impl Server {
-    fn carry_out(&self, fault: &Chaos) -> Result<(), ApiError> {
-        let me = self.id;
-        match fault {
-            Chaos::Cut { from, to } => {
-                self.check_link(*from, *to)?;
-                self.peers.cut(|cuts| {
-                    cuts.insert(*to);
-                });
-            }
-            Chaos::Restore { from, to } => {
-                self.check_link(*from, *to)?;
-                self.peers.cut(|cuts| {
-                    cuts.remove(to);
-                });
-            }
-            Chaos::Partition { groups } => {
-                let named = groups.concat();
-                self.known(&named)?;
-                if named.is_empty() || BTreeSet::from_iter(&named).len() < named.len() {
-                    let why = "a partition must name at least one node, and each only once. \
+fn carry_out(main: &Group, fault: &Chaos) -> Result<(), ApiError> {
+    let me = main.node.id;
+    match fault {
+        Chaos::Cut { from, to } => {
+            check_link(main, *from, *to)?;
+            main.node.peers.cut(|cuts| {
+                cuts.insert(*to);
+            });
+        }
+        Chaos::Restore { from, to } => {
+            check_link(main, *from, *to)?;
+            main.node.peers.cut(|cuts| {
+                cuts.remove(to);
+            });
+        }
+        Chaos::Partition { groups } => {
+            let named = groups.concat();
+            known(main, &named)?;
+            if named.is_empty() || BTreeSet::from_iter(&named).len() < named.len() {
+                let why = "a partition must name at least one node, and each only once. \
                                Nothing was done";
-                    return Err(ApiError::new(ErrorKind::BadFault, why));
-                }
-                let mine = |id: &u64| groups.iter().position(|group| group.contains(id));
-                let others: Vec<u64> = self
-                    .peers
-                    .ids()
-                    .filter(|id| mine(id) != mine(&me))
-                    .collect();
-                self.peers.cut(|cuts| *cuts = others.into_iter().collect());
+                return Err(ApiError::new(ErrorKind::BadFault, why));
             }
-            Chaos::Heal {} => self.peers.cut(BTreeSet::clear),
-            Chaos::TimeOut { node } => {
-                self.check_own(*node)?;
-                self.inbox.urgent(Urgent::TimeOut);
-            }
-            Chaos::Crash { .. }
-            | Chaos::Restart { .. }
-            | Chaos::Freeze { .. }
-            | Chaos::Thaw { .. } => {
-                let why = "a node cannot do this to itself; only `raftwerk play` can, for its own \
+            let mine = |id: &u64| groups.iter().position(|group| group.contains(id));
+            let others: Vec<u64> = main
+                .node
+                .peers
+                .ids()
+                .filter(|id| mine(id) != mine(&me))
+                .collect();
+            main.node
+                .peers
+                .cut(|cuts| *cuts = others.into_iter().collect());
+        }
+        Chaos::Heal {} => main.node.peers.cut(BTreeSet::clear),
+        Chaos::TimeOut { node } => {
+            check_own(main, *node)?;
+            main.local().inbox.urgent(Urgent::TimeOut);
+        }
+        Chaos::Crash { .. } | Chaos::Restart { .. } | Chaos::Freeze { .. } | Chaos::Thaw { .. } => {
+            let why = "a node cannot do this to itself; only `raftwerk play` can, for its own \
                            nodes";
-                return Err(ApiError::new(ErrorKind::NotHere, why));
-            }
+            return Err(ApiError::new(ErrorKind::NotHere, why));
         }
-        Ok(())
     }
+    Ok(())
+}
 
-    /// Injects a fault into all nodes that it concerns.
-    async fn spread(&self, fault: &Chaos, call: &ApiCall) -> Result<(), ApiError> {
-        let only = match fault {
-            Chaos::Cut { from, to } | Chaos::Restore { from, to } => {
-                self.known(&[*from, *to])?;
-                Some(*from)
-            }
-            Chaos::TimeOut { node } => {
-                self.known(&[*node])?;
-                Some(*node)
-            }
-            _ => None,
-        };
-        let concerns = |id: u64| only.is_none_or(|only| only == id);
-        if concerns(self.id) {
-            // First: if this node refuses the fault, no other node is asked.
-            self.carry_out(fault)?;
+/// Injects a fault into all nodes that it concerns.
+async fn spread(main: &Group, fault: &Chaos, call: &ApiCall) -> Result<(), ApiError> {
+    let only = match fault {
+        Chaos::Cut { from, to } | Chaos::Restore { from, to } => {
+            known(main, &[*from, *to])?;
+            Some(*from)
         }
-        let mut asked = JoinSet::new();
-        for (id, url) in self.known_nodes() {
-            if id != self.id && concerns(id) {
-                let (headers, body) = (proxy_headers(&call.headers), call.body.clone());
-                asked.spawn(pass_on(self.client.clone(), id, url, headers, body));
-            }
+        Chaos::TimeOut { node } => {
+            known(main, &[*node])?;
+            Some(*node)
         }
-        let mut missing: Vec<String> = asked.join_all().await.into_iter().flatten().collect();
-        if missing.is_empty() {
-            return Ok(());
-        }
-        missing.sort_unstable();
-        let why = format!(
-            "the fault was not injected everywhere: {}",
-            missing.join("; ")
-        );
-        Err(ApiError::new(ErrorKind::NotEverywhere, why))
+        _ => None,
+    };
+    let concerns = |id: u64| only.is_none_or(|only| only == id);
+    if concerns(main.node.id) {
+        // First: if this node refuses the fault, no other node is asked.
+        carry_out(main, fault)?;
     }
-
-    /// Only the sender can cut a link.
-    fn check_link(&self, from: u64, to: u64) -> Result<(), ApiError> {
-        self.known(&[from, to])?;
-        if from == to {
-            let why = "a node has no link to itself. Nothing was done";
-            return Err(ApiError::new(ErrorKind::BadFault, why));
+    let mut asked = JoinSet::new();
+    for (id, url) in main.node.known_nodes() {
+        if id != main.node.id && concerns(id) {
+            let (headers, body) = (proxy_headers(&call.headers), call.body.clone());
+            asked.spawn(pass_on(
+                main.node.peers.client.clone(),
+                id,
+                url,
+                headers,
+                body,
+            ));
         }
-        self.check_own(from)
     }
-
-    fn check_own(&self, node: u64) -> Result<(), ApiError> {
-        let me = self.id;
-        if node == me {
-            return Ok(());
-        }
-        let why =
-            format!("this is node {me}, not node {node}; ask that node, or add ?everywhere=true");
-        Err(ApiError::new(ErrorKind::WrongNode, why))
+    let mut missing: Vec<String> = asked.join_all().await.into_iter().flatten().collect();
+    if missing.is_empty() {
+        return Ok(());
     }
+    missing.sort_unstable();
+    let why = format!(
+        "the fault was not injected everywhere: {}",
+        missing.join("; ")
+    );
+    Err(ApiError::new(ErrorKind::NotEverywhere, why))
+}
 
-    fn known(&self, ids: &[u64]) -> Result<(), ApiError> {
-        match ids.iter().find(|id| self.url(**id).is_none()) {
-            Some(id) => Err(ApiError::new(
-                ErrorKind::UnknownNode,
-                format!("there is no node {id}"),
-            )),
-            None => Ok(()),
-        }
+/// Only the sender can cut a link.
+fn check_link(main: &Group, from: u64, to: u64) -> Result<(), ApiError> {
+    known(main, &[from, to])?;
+    if from == to {
+        let why = "a node has no link to itself. Nothing was done";
+        return Err(ApiError::new(ErrorKind::BadFault, why));
+    }
+    check_own(main, from)
+}
+
+fn check_own(main: &Group, node: u64) -> Result<(), ApiError> {
+    let me = main.node.id;
+    if node == me {
+        return Ok(());
+    }
+    let why = format!("this is node {me}, not node {node}; ask that node, or add ?everywhere=true");
+    Err(ApiError::new(ErrorKind::WrongNode, why))
+}
+
+fn known(main: &Group, ids: &[u64]) -> Result<(), ApiError> {
+    match ids.iter().find(|id| main.node.url(**id).is_none()) {
+        Some(id) => Err(ApiError::new(
+            ErrorKind::UnknownNode,
+            format!("there is no node {id}"),
+        )),
+        None => Ok(()),
     }
 }
 

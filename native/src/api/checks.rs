@@ -6,18 +6,14 @@
 //! are enabled admits everybody, so reads are checked again afterwards, and the leader refuses the
 //! writes of such a node.
 
-use super::forward::ServedBy;
-use super::{ApiCall, Server};
-use crate::access::{AccessError, Caller, Credentials, Logins, ROOT, Right, Rights, supervisor};
-use crate::inbox::Query;
-use crate::inbox::answer::ReadResult;
-use crate::problem::{ApiError, ErrorKind};
+use super::group::Group;
+use super::local_node::LocalNode;
+use crate::access::{AccessError, Caller, Change, Credentials, Logins, ROOT, supervisor};
+use crate::problem::ApiError;
 use crate::tls::Remote;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
-use raftwerk_core::ReadPath;
-use raftwerk_kv::{Command, Keys, Store};
 use raftwerk_wire::client::HEADER_FORWARDED;
 use std::sync::Arc;
 
@@ -65,7 +61,44 @@ pub(super) fn proxy_headers(request: &HeaderMap) -> HeaderMap {
     HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)))
 }
 
-impl Server {
+/// Finds out who has sent a request.
+pub(super) struct Users {
+    node: Arc<LocalNode>,
+    main: Arc<Group>,
+    pub logins: Logins,
+}
+
+impl Users {
+    pub fn new(main: &Arc<Group>, token_seconds: Option<u64>) -> Users {
+        Users {
+            node: Arc::clone(&main.node),
+            main: Arc::clone(main),
+            logins: Logins::new(token_seconds),
+        }
+    }
+
+    /// A token for a name and a password.
+    pub async fn log_in(&self, user: String, password: String) -> Result<String, AccessError> {
+        let caller = self
+            .identify(Credentials::Password(user, password), Need::User)
+            .await?;
+        self.logins.token(&self.node.settings().access, &caller)
+    }
+
+    /// Changes users or roles, if the caller is root in the very settings that are changed.
+    pub async fn change_access<E: From<ApiError> + From<AccessError>>(
+        &self,
+        caller: &Caller,
+        change: Change,
+    ) -> Result<(), E> {
+        self.main
+            .change_settings(|settings| {
+                settings.access.rights(caller)?.root()?;
+                Ok(settings.access.change(change.clone())?)
+            })
+            .await
+    }
+
     /// Checks a request, adds its [`Caller`] as an extension, and replaces its credentials by a token:
     /// a certificate cannot be passed on, and a password should not.
     pub(super) async fn admit(&self, request: Request<Body>) -> Result<Request<Body>, ApiError> {
@@ -75,10 +108,11 @@ impl Server {
         if supervisor::is_from_supervisor(&request.headers) {
             request.extensions.insert(Caller::Supervisor);
         } else if need != Need::Anybody {
-            self.refresh_settings(!works_without_leader(&request))
+            self.main
+                .refresh_settings(!works_without_leader(&request))
                 .await?;
             let caller = self.identify(credentials(&request, remote), need).await?;
-            if let Ok(token) = Logins::proxy_token(&self.settings().access, &caller) {
+            if let Ok(token) = Logins::proxy_token(&self.node.settings().access, &caller) {
                 let token = HeaderValue::try_from(token).expect("a token is plain text");
                 request.headers.insert(header::AUTHORIZATION, token);
             }
@@ -87,109 +121,20 @@ impl Server {
         Ok(Request::from_parts(request, body))
     }
 
-    /// Makes sure that the settings are current: `always`, or if they are known not to be.
-    pub(super) async fn refresh_settings(&self, always: bool) -> Result<(), ApiError> {
-        if always || self.peers.settings.is_behind() {
-            // After a 504, a client would not know that its write was never begun.
-            self.store(true).await.map_err(|error| match error.kind() {
-                ErrorKind::Timeout => ApiError::no_leader(),
-                _ => error,
-            })?;
-        }
-        Ok(())
-    }
-
     /// The caller with these credentials, if it is one that is needed.
     pub(super) async fn identify(
         &self,
         shown: Credentials,
         need: Need,
     ) -> Result<Caller, AccessError> {
-        let caller = self.logins.identify(&self.settings().access, shown).await?;
+        let caller = self
+            .logins
+            .identify(&self.node.settings().access, shown)
+            .await?;
         if need == Need::Root {
-            self.authorize(&caller, |rights| rights.root())?;
+            self.node.authorize(&caller, |rights| rights.root())?;
         }
         Ok(caller)
-    }
-
-    /// Checks the rights that a caller has now.
-    pub(super) fn authorize(
-        &self,
-        caller: &Caller,
-        check: impl FnOnce(Rights) -> Result<(), AccessError>,
-    ) -> Result<(), AccessError> {
-        if !self.peers.settings.may_need_users() {
-            return Ok(());
-        }
-        check(self.settings().access.rights(caller)?)
-    }
-
-    /// The same for a check that depends on the keys of leases.
-    pub(super) async fn check_with_store<E: From<ApiError> + From<AccessError>>(
-        &self,
-        caller: &Caller,
-        check: impl FnOnce(Rights, &Store) -> Result<(), AccessError>,
-    ) -> Result<(), E> {
-        if self.authorize(caller, |rights| rights.root()).is_ok() {
-            return Ok(());
-        }
-        // Without a replica the request is forwarded, and checked again there.
-        let store = if self.has_store() {
-            Box::pin(self.store(false)).await?
-        } else {
-            Store::new()
-        };
-        Ok(self.authorize(caller, |rights| check(rights, &store))?)
-    }
-
-    /// Checks a write.
-    pub(super) async fn check_command<E: From<ApiError> + From<AccessError>>(
-        &self,
-        caller: &Caller,
-        command: &Command,
-    ) -> Result<(), E> {
-        self.check_with_store(caller, |rights, store| rights.command(command, store))
-            .await
-    }
-
-    /// Reads, if the caller may.
-    pub(super) async fn read_checked(
-        &self,
-        call: &ApiCall,
-        path: Option<ReadPath>,
-        what: Query,
-    ) -> Result<ServedBy<ReadResult>, ApiError> {
-        let check = || {
-            self.check_with_store::<ApiError>(&call.caller, |rights, store| match &what {
-                Query::Get(key) => rights.key(Right::Read, key),
-                Query::List { prefix, .. } => rights.keys(Right::Read, &Keys::prefix(prefix)),
-                Query::Range(range) => rights.keys(Right::Read, &range.keys),
-                Query::Watch { watch, .. } => rights.keys(Right::Read, &watch.keys),
-                Query::KeepAlive(id) => rights.lease(Right::Write, *id, store),
-                Query::Lease(id) => rights.lease(Right::Read, *id, store),
-                Query::LeasesAfter(_) | Query::All | Query::AllWithLog => rights.root(),
-            })
-        };
-        check().await?;
-        let found = self.read(call, path, what.clone()).await?;
-        check().await?;
-        // The map is now at least as new as what was read.
-        self.check_map(call, || match &what {
-            Query::Get(key) => Some(Keys::One(key.clone())),
-            Query::List { prefix, .. } => Some(Keys::prefix(prefix)),
-            Query::Range(range) => Some(range.keys.clone()),
-            Query::Watch { watch, .. } => Some(watch.keys.clone()),
-            _ => None,
-        })?;
-        Ok(found)
-    }
-
-    /// Returns when a caller has lost the role `root`.
-    pub(super) async fn no_longer_root(&self, caller: &Caller) {
-        let mut changes = self.peers.settings.changes();
-        while self.authorize(caller, |rights| rights.root()).is_ok()
-            && changes.changed().await.is_ok()
-        {}
     }
 }
 

@@ -3,9 +3,10 @@
 //! A request for one key is passed on to that node, which treats it as that of a client. All others
 //! are refused, since their answers may have no end. `observe` relays its stream itself.
 
-use super::forward::{CONNECT, unknown};
+use super::group::{CONNECT, unknown};
+use super::local_node::LocalNode;
 use super::query::Query;
-use super::{Answer, ApiCall, Server};
+use super::{Answer, ApiCall};
 use crate::client::{ClientError, Limits};
 use crate::limits::{LIST_BYTES, REQUEST};
 use crate::play::forward::{pass_back, passed, take_node};
@@ -19,7 +20,7 @@ use raftwerk_wire::client::HEADER_FORWARDED;
 ///
 /// # Errors
 /// There is no such node, or the request cannot be passed on.
-pub fn other_node(server: &Server, request: &Request<Body>) -> Result<Option<String>, ApiError> {
+pub fn other_node(node: &LocalNode, request: &Request<Body>) -> Result<Option<String>, ApiError> {
     let (path, query) = (request.uri().path(), request.uri().query());
     let Some(query) = query.filter(|query| query.contains("node")) else {
         return Ok(None);
@@ -29,24 +30,24 @@ pub fn other_node(server: &Server, request: &Request<Body>) -> Result<Option<Str
     if is_forwarded || !path.starts_with("/v1/") || path == "/v1/observe" {
         return Ok(None);
     }
-    let node = Query::read(query)?.number("node")?;
-    let Some(node) = node.filter(|node| *node != server.id) else {
+    let chosen = Query::read(query)?.number("node")?;
+    let Some(chosen) = chosen.filter(|chosen| *chosen != node.id) else {
         return Ok(None);
     };
-    let Some(url) = server.url(node) else {
-        let why = format!("there is no node {node}. Nothing was done");
+    let Some(url) = node.url(chosen) else {
+        let why = format!("there is no node {chosen}. Nothing was done");
         return Err(ApiError::new(ErrorKind::NoSuchNode, why));
     };
     if !path.starts_with("/v1/kv/") {
-        let me = server.id;
-        let why = format!("this is node {me}, not node {node}. Nothing was done; ask {url}");
+        let me = node.id;
+        let why = format!("this is node {me}, not node {chosen}. Nothing was done; ask {url}");
         return Err(ApiError::new(ErrorKind::WrongNode, why));
     }
     Ok(Some(url))
 }
 
 /// Passes a request on to the node at this URL, once.
-pub async fn ask(server: &Server, url: String, request: Request<Body>) -> Answer {
+pub async fn ask(node: &LocalNode, url: String, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, MAX_VALUE_BYTES).await?.with_body();
     // Without the parameter, so that a wrong address cannot send it in circles.
     let target = format!("{url}{}{}", call.path(), take_node(call.query())?.1);
@@ -60,7 +61,8 @@ pub async fn ask(server: &Server, url: String, request: Request<Body>) -> Answer
         passed(&call.headers),
         call.body.clone(),
     );
-    let answer = server
+    let answer = node
+        .peers
         .client
         .request(method, &target, headers, body, limits);
     answer.await.map(pass_back).map_err(|error| match error {

@@ -1,20 +1,21 @@
 //! Lets a page that one node has served use the API of the others, so that it outlives that node.
 //! It has to bring a token: a password that the browser remembers is not sent along.
 
-use super::Server;
+use super::local_node::LocalNode;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 
-impl Server {
-    /// Takes the origin out of a request that such a page has sent, so that the guard lets it pass.
-    pub(super) fn take_sibling_origin(&self, request: &mut Request<Body>) -> Option<HeaderValue> {
-        let origin = request.headers().get(header::ORIGIN)?;
-        let is_node = self.known_nodes().iter().any(|(_, url)| origin == url);
-        if !is_node || !crate::poll::API.contains(&request.uri().path()) {
-            return None;
-        }
-        request.headers_mut().remove(header::ORIGIN)
+/// Takes the origin out of a request that such a page has sent, so that the guard lets it pass.
+pub(super) fn take_sibling_origin(
+    node: &LocalNode,
+    request: &mut Request<Body>,
+) -> Option<HeaderValue> {
+    let origin = request.headers().get(header::ORIGIN)?;
+    let is_node = node.known_nodes().iter().any(|(_, url)| origin == url);
+    if !is_node || !crate::poll::API.contains(&request.uri().path()) {
+        return None;
     }
+    request.headers_mut().remove(header::ORIGIN)
 }
 
 /// Lets the page read the answer.

@@ -1,6 +1,6 @@
 //! Gives `crate::dns` what it needs from a node.
 
-use super::Server;
+use super::group::Group;
 use crate::dns::{NodeUrls, Sockets, Source};
 use crate::inbox::answer::{QueryResult, ReadOutcome};
 use crate::inbox::{Query, Request};
@@ -12,17 +12,17 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 /// Runs as long as the node does.
-pub async fn serve(server: &Arc<Server>, sockets: Option<Sockets>) {
+pub async fn serve(main: &Arc<Group>, sockets: Option<Sockets>) {
     match sockets {
-        Some(sockets) => sockets.serve(Arc::clone(server)).await,
+        Some(sockets) => sockets.serve(Arc::clone(main)).await,
         None => std::future::pending().await,
     }
 }
 
-impl Source for Server {
-    /// Unlike [`Server::store`], this never waits for a leader.
+impl Source for Group {
+    /// Unlike [`Group::store`], this never waits for a leader.
     async fn local_store(&self) -> Option<Store> {
-        self.takes_part(false).ok()?;
+        self.node.takes_part(false).ok()?;
         let (reply, answer) = oneshot::channel();
         self.enqueue(Request::Read {
             path: None,
@@ -40,7 +40,7 @@ impl Source for Server {
     }
 
     async fn node_urls(&self) -> Option<Vec<NodeUrls>> {
-        let (members, settings) = (self.status().await.ok()?.members, self.settings());
+        let (members, settings) = (self.status().await.ok()?.members, self.node.settings());
         let nodes = members.iter().filter_map(|member| {
             let (id, peer) = (member.id, PeerUrl::parse(&member.url).ok()?);
             let listed = settings

@@ -26,44 +26,95 @@ pub(crate) mod proto {
     include!(concat!(env!("OUT_DIR"), "/proto.rs"));
 }
 
-pub(super) use profile::Profile;
+pub(super) use profile::{Profile, keep_member_list};
 
-use super::Server;
-
+use super::checks::Users;
+use super::group::Group;
+use super::groups::Groups;
 use crate::access::Caller;
 use crate::grpc::{Head, Messages, Status};
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
-use crate::limits::{ETCD_PATIENCE, LIST_MAX, RETRY_DELAY};
+use crate::limits::{LEADERLESS, LIST_MAX};
+use crate::options::NodeOptions;
 use crate::problem::ApiError;
 use crate::tls::Remote;
 use crate::watches::{WatchRefusal, Watcher};
 use proto::etcdserverpb as pb;
-use raftwerk_kv::{Answer, Command, Compacted, Detail, Keys, Range, RangeResult};
-use raftwerk_kv::{Request, Store, Transaction, Watch};
+use raftwerk_kv::{
+    Answer, Command, Compacted, Detail, Keys, Range, RangeResult, Request, Store, Transaction,
+    Watch,
+};
+use raftwerk_net::limits::GRPC_STREAMS;
 use raftwerk_wire::ranges::keys_of;
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::timeout;
 
 /// The default of `--etcd-version`. Kubernetes asks for the progress of watches from 3.5.13 on.
-pub(super) const VERSION: &str = "3.5.21";
+const VERSION: &str = "3.5.21";
+
+/// What the calls of the etcd API share.
+pub(super) struct Etcd {
+    groups: Arc<Groups>,
+    users: Arc<Users>,
+    /// The id of the cluster in the 64 bits of this API.
+    cluster_id: u64,
+    /// The version that is reported to clients.
+    pub version: String,
+    /// The ports of `--etcd-range`, with their ranges.
+    range_ports: Vec<(u16, String)>,
+    /// The cluster chooses its learners by itself.
+    scales: bool,
+    /// Calls in progress on a gRPC connection. As in etcd, the gateway counts as one connection.
+    pub most_streams: usize,
+    gateway_streams: Arc<Semaphore>,
+    /// Has a receiver for each key of a lock that a call may still have to remove.
+    lock_cleanups: tokio::sync::watch::Sender<()>,
+}
+
+impl Etcd {
+    pub fn new(groups: Arc<Groups>, users: Arc<Users>, options: &NodeOptions) -> Etcd {
+        let most_streams = options
+            .max_concurrent_streams
+            .map_or(GRPC_STREAMS, |most| GRPC_STREAMS.min(most as usize));
+        Etcd {
+            groups,
+            users,
+            cluster_id: (options.cluster.0 ^ (options.cluster.0 >> 64)) as u64,
+            version: options.etcd_version.clone().unwrap_or(VERSION.into()),
+            range_ports: options.placement.etcd_range.clone(),
+            scales: options.placement.expect.is_some(),
+            most_streams,
+            gateway_streams: Arc::new(Semaphore::new(most_streams)),
+            lock_cleanups: tokio::sync::watch::Sender::default(),
+        }
+    }
+
+    /// Gives the calls that a stopping node has ended a moment to remove their keys.
+    pub async fn finish_lock_cleanups(&self) {
+        let _ = timeout(LEADERLESS, self.lock_cleanups.closed()).await;
+    }
+}
 
 /// The responses to a call over gRPC.
 pub(super) fn call(
-    server: Arc<Server>,
+    etcd: Arc<Etcd>,
     head: Head,
     remote: &Arc<Remote>,
     requests: Messages,
 ) -> Messages {
-    let call = Call::new(server, head, Some(Arc::clone(remote)));
+    let call = Call::new(etcd, head, Some(Arc::clone(remote)));
     methods::run(call.at_port(remote.port), requests)
 }
 
 /// One call of a method.
 #[derive(Clone)]
 struct Call {
-    server: Arc<Server>,
+    etcd: Arc<Etcd>,
+    /// The group that it sees as the whole store.
+    group: Arc<Group>,
     head: Head,
     /// Its certificate may name a user. `None` in the gateway, where etcd ignores that name, too.
     remote: Option<Arc<Remote>>,
@@ -73,9 +124,10 @@ struct Call {
 }
 
 impl Call {
-    fn new(server: Arc<Server>, head: Head, remote: Option<Arc<Remote>>) -> Call {
+    fn new(etcd: Arc<Etcd>, head: Head, remote: Option<Arc<Remote>>) -> Call {
         Call {
-            server,
+            group: Arc::clone(&etcd.groups.main),
+            etcd,
             head,
             remote,
             caller: Caller::Anonymous,
@@ -86,49 +138,49 @@ impl Call {
     /// The header of a response.
     fn header(&self, revision: u64) -> Option<pb::ResponseHeader> {
         Some(pb::ResponseHeader {
-            cluster_id: self.server.short_cluster_id,
-            member_id: self.server.id,
+            cluster_id: self.etcd.cluster_id,
+            member_id: self.group.node.id,
             revision: revision.cast_signed(),
-            raft_term: self.server.leader.borrow().term,
+            raft_term: self.group.leader.borrow().term,
         })
     }
 
     /// The revision of this node's store after the last turn of its loop.
     fn revision(&self) -> u64 {
-        self.server.inbox.progress().revision()
+        self.group.local().inbox.progress().revision()
     }
 
     fn has_leader(&self) -> bool {
-        self.server.leader.borrow().leader.is_some()
+        self.group.leader.borrow().leader.is_some()
     }
 
     /// Whether this node is a learner, and not just on its way to becoming a voter. Where the cluster
     /// chooses its learners by itself, clients cannot avoid them, so they serve everything.
     fn at_learner(&self) -> bool {
-        let Server { id, inbox, .. } = &*self.server;
-        inbox.progress().is_learner()
+        self.group.local().inbox.progress().is_learner()
             && !self.names_range()
-            && self.server.placer.floor().is_none()
+            && !self.etcd.scales
             && !self
-                .server
+                .group
+                .node
                 .settings()
                 .members
-                .get(id)
+                .get(&self.group.node.id)
                 .is_some_and(|own| own.promote)
     }
 
     /// Executes a command. What the store refuses is an error.
     async fn write(&self, command: Command) -> Result<Answer, Status> {
         command.validate().map_err(errors::invalid)?;
-        self.server.check_claims(|| keys_of(&command))?;
-        self.server
+        self.group.check_claims(|| keys_of(&command))?;
+        self.group
             .check_command::<Status>(&self.caller, &command)
             .await?;
         let request: raftwerk_core::Payload =
             Request::from(command).encode_with(Detail::Revisions).into();
-        self.server.check_alarms(&request).await?;
+        self.group.check_alarms(&request).await?;
         let anonymous = self.caller.is_anonymous();
-        let applied = self.retry_during_election(|| self.server.submit(request.clone(), anonymous));
+        let applied = self.retry_during_election(|| self.group.submit(request.clone(), anonymous));
         match applied.await?.answer {
             Answer::Refused(error) => Err(errors::refused(error)),
             answer => Ok(answer),
@@ -138,7 +190,7 @@ impl Call {
     /// A copy of the store; if `fresh`, it has every write that ended before this call.
     async fn store(&self, fresh: bool) -> Result<Store, Status> {
         let store = self
-            .retry_during_election(|| self.server.store(fresh))
+            .retry_during_election(|| self.group.store(fresh))
             .await?;
         self.check_again()?;
         Ok(store)
@@ -174,7 +226,7 @@ impl Call {
         }
         transaction.validate().map_err(errors::invalid)?;
         let store = self.store(fresh).await?;
-        self.server.authorize(&self.caller, |rights| {
+        self.group.node.authorize(&self.caller, |rights| {
             rights.transaction(&transaction, &store)
         })?;
         for keys in keys_of(&Command::Transaction(transaction.clone())) {
@@ -195,7 +247,7 @@ impl Call {
         self.check_range(&watch.keys)?;
         let query = Query::Watch { watch, from_now };
         let found = self
-            .retry_during_election(|| self.server.read_here(false, query.clone()))
+            .retry_during_election(|| self.group.read_here(false, query.clone()))
             .await?;
         let watcher = match found.result {
             QueryResult::Watcher(Ok(watcher)) => Ok(watcher),
@@ -206,25 +258,12 @@ impl Call {
         Ok((found.revision, watcher))
     }
 
-    /// Repeats what was not executed. The clients of etcd never repeat a write: they expect the
-    /// server to wait for an election.
+    /// See [`Group::during_election`].
     async fn retry_during_election<T, F: Future<Output = Result<T, ApiError>>>(
         &self,
         attempt: impl Fn() -> F,
     ) -> Result<T, Status> {
-        let began = Instant::now();
-        loop {
-            let error = match attempt().await {
-                Ok(done) => return Ok(done),
-                Err(error) => error,
-            };
-            if !error.kind().is_transient() || began.elapsed() >= ETCD_PATIENCE {
-                return Err(error.into());
-            }
-            if self.head.needs_leader && !self.has_leader() {
-                return Err(errors::NO_LEADER);
-            }
-            sleep(RETRY_DELAY / 10).await;
-        }
+        let done = self.group.during_election(self.head.needs_leader, attempt);
+        done.await?.ok_or(errors::NO_LEADER)
     }
 }

@@ -8,10 +8,11 @@ mod part;
 mod sampler;
 
 pub use part::part;
-pub use sampler::{Sampler, is_request_of_client, keep_copy};
+pub(super) use sampler::{Sampler, is_request_of_client, keep_copy};
 
 use super::checks::Need;
-use super::{Answer, ApiCall, Server, json};
+use super::ranges::leaderless_ranges;
+use super::{Answer, ApiCall, json};
 use crate::access::{Caller, Credentials, Logins};
 use crate::client::Limits;
 use crate::figures::{GroupSample, Sample, by_second, groups, seconds, total};
@@ -40,25 +41,28 @@ const RATE_SECONDS: usize = 3;
 const SETTLE: u64 = 300;
 
 /// `GET /v1/figures?seconds=`.
-pub async fn figures(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let (wanted, viewer) = (wanted_seconds(&call)?, server.viewer(&call).await);
+    let (wanted, viewer) = (wanted_seconds(&call)?, sampler.viewer(&call).await);
     let asked = wanted.max(RATE_SECONDS as u64) + 2;
     // Before the parts are taken: the wait for a silent node must not move it.
     let end = End::now().date.saturating_sub(SETTLE) / 1_000;
-    let status = server.status().await?;
-    let settings = server.settings();
+    let status = sampler.groups.main.status().await?;
+    let settings = sampler.node.settings();
     let token = viewer.as_ref();
     let token = token.and_then(|viewer| Logins::proxy_token(&settings.access, viewer).ok());
     let token = token.and_then(|token| HeaderValue::try_from(token).ok());
     let headers = HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)));
-    let others = status.members.iter().filter(|one| one.id != server.id);
-    let others = others.map(|one| server.part_of(one.id, asked, headers.clone()));
-    let (own, mut parts) = join(server.part(asked, viewer.is_some()), join_all(others)).await;
+    let others = status
+        .members
+        .iter()
+        .filter(|one| one.id != sampler.node.id);
+    let others = others.map(|one| sampler.part_of(one.id, asked, headers.clone()));
+    let (own, mut parts) = join(sampler.part(asked, viewer.is_some()), join_all(others)).await;
     let mut own = own?;
     // Every node has `main`, whose leader may be gone or of an older version.
     if viewer.is_some() {
-        server.add_leases(&mut own).await;
+        part::add_leases(&sampler.groups.main, &mut own).await;
     }
     parts.push(own);
     parts.sort_by_key(|part| part.node.id);
@@ -72,12 +76,12 @@ pub async fn figures(State(server): State<Arc<Server>>, request: Request<Body>) 
     for part in parts {
         add_lists(&mut figures, &part);
         samples.extend(part.samples);
-        let url = server.url(part.node.id).unwrap_or_default();
+        let url = sampler.node.url(part.node.id).unwrap_or_default();
         figures.nodes.push(NodeFigures { url, ..part.node });
     }
     samples.retain(|sample| sample.at < end);
     let mut samples = by_second(samples);
-    figures.ranges = server.range_figures(&settings, &samples);
+    figures.ranges = sampler.range_figures(&settings, &samples);
     let samples = samples.split_off(&end.saturating_sub(wanted));
     figures.seconds = seconds(&samples, figures.nodes.iter().any(|node| node.older));
     Ok(json(StatusCode::OK, &figures))
@@ -124,16 +128,16 @@ fn add_lists(figures: &mut Figures, part: &Part) {
     }
 }
 
-impl Server {
+impl Sampler {
     /// The caller, if it may see the names of keys and users.
     async fn viewer(&self, call: &ApiCall) -> Option<Caller> {
-        if !self.peers.settings.may_need_users() {
+        if !self.node.peers.settings.may_need_users() {
             return Some(Caller::Anonymous);
         }
-        self.refresh_settings(false).await.ok()?;
+        self.groups.main.refresh_settings(false).await.ok()?;
         let shown = call.headers.get(header::AUTHORIZATION);
         let shown = Credentials::new(shown.map(HeaderValue::as_bytes), None);
-        self.identify(shown, Need::Root).await.ok()
+        self.users.identify(shown, Need::Root).await.ok()
     }
 
     /// The part of another node: only its id if it does not answer, and what its status and its metrics
@@ -189,8 +193,10 @@ impl Server {
             total: FIGURES_WAIT,
             body: FIGURES_BYTES,
         };
-        let url = self.url(id)? + path;
+        let url = self.node.url(id)? + path;
         let answer = self
+            .node
+            .peers
             .client
             .request(method, &url, headers, body.into(), limits);
         answer.await.ok().map(|answer| (answer.status, answer.body))
@@ -219,12 +225,12 @@ impl Server {
         };
         let main = RangeFigures {
             name: MAIN.to_string(),
-            leader: self.leader.borrow().leader.unwrap_or(0),
+            leader: self.groups.main.leader.borrow().leader.unwrap_or(0),
             ..measured(0)
         };
-        let silent = self.leaderless_ranges();
+        let silent = leaderless_ranges(&self.node);
         let ranges = settings.ranges.ranges.iter().map(|range| {
-            let leader = self.peers.group(range.group).leader.borrow().leader;
+            let leader = self.node.peers.group(range.group).leader.borrow().leader;
             RangeFigures {
                 name: range.name.clone(),
                 interval: (range.from.clone(), range.to.clone()),

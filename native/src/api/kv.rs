@@ -7,10 +7,12 @@ mod merged;
 
 pub use list::list;
 
-use super::forward::ServedBy;
+use super::group::{AnswerSize, Group, ServedBy};
+use super::groups::Groups;
 use super::query::{self, Query, bytes};
+use super::sessions::session_of;
 use super::txn::refused;
-use super::{Answer, ApiCall, Server, json_in, room, stamped};
+use super::{Answer, ApiCall, json_in, room, stamped};
 use crate::access::Right;
 use crate::inbox;
 use crate::inbox::answer::{AppliedWrite, QueryResult, ReadResult};
@@ -20,10 +22,9 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
 use raftwerk_core::ReadPath;
-use raftwerk_kv::Payload;
 use raftwerk_kv::{
     Answer as Stored, Command, CommandError, Detail, Expect, KeyValue, Keys, MAX_LONG_VALUE_BYTES,
-    MAX_VALUE_BYTES, Put, Range, SessionTag,
+    MAX_VALUE_BYTES, Payload, Put, Range, SessionTag,
 };
 use raftwerk_wire::client::{
     HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ReadMode, WriteResult,
@@ -31,19 +32,19 @@ use raftwerk_wire::client::{
 use std::sync::Arc;
 
 /// `GET /v1/kv/{key}`.
-pub async fn get(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
     let key = checked_key(&call)?;
     loop {
-        let group = server.route(&call, || vec![Keys::One(key.clone())]).await?;
+        let group = groups.route(&call, || vec![Keys::One(key.clone())]).await?;
         let answer = read(&group, &call, key.clone()).await;
-        if !server.has_newer_map(&call, answer.as_ref().err()).await {
+        if !groups.has_newer_map(&call, answer.as_ref().err()).await {
             return group.with_range(answer);
         }
     }
 }
 
-async fn read(server: &Server, call: &ApiCall, key: Payload) -> Answer {
+async fn read(group: &Group, call: &ApiCall, key: Payload) -> Answer {
     let query = call.parameters()?;
     let path = path_of(&query)?;
     let what = match query.number("revision")? {
@@ -53,7 +54,7 @@ async fn read(server: &Server, call: &ApiCall, key: Payload) -> Answer {
             ..Range::of(Keys::One(key))
         }),
     };
-    let found = match server.read_checked(call, path, what).await? {
+    let found = match group.read_checked(call, path, what).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(conditions::tagged(&call.headers, response)),
     };
@@ -66,7 +67,7 @@ async fn read(server: &Server, call: &ApiCall, key: Payload) -> Answer {
     let Some(item) = item else {
         let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
         return Ok(aged(
-            stamp(server.id, error.at_revision(found.revision), found.term),
+            stamp(group.node.id, error.at_revision(found.revision), found.term),
             age,
         ));
     };
@@ -74,7 +75,7 @@ async fn read(server: &Server, call: &ApiCall, key: Payload) -> Answer {
     let mut response = Response::new(Body::from(value));
     let form = HeaderValue::from_static("application/octet-stream");
     response.headers_mut().insert(header::CONTENT_TYPE, form);
-    let response = stamped(response, server.id, found.term, item.mod_revision);
+    let response = stamped(response, group.node.id, found.term, item.mod_revision);
     Ok(conditions::tagged(&call.headers, aged(response, age)))
 }
 
@@ -88,7 +89,7 @@ pub async fn no_key() -> ApiError {
 }
 
 /// `PUT /v1/kv/{key}`.
-pub async fn put(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn put(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let mut call = ApiCall::read(request, MAX_VALUE_BYTES).await?;
     let (key, query) = (checked_key(&call)?, write_query(&mut call)?);
     let value: Payload = Payload::from(&call.body[..]);
@@ -112,11 +113,11 @@ pub async fn put(State(server): State<Arc<Server>>, request: Request<Body>) -> A
             value: Some(value),
         },
     };
-    change(&server, call, command, query.prev).await
+    change(&groups, call, command, query.prev).await
 }
 
 /// `DELETE /v1/kv/{key}`.
-pub async fn delete(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let mut call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let (key, query) = (checked_key(&call)?, write_query(&mut call)?);
     let command = match query.expect {
@@ -127,21 +128,21 @@ pub async fn delete(State(server): State<Arc<Server>>, request: Request<Body>) -
             value: None,
         },
     };
-    change(&server, call, command, query.prev).await
+    change(&groups, call, command, query.prev).await
 }
 
-async fn change(main: &Arc<Server>, mut call: ApiCall, command: Command, prev: bool) -> Answer {
+async fn change(groups: &Groups, mut call: ApiCall, command: Command, prev: bool) -> Answer {
     command.validate().map_err(|error| limit(&error))?;
     loop {
-        let group = main.route_write(&call, &command).await?;
+        let group = groups.route_write(&call, &command).await?;
         let answer = write(&group, &mut call, command.clone(), prev).await;
-        if !main.has_newer_map(&call, answer.as_ref().err()).await {
+        if !groups.has_newer_map(&call, answer.as_ref().err()).await {
             return group.with_range(answer);
         }
     }
 }
 
-async fn write(server: &Server, call: &mut ApiCall, command: Command, prev: bool) -> Answer {
+async fn write(group: &Group, call: &mut ApiCall, command: Command, prev: bool) -> Answer {
     // Whether a comparison that succeeds removes a key.
     let removed = match &command {
         Command::CompareAndSet {
@@ -151,14 +152,16 @@ async fn write(server: &Server, call: &mut ApiCall, command: Command, prev: bool
         } => Some(!matches!(expect, Expect::Revision(0) | Expect::Absent)),
         _ => None,
     };
-    server
+    group
         .check_command::<ApiError>(&call.caller, &command)
         .await?;
     if prev {
         let key = checked_key(call)?;
-        server.authorize(&call.caller, |rights| rights.key(Right::Read, &key))?;
+        group
+            .node
+            .authorize(&call.caller, |rights| rights.key(Right::Read, &key))?;
     }
-    let session = server.session_of(call)?;
+    let session = session_of(&group.node, call)?;
     // Sessions keep answers and leaders pass them on, so they hold no more than the client gets.
     let detail = match session {
         _ if !prev => Detail::Revisions,
@@ -173,7 +176,7 @@ async fn write(server: &Server, call: &mut ApiCall, command: Command, prev: bool
         term,
         leader,
         ..
-    } = match server.write_key(call, request.into()).await? {
+    } = match group.write(call, request.into(), AnswerSize::Short).await? {
         ServedBy::ThisNode(answered) => answered,
         ServedBy::Leader(response) => return Ok(response),
     };
@@ -326,6 +329,22 @@ fn write_query(call: &mut ApiCall) -> Result<WriteQuery, ApiError> {
         expect,
         prev,
         lease,
+    })
+}
+
+/// The parameter `read` of a request that is never forwarded; `what` names the request.
+pub fn own_path(query: &Query, what: &str) -> Result<Option<ReadPath>, ApiError> {
+    Ok(match query.text("read")? {
+        None | Some("follower") => Some(ReadPath::Follower),
+        Some("quorum") => Some(ReadPath::Quorum),
+        Some("stale") => None,
+        Some(other) => {
+            let why = format!(
+                "read must be follower, quorum or stale for {what}, not {other:?}: the node that \
+                 gets the request reads its own store"
+            );
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
+        }
     })
 }
 

@@ -1,14 +1,22 @@
 //! The one layer around all routes: checks every request, limits how many are in progress, and adds
 //! the headers that every answer has.
 
-use super::{Server, accepted, chosen, cors, figures};
+use super::checks::Users;
+use super::group::Group;
+use super::local_node::LocalNode;
+use super::{accepted, chosen, cors, figures};
 use crate::access::supervisor;
+use crate::guard::Guard;
+use crate::limits::HTTP_REQUESTS;
+use crate::metrics::Metrics;
+use crate::options::{NodeOptions, PageFn, ValidOptions};
 use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::IntoResponse;
+use raftwerk_net::limits::FORWARDED_REQUESTS;
 use raftwerk_net::listener::is_reserved_for;
 use raftwerk_wire::client::HEADER_NODE;
 use std::sync::Arc;
@@ -18,33 +26,48 @@ use tokio::sync::Semaphore;
 /// Makes a browser ask for a password.
 const BASIC: &str = r#"Basic realm="Raftwerk", charset="UTF-8""#;
 
+/// What every HTTP request passes, and what is served outside the store.
+pub(super) struct Front {
+    node: Arc<LocalNode>,
+    users: Arc<Users>,
+    metrics: Arc<Metrics>,
+    guard: Guard,
+    /// Permits for requests of clients.
+    requests: Semaphore,
+    /// Permits for requests of other nodes, probes and operators.
+    reserved_requests: Semaphore,
+    pub page: Option<PageFn>,
+    /// `--lease-reads`, for the description of the API.
+    pub lease_reads: bool,
+}
+
 /// See the module.
 pub async fn layer(
-    State(server): State<Arc<Server>>,
+    State(front): State<Arc<Front>>,
     mut request: Request<Body>,
     next: Next,
 ) -> Response<Body> {
     let api = request.uri().path().starts_with("/v1/");
-    let began = figures::is_request_of_client(&server, &request).then(Instant::now);
-    let sibling = server.take_sibling_origin(&mut request);
+    let began = figures::is_request_of_client(&front.node, &request).then(Instant::now);
+    let sibling = cors::take_sibling_origin(&front.node, &mut request);
     // A program in a page that brings a token does not want the browser to ask for a password.
     let shown = request.headers().get(header::AUTHORIZATION);
     let has_token = shown.is_some_and(|shown| shown.as_bytes().starts_with(b"Bearer"));
-    let checked = server.guard.check(request.method(), request.headers());
+    let checked = front.guard.check(request.method(), request.headers());
     let mut response = match checked {
         Err(error) => error.into_response(),
         Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => Response::default(),
-        Ok(()) => match server.turnstile(&request).try_acquire() {
+        Ok(()) => match front.turnstile(&request).try_acquire() {
             Ok(_permit)
-                if server.peers.settings.may_need_users()
+                if front.node.peers.settings.may_need_users()
                     || supervisor::is_from_supervisor(request.headers()) =>
             {
-                match Box::pin(server.admit(request)).await {
-                    Ok(request) => route(&server, request, next).await,
+                match Box::pin(front.users.admit(request)).await {
+                    Ok(request) => route(&front.node, request, next).await,
                     Err(error) => error.into_response(),
                 }
             }
-            Ok(_permit) => route(&server, request, next).await,
+            Ok(_permit) => route(&front.node, request, next).await,
             Err(_) => {
                 let why = "this node has too many requests in progress. Nothing was done; try \
                            again shortly";
@@ -65,7 +88,7 @@ pub async fn layer(
     // An answer of the leader already names the leader.
     headers
         .entry(HeaderName::from_static(HEADER_NODE))
-        .or_insert_with(|| HeaderValue::from(server.id));
+        .or_insert_with(|| HeaderValue::from(front.node.id));
     if api {
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
         headers.insert(
@@ -73,30 +96,51 @@ pub async fn layer(
             HeaderValue::from_static("nosniff"),
         );
     }
-    server.metrics.answered(response.status().as_u16());
+    front.metrics.answered(response.status().as_u16());
     if let Some(began) = began {
         let failed = response.status().is_server_error();
-        server.metrics.served(began.elapsed(), failed);
+        front.metrics.served(began.elapsed(), failed);
     }
     response
 }
 
 /// Gives a request to its route, if that uses all of it.
-async fn route(server: &Server, request: Request<Body>, next: Next) -> Response<Body> {
+async fn route(node: &LocalNode, request: Request<Body>, next: Next) -> Response<Body> {
     let request = match accepted::check(request).await {
         Ok(request) => request,
         Err(error) => return error.into_response(),
     };
-    match chosen::other_node(server, &request) {
+    match chosen::other_node(node, &request) {
         Ok(None) => next.run(request).await,
-        Ok(Some(url)) => Box::pin(chosen::ask(server, url, request))
+        Ok(Some(url)) => Box::pin(chosen::ask(node, url, request))
             .await
             .into_response(),
         Err(error) => error.into_response(),
     }
 }
 
-impl Server {
+impl Front {
+    pub fn new(
+        main: &Group,
+        users: Arc<Users>,
+        options: &NodeOptions,
+        checked: &ValidOptions,
+    ) -> Front {
+        let names = checked.urls.values().map(|url| url.host().to_string());
+        let exposed = options.exposed_urls().next();
+        let address = exposed.map_or(options.listen, |url| url.address);
+        Front {
+            node: Arc::clone(&main.node),
+            users,
+            metrics: Arc::clone(&main.local().metrics),
+            guard: Guard::new(address.ip(), names.chain(options.own_hosts(checked))),
+            requests: Semaphore::new(HTTP_REQUESTS),
+            reserved_requests: Semaphore::new(FORWARDED_REQUESTS as usize),
+            page: options.page,
+            lease_reads: options.lease_reads,
+        }
+    }
+
     /// Busy clients must not keep peers, probes and operators waiting.
     fn turnstile(&self, request: &Request<Body>) -> &Semaphore {
         if is_reserved_for(request) {

@@ -1,26 +1,27 @@
 //! `/v1/leases`: grant, show, keep alive and end leases. A key that is put under a lease is removed
 //! with it.
 
-use super::forward::{ServedBy, error};
+use super::group::{AnswerSize, Group, ServedBy, error};
+use super::groups::Groups;
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::txn::refused;
-use super::{Answer, ApiCall, Server, json, json_in, room, stamped};
+use super::{Answer, ApiCall, json, json_in, no_content, room, stamped};
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
 use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Request, Response, StatusCode};
+use axum::http::{Request, StatusCode};
 use raftwerk_core::{ReadPath, Refusal};
 use raftwerk_kv::{Answer as Stored, Command, Lease};
 use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
 use std::sync::Arc;
 
 /// `POST /v1/leases`.
-pub async fn grant(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let server = server.route(&call, Vec::new).await?;
+    let group = groups.route(&call, Vec::new).await?;
     let NewLease { seconds, id } = super::body::object(&call.body).map_err(|error| {
         let why = format!("this is not a lease: {error}. Example: {{\"seconds\":30}}");
         ApiError::new(ErrorKind::BadLease, why)
@@ -33,27 +34,33 @@ pub async fn grant(State(server): State<Arc<Server>>, request: Request<Body>) ->
     let command = Command::GrantLease { lease, seconds };
     command.validate().map_err(|error| limit(&error))?;
     let command = raftwerk_kv::Request::from(command).encode();
-    match server.write(&call, command.into()).await? {
-        ServedBy::Leader(response) => Ok(response),
-        ServedBy::ThisNode((Stored::LeaseGranted { lease, revision }, term)) => {
+    let applied = match group
+        .write(&call, command.into(), AnswerSize::Short)
+        .await?
+    {
+        ServedBy::ThisNode(applied) => applied,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    match applied.answer {
+        Stored::LeaseGranted { lease, revision } => {
             let response = json(StatusCode::CREATED, &LeaseTime { lease, seconds });
-            Ok(stamped(response, server.id, term, revision))
+            Ok(stamped(response, applied.leader, applied.term, revision))
         }
-        ServedBy::ThisNode((Stored::Refused(error), _)) => Err(refused(error)),
-        ServedBy::ThisNode((other, _)) => Err(of_session(&other)),
+        Stored::Refused(error) => Err(refused(error)),
+        other => Err(of_session(&other)),
     }
 }
 
 /// `POST /v1/leases/{id}`: keeps it alive.
-pub async fn keep(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let server = server.route(&call, Vec::new).await?;
+    let group = groups.route(&call, Vec::new).await?;
     let id = id(&call)?;
-    let response = ask_leader(&server, &call, Query::KeepAlive(id)).await?;
+    let response = ask_leader(&group, &call, Query::KeepAlive(id)).await?;
     // A leader of an earlier version also answers 404 when it has just stepped down.
     if response.status() == StatusCode::NOT_FOUND
-        && server.has_store()
-        && server.store(true).await?.lease(id).is_some()
+        && group.has_store()
+        && group.store(true).await?.lease(id).is_some()
     {
         return Err(error(Refusal::LeaderLost));
     }
@@ -61,24 +68,24 @@ pub async fn keep(State(server): State<Arc<Server>>, request: Request<Body>) -> 
 }
 
 /// `GET /v1/leases/{id}`.
-pub async fn show(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn show(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
-    let server = server.route(&call, Vec::new).await?;
-    ask_leader(&server, &call, Query::Lease(id(&call)?)).await
+    let group = groups.route(&call, Vec::new).await?;
+    ask_leader(&group, &call, Query::Lease(id(&call)?)).await
 }
 
 /// `GET /v1/leases?after=`.
-pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
-    let server = server.route(&call, Vec::new).await?;
+    let group = groups.route(&call, Vec::new).await?;
     let query = call.parameters()?;
     let after = query.text("after")?.map(parse).transpose()?;
-    ask_leader(&server, &call, Query::LeasesAfter(after)).await
+    ask_leader(&group, &call, Query::LeasesAfter(after)).await
 }
 
 /// Only the leader counts the time of leases.
-async fn ask_leader(server: &Server, call: &ApiCall, what: Query) -> Answer {
-    let found = match server
+async fn ask_leader(group: &Group, call: &ApiCall, what: Query) -> Answer {
+    let found = match group
         .read_checked(call, Some(ReadPath::Leader), what)
         .await?
     {
@@ -106,28 +113,30 @@ async fn ask_leader(server: &Server, call: &ApiCall, what: Query) -> Answer {
         }
         _ => return Err(ApiError::wrong_result()),
     };
-    Ok(stamped(response, server.id, found.term, found.revision))
+    Ok(stamped(response, group.node.id, found.term, found.revision))
 }
 
 /// `DELETE /v1/leases/{id}`.
-pub async fn revoke(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let server = server.route(&call, Vec::new).await?;
+    let group = groups.route(&call, Vec::new).await?;
     let leases = vec![id(&call)?];
     let command = Command::RevokeLeases { leases };
-    server
+    group
         .check_command::<ApiError>(&call.caller, &command)
         .await?;
     let command = raftwerk_kv::Request::from(command).encode();
-    match server.write(&call, command.into()).await? {
-        ServedBy::Leader(response) => Ok(response),
-        ServedBy::ThisNode((Stored::LeasesRevoked { count: 1, .. }, _)) => {
-            let mut response = Response::new(Body::empty());
-            *response.status_mut() = StatusCode::NO_CONTENT;
-            Ok(response)
-        }
-        ServedBy::ThisNode((Stored::LeasesRevoked { .. }, _)) => Err(unknown()),
-        ServedBy::ThisNode((other, _)) => Err(of_session(&other)),
+    let applied = match group
+        .write(&call, command.into(), AnswerSize::Short)
+        .await?
+    {
+        ServedBy::ThisNode(applied) => applied,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    match applied.answer {
+        Stored::LeasesRevoked { count: 1, .. } => Ok(no_content(applied.leader)),
+        Stored::LeasesRevoked { .. } => Err(unknown()),
+        other => Err(of_session(&other)),
     }
 }
 

@@ -7,30 +7,33 @@
 //! With `?range=NAME` it is that of a range, and all ids, N included, are those of its replicas.
 //! A subscriber may ask for batches instead (see `subscriber`).
 
+use super::Answer;
+use super::console::Console;
+use super::group::Group;
+use super::groups::Groups;
 use super::query::Query;
 use super::relay::{Position, relay};
 use super::subscriber::{Class, End, Subscriber, reason};
 use super::websocket::{self, GOING, TOO_SLOW, TRY_AGAIN, Upgrade, hang_up};
-use super::{Answer, Server, closed};
 use crate::access::{Caller, Logins};
 use crate::inbox::Urgent;
-use crate::limits::{HEALTH, OBSERVE_INCOMING_BYTES};
+use crate::limits::OBSERVE_INCOMING_BYTES;
 use crate::observe::{After, Observer};
 use crate::problem::{ApiError, ErrorKind};
 use axum::extract::{Extension, RawQuery, State};
-use axum::http::{HeaderMap, header::AUTHORIZATION};
+use axum::http::HeaderMap;
+use axum::http::header::AUTHORIZATION;
 use raftwerk_wire::observe::{Report, ReportKind};
 use raftwerk_wire::ranges::MAIN;
 use std::sync::Arc;
-use tokio::sync::oneshot;
-use tokio::time::timeout;
 
 /// Version of the stream.
 const PROTOCOL: u32 = 3;
 
 /// Opens the stream.
 pub async fn observe(
-    State(server): State<Arc<Server>>,
+    State(groups): State<Arc<Groups>>,
+    State(console): State<Arc<Console>>,
     RawQuery(query): RawQuery,
     caller: Option<Extension<Caller>>,
     headers: HeaderMap,
@@ -55,22 +58,22 @@ pub async fn observe(
         query.bytes("range").unwrap_or(MAIN.as_bytes()),
         query.number("node")?,
     );
-    let server = server.named(name, true).await?;
-    let node = server.observed_node(member)?;
-    if node != server.id {
+    let group = groups.named(name, true).await?;
+    let node = observed_node(&group, member)?;
+    if node != group.node.id {
         let mut headers = headers;
         // Only this node knows that the supervisor is root.
         if caller == Caller::Supervisor {
-            let access = &server.settings().access;
+            let access = &group.node.settings().access;
             let token = Logins::proxy_token(access, &access.root()).ok();
             headers.extend(token.and_then(|token| Some((AUTHORIZATION, token.parse().ok()?))));
         }
-        return relay(server, node, position, &headers, upgrade).await;
+        return relay(group, &console, node, position, &headers, upgrade).await;
     }
     // Numbers of an earlier run mean nothing in this one.
     let own = position
         .0
-        .filter(|(boot, _)| *boot == server.observer.boot());
+        .filter(|(boot, _)| *boot == group.local().observer.boot());
     let after = own.map(|(_, after)| after);
     let upgrade = upgrade
         .read_buffer_size(OBSERVE_INCOMING_BYTES)
@@ -78,22 +81,27 @@ pub async fn observe(
         .max_frame_size(OBSERVE_INCOMING_BYTES);
     Ok(upgrade.on_upgrade(async move |mut socket| {
         let end = tokio::select! {
-            end = stream(&server, Subscriber::new(&mut socket), after) => end,
-            () = server.no_longer_root(&caller) => Err(reason(GOING, "this needs the role root")),
-            () = closed(&server) => Err(reason(GOING, "the node is stopping")),
+            end = stream(&group, &console, Subscriber::new(&mut socket), after) => end,
+            () = group.node.no_longer_root(&caller) => Err(reason(GOING, "this needs the role root")),
+            () = group.closed() => Err(reason(GOING, "the node is stopping")),
         };
         hang_up(&mut socket, end.err().flatten()).await;
     }))
 }
 
-async fn stream(server: &Server, mut to: Subscriber<'_>, after: Option<u64>) -> Result<(), End> {
-    let observer = &server.observer;
+async fn stream(
+    group: &Group,
+    console: &Console,
+    mut to: Subscriber<'_>,
+    after: Option<u64>,
+) -> Result<(), End> {
+    let observer = &group.local().observer;
     let Some(mut subscription) = observer.subscribe() else {
         return Err(reason(TRY_AGAIN, "too many subscribers"));
     };
     // Before the view is taken: whatever the view misses follows as an item.
     let mut at = after.unwrap_or_else(|| observer.newest());
-    for kind in server.opening().await {
+    for kind in opening(group, console).await {
         feed(&mut to, &observer.report(0, kind)).await?;
     }
     if let After::Gap { from, to: last } = observer.after(at) {
@@ -118,59 +126,56 @@ async fn stream(server: &Server, mut to: Subscriber<'_>, after: Option<u64>) -> 
     }
 }
 
-impl Server {
-    /// The node of a member of the group, or of any.
-    fn observed_node(&self, member: Option<u64>) -> Result<u64, ApiError> {
-        let settings = self.settings();
-        let node = match (member, settings.ranges.group(self.group())) {
-            (None, _) if self.has_store() => Some(self.id),
-            (None, _) => self.holder(false).ok(),
-            (Some(replica), Some(range)) => range.node_of(replica),
-            (node, None) => node,
-        };
-        let gone = || ApiError::new(ErrorKind::NoSuchNode, "the range has no such replica now");
-        node.filter(|node| *node != self.id || self.has_store())
-            .ok_or_else(gone)
-    }
+/// The node of a member of the group, or of any.
+fn observed_node(group: &Group, member: Option<u64>) -> Result<u64, ApiError> {
+    let settings = group.node.settings();
+    let node = match (member, settings.ranges.group(group.number())) {
+        (None, _) if group.has_store() => Some(group.node.id),
+        (None, _) => group.holder(false).ok(),
+        (Some(replica), Some(range)) => range.node_of(replica),
+        (node, None) => node,
+    };
+    let gone = || ApiError::new(ErrorKind::NoSuchNode, "the range has no such replica now");
+    node.filter(|node| *node != group.node.id || group.has_store())
+        .ok_or_else(gone)
+}
 
-    /// The members of the group, each with the URL of its node.
-    fn observed_members(&self) -> Vec<(u64, String)> {
-        let settings = self.settings();
-        let Some(range) = settings.ranges.group(self.group()) else {
-            return self.known_nodes();
-        };
-        range
-            .replicas
+/// The members of the group, each with the URL of its node.
+fn observed_members(group: &Group) -> Vec<(u64, String)> {
+    let settings = group.node.settings();
+    let Some(range) = settings.ranges.group(group.number()) else {
+        return group.node.known_nodes();
+    };
+    range
+        .replicas
+        .iter()
+        .filter_map(|one| Some((one.id, group.node.url(one.node)?)))
+        .collect()
+}
+
+/// Hello, the whole state, and the links that are cut.
+pub(super) async fn opening(group: &Group, console: &Console) -> Vec<ReportKind> {
+    let mut kinds = vec![ReportKind::Hello {
+        protocol: PROTOCOL,
+        cluster: group.node.cluster.clone(),
+        members: observed_members(group),
+        chaos: console.chaos && group.range.is_none(),
+        unguarded: group.node.unguarded().unwrap_or_default(),
+    }];
+
+    // Without an answer the loop is busy or ending; views follow when it is not.
+    if let Some(view) = group.ask(Urgent::View).await {
+        kinds.push(ReportKind::View(view));
+    }
+    let mut to = group.node.peers.cuts();
+    if let Some(range) = group.node.settings().ranges.group(group.number()) {
+        to = to
             .iter()
-            .filter_map(|one| Some((one.id, self.url(one.node)?)))
-            .collect()
+            .filter_map(|node| Some(range.on(*node)?.id))
+            .collect();
     }
-
-    /// Hello, the whole state, and the links that are cut.
-    pub(super) async fn opening(&self) -> Vec<ReportKind> {
-        let mut kinds = vec![ReportKind::Hello {
-            protocol: PROTOCOL,
-            cluster: self.cluster.clone(),
-            members: self.observed_members(),
-            chaos: self.chaos && self.range.is_none(),
-            unguarded: self.unguarded().unwrap_or_default(),
-        }];
-        let (reply, answer) = oneshot::channel();
-        self.inbox.urgent(Urgent::View(reply));
-        // Without an answer the loop is busy or ending; views follow when it is not.
-        if let Ok(Ok(view)) = timeout(HEALTH, answer).await {
-            kinds.push(ReportKind::View(view));
-        }
-        let mut to = self.peers.cuts();
-        if let Some(range) = self.settings().ranges.group(self.group()) {
-            to = to
-                .iter()
-                .filter_map(|node| Some(range.on(*node)?.id))
-                .collect();
-        }
-        kinds.push(ReportKind::Cuts { to });
-        kinds
-    }
+    kinds.push(ReportKind::Cuts { to });
+    kinds
 }
 
 /// Sends all items after a number; returns the last number sent.

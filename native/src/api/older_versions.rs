@@ -1,6 +1,7 @@
 //! What the API needs only while a node of the release 698b3da is in the cluster.
 
 use super::ApiCall;
+use super::query;
 use crate::client::{Client, ClientError, Limits, Response};
 use axum::http::HeaderMap;
 use tokio::sync::Semaphore;
@@ -9,6 +10,11 @@ use tokio::time::{Instant, timeout_at};
 /// Whether a leader of this feature level serves `/v1/propose`. Others get the client's HTTP request.
 pub fn takes_typed_writes(level: Option<u8>) -> bool {
     level >= Some(5)
+}
+
+/// Names the key after which a list begins, instead of its cursor, which such a leader does not know.
+pub fn replace_cursor(call: &mut ApiCall, after: &[u8]) {
+    call.target = query::with(&call.target, "after", &query::bytes::after(after), "next");
 }
 
 /// Forwards requests to a leader without `/v1/forward`, each on a connection of its own.

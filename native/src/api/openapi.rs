@@ -6,8 +6,8 @@
 //!
 //! The table is also what a node goes by: `accepted` refuses whatever it does not list for a route.
 
-use super::Server;
 use super::browse::{BrowsePage, VersionPage};
+use super::layer::Front;
 use crate::options::MAX_NODE_ID;
 use Form::{
     Any, Bytes, Cursor, EventId, Events, Flag, Key, Name, Node, Number, OneOf, Positive, Signed,
@@ -341,8 +341,8 @@ const OPERATIONS: &[Operation] = &[
 ];
 
 /// Answers with the description.
-pub async fn get(State(server): State<Arc<Server>>) -> Response<Body> {
-    super::json(StatusCode::OK, &document(server.lease_reads))
+pub async fn get(State(front): State<Arc<Front>>) -> Response<Body> {
+    super::json(StatusCode::OK, &document(front.lease_reads))
 }
 
 /// The whole description; a node that serves no lease reads does not offer them.

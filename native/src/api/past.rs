@@ -4,7 +4,9 @@
 //! them for. A node that does not answer in time, or runs a version without this route, is left out.
 
 use super::checks::proxy_headers;
-use super::{Answer, ApiCall, Server, room};
+use super::console::Console;
+use super::group::Group;
+use super::{Answer, ApiCall, room};
 use crate::client::Limits;
 use crate::limits::{HEALTH, JSON_BODY_BYTES, OBSERVE_ITEM_BYTES, PAST_BYTES, PAST_WAIT, PASTS};
 use crate::past::{End, in_order};
@@ -22,7 +24,11 @@ use tokio::task::{JoinSet, spawn_blocking};
 static PERMITS: Semaphore = Semaphore::const_new(PASTS);
 
 /// `GET /v1/past?own=`.
-pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub(super) async fn past(
+    State(main): State<Arc<Group>>,
+    State(console): State<Arc<Console>>,
+    request: Request<Body>,
+) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let own = call.parameters()?.flag("own")?;
     let (mut others, mut place) = (JoinSet::new(), None);
@@ -30,20 +36,20 @@ pub async fn past(State(server): State<Arc<Server>>, request: Request<Body>) -> 
         let why = "this node is already collecting the past for others; try again shortly";
         let taken = PERMITS.try_acquire();
         place = Some(taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))?);
-        others = ask_others(&server, &call);
+        others = ask_others(&main, &call);
     }
     let end = End::now();
-    let mut kept = server.observer.kept(end.clock);
+    let mut kept = main.local().observer.kept(end.clock);
     // The state of now is the end of it.
-    for kind in server.opening().await {
-        let report = Box::new(server.observer.report(0, kind));
+    for kind in super::observe::opening(&main, &console).await {
+        let report = Box::new(main.local().observer.report(0, kind));
         kept.push((0, Arc::new(FromSupervisor::Node(report))));
     }
     let mut items = Vec::new();
     while let Some(theirs) = others.join_next().await {
         items.extend(theirs.ok().flatten().unwrap_or_default());
     }
-    let cluster = server.cluster.clone();
+    let cluster = main.node.cluster.clone();
     let text = spawn_blocking(move || {
         items.extend(in_order(kept));
         encode(cluster, end, items)
@@ -77,13 +83,13 @@ pub async fn answer(text: Vec<u8>) -> Answer {
 }
 
 /// Asks every other node that is known for what it kept.
-fn ask_others(server: &Arc<Server>, call: &ApiCall) -> JoinSet<Option<Vec<PastItem>>> {
+fn ask_others(main: &Arc<Group>, call: &ApiCall) -> JoinSet<Option<Vec<PastItem>>> {
     let mut asked = JoinSet::new();
-    for node in server.peers.ids() {
-        let Some(url) = server.url(node) else {
+    for node in main.node.peers.ids() {
+        let Some(url) = main.node.url(node) else {
             continue;
         };
-        let (client, headers) = (server.client.clone(), proxy_headers(&call.headers));
+        let (client, headers) = (main.node.peers.client.clone(), proxy_headers(&call.headers));
         let limits = Limits {
             connect: HEALTH,
             total: PAST_WAIT,

@@ -1,41 +1,33 @@
 //! `/v1/ranges`: shows and changes the map. The rules are in `raftwerk_wire::ranges`.
 //!
-//! | file      | is                                                     |
-//! |-----------|--------------------------------------------------------|
-//! | `servers` | a [`Server`] for each range, with or without a replica |
-//! | `routing` | which of them gets a request                           |
-//! | `placer`  | the task that carries out placement and scaling        |
-//! | `leave`   | `--leave`                                              |
+//! `placer` is the task that carries out placement and scaling, and `leave` is `--leave`.
 
 mod leave;
 mod placer;
-mod routing;
-mod servers;
 
-pub use placer::Placer;
-pub use routing::{HEADER_ROUTED, across, address, old_map};
-pub use servers::{RangeScope, Servers};
+pub(super) use placer::Placer;
 
-use super::{Answer, ApiCall, Server, body, json};
+use super::groups::old_map;
+use super::local_node::LocalNode;
+use super::{Answer, ApiCall, body, json};
 use crate::limits::{JSON_BODY_BYTES, REQUEST};
 use crate::problem::{ApiError, ErrorKind};
 use crate::settings::Settings;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
-use raftwerk_wire::client::ChangeRequest;
-use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::ranges::{Action, Decision, RangeChange, RangesView};
 use std::sync::Arc;
 use tokio::time::Instant;
 
 /// `GET /v1/ranges`.
-pub async fn list(State(server): State<Arc<Server>>) -> Answer {
-    Ok(json(StatusCode::OK, &server.ranges_view().await?))
+pub async fn list(State(placer): State<Arc<Placer>>) -> Answer {
+    Ok(json(StatusCode::OK, &placer.ranges_view().await?))
 }
 
 /// `POST /v1/ranges`.
-pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn change(State(placer): State<Arc<Placer>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let change = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
@@ -52,18 +44,18 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
             "from is not the id of a node",
         ));
     }
-    server.change_ranges(&change).await?;
+    placer.change_ranges(&change).await?;
     // The client may want to write to it next.
     if let RangeChange::Add { name, .. } = &change
-        && let Some(range) = server.settings().ranges.named(name)
+        && let Some(range) = placer.node.settings().ranges.named(name)
     {
-        let mut news = server.peers.group(range.group).leader.subscribe();
+        let mut news = placer.node.peers.group(range.group).leader.subscribe();
         let _ = tokio::time::timeout(REQUEST / 2, crate::leadership::any(&mut news)).await;
     }
-    list(State(server)).await
+    list(State(placer)).await
 }
 
-impl Server {
+impl Placer {
     async fn change_ranges(&self, change: &RangeChange) -> Result<(), ApiError> {
         self.change_map(|view| view.request(change)).await.map(drop)
     }
@@ -81,7 +73,7 @@ impl Server {
         };
         let until = Instant::now() + REQUEST;
         while Instant::now() < until {
-            let store = self.store(true).await?;
+            let store = self.main.store(true).await?;
             let view = self.ranges_view().await?;
             let Some(decision) = decide(&view).map_err(refused)? else {
                 return Ok(None);
@@ -93,7 +85,7 @@ impl Server {
                            add the range, and restore them";
                 return Err(refused(why.to_string()));
             }
-            let entered = self.change_settings(|settings: &mut Settings| {
+            let entered = self.main.change_settings(|settings: &mut Settings| {
                 let is_current = settings.ranges.generation == view.map.generation;
                 Ok::<_, ApiError>(is_current.then(|| settings.ranges.apply(&decision)))
             });
@@ -106,70 +98,68 @@ impl Server {
         Err(old_map())
     }
 
-    /// A removed node takes its replicas with it for good, so two removals could destroy a majority.
-    pub(super) fn check_removal(&self, wish: &ChangeRequest) -> Result<(), ApiError> {
-        let (MemberChange::Remove { id } | MemberChange::Replace { id, .. }) = wish.change else {
-            return Ok(());
-        };
-        if wish.force || self.settings().ranges.held_by(id).next().is_none() {
-            return Ok(());
-        }
-        let why = format!(
-            "node {id} holds replicas of ranges. Nothing was changed; run `raftwerk drain {id}` first"
-        );
-        Err(ApiError::new(ErrorKind::NotPossible, why))
-    }
-
-    /// The names of the ranges whose leader was not heard lately.
-    pub(super) fn leaderless_ranges(&self) -> Vec<String> {
-        let (settings, reports) = (self.settings(), self.peers.reports());
-        let ranges = settings.ranges.ranges.iter();
-        let silent =
-            ranges.filter(|range| reports.iter().all(|report| report.group != range.group));
-        silent.map(|range| range.name.clone()).collect()
-    }
-
     /// Whether no leader has waited for a replica of this node, at some time since its start. Until then, a
     /// rolling restart must not stop the next node.
     pub(super) fn replicas_have_caught_up(&self) -> bool {
-        let settings = self.settings();
-        let now = self.peers.reports().iter().all(|report| {
+        let settings = self.node.settings();
+        let now = self.node.peers.reports().iter().all(|report| {
             let own = settings
                 .ranges
                 .group(report.group)
-                .and_then(|range| range.on(self.id));
+                .and_then(|range| range.on(self.node.id));
             own.is_none_or(|own| !report.behind.contains(&own.id))
         });
-        self.placer
-            .caught_up
+        self.caught_up
             .fetch_or(now, std::sync::atomic::Ordering::SeqCst)
             || now
     }
+}
 
-    /// The gauges about ranges, if there are any.
-    pub(super) fn range_gauges(&self) -> Vec<(&'static str, &'static str, usize)> {
-        let settings = self.settings();
-        let ranges = &settings.ranges.ranges;
-        if ranges.is_empty() {
-            return Vec::new();
-        }
-        vec![
-            ("ranges", "Ranges of the cluster", ranges.len()),
-            (
-                "ranges_led",
-                "Ranges whose leader was heard lately",
-                self.peers.reports().len(),
-            ),
-            (
-                "ranges_moving",
-                "Ranges that are moving",
-                ranges.iter().filter(|range| range.moving > 0).count(),
-            ),
-            (
-                "replicas",
-                "Replicas of ranges on this node",
-                self.peers.replicas().count(),
-            ),
-        ]
+/// A removed node takes its replicas with it for good, so two removals could destroy a majority.
+pub fn check_removal(node: &LocalNode, wish: &ChangeRequest) -> Result<(), ApiError> {
+    let (MemberChange::Remove { id } | MemberChange::Replace { id, .. }) = wish.change else {
+        return Ok(());
+    };
+    if wish.force || node.settings().ranges.held_by(id).next().is_none() {
+        return Ok(());
     }
+    let why = format!(
+        "node {id} holds replicas of ranges. Nothing was changed; run `raftwerk drain {id}` first"
+    );
+    Err(ApiError::new(ErrorKind::NotPossible, why))
+}
+
+/// The names of the ranges whose leader was not heard lately.
+pub fn leaderless_ranges(node: &LocalNode) -> Vec<String> {
+    let (settings, reports) = (node.settings(), node.peers.reports());
+    let ranges = settings.ranges.ranges.iter();
+    let silent = ranges.filter(|range| reports.iter().all(|report| report.group != range.group));
+    silent.map(|range| range.name.clone()).collect()
+}
+
+/// The gauges about ranges, if there are any.
+pub fn range_gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)> {
+    let settings = node.settings();
+    let ranges = &settings.ranges.ranges;
+    if ranges.is_empty() {
+        return Vec::new();
+    }
+    vec![
+        ("ranges", "Ranges of the cluster", ranges.len()),
+        (
+            "ranges_led",
+            "Ranges whose leader was heard lately",
+            node.peers.reports().len(),
+        ),
+        (
+            "ranges_moving",
+            "Ranges that are moving",
+            ranges.iter().filter(|range| range.moving > 0).count(),
+        ),
+        (
+            "replicas",
+            "Replicas of ranges on this node",
+            node.peers.replicas().count(),
+        ),
+    ]
 }

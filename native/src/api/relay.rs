@@ -9,10 +9,13 @@
 //! the reason of a close. A page that does not keep up is disconnected, and so is the other node then.
 //! Batches are made here, so they also work with nodes of a version that knows none.
 
+use super::Answer;
+use super::console::Console;
+use super::group::Group;
 use super::subscriber::{Class, End, Subscriber, reason};
 use super::websocket::{GOING, hang_up};
-use super::{Answer, Server, closed};
-use crate::client::{Stream, connect::Patience};
+use crate::client::Stream;
+use crate::client::connect::Patience;
 use crate::clock;
 use crate::limits::{
     HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_ITEM_BYTES, PEER_CONNECT, PEER_READ_BYTES, REQUEST,
@@ -39,17 +42,18 @@ pub struct Position(pub Option<(u64, u64)>);
 
 /// Opens the stream of another node, and passes it on.
 pub(super) async fn relay(
-    server: Arc<Server>,
+    group: Arc<Group>,
+    console: &Console,
     node: u64,
     position: Position,
     headers: &HeaderMap,
     upgrade: WebSocketUpgrade,
 ) -> Answer {
-    let Ok(permit) = Arc::clone(&server.relays).try_acquire_owned() else {
+    let Ok(permit) = Arc::clone(&console.relays).try_acquire_owned() else {
         let why = "this node is relaying too many streams of other nodes; try again shortly";
         return Err(ApiError::new(ErrorKind::Overloaded, why));
     };
-    let mut theirs = dial(&server, node, position, headers).await?;
+    let mut theirs = dial(&group, node, position, headers).await?;
     let upgrade = upgrade
         .read_buffer_size(OBSERVE_INCOMING_BYTES)
         .max_message_size(OBSERVE_INCOMING_BYTES)
@@ -58,7 +62,7 @@ pub(super) async fn relay(
         let _permit = permit;
         let end = tokio::select! {
             end = pass_on(&mut theirs, &mut socket) => end,
-            () = closed(&server) => reason(GOING, "the node is stopping"),
+            () = group.closed() => reason(GOING, "the node is stopping"),
         };
         let _ = timeout(HEALTH, theirs.close(None)).await;
         hang_up(&mut socket, end).await;
@@ -66,13 +70,14 @@ pub(super) async fn relay(
 }
 
 async fn dial(
-    server: &Server,
+    group: &Group,
     node: u64,
     position: Position,
     headers: &HeaderMap,
 ) -> Result<Theirs, ApiError> {
-    let Some(url) = server.peers.url(node) else {
-        let known: Vec<String> = server
+    let Some(url) = group.node.peers.url(node) else {
+        let known: Vec<String> = group
+            .node
             .known_nodes()
             .iter()
             .map(|at| at.0.to_string())
@@ -88,7 +93,7 @@ async fn dial(
             .0
             .map(|(boot, after)| format!("boot={boot}&after={after}")),
     );
-    if let Some(range) = server.settings().ranges.group(server.group()) {
+    if let Some(range) = group.node.settings().ranges.group(group.number()) {
         let replica = range.on(node).map_or(0, |replica| replica.id);
         query.push(format!("range={}&node={replica}", range.name));
     }
@@ -101,7 +106,7 @@ async fn dial(
         name: REQUEST,
         connect: PEER_CONNECT,
     };
-    let why = match server.client.dial(&url, patience).await {
+    let why = match group.node.peers.client.dial(&url, patience).await {
         Err(why) => why,
         Ok(stream) => {
             let dialling = async {

@@ -1,67 +1,79 @@
 //! `/v1/sessions`: open and close sessions for exactly-once writes (thesis 6.3).
 
-use super::forward::ServedBy;
+use super::group::{AnswerSize, ServedBy};
+use super::groups::Groups;
 use super::kv::{of_session, session};
-use super::{Answer, ApiCall, Server, json, stamped};
+use super::local_node::LocalNode;
+use super::{Answer, ApiCall, json, no_content, stamped};
 use crate::limits::JSON_BODY_BYTES;
 use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Request, Response, StatusCode};
+use axum::http::{Request, StatusCode};
 use raftwerk_kv::{Answer as Stored, Command, SessionTag};
 use raftwerk_wire::client::SessionOpened;
 use std::sync::Arc;
 
 /// `POST /v1/sessions`.
-pub async fn open(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn open(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let server = server.route(&call, Vec::new).await?;
+    let group = groups.route(&call, Vec::new).await?;
     let command = raftwerk_kv::Request::from(Command::OpenSession).encode();
-    match server.write(&call, command.into()).await? {
-        ServedBy::Leader(response) => Ok(response),
-        ServedBy::ThisNode((Stored::SessionOpened { session: id }, term)) => {
-            let session = server.settings().access.hide_session(&call.caller, id);
+    let applied = match group
+        .write(&call, command.into(), AnswerSize::Short)
+        .await?
+    {
+        ServedBy::ThisNode(applied) => applied,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    match applied.answer {
+        Stored::SessionOpened { session: id } => {
+            let session = group.node.settings().access.hide_session(&call.caller, id);
             let response = json(StatusCode::CREATED, &SessionOpened { session });
-            Ok(stamped(response, server.id, term, id))
+            Ok(stamped(response, applied.leader, applied.term, id))
         }
-        ServedBy::ThisNode((other, _)) => Err(of_session(&other)),
+        other => Err(of_session(&other)),
     }
 }
 
 /// `DELETE /v1/sessions/{id}`.
-pub async fn close(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn close(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let server = server.route(&call, Vec::new).await?;
+    let group = groups.route(&call, Vec::new).await?;
     let Some(session) = call.id() else {
         return Err(ApiError::new(
             ErrorKind::BadSession,
             "a session id must be a number",
         ));
     };
-    let session = server.settings().access.find_session(&call.caller, session);
+    let session = group
+        .node
+        .settings()
+        .access
+        .find_session(&call.caller, session);
     let command = raftwerk_kv::Request::from(Command::CloseSession { session }).encode();
-    match server.write(&call, command.into()).await? {
-        ServedBy::Leader(response) => Ok(response),
-        ServedBy::ThisNode((Stored::SessionClosed, _)) => {
-            let mut response = Response::new(Body::empty());
-            *response.status_mut() = StatusCode::NO_CONTENT;
-            Ok(response)
-        }
-        ServedBy::ThisNode((Stored::UnknownSession, _)) => {
+    let applied = match group
+        .write(&call, command.into(), AnswerSize::Short)
+        .await?
+    {
+        ServedBy::ThisNode(applied) => applied,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    match applied.answer {
+        Stored::SessionClosed => Ok(no_content(applied.leader)),
+        Stored::UnknownSession => {
             let why = "there is no such session; it may have been closed before";
             Err(ApiError::new(ErrorKind::NoSuchSession, why))
         }
-        ServedBy::ThisNode((other, _)) => Err(of_session(&other)),
+        other => Err(of_session(&other)),
     }
 }
 
-impl Server {
-    /// The session of a request, as the store knows it.
-    pub(super) fn session_of(&self, call: &ApiCall) -> Result<Option<SessionTag>, ApiError> {
-        let find = |number| self.settings().access.find_session(&call.caller, number);
-        Ok(session(&call.headers)?.map(|tag| SessionTag {
-            session: find(tag.session),
-            ..tag
-        }))
-    }
+/// The session of a request, as the store knows it.
+pub(super) fn session_of(node: &LocalNode, call: &ApiCall) -> Result<Option<SessionTag>, ApiError> {
+    let find = |number| node.settings().access.find_session(&call.caller, number);
+    Ok(session(&call.headers)?.map(|tag| SessionTag {
+        session: find(tag.session),
+        ..tag
+    }))
 }

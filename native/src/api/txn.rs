@@ -4,10 +4,12 @@
 //! on: after [`LIST_BYTES`], further keys are left out, and `more` is true. The same happens when there
 //! is no memory for the answer, since then it is too late to refuse the transaction.
 
-use super::forward::ServedBy;
+use super::group::{AnswerSize, Group, ServedBy};
+use super::groups::Groups;
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::query::bytes;
-use super::{Answer, ApiCall, Server, body, json_in, stamped};
+use super::sessions::session_of;
+use super::{Answer, ApiCall, body, json_in, stamped};
 use crate::budget::ANSWERS;
 use crate::limits::{LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
 use crate::problem::{ApiError, ErrorKind};
@@ -22,7 +24,7 @@ use raftwerk_wire::transaction::{self as wire, Condition, Step, StepResult, Txn,
 use std::sync::Arc;
 
 /// `POST /v1/txn`.
-pub async fn txn(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn txn(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, TXN_BYTES).await?;
     let txn: Txn = body::object(&call.body).map_err(|error| {
         let like =
@@ -35,25 +37,29 @@ pub async fn txn(State(server): State<Arc<Server>>, request: Request<Body>) -> A
     let command = Command::Transaction(transaction(txn)?);
     command.validate().map_err(|error| limit(&error))?;
     loop {
-        let group = server.route_write(&call, &command).await?;
+        let group = groups.route_write(&call, &command).await?;
         let answer = execute(&group, &call, command.clone()).await;
-        if !server.has_newer_map(&call, answer.as_ref().err()).await {
+        if !groups.has_newer_map(&call, answer.as_ref().err()).await {
             return group.with_range(answer);
         }
     }
 }
 
-async fn execute(server: &Server, call: &ApiCall, command: Command) -> Answer {
-    server
+async fn execute(group: &Group, call: &ApiCall, command: Command) -> Answer {
+    group
         .check_command::<ApiError>(&call.caller, &command)
         .await?;
-    let session = server.session_of(call)?;
+    let session = session_of(&group.node, call)?;
+    let size = match &command {
+        Command::Transaction(all) if reads(all) => AnswerSize::MayBeLong,
+        _ => AnswerSize::Short,
+    };
     let request = raftwerk_kv::Request { session, command }.encode_with(Detail::Value);
-    let (answer, term) = match server.write(call, request.into()).await? {
+    let applied = match group.write(call, request.into(), size).await? {
         ServedBy::ThisNode(answered) => answered,
         ServedBy::Leader(response) => return Ok(response),
     };
-    match answer {
+    match applied.answer {
         Stored::Transaction {
             succeeded,
             revision,
@@ -68,11 +74,20 @@ async fn execute(server: &Server, call: &ApiCall, command: Command) -> Answer {
                 results,
             };
             let response = json_in(part.unwrap_or_default(), StatusCode::OK, &result);
-            Ok(stamped(response, server.id, term, revision))
+            Ok(stamped(response, applied.leader, applied.term, revision))
         }
         Stored::Refused(error) => Err(refused(error)),
         other => Err(of_session(&other)),
     }
+}
+
+fn reads(transaction: &Transaction) -> bool {
+    let mut all = transaction.success.iter().chain(&transaction.failure);
+    all.any(|operation| match operation {
+        Operation::Range(_) => true,
+        Operation::Transaction(inner) => reads(inner),
+        Operation::Put(_) | Operation::Delete { .. } => false,
+    })
 }
 
 /// The API error for a refusal of the store.

@@ -1,12 +1,11 @@
 //! The connections over which requests go to leaders. All groups that a node leads share those to it, and
 //! so their batches.
 
-use super::Server;
-use super::forward::CONNECT;
+use super::group::CONNECT;
 use super::older_versions::SingleRequests;
-use crate::client::Limits;
 use crate::client::channel::{Channel, ChannelOptions};
 use crate::client::line::Line;
+use crate::client::{Client, Limits};
 use crate::forwarding::Forwarder;
 use crate::open_files::Shares;
 use std::collections::BTreeMap;
@@ -27,17 +26,27 @@ pub struct Uplink {
     pub channel: Channel,
 }
 
-/// By node.
-pub type Uplinks = Mutex<BTreeMap<u64, Arc<Uplink>>>;
+/// The connections to all nodes.
+pub struct Uplinks {
+    client: Client,
+    by_node: Mutex<BTreeMap<u64, Arc<Uplink>>>,
+}
 
-impl Server {
-    /// The connections to a node.
-    pub(super) fn uplink(&self, node: u64) -> Arc<Uplink> {
-        let mut all = self.uplinks.lock().unwrap_or_else(PoisonError::into_inner);
+impl Uplinks {
+    pub fn new(client: Client) -> Uplinks {
+        Uplinks {
+            client,
+            by_node: Mutex::default(),
+        }
+    }
+
+    /// Those to one node. Connections to nodes that are no longer known are closed when a new one is added.
+    pub fn to(&self, node: u64, is_known: impl Fn(u64) -> bool) -> Arc<Uplink> {
+        let mut all = self.by_node.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = all.get(&node) {
             return Arc::clone(known);
         }
-        all.retain(|other, _| self.url(*other).is_some());
+        all.retain(|other, _| is_known(*other));
         let client = || self.client.clone();
         let options = ChannelOptions {
             limits: Limits {
@@ -55,14 +64,5 @@ impl Server {
             channel: Channel::new(client(), options),
         };
         Arc::clone(all.entry(node).or_insert(Arc::new(new)))
-    }
-
-    /// The address of any node.
-    pub(super) fn address(&self, node: u64) -> Option<crate::peer_url::PeerUrl> {
-        if node == self.id {
-            Some(self.own_url.clone())
-        } else {
-            self.peers.url(node)
-        }
     }
 }

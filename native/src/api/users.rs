@@ -1,11 +1,11 @@
 //! `/v1/tokens` and `/v1/access`: log in, and manage users and roles.
 
-use super::checks::Need;
+use super::checks::Users;
+use super::group::Group;
+use super::groups::Groups;
 use super::query::bytes::key_text;
-use super::{Answer, ApiCall, Server, json};
-use crate::access::{
-    AccessError, Caller, Change, Credentials, NAME_BYTES, Password, Permission, Secret,
-};
+use super::{Answer, ApiCall, json};
+use crate::access::{AccessError, Change, NAME_BYTES, Password, Permission, Secret};
 use crate::limits::JSON_BODY_BYTES;
 use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
@@ -18,21 +18,25 @@ use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
 /// `POST /v1/tokens`.
-pub async fn token(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn token(
+    State(users): State<Arc<Users>>,
+    State(groups): State<Arc<Groups>>,
+    request: Request<Body>,
+) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let Login { user, password } = parse(&call, r#"{"user":"ada","password":"secret"}"#)?;
-    server.refresh_settings(true).await?;
-    let (token, seconds) = (server.log_in(user, password).await?, server.logins.seconds);
+    groups.main.refresh_settings(true).await?;
+    let (token, seconds) = (users.log_in(user, password).await?, users.logins.seconds);
     // A token is valid in every range, so a client of one may name it here, too.
-    server.route(&call, Vec::new).await?;
+    groups.route(&call, Vec::new).await?;
     Ok(json(StatusCode::OK, &Token { token, seconds }))
 }
 
 /// `GET /v1/access`.
-pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn list(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    server.refresh_settings(true).await?;
-    let access = &server.settings().access;
+    main.refresh_settings(true).await?;
+    let access = &main.node.settings().access;
     access.rights(&call.caller)?.root()?;
     let shown = |one: &Permission| KeyPermission {
         right: one.right,
@@ -51,7 +55,7 @@ pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> 
 }
 
 /// `POST /v1/access`.
-pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn change(State(users): State<Arc<Users>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let change = match parse(&call, r#"{"do":"grant","user":"ada","role":"staff"}"#)? {
         // Both are what a script sends if its variable is not set.
@@ -100,37 +104,10 @@ pub async fn change(State(server): State<Arc<Server>>, request: Request<Body>) -
             Change::Forbid(role, key, end)
         }
     };
-    server
+    users
         .change_access::<ApiError>(&call.caller, change)
         .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
-}
-
-impl Server {
-    /// A token for a name and a password.
-    pub(super) async fn log_in(
-        &self,
-        user: String,
-        password: String,
-    ) -> Result<String, AccessError> {
-        let caller = self
-            .identify(Credentials::Password(user, password), Need::User)
-            .await?;
-        self.logins.token(&self.settings().access, &caller)
-    }
-
-    /// Changes users or roles, if the caller is root in the very settings that are changed.
-    pub(super) async fn change_access<E: From<ApiError> + From<AccessError>>(
-        &self,
-        caller: &Caller,
-        change: Change,
-    ) -> Result<(), E> {
-        self.change_settings(|settings| {
-            settings.access.rights(caller)?.root()?;
-            Ok(settings.access.change(change.clone())?)
-        })
-        .await
-    }
 }
 
 /// Key and end of a permission, as `etcdctl` would send them.

@@ -7,12 +7,13 @@ mod feed;
 mod merged;
 mod stream;
 
-use super::forward::ServedBy;
-use super::kv::limit;
+use super::group::ServedBy;
+use super::groups::Groups;
+use super::kv::{limit, own_path};
 use super::query::Query;
-use super::reads::own_path;
-use super::{Answer, ApiCall, Server, stamped};
-use crate::inbox::{self, answer::QueryResult};
+use super::{Answer, ApiCall, stamped};
+use crate::inbox::answer::QueryResult;
+use crate::inbox::{self};
 use crate::limits::JSON_BODY_BYTES;
 use crate::problem::{ApiError, ErrorKind};
 use crate::watches::WatchRefusal;
@@ -26,7 +27,7 @@ use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
 use std::sync::Arc;
 
 /// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
-pub async fn watch(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn watch(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let (keys, fresh) = (
@@ -34,17 +35,17 @@ pub async fn watch(State(server): State<Arc<Server>>, request: Request<Body>) ->
         own_path(&query, "a watch")?.is_some(),
     );
     loop {
-        let parts = server.parts(&call, &keys, fresh).await?;
+        let parts = groups.parts(&call, &keys, fresh).await?;
         if !parts.is_empty() {
-            return merged::open(server, call, keys, parts).await;
+            return merged::open(groups, call, keys, parts).await;
         }
         // Its id may come from a node that already knows of a range.
         let id = call.headers.get(HEADER_LAST_EVENT);
         if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
-            server.refresh_settings(true).await?;
+            groups.main.refresh_settings(true).await?;
         }
-        let opened = open(&server, &call).await;
-        if !server.has_newer_map(&call, opened.as_ref().err()).await {
+        let opened = open(&groups, &call).await;
+        if !groups.has_newer_map(&call, opened.as_ref().err()).await {
             return Ok(match opened? {
                 Opened::Elsewhere(response) => response,
                 Opened::Here {
@@ -55,7 +56,7 @@ pub async fn watch(State(server): State<Arc<Server>>, request: Request<Body>) ->
                     let mut response = Response::new(stream::body(*feed));
                     let form = HeaderValue::from_static(EVENT_STREAM);
                     response.headers_mut().insert(header::CONTENT_TYPE, form);
-                    stamped(response, server.id, term, revision)
+                    stamped(response, groups.node.id, term, revision)
                 }
             });
         }
@@ -74,26 +75,26 @@ enum Opened {
 }
 
 /// Opens the watch of the range that the request names, or else of `main`.
-async fn open(main: &Arc<Server>, call: &ApiCall) -> Result<Opened, ApiError> {
-    let server = main.route(call, Vec::new).await?;
-    if !server.has_store() {
-        let response = server.forward_stream(call).await?;
-        let closing = async move { super::closed(&server).await };
+async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
+    let group = groups.route(call, Vec::new).await?;
+    if !group.has_store() {
+        let response = group.forward_stream(call).await?;
+        let closing = async move { group.closed().await };
         let until_closed =
             |body: Body| Body::from_stream(body.into_data_stream().take_until(closing));
         return Ok(Opened::Elsewhere(response.map(until_closed)));
     }
     let query = call.parameters()?;
     let keys = requested(&query, 0)?.keys;
-    server.check_map(call, || Some(keys.clone()))?;
+    group.check_map(call, || Some(keys.clone()))?;
     let (path, after) = (own_path(&query, "a watch")?, after(call, &query)?);
     let (follow, mut watch) = (follows(&query)?, requested(&query, after.unwrap_or(0))?);
-    watch.keys = server.visible(call, keys);
+    watch.keys = group.visible(call, keys);
     let what = inbox::Query::Watch {
         watch,
         from_now: after.is_none(),
     };
-    let found = match server.read_checked(call, path, what).await? {
+    let found = match group.read_checked(call, path, what).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(Opened::Elsewhere(response)),
     };
@@ -106,7 +107,7 @@ async fn open(main: &Arc<Server>, call: &ApiCall) -> Result<Opened, ApiError> {
         None => Until::NodeStops,
     };
     Ok(Opened::Here {
-        feed: Box::new(Feed::new(server, watcher.map_err(refused)?, until, call)),
+        feed: Box::new(Feed::new(group, watcher.map_err(refused)?, until, call)),
         term: found.term,
         revision: found.revision,
     })

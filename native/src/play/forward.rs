@@ -1,14 +1,14 @@
 //! The client API on the supervisor's port: each request is forwarded to a running node.
 //!
 //! It goes to the leader if one is known, otherwise to any running node; `?node=N` asks that node
-//! and no other. The rule is that of `api::forward`: a request that was certainly not sent is tried
+//! and no other. The rule is that of `api::group`: a request that was certainly not sent is tried
 //! at the next node. One that may have been accepted is repeated only if that does no harm;
 //! otherwise its outcome is reported as unknown at once. The supervisor does not wait for a node
 //! that was frozen, has ended or no longer leads. A backup may be long: once it has begun, its
 //! pieces are passed on as they arrive, and if it breaks off, so does the answer.
 
 use super::board::Board;
-use crate::api::forward::{is_idempotent, unknown};
+use crate::api::{is_idempotent, unknown};
 use crate::client::stream::{ResponseStream, begin};
 use crate::client::{Client, ClientError, Limits, Response as Answer};
 use crate::leadership;

@@ -1,5 +1,5 @@
 //! Requests that are under way to a leader which is frozen (SIGSTOP) or killed at that moment:
-//! the rule of `api::forward`, over real processes.
+//! the rule of `api::group::retry`, over real processes.
 
 use super::rig::{BOUND, Fleet, problem};
 use hyper::http::Method;

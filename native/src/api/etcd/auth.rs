@@ -4,7 +4,8 @@ mod admit;
 
 pub use admit::admit;
 
-use super::proto::authpb::{self, permission::Type};
+use super::proto::authpb::permission::Type;
+use super::proto::authpb::{self};
 use super::{Call, pb};
 use crate::access::{AccessError, Caller, Change, Password, Permission, Right, Secret};
 use crate::grpc::{Code, Status};
@@ -48,7 +49,11 @@ pub async fn authenticate(
     request: pb::AuthenticateRequest,
 ) -> Result<pb::AuthenticateResponse, Status> {
     let (header, _) = current(&call).await?;
-    let token = call.server.log_in(request.name, request.password).await?;
+    let token = call
+        .etcd
+        .users
+        .log_in(request.name, request.password)
+        .await?;
     Ok(pb::AuthenticateResponse { header, token })
 }
 
@@ -122,13 +127,14 @@ pub async fn roles(
 /// The header of a response, and the settings with every change that ended before this call.
 async fn current(call: &Call) -> Result<(Option<pb::ResponseHeader>, Arc<Settings>), Status> {
     let revision = call.store(true).await?.revision();
-    Ok((call.header(revision), call.server.settings()))
+    Ok((call.header(revision), call.group.node.settings()))
 }
 
 async fn change(call: &Call, change: Change) -> Result<Option<pb::ResponseHeader>, Status> {
     // This also waits for an election.
     let (header, _) = current(call).await?;
-    call.server
+    call.etcd
+        .users
         .change_access::<Status>(&call.caller, change)
         .await?;
     Ok(header)

@@ -4,6 +4,7 @@
 //! as a voter is listed as such, and is promoted when it runs (`profile`).
 
 use super::{Call, pb};
+use crate::api::members::change_members;
 use crate::grpc::Code::{FailedPrecondition, InvalidArgument, NotFound, Unavailable, Unknown};
 use crate::grpc::Status;
 use crate::peer_url::PeerUrl;
@@ -40,14 +41,14 @@ pub async fn add(
     // So some are written before it is added.
     let begin = |settings: &mut Settings| {
         if settings.revision == 0 {
-            let own = call.server.id;
+            let own = call.group.node.id;
             settings.members.insert(own, Member::plain(own));
         }
         Ok::<_, Status>(())
     };
-    call.server.change_settings(begin).await?;
-    let used = call.server.peers.used();
-    let free = |id: &u64| !used.contains(*id) && call.server.url(*id).is_none();
+    call.group.change_settings(begin).await?;
+    let used = call.group.node.peers.used();
+    let free = |id: &u64| !used.contains(*id) && call.group.node.url(*id).is_none();
     let (id, url) = ((1..).find(free).unwrap_or_default(), peer_urls[0].clone());
     change(&call, MemberChange::Add { id, url }).await?;
     let record = |settings: &mut Settings| {
@@ -60,7 +61,7 @@ pub async fn add(
         member.promote = !request.is_learner;
         Ok(())
     };
-    call.server.change_settings(record).await?;
+    call.group.change_settings(record).await?;
     let members = members(&call, true).await?;
     let member = Some(find(&members, id)?.clone());
     Ok(pb::MemberAddResponse {
@@ -98,7 +99,7 @@ pub async fn update(
         member.peer_urls.clone_from(&peer_urls);
         Ok::<_, Status>(())
     };
-    call.server.change_settings(record).await?;
+    call.group.change_settings(record).await?;
     let members = members(&call, true).await?;
     Ok(pb::MemberUpdateResponse {
         header: call.header(0),
@@ -127,12 +128,12 @@ async fn members(call: &Call, fresh: bool) -> Result<Vec<pb::Member>, Status> {
     }
     Ok(described(
         call,
-        call.server.status_with_members().await?.members,
+        call.group.status_with_members().await?.members,
     ))
 }
 
 fn described(call: &Call, members: Vec<MemberStatus>) -> Vec<pb::Member> {
-    let settings = call.server.settings();
+    let settings = call.group.node.settings();
     let describe = |MemberStatus { id, kind, url, .. }| {
         let member = settings
             .members
@@ -197,7 +198,7 @@ fn unused_urls(
 
 /// Makes a change. Returns the members after it, as the leader knows them.
 async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, Status> {
-    let changed = call.server.change_members(change).await;
+    let changed = change_members(&call.group, change).await;
     let list = changed.map_err(|error| match error.kind() {
         ErrorKind::UnknownMember => NOT_FOUND,
         ErrorKind::SilentMember | ErrorKind::NotCaughtUp => FailedPrecondition

@@ -4,7 +4,7 @@
 use super::Call;
 use super::errors::TIMED_OUT;
 use super::methods::{self, METHODS};
-use crate::api::Server;
+use crate::api::etcd::Etcd;
 use crate::api::websocket::{Upgrade, hang_up};
 use crate::budget::ANSWERS;
 use crate::grpc::{Code, Head, Messages, Status, deadline};
@@ -16,11 +16,11 @@ use axum::http::{HeaderMap, Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use futures_util::{FutureExt, SinkExt, Stream, StreamExt, stream};
 use prost::Message as _;
-use prost_reflect::{DescriptorPool, DynamicMessage, Kind};
-use prost_reflect::{MessageDescriptor, MethodDescriptor, SerializeOptions};
+use prost_reflect::{
+    DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor, SerializeOptions,
+};
 use raftwerk_net::limits::BUDGET_SMALL;
-use raftwerk_net::listener::Endless;
-use raftwerk_net::listener::Hangup;
+use raftwerk_net::listener::{Endless, Hangup};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::convert::Infallible;
@@ -52,7 +52,7 @@ const CANCELED: Status = Code::Canceled.says("context canceled");
 
 /// `POST /v3/...` and `/v3beta/...`.
 pub async fn serve(
-    State(server): State<Arc<Server>>,
+    State(etcd): State<Arc<Etcd>>,
     upgrade: Upgrade,
     request: Request<Body>,
 ) -> Response<Body> {
@@ -66,7 +66,7 @@ pub async fn serve(
         head.range = range.to_string().into();
     }
     let remote = request.extensions().get::<Arc<crate::tls::Remote>>();
-    let call = Call::new(server, head, None).at_port(remote.map_or(0, |remote| remote.port));
+    let call = Call::new(etcd, head, None).at_port(remote.map_or(0, |remote| remote.port));
     if let Ok(upgrade) = upgrade {
         let upgrade = upgrade
             .protocols(["Bearer"])
@@ -246,7 +246,7 @@ fn responses(
     let details = has_details(&call);
     let messages = stream::once(async move {
         // After the deadline, the call only reports that.
-        let permit = Arc::clone(&call.server.gateway_streams).acquire_owned();
+        let permit = Arc::clone(&call.etcd.gateway_streams).acquire_owned();
         let permit = deadline::before(call.head.deadline, permit).await;
         methods::run(call, requests).inspect(move |_| {
             let _held = &permit;
@@ -302,7 +302,7 @@ fn to_json(message: Bytes, output: MessageDescriptor, streams: bool) -> Vec<u8> 
 
 /// Scripts for etcd 3.4 compare the whole text of an error, which has no `details` there.
 fn has_details(call: &Call) -> bool {
-    !call.server.etcd_version.starts_with("3.4.")
+    !call.etcd.version.starts_with("3.4.")
 }
 
 /// An error with the fields of etcd 3.5, in their order, and those of later versions.

@@ -68,7 +68,7 @@ async fn renew(
 ) -> Result<pb::LeaseKeepAliveResponse, Status> {
     let (id, began) = (request?.id, Instant::now());
     let may = |rights: Rights, store: &Store| rights.lease(Right::Write, id, store);
-    call.server
+    call.group
         .check_with_store::<Status>(&call.caller, may)
         .await?;
     loop {
@@ -94,7 +94,8 @@ pub async fn time_to_live(
     let (_, left) = seconds(&call, id, false).await?;
     let store = call.store(true).await?;
     if request.keys {
-        call.server
+        call.group
+            .node
             .authorize(&call.caller, |rights| rights.lease(Right::Read, id, &store))?;
     }
     let lease = store.lease(id).zip(left);
@@ -123,7 +124,7 @@ pub async fn list(
 /// The revision of the leader, and the time that it still gives a lease.
 async fn seconds(call: &Call, id: i64, renew: bool) -> Result<(u64, Option<u64>), Status> {
     let answer = call
-        .retry_during_election(|| call.server.lease_time(id, renew))
+        .retry_during_election(|| call.group.lease_time(id, renew))
         .await;
     answer.map_err(|status| if call.has_leader() { status } else { NO_LEADER })
 }

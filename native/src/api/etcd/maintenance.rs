@@ -1,11 +1,13 @@
 //! The service `Maintenance`. Except for alarms, each method is about the node that is asked.
 
 use super::errors::{COMPACTED, NO_LEADER, TIMED_OUT};
-use super::pb::{self, alarm_request::AlarmAction};
+use super::pb::alarm_request::AlarmAction;
+use super::pb::{self};
 use super::proto::mvccpb::KeyValue;
 use super::{Call, responses};
 use crate::api::backup;
 use crate::api::etcd::errors::refused;
+use crate::api::members::transfer_to;
 use crate::grpc::Code::{FailedPrecondition, InvalidArgument};
 use crate::grpc::Status;
 use crate::settings::{Alarm, Settings};
@@ -24,7 +26,7 @@ const CHECKSUM: u64 = 32;
 static HASHING: Semaphore = Semaphore::const_new(1);
 
 pub async fn status(call: Call, _: pb::StatusRequest) -> Result<pb::StatusResponse, Status> {
-    let (status, settings) = (call.server.status().await?, call.server.settings());
+    let (status, settings) = (call.group.status().await?, call.group.node.settings());
     let no_leader = status
         .leader
         .is_none()
@@ -34,16 +36,24 @@ pub async fn status(call: Call, _: pb::StatusRequest) -> Result<pb::StatusRespon
         .iter()
         .map(|&(id, alarm)| format!("memberID:{id} alarm:{} ", alarm_type(alarm).as_str_name()));
     // Never 0, since clients divide by it.
-    let size = call.server.inbox.progress().bytes().max(1).cast_signed();
+    let size = call
+        .group
+        .local()
+        .inbox
+        .progress()
+        .bytes()
+        .max(1)
+        .cast_signed();
     Ok(pb::StatusResponse {
         header: call.header(status.revision),
-        version: call.server.etcd_version.clone(),
+        version: call.etcd.version.clone(),
         db_size: size,
         db_size_in_use: size,
         leader: status.leader.map_or(0, |id| {
-            call.server
+            call.group
+                .node
                 .peers
-                .node_of(call.server.group(), raftwerk_core::NodeId(id))
+                .node_of(call.group.number(), raftwerk_core::NodeId(id))
         }),
         raft_index: status.commit,
         raft_term: status.term,
@@ -82,7 +92,7 @@ pub async fn alarm(call: Call, request: pb::AlarmRequest) -> Result<pb::AlarmRes
             AlarmAction::Deactivate => Vec::from_iter(entry.filter(|entry| alarms.remove(entry))),
         })
     };
-    let alarms = call.server.change_settings(act).await?.into_iter();
+    let alarms = call.group.change_settings(act).await?.into_iter();
     let alarms = alarms.map(|(member_id, alarm)| pb::AlarmMember {
         member_id,
         alarm: alarm_type(alarm).into(),
@@ -178,13 +188,13 @@ pub fn snapshot(
         let place = backup::place()?;
         let fresh = call.has_leader();
         let read = || async {
-            let found = call.server.read_here(fresh, backup::Source::query(fresh));
+            let found = call.group.read_here(fresh, backup::Source::query(fresh));
             backup::Source::of(found.await?.result)
         };
         let source = call.retry_during_election(read).await?;
         call.check_again()?;
         call.check_range(&raftwerk_kv::Keys::all())?;
-        let copy = backup::copy(&call.server, source, Arc::default())
+        let copy = backup::copy(&call.group, source, Arc::default())
             .await?
             .padded();
         let length = copy.length();
@@ -219,7 +229,7 @@ pub async fn move_leader(
     if call.names_range() {
         return Err(FailedPrecondition.says("the leaders of ranges are placed by the cluster"));
     }
-    let (status, target) = (call.server.status().await?, request.target_id);
+    let (status, target) = (call.group.status().await?, request.target_id);
     if status.leader != Some(status.node) {
         return Err(FailedPrecondition.says("etcdserver: not leader"));
     }
@@ -231,7 +241,7 @@ pub async fn move_leader(
         return Err(FailedPrecondition.says("etcdserver: bad leader transferee"));
     }
     if target != status.node {
-        call.server.transfer_to(target).await?;
+        transfer_to(&call.group, target).await?;
     }
     Ok(pb::MoveLeaderResponse::default())
 }

@@ -4,7 +4,6 @@ use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TIMED_OUT, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
 use super::{Call, auth, cluster, kv, lease, lock, maintenance, watch};
-use crate::api::closed;
 use crate::budget::ANSWERS;
 use crate::grpc::{Code, Messages, Status, deadline};
 use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS, ETCD_REQUEST_BYTES};
@@ -137,7 +136,7 @@ pub fn run(call: Call, requests: Messages) -> Messages {
         let path = call.head.path.escape_ascii();
         return refuse(Code::Unimplemented.because(format!("unknown method {path}")));
     };
-    let (metrics, permit) = (Arc::clone(&call.server.metrics), CALLS.try_acquire());
+    let (metrics, permit) = (Arc::clone(&call.group.local().metrics), CALLS.try_acquire());
     let deadline = call.head.deadline;
     let is_timed = method.gateway.starts_with("kv/")
         || method.gateway.starts_with("lease/") && method.gateway != "lease/keepalive";
@@ -148,9 +147,9 @@ pub fn run(call: Call, requests: Messages) -> Messages {
         refuse(LEARNER)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         refuse(NO_LEADER)
-    } else if call.server.peers.settings.may_need_users() || call.names_range() {
+    } else if call.group.node.peers.settings.may_need_users() || call.names_range() {
         let admitted = async move {
-            let has_users = call.server.peers.settings.may_need_users();
+            let has_users = call.group.node.peers.settings.may_need_users();
             let call = if has_users {
                 auth::admit(call).await?
             } else {
@@ -245,7 +244,7 @@ where
 pub fn interruptible(call: Call, responses: Messages) -> Messages {
     let end = async move {
         tokio::select! {
-            () = closed(&call.server) => STOPPED,
+            () = call.group.closed() => STOPPED,
             () = leaderless(&call), if call.head.needs_leader => NO_LEADER,
         }
     };
@@ -267,7 +266,7 @@ pub fn until(
 
 /// Returns when this node has been without a leader for longer than an election takes.
 async fn leaderless(call: &Call) {
-    let mut news = call.server.leader.clone();
+    let mut news = call.group.leader.clone();
     while news.wait_for(|now| now.leader.is_none()).await.is_ok() {
         if timeout(ETCD_LEADERLESS, crate::leadership::any(&mut news))
             .await

@@ -3,7 +3,8 @@
 //! A node without a name or client URLs of its own needs no entry in the settings. So a cluster that
 //! uses none of these flags writes nothing.
 
-use crate::api::Server;
+use crate::api::group::Group;
+use crate::api::members::change_members;
 use crate::options::{ListenUrl, NodeOptions};
 use crate::peer_url::PeerUrl;
 use crate::problem::ApiError;
@@ -60,70 +61,68 @@ impl Profile {
     }
 }
 
-impl Server {
-    /// Runs as long as the node does. Whatever fails is tried again in the next round.
-    pub(in crate::api) async fn keep_member_list(&self) {
-        let mut news = self.leader.clone();
-        let mut logged = false;
-        loop {
-            let leader = news.borrow_and_update().leader;
-            if leader.is_some() && matches!(self.publish().await, Ok(true)) && !logged {
-                logged = true;
-                info!("is in etcd's member list as {:?}", self.profile.name);
-            }
-            if leader == Some(self.id) {
-                let _ = self.follow_up().await;
-            }
-            if let Ok(Err(_ended)) = timeout(PAUSE, news.changed()).await {
-                sleep(PAUSE).await;
-            }
+/// Runs as long as the node does. Whatever fails is tried again in the next round.
+pub(in crate::api) async fn keep_member_list(main: &Group, profile: &Profile) {
+    let mut news = main.leader.clone();
+    let mut logged = false;
+    loop {
+        let leader = news.borrow_and_update().leader;
+        if leader.is_some() && matches!(publish(main, profile).await, Ok(true)) && !logged {
+            logged = true;
+            info!("is in etcd's member list as {:?}", profile.name);
+        }
+        if leader == Some(main.node.id) {
+            let _ = follow_up(main).await;
+        }
+        if let Ok(Err(_ended)) = timeout(PAUSE, news.changed()).await {
+            sleep(PAUSE).await;
         }
     }
+}
 
-    /// Enters this node's profile into the settings. Returns whether it has an entry there.
-    async fn publish(&self) -> Result<bool, ApiError> {
-        let (settings, plain) = (self.settings(), Member::plain(self.id));
-        let listed = settings.members.get(&self.id).unwrap_or(&plain);
-        if self.profile.matches(listed) {
-            return Ok(settings.members.contains_key(&self.id));
+/// Enters this node's profile into the settings. Returns whether it has an entry there.
+async fn publish(main: &Group, profile: &Profile) -> Result<bool, ApiError> {
+    let (settings, plain) = (main.node.settings(), Member::plain(main.node.id));
+    let listed = settings.members.get(&main.node.id).unwrap_or(&plain);
+    if profile.matches(listed) {
+        return Ok(settings.members.contains_key(&main.node.id));
+    }
+    main.change_settings(|settings: &mut Settings| {
+        let member = settings.members.entry(main.node.id).or_default();
+        member.name.clone_from(&profile.name);
+        member.client_urls.clone_from(&profile.client_urls);
+        Ok(true)
+    })
+    .await
+}
+
+/// At the leader: forgets removed members, and promotes those that were added as voters.
+async fn follow_up(main: &Group) -> Result<(), ApiError> {
+    // Read first: a member is added before its entry is, so a new entry never looks left over.
+    let listed = main.node.settings();
+    if listed.members.is_empty() {
+        return Ok(());
+    }
+    let members = main.status().await?.members;
+    for (&id, entry) in &listed.members {
+        let member = members.iter().find(|member| member.id == id);
+        match member {
+            Some(member) if entry.promote && entry.has_started() && member.connected => {
+                change_members(main, MemberChange::Promote { id }).await?;
+            }
+            Some(_) => continue,
+            None => {}
         }
-        self.change_settings(|settings: &mut Settings| {
-            let member = settings.members.entry(self.id).or_default();
-            member.name.clone_from(&self.profile.name);
-            member.client_urls.clone_from(&self.profile.client_urls);
-            Ok(true)
+        main.change_settings(|settings: &mut Settings| {
+            match settings.members.get_mut(&id) {
+                Some(entry) if member.is_some() => entry.promote = false,
+                _ => drop(settings.members.remove(&id)),
+            }
+            Ok::<_, ApiError>(())
         })
-        .await
+        .await?;
     }
-
-    /// At the leader: forgets removed members, and promotes those that were added as voters.
-    async fn follow_up(&self) -> Result<(), ApiError> {
-        // Read first: a member is added before its entry is, so a new entry never looks left over.
-        let listed = self.settings();
-        if listed.members.is_empty() {
-            return Ok(());
-        }
-        let members = self.status().await?.members;
-        for (&id, entry) in &listed.members {
-            let member = members.iter().find(|member| member.id == id);
-            match member {
-                Some(member) if entry.promote && entry.has_started() && member.connected => {
-                    self.change_members(MemberChange::Promote { id }).await?;
-                }
-                Some(_) => continue,
-                None => {}
-            }
-            self.change_settings(|settings: &mut Settings| {
-                match settings.members.get_mut(&id) {
-                    Some(entry) if member.is_some() => entry.promote = false,
-                    _ => drop(settings.members.remove(&id)),
-                }
-                Ok::<_, ApiError>(())
-            })
-            .await?;
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 #[cfg(test)]

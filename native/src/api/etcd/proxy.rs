@@ -4,7 +4,7 @@ use super::Call;
 use super::errors::TIMED_OUT;
 use super::methods::interruptible;
 use crate::access::Logins;
-use crate::api::forward::CONNECT;
+use crate::api::group::CONNECT;
 use crate::client::channel::CallError;
 use crate::grpc::{Code, Messages, Status, deadline};
 use crate::problem::ApiError;
@@ -20,17 +20,17 @@ pub(super) async fn forward(
     path: &str,
     mut requests: Messages,
 ) -> Result<Messages, Status> {
-    let server = &call.server;
-    server.holder(call.head.forwarded)?;
-    let token = Logins::proxy_token(&server.settings().access, &call.caller);
+    let group = &call.group;
+    group.holder(call.head.forwarded)?;
+    let token = Logins::proxy_token(&group.node.settings().access, &call.caller);
     let head = Request::post(format!("http://node{path}"))
         .header(HEADER_RANGE, &call.head.range[..])
-        .header(HEADER_FORWARDED, server.id)
+        .header(HEADER_FORWARDED, group.node.id)
         .header("hasleader", call.head.needs_leader.to_string())
         .header("token", token.unwrap_or_default());
     let head = head.body(()).map_err(|why| Code::Internal.because(why))?;
     let begun = call.retry_during_election(|| async {
-        let (node, mut head) = (server.holder(false)?, head.clone());
+        let (node, mut head) = (group.holder(false)?, head.clone());
         // The other node has to end the call even if this one hangs.
         let left = call
             .head
@@ -39,8 +39,8 @@ pub(super) async fn forward(
         head.headers_mut()
             .extend(left.map(|left| (HeaderName::from_static(deadline::HEADER), left)));
         let (url, uplink) = (
-            server.address(node).ok_or_else(ApiError::no_leader)?,
-            server.uplink(node),
+            group.node.address(node).ok_or_else(ApiError::no_leader)?,
+            group.node.uplink(node),
         );
         let begun = timeout(CONNECT, uplink.channel.call(&url, head)).await;
         begun

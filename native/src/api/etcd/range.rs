@@ -25,7 +25,7 @@ impl Call {
             self.head.range = path.slice_ref(name.as_bytes());
             self.head.path = path.slice_ref(rest.as_bytes());
         }
-        let mut listeners = self.server.placer.options.etcd_range.iter();
+        let mut listeners = self.etcd.range_ports.iter();
         if self.head.range.is_empty()
             && let Some((_, name)) = listeners.find(|(at, _)| *at == port)
         {
@@ -44,7 +44,7 @@ impl Call {
         if !self.head.range.is_empty() {
             return Ok(());
         }
-        match self.server.check_claims(|| vec![keys.clone()]) {
+        match self.group.check_claims(|| vec![keys.clone()]) {
             // The probe counts this one refusal as healthy. An empty answer would hide a real key.
             Err(_) if self.is_probe(keys) => Err(AccessError::Denied.into()),
             checked => Ok(checked?),
@@ -65,11 +65,12 @@ impl Call {
         requests: Messages,
     ) -> Result<Messages, Status> {
         if self.names_range() && !OF_MAIN.iter().any(|part| path.contains(part)) {
-            self.server = self
-                .server
+            self.group = self
+                .etcd
+                .groups
                 .named(&self.head.range, self.head.forwarded)
                 .await?;
-            if !self.server.has_store() {
+            if !self.group.has_store() {
                 return Box::pin(proxy::forward(self, path, requests)).await;
             }
             if self.head.needs_leader && !self.has_leader() {

@@ -2,8 +2,10 @@
 //! the data.
 
 use super::wanted_seconds;
+use crate::api::figures::Sampler;
+use crate::api::group::Group;
 use crate::api::query::bytes::key_text;
-use crate::api::{Answer, ApiCall, Server, json};
+use crate::api::{Answer, ApiCall, json};
 use crate::figures::Sample;
 use crate::limits::{FIGURES_WAIT, JSON_BODY_BYTES};
 use crate::past::End;
@@ -40,17 +42,6 @@ pub struct Part {
 }
 
 impl Part {
-    /// Dates the samples by the clock of this node, if that of the sender is set differently.
-    pub fn set_to_own_clock(&mut self) {
-        let now = End::now().date;
-        if now.abs_diff(self.sent) > SAME_TIME {
-            let ahead = (i128::from(now) - i128::from(self.sent) + 500).div_euclid(1_000) as i64;
-            for sample in &mut self.samples {
-                sample.at = sample.at.saturating_add_signed(ahead);
-            }
-        }
-    }
-
     fn add_leases(&mut self, store: &Store, range: Option<&str>) {
         self.lease_count += store.leases().take(COUNTED).count() as u64;
         let range = range.map_or_else(String::new, |name| format!("{name}:"));
@@ -64,13 +55,24 @@ impl Part {
             });
         }
     }
+
+    /// Dates the samples by the clock of this node, if that of the sender is set differently.
+    pub fn set_to_own_clock(&mut self) {
+        let now = End::now().date;
+        if now.abs_diff(self.sent) > SAME_TIME {
+            let ahead = (i128::from(now) - i128::from(self.sent) + 500).div_euclid(1_000) as i64;
+            for sample in &mut self.samples {
+                sample.at = sample.at.saturating_add_signed(ahead);
+            }
+        }
+    }
 }
 
 /// `GET /v1/cluster/figures?seconds=`, which only nodes send.
-pub async fn part(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn part(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let with_names = server.viewer(&call).await.is_some();
-    let part = server.part(wanted_seconds(&call)?, with_names).await?;
+    let with_names = sampler.viewer(&call).await.is_some();
+    let part = sampler.part(wanted_seconds(&call)?, with_names).await?;
     Ok(json(StatusCode::OK, &part))
 }
 
@@ -99,59 +101,62 @@ pub fn described(status: &Status) -> NodeFigures {
     }
 }
 
-impl Server {
+impl Sampler {
     /// The part of this node, with the samples of so many seconds.
     pub(super) async fn part(&self, seconds: u64, with_names: bool) -> Result<Part, ApiError> {
         let status = Status {
-            disk_full: self.inbox.progress().is_disk_full(),
-            ..self.status().await?
+            disk_full: self.groups.main.local().inbox.progress().is_disk_full(),
+            ..self.groups.main.status().await?
         };
-        let usage = self.sampler.usage();
+        let usage = self.usage();
         let mut part = Part {
             node: NodeFigures {
                 disk_used: usage.disk_used,
                 disk_free: usage.disk_free,
                 memory: usage.memory,
-                quota: self.quota_bytes.unwrap_or(0),
+                quota: self.node.quota_bytes.unwrap_or(0),
                 ..described(&status)
             },
             ..Part::default()
         };
-        let settings = self.settings();
+        let settings = self.node.settings();
         let ranges = settings.ranges.ranges.iter();
-        let replicas = Vec::from_iter(ranges.filter_map(|one| self.replica_server(one.group)));
-        for server in [self].into_iter().chain(replicas.iter().map(Arc::as_ref)) {
-            part.node.watches += server.metrics.watches.get();
+        let replicas = Vec::from_iter(ranges.filter_map(|one| self.groups.with_replica(one.group)));
+        for group in [&self.groups.main].into_iter().chain(&replicas) {
+            part.node.watches += group.local().metrics.watches.get();
             if with_names {
-                server.add_watched(&mut part);
+                add_watched(group, &mut part);
             }
-            let leads = server.leader.borrow().leader == Some(self.id);
-            if with_names && leads && server.range.is_some() {
-                server.add_leases(&mut part).await;
+            let leads = group.leader.borrow().leader == Some(self.node.id);
+            if with_names && leads && group.range.is_some() {
+                add_leases(group, &mut part).await;
             }
         }
         part.sent = End::now().date;
         let first = (part.sent / 1_000).saturating_sub(seconds);
-        part.samples = self.sampler.history().since(first);
+        part.samples = self.history().since(first);
         Ok(part)
     }
+}
 
-    /// Adds what is watched in this store.
-    fn add_watched(&self, part: &mut Part) {
-        for keys in self.inbox.progress().watches().keys(WATCHERS) {
-            let label = label(&keys);
-            if part.watched.len() < LISTED || part.watched.contains_key(&label) {
-                *part.watched.entry(label).or_default() += 1;
-            }
+/// Adds what is watched in this store.
+fn add_watched(group: &Group, part: &mut Part) {
+    for keys in group.local().inbox.progress().watches().keys(WATCHERS) {
+        let label = label(&keys);
+        if part.watched.len() < LISTED || part.watched.contains_key(&label) {
+            *part.watched.entry(label).or_default() += 1;
         }
     }
+}
 
-    /// Adds the leases of this store.
-    pub(super) async fn add_leases(&self, part: &mut Part) {
-        self.metrics.console_reads.inc();
-        if let Ok(Ok(store)) = timeout(FIGURES_WAIT / 2, self.store(false)).await {
-            part.add_leases(&store, self.range.as_ref().map(|range| range.name.as_str()));
-        }
+/// Adds the leases of this store.
+pub async fn add_leases(group: &Group, part: &mut Part) {
+    group.local().metrics.console_reads.inc();
+    if let Ok(Ok(store)) = timeout(FIGURES_WAIT / 2, group.store(false)).await {
+        part.add_leases(
+            &store,
+            group.range.as_ref().map(|range| range.name.as_str()),
+        );
     }
 }
 

@@ -3,7 +3,10 @@
 
 use super::BETWEEN_NODES;
 use super::part::Part;
-use crate::api::{Answer, ApiCall, Server, chosen};
+use crate::api::checks::Users;
+use crate::api::groups::Groups;
+use crate::api::local_node::LocalNode;
+use crate::api::{Answer, ApiCall, chosen};
 use crate::figures::machine::Usage;
 use crate::figures::{GroupSample, History, Sample};
 use crate::limits::JSON_BODY_BYTES;
@@ -33,7 +36,10 @@ const UNSENT: usize = 8;
 const MEASURE: Duration = Duration::from_secs(5);
 
 /// What a node has measured.
-pub struct Sampler {
+pub(in crate::api) struct Sampler {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) groups: Arc<Groups>,
+    pub(super) users: Arc<Users>,
     data: PathBuf,
     history: Mutex<History>,
     usage: Mutex<Usage>,
@@ -41,8 +47,11 @@ pub struct Sampler {
 
 impl Sampler {
     /// For a node with this data directory.
-    pub fn new(data: PathBuf) -> Sampler {
+    pub fn new(groups: Arc<Groups>, users: Arc<Users>, data: PathBuf) -> Sampler {
         Sampler {
+            node: Arc::clone(&groups.node),
+            groups,
+            users,
             data,
             history: Mutex::default(),
             usage: Mutex::default(),
@@ -71,16 +80,16 @@ impl Sampler {
 
 /// Whether a request counts in the curves of this node: it is about keys or leases, and no other node
 /// counts it.
-pub fn is_request_of_client(server: &Server, request: &Request<Body>) -> bool {
+pub fn is_request_of_client(node: &LocalNode, request: &Request<Body>) -> bool {
     let path = request.uri().path();
     let routes = ["/v1/kv", "/v1/txn", "/v1/leases"];
     routes.iter().any(|route| path.starts_with(route))
         && !request.headers().contains_key(HEADER_FORWARDED)
-        && !matches!(chosen::other_node(server, request), Ok(Some(_)))
+        && !matches!(chosen::other_node(node, request), Ok(Some(_)))
 }
 
 /// `POST /v1/cluster/figures`, which only nodes send.
-pub async fn keep_copy(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn keep_copy(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let mut part: Part = serde_json::from_slice(&call.body).map_err(|error| {
         ApiError::new(
@@ -89,15 +98,15 @@ pub async fn keep_copy(State(server): State<Arc<Server>>, request: Request<Body>
         )
     })?;
     part.set_to_own_clock();
-    let is_of_peer = |sample: &Sample| server.peers.ids().any(|id| id == sample.node);
+    let is_of_peer = |sample: &Sample| sampler.node.peers.ids().any(|id| id == sample.node);
     for mut sample in part.samples.into_iter().filter(is_of_peer) {
         sample.groups.truncate(MAX_RANGES + 1);
-        server.sampler.history().keep(sample);
+        sampler.history().keep(sample);
     }
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-impl Server {
+impl Sampler {
     /// Runs as long as the node does.
     pub(in crate::api) async fn keep_figures(&self) {
         let (unsent, mut to_send) = mpsc::channel(UNSENT);
@@ -109,7 +118,7 @@ impl Server {
                 if sample.requests.count + sample.failed > 0 {
                     let _ = unsent.try_send(sample.clone());
                 }
-                let mut history = self.sampler.history();
+                let mut history = self.history();
                 history.forget(sample.at);
                 history.keep(sample);
             }
@@ -119,17 +128,19 @@ impl Server {
                 self.send_copies(sample).await;
             }
         };
-        join3(take, send, self.sampler.keep_measuring()).await;
+        join3(take, send, self.keep_measuring()).await;
     }
 
     /// The second that has just ended. `counters` has the revision and the reads of each group before it.
     fn sample(&self, counters: &mut BTreeMap<u32, (u64, u64)>) -> Sample {
-        let (settings, before) = (self.settings(), std::mem::take(counters));
+        let (settings, before) = (self.node.settings(), std::mem::take(counters));
         let replicas = settings.ranges.ranges.iter().filter_map(|range| {
-            let replica = self.peers.group(range.group).replica()?;
+            let replica = self.node.peers.group(range.group).replica()?;
             Some((range.group, Arc::clone(&replica.metrics)))
         });
-        let all = [(0, Arc::clone(&self.metrics))].into_iter().chain(replicas);
+        let all = [(0, Arc::clone(&self.groups.main.local().metrics))]
+            .into_iter()
+            .chain(replicas);
         let groups = all.map(|(group, metrics)| {
             let (revision, reads) = (metrics.revision.get(), metrics.reads.get());
             let reads = reads.saturating_sub(metrics.console_reads.get());
@@ -145,19 +156,24 @@ impl Server {
             }
         });
         Sample {
-            node: self.id,
+            node: self.node.id,
             at: ((End::now().date + 100) / 1_000).saturating_sub(1),
-            requests: self.metrics.requests.take(),
-            failed: self.metrics.failed.swap(0, Relaxed),
-            syncs: self.metrics.syncs.take(),
+            requests: self.groups.main.local().metrics.requests.take(),
+            failed: self.groups.main.local().metrics.failed.swap(0, Relaxed),
+            syncs: self.groups.main.local().metrics.syncs.take(),
             groups: groups.collect(),
         }
     }
 
     /// Sends a sample to the next nodes in the order of ids that take it.
     async fn send_copies(&self, sample: Sample) {
-        let mut others = Vec::from_iter(self.peers.ids().filter(|id| self.peers.state(*id).0));
-        others.sort_by_key(|id| id.wrapping_sub(self.id));
+        let mut others = Vec::from_iter(
+            self.node
+                .peers
+                .ids()
+                .filter(|id| self.node.peers.state(*id).0),
+        );
+        others.sort_by_key(|id| id.wrapping_sub(self.node.id));
         let part = Part {
             sent: End::now().date,
             samples: vec![sample],

@@ -1,13 +1,13 @@
 //! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
 
 use super::{ReadStamp, fitting, json_bound, limit_of, merged, path_of};
-use crate::api::forward::ServedBy;
-use crate::api::query::{self, Query, bytes};
-use crate::api::ranges::across;
+use crate::api::group::{Group, ServedBy};
+use crate::api::groups::{Groups, across};
+use crate::api::query::{Query, bytes};
 use crate::api::txn::refused;
-use crate::api::{Answer, ApiCall, Server, json_in, room};
-
-use crate::inbox::{self, answer::QueryResult};
+use crate::api::{Answer, ApiCall, json_in, older_versions, room};
+use crate::inbox::answer::QueryResult;
+use crate::inbox::{self};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use crate::problem::ApiError;
 use axum::body::Body;
@@ -44,7 +44,7 @@ impl Listing {
 }
 
 /// `GET /v1/kv?prefix=&limit=&next=&revision=`.
-pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> Answer {
+pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let mut call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
     let query = call.parameters()?;
     let path = path_of(&query)?;
@@ -52,8 +52,7 @@ pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> 
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let after = after(&query)?;
     if let Some(after) = query.bytes("next").and(after.as_ref()) {
-        // The leader may run a version that has no cursors.
-        call.target = query::with(&call.target, "after", &bytes::after(after), "next");
+        older_versions::replace_cursor(&mut call, after);
     }
     let past = query.number("revision")?.filter(|revision| *revision > 0);
     let listing = Listing {
@@ -63,28 +62,28 @@ pub async fn list(State(server): State<Arc<Server>>, request: Request<Body>) -> 
         past,
         limit,
     };
-    let answer = routed(&server, &call, &listing).await;
-    if server.has_newer_map(&call, answer.as_ref().err()).await {
-        return routed(&server, &call, &listing).await;
+    let answer = routed(&groups, &call, &listing).await;
+    if groups.has_newer_map(&call, answer.as_ref().err()).await {
+        return routed(&groups, &call, &listing).await;
     }
     answer
 }
 
-async fn routed(main: &Arc<Server>, call: &ApiCall, listing: &Listing) -> Answer {
+async fn routed(groups: &Groups, call: &ApiCall, listing: &Listing) -> Answer {
     let keys = Keys::prefix(&listing.prefix);
-    match &main.parts(call, &keys, listing.path.is_some()).await?[..] {
+    match &groups.parts(call, &keys, listing.path.is_some()).await?[..] {
         [one, other, ..] if listing.past.is_some() => Err(across(one, other)),
-        parts @ [_, _, ..] => merged::page(main, call, listing, parts).await,
+        parts @ [_, _, ..] => merged::page(groups, call, listing, parts).await,
         _ => {
-            let server = main.route(call, || vec![keys]).await?;
-            server.with_range(page(&server, call, listing).await)
+            let group = groups.route(call, || vec![keys]).await?;
+            group.with_range(page(&group, call, listing).await)
         }
     }
 }
 
 /// The page of one group, and when it was read.
 pub async fn read(
-    server: &Server,
+    group: &Group,
     call: &ApiCall,
     listing: &Listing,
 ) -> Result<ServedBy<(Page, ReadStamp)>, ApiError> {
@@ -96,7 +95,7 @@ pub async fn read(
         limit,
     } = listing.clone();
     let what = match past {
-        None if server.range.is_none() => inbox::Query::List {
+        None if group.range.is_none() => inbox::Query::List {
             prefix,
             after,
             limit,
@@ -104,10 +103,10 @@ pub async fn read(
         _ => inbox::Query::Range(Range {
             revision: past.unwrap_or(0),
             limit: limit as u64,
-            ..Range::of(server.visible(call, listing.keys()))
+            ..Range::of(group.visible(call, listing.keys()))
         }),
     };
-    let found = match server.read_checked(call, path, what).await? {
+    let found = match group.read_checked(call, path, what).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(ServedBy::Leader(response)),
     };
@@ -128,8 +127,8 @@ pub async fn read(
     Ok(ServedBy::ThisNode((page, stamp)))
 }
 
-async fn page(server: &Server, call: &ApiCall, listing: &Listing) -> Answer {
-    let (page, stamp) = match read(server, call, listing).await? {
+async fn page(group: &Group, call: &ApiCall, listing: &Listing) -> Answer {
+    let (page, stamp) = match read(group, call, listing).await? {
         ServedBy::ThisNode(found) => found,
         ServedBy::Leader(response) => return Ok(response),
     };
@@ -143,7 +142,7 @@ async fn page(server: &Server, call: &ApiCall, listing: &Listing) -> Answer {
         let written = spawn_blocking(move || encode(part)).await;
         written.map_err(|_| ApiError::stopping())?
     };
-    Ok(stamp.add_to(response, server.id))
+    Ok(stamp.add_to(response, group.node.id))
 }
 
 /// As much of a page as fits into an answer.

@@ -3,14 +3,14 @@
 
 use super::json_length;
 use super::list::{self, Listing};
+use crate::api::groups::Groups;
 use crate::api::query::bytes;
-use crate::api::{Answer, ApiCall, Server, json_in, room};
+use crate::api::{Answer, ApiCall, json_in, room};
 use crate::limits::LIST_BYTES;
 use crate::problem::ApiError;
 use axum::http::StatusCode;
 use raftwerk_wire::client::{Item, ListPage, RangeRevision};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// The keys so far.
 #[derive(Default)]
@@ -48,13 +48,9 @@ impl Merger {
 }
 
 /// Reads only those groups that can still reach into the page.
-pub async fn page(
-    main: &Arc<Server>,
-    call: &ApiCall,
-    listing: &Listing,
-    parts: &[String],
-) -> Answer {
-    let (mut merger, mut revisions, settings) = (Merger::default(), Vec::new(), main.settings());
+pub async fn page(groups: &Groups, call: &ApiCall, listing: &Listing, parts: &[String]) -> Answer {
+    let (mut merger, mut revisions, settings) =
+        (Merger::default(), Vec::new(), groups.node.settings());
     for name in parts {
         if let Some(range) = settings.ranges.named(name)
             && (merger.is_beyond(range.from.as_bytes())
@@ -62,8 +58,8 @@ pub async fn page(
         {
             continue;
         }
-        let server = main.named(name.as_bytes(), false).await?;
-        let found = list::read(&server, &call.part(name), listing).await?;
+        let group = groups.named(name.as_bytes(), false).await?;
+        let found = list::read(&group, &call.part(name), listing).await?;
         let page = found
             .value(|(page, _)| list::shown(&page), ApiError::wrong_result)
             .await?;

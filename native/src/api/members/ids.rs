@@ -3,7 +3,8 @@
 //! The counter is replicated, so no id is given twice. A node that dies before it has stored its id
 //! leaves only a gap: it becomes a member by a second request.
 
-use crate::api::{Answer, Server, json};
+use crate::api::group::Group;
+use crate::api::{Answer, json};
 use crate::options::MAX_NODE_ID;
 use crate::problem::{ApiError, ErrorKind};
 use crate::settings::Settings;
@@ -12,15 +13,15 @@ use axum::http::StatusCode;
 use std::sync::Arc;
 
 /// Answers with the id.
-pub async fn reserve(State(server): State<Arc<Server>>) -> Answer {
-    let members = server.status_with_members().await?.members;
+pub async fn reserve(State(main): State<Arc<Group>>) -> Answer {
+    let members = main.status_with_members().await?.members;
     let next = |settings: &mut Settings| {
         // People may have chosen ids, too.
-        let mut used = server.peers.used();
+        let mut used = main.node.peers.used();
         let known = members
             .iter()
             .map(|member| member.id)
-            .chain(server.peers.ids());
+            .chain(main.node.peers.ids());
         used.add(known.map(|id| [id, id]).chain([[0, settings.last_id]]));
         let free = used.0.first().map(|[_, last]| last.saturating_add(1));
         settings.last_id = free
@@ -28,5 +29,5 @@ pub async fn reserve(State(server): State<Arc<Server>>) -> Answer {
             .ok_or_else(|| ApiError::new(ErrorKind::NotPossible, "all ids were used"))?;
         Ok::<_, ApiError>(settings.last_id)
     };
-    Ok(json(StatusCode::OK, &server.change_settings(next).await?))
+    Ok(json(StatusCode::OK, &main.change_settings(next).await?))
 }

@@ -1,52 +1,47 @@
 //! Changes that this node requests itself, for the etcd API and for placement.
 
 use crate::access::Logins;
-use crate::api::{ApiCall, Server};
+use crate::api::ApiCall;
+use crate::api::group::Group;
 use crate::budget::Part;
-
 use crate::problem::ApiError;
-use axum::http::{HeaderMap, Method, header::AUTHORIZATION};
-use raftwerk_wire::client::ChangeRequest;
-use raftwerk_wire::client::{MemberChange, MemberList, TransferTo, Transferred};
+use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, Method};
+use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberList, TransferTo, Transferred};
 use serde::Serialize;
 
-impl Server {
-    /// Returns the members after the change.
-    pub(in crate::api) async fn change_members(
-        &self,
-        change: MemberChange,
-    ) -> Result<MemberList, ApiError> {
-        let wish = ChangeRequest {
-            change,
-            force: false,
-        };
-        let call = self.for_leader("/v1/cluster/members", &wish);
-        let done = self.change(&call, wish).await?;
-        done.value(|(list, _)| list, unreadable).await
-    }
+/// Returns the members after the change.
+pub async fn change_members(main: &Group, change: MemberChange) -> Result<MemberList, ApiError> {
+    let wish = ChangeRequest {
+        change,
+        force: false,
+    };
+    let call = for_leader(main, "/v1/cluster/members", &wish);
+    let done = super::make_change(main, &call, wish).await?;
+    done.value(|(list, _)| list, unreadable).await
+}
 
-    /// Makes this voter the leader.
-    pub(in crate::api) async fn transfer_to(&self, id: u64) -> Result<Transferred, ApiError> {
-        let call = self.for_leader("/v1/cluster/transfer", &TransferTo { to: Some(id) });
-        let done = self.transfer(&call, Some(id)).await?;
-        done.value(|(done, _)| done, unreadable).await
-    }
+/// Makes this voter the leader.
+pub async fn transfer_to(main: &Group, id: u64) -> Result<Transferred, ApiError> {
+    let call = for_leader(main, "/v1/cluster/transfer", &TransferTo { to: Some(id) });
+    let done = super::hand_over(main, &call, Some(id)).await?;
+    done.value(|(done, _)| done, unreadable).await
+}
 
-    /// What is sent if another node leads. That node does not see the client, whom this one has admitted
-    /// as root.
-    fn for_leader(&self, path: &str, body: &impl Serialize) -> ApiCall {
-        let access = &self.settings().access;
-        let caller = access.root();
-        let token = Logins::proxy_token(access, &caller).ok();
-        let token = token.and_then(|token| Some((AUTHORIZATION, token.try_into().ok()?)));
-        ApiCall {
-            caller,
-            method: Method::POST,
-            target: path.to_string(),
-            headers: HeaderMap::from_iter(token),
-            body: serde_json::to_vec(body).expect("numbers and texts").into(),
-            room: Part::default(),
-        }
+/// What is sent if another node leads. That node does not see the client, whom this one has admitted
+/// as root.
+fn for_leader(main: &Group, path: &str, body: &impl Serialize) -> ApiCall {
+    let access = &main.node.settings().access;
+    let caller = access.root();
+    let token = Logins::proxy_token(access, &caller).ok();
+    let token = token.and_then(|token| Some((AUTHORIZATION, token.try_into().ok()?)));
+    ApiCall {
+        caller,
+        method: Method::POST,
+        target: path.to_string(),
+        headers: HeaderMap::from_iter(token),
+        body: serde_json::to_vec(body).expect("numbers and texts").into(),
+        room: Part::default(),
     }
 }
 

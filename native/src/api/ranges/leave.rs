@@ -1,18 +1,18 @@
 //! `--leave`: a node that is stopped asks to be emptied and removed, and serves until then.
 
-use crate::api::Server;
+use crate::api::ranges::Placer;
 use crate::limits::{LEAVE, LEAVE_BLOCKED, RANGE_REPORTS};
 use raftwerk_wire::ranges::REPLICAS;
 use std::sync::atomic::Ordering::SeqCst;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-impl Server {
+impl Placer {
     /// Returns when this node has left, or will stop as a member.
     pub async fn leave(&self) {
-        self.placer.leaving.store(true, SeqCst);
+        self.leaving.store(true, SeqCst);
         let removed = async {
-            while self.peers.outside().is_none() {
+            while self.node.peers.outside().is_none() {
                 sleep(RANGE_REPORTS / 10).await;
             }
         };
@@ -26,12 +26,12 @@ impl Server {
     /// Returns only if the node cannot leave, with the reason. It is patient, since whoever stopped it may
     /// delete its disk next, and that of another node with the same ranges.
     async fn ask_to_leave(&self) -> &'static str {
-        let floor = self.placer.floor().unwrap_or(REPLICAS);
+        let floor = self.floor().unwrap_or(REPLICAS);
         let (mut generation, mut progress, mut hopeful) = (0, Instant::now(), Instant::now());
         loop {
             if let Ok(view) = self.ranges_view().await {
                 // Above the floor, a node that may not leave still serves until the others have left.
-                if view.nodes.len() <= floor && !view.map.label(self.id).leaving {
+                if view.nodes.len() <= floor && !view.map.label(self.node.id).leaving {
                     return "too few nodes would stay";
                 }
                 if std::mem::replace(&mut generation, view.map.generation) != generation {
@@ -40,9 +40,10 @@ impl Server {
                 if view.leader.is_some() && view.map.labels.iter().any(|label| label.leaving) {
                     hopeful = Instant::now();
                 }
-                if !view.map.label(self.id).leaving
-                    && let Ok(Some(_)) =
-                        self.change_map(|view| Ok(view.leave(self.id, floor))).await
+                if !view.map.label(self.node.id).leaving
+                    && let Ok(Some(_)) = self
+                        .change_map(|view| Ok(view.leave(self.node.id, floor)))
+                        .await
                 {
                     info!("leaves the cluster as soon as its replicas have moved");
                 }

@@ -2,7 +2,9 @@
 //! true, and steers the ranges that it leads; the leader of `main` also decides. Whatever fails is tried
 //! again in the next round.
 
-use crate::api::Server;
+use crate::api::group::Group;
+use crate::api::local_node::LocalNode;
+use crate::api::members::{change_members, transfer_to};
 use crate::clock;
 use crate::inbox::{AdminRequest, Request};
 use crate::limits::{RANGE_REPORTS, TAKE_OVER};
@@ -14,15 +16,18 @@ use raftwerk_wire::ranges::{
     RangesView, Step,
 };
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
 /// The flags and the memory of placement.
-pub struct Placer {
-    pub options: PlacementOptions,
+pub(in crate::api) struct Placer {
+    pub(super) node: Arc<LocalNode>,
+    pub(super) main: Arc<Group>,
+    options: PlacementOptions,
     /// This node is about to leave.
     pub(super) leaving: AtomicBool,
     /// Its replicas have caught up since its start.
@@ -32,9 +37,11 @@ pub struct Placer {
 }
 
 impl Placer {
-    pub fn new(options: &NodeOptions, checked: &ValidOptions) -> Placer {
+    pub fn new(main: &Arc<Group>, options: &NodeOptions, checked: &ValidOptions) -> Placer {
         let policy = options.policy(REPLICAS as u64, &checked.config.timing);
         Placer {
+            node: Arc::clone(&main.node),
+            main: Arc::clone(main),
             options: options.placement.clone(),
             leaving: AtomicBool::new(false),
             caught_up: AtomicBool::new(false),
@@ -51,22 +58,20 @@ impl Placer {
     fn health(&self) -> MutexGuard<'_, BTreeMap<u64, HealthTracker>> {
         self.health.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
 
-impl Server {
     /// The cluster as this node sees it. Each look also counts for the health of the nodes.
     pub(super) async fn ranges_view(&self) -> Result<RangesView, ApiError> {
         // The map first: a node in it that is not a member afterwards was really removed.
-        let map = self.settings().ranges.clone();
-        let status = self.status_with_members().await?;
-        let (mut trackers, now) = (self.placer.health(), clock::now());
+        let map = self.node.settings().ranges.clone();
+        let status = self.main.status_with_members().await?;
+        let (mut trackers, now) = (self.health(), clock::now());
         trackers.retain(|id, _| status.members.iter().any(|member| member.id == *id));
         let nodes = status.members.iter().map(|member| NodeState {
             id: member.id,
             voter: member.kind == "voter",
             health: trackers
                 .entry(member.id)
-                .or_insert(self.placer.unseen)
+                .or_insert(self.unseen)
                 .look(now, member.connected)
                 .max(if map.label(member.id).full {
                     Health::Alive
@@ -78,20 +83,20 @@ impl Server {
             nodes: nodes.collect(),
             map,
             leader: status.leader,
-            reports: self.peers.reports(),
+            reports: self.node.peers.reports(),
         })
     }
 
     /// Runs as long as the node does.
     pub(in crate::api) async fn keep_placement(&self) {
-        let options = &self.placer.options;
+        let options = &self.options;
         if options.expect.is_none() && options.zone.is_none() && options.ranges.is_empty() {
-            let mut changes = self.peers.settings.changes();
+            let mut changes = self.node.peers.settings.changes();
             let _ = changes
                 .wait_for(|settings| !settings.ranges.is_unused())
                 .await;
             // Looks from time to time say nothing about the time between them.
-            self.placer.health().clear();
+            self.health().clear();
         }
         // Apart, since a change of members may wait for seconds.
         let steer = async {
@@ -105,7 +110,7 @@ impl Server {
             let mut missing = options.ranges.clone();
             loop {
                 let _ = self.keep_label().await;
-                if self.leader.borrow().leader == Some(self.id) {
+                if self.main.leader.borrow().leader == Some(self.node.id) {
                     let _ = self.add_ranges(&mut missing).await;
                     let _ = self.decide().await;
                 }
@@ -122,6 +127,7 @@ impl Server {
         let mut orders = Vec::new();
         for report in &view.reports {
             let own = self
+                .node
                 .peers
                 .group(report.group)
                 .replica()
@@ -153,9 +159,9 @@ impl Server {
             ));
         }
         if !orders.is_empty() {
-            self.refresh_settings(true).await?;
+            self.main.refresh_settings(true).await?;
         }
-        if self.settings().ranges.generation == view.map.generation {
+        if self.node.settings().ranges.generation == view.map.generation {
             for (own, what) in orders {
                 // The next report shows the outcome.
                 let _ = own.inbox.request(Request::Admin {
@@ -169,27 +175,30 @@ impl Server {
 
     async fn keep_label(&self) -> Result<(), ApiError> {
         let mut groups = self
+            .node
             .peers
             .replicas()
             .map(|own| own.inbox.progress().is_disk_full());
-        let full = self.inbox.progress().is_disk_full() || groups.any(|full| full);
+        let full = self.main.local().inbox.progress().is_disk_full() || groups.any(|full| full);
         let wanted = |map: &RangeMap| {
-            let old = map.label(self.id);
-            let zone = self.placer.options.zone.clone().unwrap_or_default();
+            let old = map.label(self.node.id);
+            let zone = self.options.zone.clone().unwrap_or_default();
             let new = NodeLabel {
                 zone,
                 full,
-                leaving: old.leaving && self.placer.leaving.load(SeqCst),
+                leaving: old.leaving && self.leaving.load(SeqCst),
                 ..old
             };
             (new != old).then_some(new)
         };
-        if wanted(&self.settings().ranges).is_some() {
+        if wanted(&self.node.settings().ranges).is_some() {
             let decision = |label: NodeLabel| raftwerk_wire::ranges::Decision {
                 reason: match label.zone.as_str() {
-                    _ if full => format!("Node {} gets no more load: its disk is full.", self.id),
-                    "" => format!("Node {} takes load again.", self.id),
-                    zone => format!("Node {} takes load in zone {zone}.", self.id),
+                    _ if full => {
+                        format!("Node {} gets no more load: its disk is full.", self.node.id)
+                    }
+                    "" => format!("Node {} takes load again.", self.node.id),
+                    zone => format!("Node {} takes load in zone {zone}.", self.node.id),
                 },
                 action: Action::Label(label),
             };
@@ -214,17 +223,19 @@ impl Server {
     }
 
     async fn decide(&self) -> Result<(), ApiError> {
-        let floor = self.placer.floor();
+        let floor = self.floor();
         if self.ranges_view().await?.decide(floor).is_none() {
             return Ok(());
         }
-        self.refresh_settings(true).await?;
+        self.main.refresh_settings(true).await?;
         let Some(decision) = self.ranges_view().await?.decide(floor) else {
             return Ok(());
         };
         let done = match &decision.action {
-            Action::Members(change) => Some(self.change_members(change.clone()).await.is_ok()),
-            Action::HandOver(to) => Some(self.transfer_to(*to).await.is_ok()),
+            Action::Members(change) => {
+                Some(change_members(&self.main, change.clone()).await.is_ok())
+            }
+            Action::HandOver(to) => Some(transfer_to(&self.main, *to).await.is_ok()),
             _ => None,
         };
         let entered = self.change_map(|view| {

@@ -2,8 +2,9 @@
 
 use super::compacted;
 use crate::access::{Caller, Right};
-use crate::api::ranges::old_map;
-use crate::api::{ApiCall, Server, closed};
+use crate::api::ApiCall;
+use crate::api::group::Group;
+use crate::api::groups::old_map;
 use crate::leadership;
 use crate::limits::{LEADERLESS, WATCH_PROGRESS};
 use crate::problem::ApiError;
@@ -33,7 +34,7 @@ pub enum Item {
 
 /// An open watch.
 pub struct Feed {
-    server: Arc<Server>,
+    group: Arc<Group>,
     watcher: Watcher,
     until: Until,
     caller: Caller,
@@ -44,11 +45,11 @@ pub struct Feed {
 }
 
 impl Feed {
-    pub fn new(server: Arc<Server>, watcher: Watcher, until: Until, call: &ApiCall) -> Feed {
+    pub fn new(group: Arc<Group>, watcher: Watcher, until: Until, call: &ApiCall) -> Feed {
         Feed {
             ended: matches!(until, Until::Revision(last) if watcher.progress() >= last),
             begun: false,
-            server,
+            group,
             watcher,
             until,
             caller: call.caller.clone(),
@@ -67,10 +68,10 @@ impl Feed {
         }
         // A client that reads a long past must not keep the thread to itself.
         consume_budget().await;
-        let server = Arc::clone(&self.server);
+        let group = Arc::clone(&self.group);
         let item = tokio::select! {
             biased;
-            () = closed(&server) => Err(ApiError::stopping()),
+            () = group.closed() => Err(ApiError::stopping()),
             item = self.item() => item,
         };
         self.ended |= item.is_err();
@@ -92,21 +93,22 @@ impl Feed {
             self.watcher.try_next().map_err(compacted)?
         };
         let keys = self.watcher.keys();
-        if self.is_routed && self.server.check_claims(|| vec![keys.clone()]).is_err() {
+        if self.is_routed && self.group.check_claims(|| vec![keys.clone()]).is_err() {
             return Err(old_map());
         }
-        self.server
+        self.group
+            .node
             .authorize(&self.caller, |rights| rights.keys(Right::Read, keys))?;
         Ok(update.map_or(Item::Progress(self.watcher.progress()), Item::Changes))
     }
 
     /// Checks that this node still learns of changes.
     async fn check_node(&self) -> Result<(), ApiError> {
-        if let Some(why) = self.server.peers.outside() {
+        if let Some(why) = self.group.node.peers.outside() {
             return Err(why.error());
         }
         if self.until == Until::LeaderIsLost {
-            let mut news = self.server.leader.clone();
+            let mut news = self.group.leader.clone();
             let known = timeout(LEADERLESS, leadership::any(&mut news)).await;
             known.map_err(|_| ApiError::no_leader())?;
         }

@@ -7,8 +7,8 @@
 use super::feed::{Feed, Item};
 use super::stream::{change, end};
 use super::{Opened, follows};
-use crate::api::ranges::{across, old_map};
-use crate::api::{Answer, ApiCall, Server, closed};
+use crate::api::groups::{Groups, across, old_map};
+use crate::api::{Answer, ApiCall};
 use crate::client::events::{EventReader, WatchEvent};
 use crate::limits::{REQUEST, RETRY_DELAY};
 use crate::problem::{ApiError, ErrorKind};
@@ -31,7 +31,7 @@ type Covered = BTreeMap<String, u64>;
 
 /// The watch of one group.
 struct Part {
-    main: Arc<Server>,
+    groups: Arc<Groups>,
     call: ApiCall,
     name: String,
     follows: bool,
@@ -51,14 +51,19 @@ struct Events {
 }
 
 struct Merged {
-    main: Arc<Server>,
+    groups: Arc<Groups>,
     keys: Keys,
     parts: SelectAll<BoxStream<'static, Result<WatchUpdate, ApiError>>>,
     covered: Covered,
 }
 
 /// Opens the watches of these groups.
-pub async fn open(main: Arc<Server>, call: ApiCall, keys: Keys, mut names: Vec<String>) -> Answer {
+pub async fn open(
+    groups: Arc<Groups>,
+    call: ApiCall,
+    keys: Keys,
+    mut names: Vec<String>,
+) -> Answer {
     let query = call.parameters()?;
     let resumed = call.headers.get(HEADER_LAST_EVENT).map(|id| {
         let why = "the header Last-Event-ID must be the id of an event, such as main:7,users:3";
@@ -69,7 +74,7 @@ pub async fn open(main: Arc<Server>, call: ApiCall, keys: Keys, mut names: Vec<S
     });
     let (resumed, follows) = (resumed.transpose()?, follows(&query)?);
     for name in resumed.iter().flat_map(Covered::keys) {
-        main.named(name.as_bytes(), false).await?;
+        groups.named(name.as_bytes(), false).await?;
     }
     match (&resumed, &names[..]) {
         // Every group begins at revision 1; later ones have nothing in common.
@@ -91,7 +96,7 @@ pub async fn open(main: Arc<Server>, call: ApiCall, keys: Keys, mut names: Vec<S
             );
         }
         Part {
-            main: Arc::clone(&main),
+            groups: Arc::clone(&groups),
             call,
             name,
             follows,
@@ -102,7 +107,7 @@ pub async fn open(main: Arc<Server>, call: ApiCall, keys: Keys, mut names: Vec<S
     // The first event of each says where it begins.
     let begun = try_join_all(parts).await?;
     let mut merged = Merged {
-        main,
+        groups,
         keys,
         parts: SelectAll::new(),
         covered: Covered::new(),
@@ -140,10 +145,10 @@ impl Merged {
     async fn next(mut self) -> (Bytes, Option<Merged>) {
         let update = tokio::select! {
             biased;
-            () = closed(&self.main) => Some(Err(ApiError::stopping())),
+            () = self.groups.main.closed() => Some(Err(ApiError::stopping())),
             update = self.parts.next() => update,
         };
-        let settings = self.main.settings();
+        let settings = self.groups.node.settings();
         let is_whole = settings
             .ranges
             .owners(&self.keys)
@@ -198,7 +203,7 @@ impl Part {
     async fn read(&mut self) -> Result<Option<WatchUpdate>, ApiError> {
         let source = match &mut self.source {
             Some(source) => source,
-            empty => empty.insert(match super::open(&self.main, &self.call).await? {
+            empty => empty.insert(match super::open(&self.groups, &self.call).await? {
                 Opened::Here { feed, .. } => Source::Here(feed),
                 Opened::Elsewhere(response) => Source::Elsewhere(Events {
                     body: response.into_body().into_data_stream(),

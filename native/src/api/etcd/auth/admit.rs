@@ -40,18 +40,18 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
         .remote
         .as_ref()
         .and_then(|remote| remote.common_name.as_deref());
-    let (server, shown) = (&call.server, Credentials::new(Some(&call.head.token), name));
+    let (group, shown) = (&call.group, Credentials::new(Some(&call.head.token), name));
     // A range may be serializable, and is checked when its store is there.
     if names(&call).1 == "Range"
         && !call.names_range()
-        && !server.peers.settings.is_behind()
-        && let Ok(caller) = server.identify(shown.clone(), need).await
+        && !group.node.peers.settings.is_behind()
+        && let Ok(caller) = call.etcd.users.identify(shown.clone(), need).await
     {
         return Ok(Call { caller, ..call });
     }
-    call.retry_during_election(|| server.refresh_settings(true))
+    call.retry_during_election(|| group.refresh_settings(true))
         .await?;
-    match server.identify(shown, need).await {
+    match call.etcd.users.identify(shown, need).await {
         Ok(caller) => call.caller = caller,
         // Clients expect the refusal of each watch, not of the stream.
         Err(_) if names(&call).0 == "Watch" => {}
@@ -63,13 +63,14 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
 impl Call {
     /// Checks the caller again: the node may have learnt only now that users are enabled.
     pub(in crate::api::etcd) fn check_again(&self) -> Result<(), AccessError> {
-        let checked = self.server.authorize(&self.caller, |_| Ok(()));
+        let checked = self.group.node.authorize(&self.caller, |_| Ok(()));
         checked.or_else(|error| (need(self) == Need::Anybody).then_some(()).ok_or(error))
     }
 
     /// Checks that the caller may read these keys now.
     pub(in crate::api::etcd) fn may_read(&self, keys: &Keys) -> Result<(), AccessError> {
-        self.server
+        self.group
+            .node
             .authorize(&self.caller, |rights| rights.keys(Right::Read, keys))
     }
 }

@@ -2,21 +2,24 @@
 //! long as its client renews the lease.
 
 use super::{delete, only_if, written_at};
-use crate::api::Server;
-use crate::limits::{LEADERLESS, RETRY_DELAY};
+use crate::api::etcd::Call;
+use crate::api::groups::Groups;
+use crate::limits::RETRY_DELAY;
 use crate::shutdown::{ShutdownPhase, reached};
 use raftwerk_kv::{Answer, Command, Request};
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 /// Does its work when it is dropped.
 pub struct Cleanup(Option<Removal>);
 
 struct Removal {
-    server: Arc<Server>,
+    groups: Arc<Groups>,
+    /// The number of the group.
+    number: u32,
     command: Command,
     /// A lease that was granted only for this call.
     lease: Option<i64>,
@@ -26,12 +29,13 @@ struct Removal {
 
 impl Cleanup {
     /// For a key whose last write still has this revision by then.
-    pub fn new(server: &Arc<Server>, key: &[u8], written: u64, lease: Option<i64>) -> Cleanup {
+    pub fn new(call: &Call, key: &[u8], written: u64, lease: Option<i64>) -> Cleanup {
         Cleanup(Some(Removal {
-            server: Arc::clone(server),
+            groups: Arc::clone(&call.etcd.groups),
+            number: call.group.number(),
             command: only_if(vec![written_at(key, written)], delete(key)),
             lease,
-            _pending: server.lock_cleanups.subscribe(),
+            _pending: call.etcd.lock_cleanups.subscribe(),
         }))
     }
 
@@ -47,7 +51,7 @@ impl Drop for Cleanup {
             runtime.spawn(async move {
                 tokio::select! {
                     _ = removal.run() => {}
-                    () = reached(removal.server.phases.clone(), ShutdownPhase::Over) => {}
+                    () = reached(removal.groups.node.phases.clone(), ShutdownPhase::Over) => {}
                 }
             });
         }
@@ -68,24 +72,17 @@ impl Removal {
         let request: raftwerk_core::Payload = Request::from(command).encode().into();
         loop {
             // The replica that served the call may have left this node.
-            let (main, group) = (self.server.main(), self.server.group());
-            let server = match group {
-                0 => Arc::clone(&self.server),
-                _ => main.server_of(main.settings().ranges.group(group)?, false),
+            let groups = &self.groups;
+            let group = match self.number {
+                0 => Arc::clone(&groups.main),
+                number => groups.of_range(groups.node.settings().ranges.group(number)?, false),
             };
-            match server.submit(request.clone(), false).await {
+            match group.submit(request.clone(), false).await {
                 Ok(applied) => return Some(applied.answer),
                 // A range has taken the key, which it does only after the key is gone.
                 Err(error) if error.kind() == ErrorKind::OldMap => return None,
                 Err(_) => sleep(RETRY_DELAY).await,
             }
         }
-    }
-}
-
-impl Server {
-    /// Gives the calls that a stopping node has ended a moment to remove their keys.
-    pub(in crate::api) async fn finish_lock_cleanups(&self) {
-        let _ = timeout(LEADERLESS, self.lock_cleanups.closed()).await;
     }
 }

@@ -95,7 +95,7 @@ async fn enter(
         Ok(write(&call, command).await?.map(|written| Entry {
             created: if created > 0 { created } else { written },
             written,
-            cleanup: (!may_be_held).then(|| Cleanup::new(&call.server, &key, written, lease)),
+            cleanup: (!may_be_held).then(|| Cleanup::new(&call, &key, written, lease)),
         }))
     });
     entered.await?

@@ -1,18 +1,23 @@
-//! How routes read and change the settings of the cluster.
+//! The settings of the cluster, which the group `main` holds.
 
-use super::Server;
+use super::Group;
 use crate::limits::REQUEST;
 use crate::problem::{ApiError, ErrorKind};
 use crate::settings::Settings;
 use raftwerk_kv::{Answer, Command};
-use std::sync::Arc;
 use tokio::time::Instant;
 
-impl Server {
-    /// The settings as they are applied on this node.
-    #[must_use]
-    pub fn settings(&self) -> Arc<Settings> {
-        self.peers.settings.get()
+impl Group {
+    /// Makes sure that the settings are current: `always`, or if they are known not to be.
+    pub async fn refresh_settings(&self, always: bool) -> Result<(), ApiError> {
+        if always || self.node.peers.settings.is_behind() {
+            // After a 504, a client would not know that its write was never begun.
+            self.store(true).await.map_err(|error| match error.kind() {
+                ErrorKind::Timeout => ApiError::no_leader(),
+                _ => error,
+            })?;
+        }
+        Ok(())
     }
 
     /// Changes the newest settings, and starts again if another change came between. Nothing is
@@ -27,7 +32,7 @@ impl Server {
         let until = Instant::now() + REQUEST;
         while Instant::now() < until {
             self.store(true).await?;
-            let before = self.settings();
+            let before = self.node.settings();
             let mut after = Settings::clone(&before);
             let result = change(&mut after)?;
             if after == *before {

@@ -3,7 +3,7 @@
 //! The node that a client asks checks them before it proposes, so concurrent writes may exceed the
 //! quota a little. An alarm stays until an operator disarms it.
 
-use super::Server;
+use super::Group;
 use crate::problem::{ApiError, ErrorKind};
 use crate::settings::{Alarm, Settings};
 use raftwerk_kv::{Command, Operation, Request, Transaction};
@@ -14,25 +14,30 @@ const FULL: &str = "the store has reached --quota-bytes. Nothing was done. Delet
 const CORRUPT: &str = "an operator has raised the alarm CORRUPT. Nothing was done; \
                        `etcdctl alarm disarm` allows writes again";
 
-impl Server {
+impl Group {
     /// Checks an encoded request, and raises the alarm if it would exceed the quota.
     ///
     /// # Errors
     /// An alarm forbids it.
-    pub(super) async fn check_alarms(&self, request: &[u8]) -> Result<(), ApiError> {
-        let settings = self.settings();
+    pub async fn check_alarms(&self, request: &[u8]) -> Result<(), ApiError> {
+        let settings = self.node.settings();
         let raised = |wanted| settings.alarms.iter().any(|(_, alarm)| *alarm == wanted);
         if raised(Alarm::Corrupt) {
             return Err(ApiError::new(ErrorKind::Corrupt, CORRUPT));
         }
-        let exceeds = |quota| self.inbox.progress().bytes() + request.len() as u64 > quota;
-        let full = raised(Alarm::NoSpace) || self.quota_bytes.is_some_and(exceeds);
+        let used = || {
+            self.replica
+                .as_ref()
+                .map_or(0, |own| own.inbox.progress().bytes())
+        };
+        let exceeds = |quota| used() + request.len() as u64 > quota;
+        let full = raised(Alarm::NoSpace) || self.node.quota_bytes.is_some_and(exceeds);
         if !full || !Request::decode(request).is_ok_and(|request| adds_data(&request.command)) {
             return Ok(());
         }
         if !raised(Alarm::NoSpace) {
             let raise = |settings: &mut Settings| {
-                Ok::<_, ApiError>(settings.alarms.insert((self.id, Alarm::NoSpace)))
+                Ok::<_, ApiError>(settings.alarms.insert((self.node.id, Alarm::NoSpace)))
             };
             // If this fails, the next write tries again. Boxed to keep the future of a write small.
             let _ = Box::pin(self.main().change_settings(raise)).await;

@@ -3,6 +3,7 @@
 use super::*;
 use crate::inbox::answer::QueryResult;
 use crate::leadership::Leadership;
+use crate::problem::ErrorKind;
 use raftwerk_core::{NodeId, Term};
 use std::cell::RefCell;
 use tokio::sync::watch;

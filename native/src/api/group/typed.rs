@@ -1,7 +1,9 @@
-//! Writes and questions about leases from any node: by the rule of `forward`, as `crate::forwarding`.
+//! Forwards writes and questions about leases as typed messages (`raftwerk_net::forwarding`), and executes
+//! those of other nodes.
 
-use super::forward::{Attempt, CONNECT, Rule, meaning, overtaken, unreachable};
-use super::{Server, closed};
+use super::Group;
+use super::forward::{CONNECT, meaning, unreachable};
+use super::retry::{Attempt, Rule, overtaken};
 use crate::access::Caller;
 use crate::client::{ClientError, Limits};
 use crate::forwarding::{self, ForwardedRequest, Reply};
@@ -10,45 +12,14 @@ use crate::inbox::answer::{AppliedWrite, QueryResult};
 use crate::limits::{FORWARD, REQUEST};
 use crate::problem::{ApiError, ErrorKind};
 use bytes::Bytes;
-use futures_util::{StreamExt, stream};
-use hyper::upgrade::OnUpgrade;
-use hyper_util::rt::TokioIo;
 use raftwerk_core::{Payload, ReadPath};
-use raftwerk_kv::{Answer, Command, Request};
-use raftwerk_net::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, FORWARDED_REQUESTS};
-use raftwerk_wire::frame::MAX_FRAME_BYTES;
-use std::pin::pin;
+use raftwerk_kv::{Answer, Request};
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::{Instant, sleep_until};
 
-impl Server {
-    /// Executes a valid command, and waits until this node has applied it, too.
-    ///
-    /// # Errors
-    /// What happened instead, and whether the write may still happen.
-    pub async fn execute(&self, command: Command) -> Result<Answer, ApiError> {
-        let applied = self
-            .submit(Request::from(command).encode().into(), false)
-            .await?;
-        self.catch_up().await;
-        Ok(applied.answer)
-    }
-
-    /// Puts an encoded request into the log, at most once.
-    pub(super) async fn submit(
-        &self,
-        request: Payload,
-        anonymous: bool,
-    ) -> Result<AppliedWrite, ApiError> {
-        let until = Instant::now() + REQUEST;
-        let here = || self.propose(request.clone(), until);
-        let there =
-            |leader, term, until| self.propose_at(leader, term, until, request.clone(), anonymous);
-        self.by_rule(Rule::ONCE, here, there).await
-    }
-
+impl Group {
     /// An attempt of a write at another node.
-    pub(super) async fn propose_at(
+    pub async fn propose_at(
         &self,
         leader: u64,
         term: u64,
@@ -89,7 +60,7 @@ impl Server {
     }
 
     /// The revision of the leader, and the seconds that a lease has left there, if it exists.
-    pub(super) async fn lease_time(
+    pub async fn lease_time(
         &self,
         lease: i64,
         renew: bool,
@@ -114,9 +85,9 @@ impl Server {
         until: Instant,
         request: ForwardedRequest,
     ) -> Attempt<Reply> {
-        self.metrics.forwarded.inc();
+        self.count_forwarded();
         let open = || {
-            let (client, url) = (self.client.clone(), self.address(leader));
+            let (client, url) = (self.node.peers.client.clone(), self.node.address(leader));
             async move {
                 let not_sent = |why: &str| ClientError::NotSent(format!("node {leader} {why}"));
                 let url = url.ok_or_else(|| not_sent("has no known address"))?;
@@ -129,7 +100,7 @@ impl Server {
                 opened.await?.ok_or_else(|| not_sent("has to be upgraded"))
             }
         };
-        let (uplink, group) = (self.uplink(leader), self.group());
+        let (uplink, group) = (self.node.uplink(leader), self.number());
         let (request, epoch) = (
             ForwardedRequest { group, ..request },
             self.main().leader.borrow().term,
@@ -154,52 +125,11 @@ impl Server {
         }
     }
 
-    /// Serves the forwarded requests of another node until it or this one stops.
-    pub(super) async fn reply_to_all(&self, upgrade: OnUpgrade) -> Option<()> {
-        let (reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
-        let replies = forwarding::messages(reader, MAX_FRAME_BYTES)
-            .take_until(closed(self))
-            .map(|request| self.reply(request))
-            .buffer_unordered(FORWARDED_REQUESTS as usize)
-            .chain(stream::iter([Reply::default()]));
-        let mut batches = pin!(replies.ready_chunks(FORWARDED_BATCH));
-        loop {
-            forwarding::write(&mut writer, &forwarding::encode(batches.next().await?)).await?;
-        }
-    }
-
-    async fn reply(&self, request: ForwardedRequest) -> Reply {
-        let id = request.id;
-        let range = self.replica_server(request.group);
-        let attempt = if request.group != 0 && range.is_none() {
-            Attempt::NotExecuted(ApiError::not_leader())
-        } else {
-            range.as_deref().unwrap_or(self).run(request).await
-        };
-        let error = match attempt {
-            Attempt::Answered(Ok(reply)) if reply.answer.len() < FORWARDED_REPLY_BYTES / 2 => {
-                return Reply { id, ..reply };
-            }
-            Attempt::Answered(Ok(_)) => {
-                ApiError::outcome_unknown("the answer is too large to be passed on")
-            }
-            Attempt::NotLeader { .. } => ApiError::not_leader(),
-            Attempt::Answered(Err(error))
-            | Attempt::NotExecuted(error)
-            | Attempt::Unknown(error) => error,
-        };
-        Reply {
-            id,
-            problem: Some(error.json()),
-            ..Reply::default()
-        }
-    }
-
     /// An attempt at this node's core.
-    async fn run(&self, request: ForwardedRequest) -> Attempt<Reply> {
+    pub async fn run(&self, request: ForwardedRequest) -> Attempt<Reply> {
         let until = Instant::now() + REQUEST;
         if request.anonymous
-            && let Err(error) = self.authorize(&Caller::Anonymous, |_| Ok(()))
+            && let Err(error) = self.node.authorize(&Caller::Anonymous, |_| Ok(()))
         {
             return Attempt::Answered(Err(error.into()));
         }
