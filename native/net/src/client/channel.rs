@@ -205,6 +205,19 @@ impl Responses {
         let trailers = body.trailers().await?;
         status(trailers.as_ref().unwrap_or(headers)).map(|()| None)
     }
+
+    /// Instead of [`Responses::next`]: waits for the end of the call without copying its messages, which a
+    /// benchmark must not pay for.
+    ///
+    /// # Errors
+    /// How the call has failed.
+    pub async fn discard(self) -> Result<(), CallError> {
+        let (head, mut body) = self.head.await?.into_parts();
+        while let Some(data) = body.data().await {
+            body.flow_control().release_capacity(data?.len())?;
+        }
+        status(&body.trailers().await?.unwrap_or(head.headers))
+    }
 }
 
 fn status(trailers: &HeaderMap) -> Result<(), CallError> {

@@ -94,10 +94,9 @@ impl Connection<'_> {
             }
             Sender::Grpc(channel) => {
                 let (head, message) = self.grpc(work)?;
-                let (requests, mut responses) = channel.call(&self.url, head).await?;
+                let (requests, responses) = channel.call(&self.url, head).await?;
                 requests.finish(Some(&message));
-                while responses.next().await?.is_some() {}
-                Ok(())
+                Ok(responses.discard().await?)
             }
         }
     }
