@@ -18,6 +18,7 @@ mod first;
 mod letters;
 pub mod text;
 
+use raftwerk_wire::json;
 use crate::history::{MAX_BRANCHES, MAX_POSITION};
 use crate::intervention::Intervention;
 use crate::run::{Act, Claim, Run};
@@ -229,7 +230,7 @@ impl Recording {
             return Err(newer());
         }
         let recording = if file.get("branches").is_some() {
-            let file: Recording<Value> = serde_json::from_str(text).map_err(wrong)?;
+            let file: Recording<Value> = json::from_str(text).map_err(wrong)?;
             let setup = changes::from_json(&file.setup)?;
             file.with(setup)
         } else {

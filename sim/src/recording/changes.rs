@@ -1,6 +1,7 @@
 //! A setup as its difference from [`Setup::playground`]: it is short, and stays readable when a setup
 //! gets a new field.
 
+use raftwerk_wire::json;
 use crate::setup::Setup;
 use serde_json::{Map, Value};
 
@@ -80,7 +81,7 @@ fn read(nodes: u64, seed: u64, changes: &Value) -> Result<Setup, String> {
         apply(&mut wanted, changes);
     }
     // By way of its text: a second reader of all these types would make the page larger.
-    let setup: Setup = serde_json::from_str(&wanted.to_string()).map_err(wrong)?;
+    let setup: Setup = json::from_str(&wanted.to_string()).map_err(wrong)?;
     let got = serde_json::to_value(&setup).map_err(wrong)?;
     match difference(&got, &wanted) {
         None => Ok(setup),

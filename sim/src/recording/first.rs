@@ -1,6 +1,7 @@
 //! Runs as the first version wrote them: one line of interventions, each with its time, and no
 //! checksum.
 
+use raftwerk_wire::json;
 use super::{Recording, changes, letters};
 use crate::run::{Act, Claim, Run};
 use serde::Deserialize;
@@ -49,7 +50,7 @@ pub fn from_word(word: &str) -> Result<Recording, String> {
 /// Reads the content of a file.
 pub fn from_json(text: &str) -> Result<Recording, String> {
     let wrong = |why| format!("This is not a run of Raftwerk: {why}.");
-    let file: File = serde_json::from_str(text).map_err(wrong)?;
+    let file: File = json::from_str(text).map_err(wrong)?;
     let run = Run {
         setup: changes::from_json(&file.setup)?,
         acts: file.acts,

@@ -3,6 +3,7 @@
 //! The file is JSON and holds only data. Reading it checks everything that can be checked without
 //! running it; each error names the file, the step, and what to do.
 
+use raftwerk_wire::json;
 use super::broken::{Broken, break_rule};
 use super::command::Order;
 use super::expression::Expression;
@@ -253,7 +254,7 @@ impl File {
     /// # Errors
     /// Every error in one sentence, with the file and the step.
     pub fn read(name: &str, text: &str) -> Result<File, Vec<String>> {
-        let file: File = serde_json::from_str(text).map_err(|why| {
+        let file: File = json::from_str(text).map_err(|why| {
             vec![format!(
                 "{name}: {why}. See docs/scenarios.md for the format"
             )]
@@ -311,7 +312,7 @@ impl File {
     /// # Errors
     /// It is not a scenario.
     pub fn trusted(text: &str) -> Result<File, String> {
-        serde_json::from_str(text).map_err(|why| why.to_string())
+        json::from_str(text).map_err(|why| why.to_string())
     }
 
     /// The setup of its world.

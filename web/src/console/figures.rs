@@ -1,6 +1,7 @@
 //! What the nodes have measured. The page asks once a second for as long as somebody looks, and only
 //! for the seconds that it lacks.
 
+use raftwerk_wire::json;
 use crate::action::Action;
 use crate::driver::real_now;
 use crate::live::http::send;
@@ -116,7 +117,7 @@ async fn ask(known: Rc<Known>) {
     let mut due = real_now() + PAUSE;
     let answer = match send(&request).await {
         Ok(reply) if reply.status == 200 => {
-            serde_json::from_str(&reply.body).map_err(|_| "Reload the page.".to_string())
+            json::from_str(&reply.body).map_err(|_| "Reload the page.".to_string())
         }
         // Asking again would not help, and a browser would ask for a password each time.
         Ok(reply) if matches!(reply.status, 401 | 403 | 404) => {

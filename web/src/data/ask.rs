@@ -3,6 +3,7 @@
 //! If no majority confirms a read, the node's own copy is shown, and marked. A node of an older version
 //! knows only the plain list of keys, which is shown instead.
 
+use raftwerk_wire::json;
 use super::bytes::decode;
 use crate::driver::real_now;
 use crate::live::http::send_to_range;
@@ -220,7 +221,7 @@ impl Question {
                 }
             }
         };
-        let mut page: Page = serde_json::from_str(&reply.body).map_err(|_| Failure {
+        let mut page: Page = json::from_str(&reply.body).map_err(|_| Failure {
             status: reply.status,
             why: "the answer cannot be read; reload the page".to_string(),
         })?;

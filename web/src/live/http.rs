@@ -1,5 +1,6 @@
 //! HTTP from the page: one request, one answer, and a time limit.
 
+use raftwerk_wire::json;
 use super::requests::{Outcome, Reply, Request, compared, ended, first, second, silent, words};
 use raftwerk_sim::Op;
 use raftwerk_wire::client::{HEADER_AGE, HEADER_NODE, HEADER_REVISION, ReadMode};
@@ -63,7 +64,7 @@ pub async fn past() -> Option<ClusterPast> {
         body: None,
     };
     let reply = send(&request).await.ok()?;
-    serde_json::from_str(&reply.body).ok()
+    json::from_str(&reply.body).ok()
 }
 
 /// Asks for a fault.

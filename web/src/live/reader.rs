@@ -4,6 +4,7 @@
 //! batch gives its times from the moment at which the page asked for it. A server of an older version
 //! knows no batches and sends item by item; there the node's own clock shows how late a report is.
 
+use raftwerk_wire::json;
 use super::node::{moved, signed};
 use raftwerk_wire::observe::{FromSupervisor, Report};
 
@@ -93,8 +94,8 @@ impl News {
 }
 
 fn parse(text: &str) -> Option<Item> {
-    let item = serde_json::from_str(text).map(Item::Supervisor);
-    item.or_else(|_| serde_json::from_str(text).map(Item::Node))
+    let item = json::from_str(text).map(Item::Supervisor);
+    item.or_else(|_| json::from_str(text).map(Item::Node))
         .ok()
 }
 

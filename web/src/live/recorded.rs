@@ -1,6 +1,7 @@
 //! A recording of a live cluster: the last minutes that it kept, opened from a file. A real cluster
 //! does not run twice in the same way, so it is a past to look at and nothing can be done to it.
 
+use raftwerk_wire::json;
 use super::fold::Fold;
 use super::travel::{Arrival, Cursor};
 use super::{BEAT, Inner, Live, page_now, recall};
@@ -38,7 +39,7 @@ pub fn read(bytes: &[u8]) -> Option<Result<Box<ClusterPast>, String>> {
         return None;
     }
     // From a text, as the stream is read: reading bytes would compile every type a second time.
-    let read = serde_json::from_str::<ClusterPast>(text);
+    let read = json::from_str::<ClusterPast>(text);
     let version = |version: &u32| *version > VERSION;
     Some(match read {
         Ok(past) if version(&past.past) => Err(newer()),

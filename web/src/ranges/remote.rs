@@ -1,6 +1,7 @@
 //! The ranges of a live cluster: asks for them again and again, and for changes. The answers of the last
 //! ten minutes are kept, so that the timeline of Live also moves this screen.
 
+use raftwerk_wire::json;
 use super::Scene;
 use super::moment::{AT_LEADER, COPIED, Write};
 use crate::action::Action;
@@ -108,7 +109,7 @@ impl Remote {
             answers.due = f64::INFINITY;
             spawn_local(async move {
                 let view = ask("GET", None).await.and_then(|body| {
-                    serde_json::from_str(&body).map_err(|_| "reload the page".to_string())
+                    json::from_str(&body).map_err(|_| "reload the page".to_string())
                 });
                 let answers = &mut *shared.borrow_mut();
                 (answers.is_new, answers.due) = (true, real_now() + PAUSE);

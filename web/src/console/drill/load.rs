@@ -4,6 +4,7 @@
 //! a lease, so they go away even if the page is closed. Each answer names the leader that gave it: that
 //! is how the load sees a change of leader, whatever has caused it.
 
+use raftwerk_wire::json;
 use crate::driver::real_now;
 use crate::live::http::send_with;
 use crate::live::requests::{Reply, Request, encode, words};
@@ -185,7 +186,7 @@ impl Load {
         loop {
             let path = format!("kv?prefix={}&limit=1000{next}", encode(folder));
             let page = self.insist("GET", path, None).await?;
-            let page: ListPage = serde_json::from_str(&page).map_err(|_| "reload the page")?;
+            let page: ListPage = json::from_str(&page).map_err(|_| "reload the page")?;
             for item in page.items {
                 let number = item
                     .key
