@@ -28,6 +28,7 @@ mod live;
 mod logs;
 mod long;
 mod look;
+mod math;
 mod media;
 mod membership;
 mod message;

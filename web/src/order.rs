@@ -1,5 +1,5 @@
-//! Short lists in order. The sort of the standard library is made for long ones: it costs several
-//! kilobytes of the page for every type, which these need not.
+//! Lists in order. The sort of the standard library costs several kilobytes of the page for every type
+//! that it sorts: short lists do without it, and long ones share one.
 
 /// The items in order of a key; those of the same key stay as they were. Takes time by the square
 /// of how many there are.
@@ -16,13 +16,21 @@ pub fn in_order<T, K: PartialOrd>(
     list
 }
 
+/// The same for a long list whose key is a time.
+pub fn by_time<T: Copy>(items: &[T], time: impl Fn(&T) -> u64) -> Vec<T> {
+    let mut order: Vec<(u64, u64)> = items.iter().map(time).zip(0..).collect();
+    order.sort_unstable();
+    order.iter().map(|(_, at)| items[*at as usize]).collect()
+}
+
 #[cfg(test)]
 mod tests {
-    use super::in_order;
+    use super::{by_time, in_order};
 
     #[test]
     fn what_is_equal_stays_as_it_was() {
         let list = in_order([(2, 'a'), (1, 'b'), (2, 'c'), (1, 'd')], |one| one.0);
         assert_eq!(list, [(1, 'b'), (1, 'd'), (2, 'a'), (2, 'c')]);
+        assert_eq!(by_time(&[(2, 'a'), (1, 'b'), (2, 'c'), (1, 'd')], |one| one.0), list);
     }
 }

@@ -2,7 +2,6 @@
 
 use crate::action::{Action, Theme};
 use raftwerk_core::Switches;
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use web_sys::{HtmlInputElement, HtmlSelectElement};
 use yew::prelude::*;
@@ -94,8 +93,11 @@ fn colours(props: &SettingsProps) -> Html {
 }
 
 /// What is offered, and what this run has: a lesson or a file may have something else.
-fn with_present(offered: impl IntoIterator<Item = u64>, now: Option<u64>) -> BTreeSet<u64> {
-    offered.into_iter().chain(now).collect()
+fn with_present(offered: impl IntoIterator<Item = u64>, now: Option<u64>) -> Vec<u64> {
+    let mut all = Vec::from_iter(offered.into_iter().chain(now));
+    all.sort_unstable();
+    all.dedup();
+    all
 }
 
 /// A choice of how many there are of something; `to` is what another number of them does.

@@ -17,6 +17,7 @@ mod scene;
 mod search;
 mod thing;
 
+use crate::math;
 use crate::action::{Action, Selection};
 use crate::keys::page::is_typing;
 use crate::keys::{self, Does};
@@ -296,7 +297,7 @@ fn sheet(props: &SpaceTimeProps, refs: &Refs) -> Html {
             // Pinching a touchpad is reported in the same way.
             if event.ctrl_key() {
                 event.prevent_default();
-                diagram.with(|open| open.zoom((-event.delta_y() / 300.0).exp()));
+                diagram.with(|open| open.zoom(math::exp(-event.delta_y() / 300.0)));
             }
         })
     };

@@ -32,7 +32,10 @@ pub fn groups(nodes: &[u64], cuts: &[(u64, u64)], voters: &[u64], running: &[u64
             .iter()
             .filter(|node| voters.contains(node) && running.contains(node))
             .count();
-        found.push(Group {
+        // The largest first, and among equals the one with the lowest node.
+        let is_before = |other: &Group| (members.len(), &other.nodes) < (other.nodes.len(), &members);
+        let place = found.partition_point(is_before);
+        found.insert(place, Group {
             voters: count,
             of: voters.len(),
             quorum: count > voters.len() / 2,
@@ -42,12 +45,6 @@ pub fn groups(nodes: &[u64], cuts: &[(u64, u64)], voters: &[u64], running: &[u64
     if found.len() < 2 {
         return Vec::new();
     }
-    found.sort_by(|a, b| {
-        b.nodes
-            .len()
-            .cmp(&a.nodes.len())
-            .then(a.nodes.cmp(&b.nodes))
-    });
     found
 }
 

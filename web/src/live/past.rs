@@ -8,6 +8,7 @@
 
 mod events;
 
+use crate::order::by_time;
 use super::node::Node;
 pub use events::is_routine;
 use events::{EventLog, EventRecord, WORTHS, nearer};
@@ -190,15 +191,14 @@ impl Past {
     #[must_use]
     pub fn events(&self, moment: u64, most: usize) -> Vec<EventView> {
         let mut all: Vec<&EventRecord> = Vec::new();
-        let in_order = |records: &mut [&EventRecord]| records.sort_by_key(|record| record.at);
+        let in_order = |records: &[_]| by_time(records, |record: &&EventRecord| record.at);
         for worth in 0..WORTHS {
-            let before = all.len();
             let tracks = self.tracks.values();
-            all.extend(tracks.flat_map(|track| track.events.last(worth, moment, most)));
-            in_order(&mut all[before..]);
-            all.drain(before..all.len().saturating_sub(most).max(before));
+            let last = tracks.flat_map(|track| track.events.last(worth, moment, most));
+            let last = in_order(&Vec::from_iter(last));
+            all.extend(&last[last.len().saturating_sub(most)..]);
         }
-        in_order(&mut all);
+        let all = in_order(&all);
         all.iter().map(|record| (*record.event).clone()).collect()
     }
 

@@ -2,6 +2,7 @@
 //! that it holds. A range has no colour: gold is a leader, violet a value, and every other hue a
 //! term.
 
+use crate::math;
 use super::{Board, Owner, name_of};
 use crate::action::{Action, Selection};
 use raftwerk_wire::ranges::KeyRange;
@@ -60,7 +61,7 @@ fn arcs(ranges: &[KeyRange]) -> Vec<Arc<'_>> {
 }
 
 pub fn point(radius: f64, turn: f64) -> (f64, f64) {
-    let (sin, cos) = (turn * TAU).sin_cos();
+    let (sin, cos) = (math::sin(turn * TAU), math::cos(turn * TAU));
     (radius * sin, -radius * cos)
 }
 

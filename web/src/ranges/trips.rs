@@ -3,6 +3,7 @@
 //! travels backwards. It waits at the ring while its range has no leader, and at the leader until it is
 //! acknowledged.
 
+use crate::math;
 use super::moment::{AT_LEADER, AT_RING, COPIED, LEAVES_RING, Write};
 use super::ring::{Arc, RING, point, shortened};
 use super::{Board, Owner, name_of};
@@ -73,7 +74,7 @@ impl Board {
     /// The inner edge of a node, where a write does not cover its name.
     fn rim(&self, node: u64) -> Option<Point> {
         let (x, y) = self.place(node)?;
-        let part = 1.0 - self.node_radius() / x.hypot(y);
+        let part = 1.0 - self.node_radius() / math::length(x, y);
         Some((x * part, y * part))
     }
 

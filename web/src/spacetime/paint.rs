@@ -2,6 +2,7 @@
 //!
 //! It is a canvas, because thousands of elements would be too slow. Routine is drawn in one stroke.
 
+use crate::math;
 use super::scene::{Arrow, MARGIN, Scene};
 use super::search::Hit;
 use super::thing::Thing;
@@ -313,7 +314,7 @@ impl Painter {
     /// A line with a tip, or with a cross where it is lost.
     fn arrow(&self, Arrow { from, to, lost }: &Arrow) {
         let (dx, dy) = (to.0 - from.0, to.1 - from.1);
-        let long = dx.hypot(dy).max(1.0);
+        let long = math::length(dx, dy).max(1.0);
         let (dx, dy) = (dx / long, dy / long);
         // Clear of the lane.
         let to = if *lost {

@@ -1,6 +1,8 @@
 //! What is in sight, where, and in which words: shared by the drawing, the pointer and the list for
 //! those who do not see it.
 
+use crate::order::by_time;
+use crate::math;
 use super::axis::Axis;
 use super::thing::Thing;
 use crate::action::Selection;
@@ -323,8 +325,8 @@ impl Scene<'_> {
         let events = self.messages.events();
         let events = events.filter(|event| self.dot(event).is_some());
         let events = events.map(|event| (event.event.at.0, Thing::Event(event.step)));
-        let mut all: Vec<(u64, Thing)> = marks.chain(messages).chain(events).collect();
-        all.sort_by_key(|(time, _)| *time);
+        let all: Vec<(u64, Thing)> = marks.chain(messages).chain(events).collect();
+        let mut all = by_time(&all, |(time, _)| *time);
         all.dedup();
         let line = |(_, thing)| Line {
             thing,
@@ -355,7 +357,7 @@ fn distance((x, y): (f64, f64), from: (f64, f64), to: (f64, f64)) -> f64 {
     let (dx, dy) = (to.0 - from.0, to.1 - from.1);
     let long = (dx * dx + dy * dy).max(f64::MIN_POSITIVE);
     let part = (((x - from.0) * dx + (y - from.1) * dy) / long).clamp(0.0, 1.0);
-    (from.0 + part * dx - x).hypot(from.1 + part * dy - y)
+    math::length(from.0 + part * dx - x, from.1 + part * dy - y)
 }
 
 /// What a selection is about.

@@ -5,6 +5,7 @@
 //! nodes. A lane is a quadratic curve that lies to the right of travel, so the two directions never
 //! share a line.
 
+use crate::math;
 use super::captions::{self, Area, Caption};
 use super::lane::Lane;
 use super::layout::Layout;
@@ -36,7 +37,7 @@ impl Point {
     /// How far it is from here to there.
     #[must_use]
     pub fn distance(self, to: Point) -> f64 {
-        (to.x - self.x).hypot(to.y - self.y)
+        math::length(to.x - self.x, to.y - self.y)
     }
 
     /// This place moved by a multiple of a direction.
@@ -52,7 +53,7 @@ impl Point {
     #[must_use]
     pub fn direction(self, to: Point) -> Point {
         let (dx, dy) = (to.x - self.x, to.y - self.y);
-        let length = dx.hypot(dy);
+        let length = math::length(dx, dy);
         if length < 1e-9 {
             return Point::default();
         }
@@ -143,7 +144,7 @@ impl Geometry {
         let least = width.min(height).max(1.0);
         let count = members.len().max(1) as f64;
         let spread = if members.len() < 2 { 0.0 } else { 1.0 };
-        let wish = 0.55 * 0.36 * least * (PI / count).sin();
+        let wish = 0.55 * 0.36 * least * math::sin(PI / count);
         let node = wish.clamp(20.0, 44.0).min((0.1 * least).max(20.0));
         let node = (part * node).max(LEAST_NODE);
         // Room for the crown above and two lines of text below a node.
@@ -167,8 +168,8 @@ impl Geometry {
             .map(|(i, id)| {
                 let angle = angles.get(i).copied().unwrap_or_default();
                 let at = Point {
-                    x: wide * angle.cos(),
-                    y: ring * angle.sin(),
+                    x: wide * math::cos(angle),
+                    y: ring * math::sin(angle),
                 };
                 (*id, center.toward(at, 1.0))
             })
@@ -306,10 +307,10 @@ fn spread_out(wide: f64, high: f64, count: usize) -> Vec<f64> {
             angle((i + 1) as f64 / STEPS as f64),
         );
         let (x, y) = (
-            wide * (to.cos() - from.cos()),
-            high * (to.sin() - from.sin()),
+            wide * (math::cos(to) - math::cos(from)),
+            high * (math::sin(to) - math::sin(from)),
         );
-        x.hypot(y)
+        math::length(x, y)
     };
     let all: f64 = (0..STEPS).map(step).sum();
     let mut found = Vec::with_capacity(count);

@@ -1,5 +1,6 @@
 //! What a pointer means: a click, a lasso from empty ground, a band from node to node.
 
+use crate::math;
 use super::geometry::{self, Geometry, Point};
 use super::offers::Target;
 use std::fmt::Write;
@@ -91,10 +92,10 @@ impl Gesture {
         };
         let at = clamp(at.into(), geometry);
         let last = self.path.last().copied().unwrap_or(start);
-        if (at.x - last.x).hypot(at.y - last.y) >= STEP && self.path.len() < MOST_CORNERS {
+        if math::length(at.x - last.x, at.y - last.y) >= STEP && self.path.len() < MOST_CORNERS {
             self.path.push(at);
         }
-        self.far = self.far || (at.x - start.x).hypot(at.y - start.y) > CLICK;
+        self.far = self.far || math::length(at.x - start.x, at.y - start.y) > CLICK;
         self.far
     }
 
@@ -157,7 +158,7 @@ fn near(geometry: &Geometry, at: Point) -> Option<u64> {
     geometry
         .places()
         .iter()
-        .find(|(_, p)| (p.x - at.x).hypot(p.y - at.y) <= SNAP * geometry.node)
+        .find(|(_, p)| math::length(p.x - at.x, p.y - at.y) <= SNAP * geometry.node)
         .map(|(id, _)| *id)
 }
 

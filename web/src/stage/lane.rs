@@ -1,5 +1,6 @@
 //! The way of a message: a shallow curve, and where on it something is.
 
+use crate::math;
 use super::geometry::Point;
 use std::fmt::Write;
 
@@ -46,7 +47,7 @@ impl Lane {
         let mix = |a: f64, c: f64, b: f64| (1.0 - part) * (c - a) + part * (b - c);
         let dx = mix(self.start.x, self.bend.x, self.end.x);
         let dy = mix(self.start.y, self.bend.y, self.end.y);
-        dy.atan2(dx).to_degrees()
+        math::atan2(dy, dx).to_degrees()
     }
 
     /// As the `d` of a path.

@@ -1,5 +1,6 @@
 //! What lies under the messages: the lanes of each direction, what is cut or clogged, slow or lossy.
 
+use crate::math;
 use super::geometry::Geometry;
 use super::lane::{Lane, PLUG};
 use crate::lessons::words::Words;
@@ -119,7 +120,7 @@ const BESIDE: f64 = 18.0;
 fn plug(lane: &Lane, held: usize) -> Html {
     let (at, turn) = (lane.at(PLUG), lane.angle(PLUG));
     // Beside the bar, away from the other direction.
-    let (up, right) = turn.to_radians().sin_cos();
+    let (up, right) = (math::sin(turn.to_radians()), math::cos(turn.to_radians()));
     let (x, y) = (at.x - up * BESIDE, at.y + right * BESIDE);
     html! { <>
         <rect class="plug" x="-2.5" y="-9" width="5" height="18" rx="1.5" transform={format!(

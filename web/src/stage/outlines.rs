@@ -1,6 +1,7 @@
 //! Outlines around nodes, each with its arithmetic: groups that cannot hear each other, and the
 //! majorities that a change of members needs.
 
+use crate::math;
 use super::captions::Area;
 use super::geometry::{Geometry, Point};
 use super::hull;
@@ -159,7 +160,7 @@ fn one(props: &OutlinesProps, outline: &Outline, sums: &mut Vec<Area>) -> Html {
 /// Wide enough for the text below a node, never wide enough to touch a neighbour or the edge.
 fn margin(geometry: &Geometry) -> f64 {
     let count = geometry.places().len().max(2) as f64;
-    let apart = 2.0 * geometry.ring * (std::f64::consts::PI / count).sin();
+    let apart = 2.0 * geometry.ring * math::sin(std::f64::consts::PI / count);
     (geometry.node + 38.0)
         .min(0.48 * apart)
         .min(geometry.center.y - geometry.ring - 3.0)
@@ -209,7 +210,7 @@ fn label_place(
     // As wide as it is, it is nearer to what lies beside it than to what lies above or below.
     let distance = |at: Point, x: f64, y: f64| {
         let beside = ((at.x - x).abs() - half + high).max(0.0);
-        beside.hypot(at.y - y)
+        math::length(beside, at.y - y)
     };
     let room = |at: Point| {
         let nodes = geometry.places().iter();
@@ -257,8 +258,8 @@ fn sides(corners: &[Point]) -> Vec<(Point, Point)> {
     if let [only] = corners {
         let eighth = std::f64::consts::FRAC_PI_4;
         let around = (0..8).map(|i| f64::from(i) * eighth).map(|angle| Point {
-            x: angle.cos(),
-            y: angle.sin(),
+            x: math::cos(angle),
+            y: math::sin(angle),
         });
         return around.map(|out| (*only, out)).collect();
     }

@@ -1,5 +1,6 @@
 //! One message on the stage: its elements, and its place as a pure function of time.
 
+use crate::math;
 use super::geometry::Way;
 use super::lane::Lane;
 use super::shapes;
@@ -322,7 +323,7 @@ impl Sprite {
         match (self.held, self.due) {
             (Some(part), _) => part.min(self.limit),
             (None, Some(due)) => (gone / (due - self.sent).max(1.0)).min(self.limit),
-            (None, None) => UNSURE_REACH * (1.0 - (-gone / UNSURE_PACE).exp()),
+            (None, None) => UNSURE_REACH * (1.0 - math::exp(-gone / UNSURE_PACE)),
         }
     }
 }
