@@ -20,6 +20,7 @@ mod wires;
 
 pub use panels::focus;
 
+use crate::lessons::words::translated;
 use crate::action::{Action, Mode, Selection, Theme};
 use crate::address::{self, Place};
 use crate::driver::{Driver, Undo};
@@ -292,7 +293,7 @@ impl Component for App {
             Room::Narrow => "narrow",
         };
         let sheet = ["peek", "half", "full"][usize::from(self.sheet)];
-        html! {
+        translated! {
             <div class={classes!("app", room, format!("sheet-{sheet}"))}>
                 <div class="page" inert={self.has_dialog()}>
                 { self.top() }

@@ -1,6 +1,7 @@
 //! What must always hold, and whether it does: the checks that run after every event of a
 //! simulated run. A violation is named in a banner that leads to the event.
 
+use crate::lessons::words::translated;
 use crate::action::{Action, Mode};
 use crate::panel::PanelProps;
 use raftwerk_wire::view::CheckView;
@@ -19,10 +20,10 @@ pub fn Checks(props: &PanelProps) -> Html {
                  reports it."
             }
         };
-        return html! { <section class="check-list panel"><p class="empty">{ text }</p></section> };
+        return translated! { <section class="check-list panel"><p class="empty">{ text }</p></section> };
     }
     let holding = checks.iter().filter(|check| check.holds).count();
-    html! {
+    translated! {
         <section class="check-list panel" aria-label="Checks">
             <p class="soft">
                 { format!("{holding} of {} hold, checked after every event.", checks.len()) }
@@ -59,7 +60,7 @@ pub fn Banner(props: &PanelProps) -> Html {
     let Some(violation) = &props.view.violation else {
         return html! {};
     };
-    html! {
+    translated! {
         <div id="banner-violation" class="banner" role="alert">
             <svg viewBox="0 0 24 24" aria-hidden="true">
                 <path d="M12 2.5 23 21.5H1Z" />

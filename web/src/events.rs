@@ -2,6 +2,7 @@
 //! other routine are folded into a count; a click goes to the moment. A real cluster commits all the
 //! time and reports only a sample of that, so there it is routine, too, and is not counted.
 
+use crate::lessons::words::translated;
 use crate::action::{Action, Mode, Selection};
 use crate::live;
 use crate::palette::term_class;
@@ -62,7 +63,7 @@ pub fn Events(props: &PanelProps) -> Html {
         (false, Mode::Live) => Shown::Notable,
     };
     let lines = lines(&props.events, faults, only, shown);
-    html! {
+    translated! {
         <section class="events panel" aria-label="Events">
             <h2 class="visually-hidden">{ "Events" }</h2>
             <div class="head">

@@ -2,6 +2,7 @@
 
 mod signs;
 
+use crate::lessons::words::translated;
 use crate::action::{Action, Mode};
 use crate::keys::{Does, KEYS, Row};
 use yew::prelude::*;
@@ -47,7 +48,7 @@ pub fn Help(props: &HelpProps) -> Html {
             <dl class="keys">{ for rows.iter().map(key) }</dl>
         </section> }
     };
-    html! {
+    translated! {
         <div class="dialog wide" role="dialog" aria-modal="true" aria-label="Help">
             <div class="row between">
                 <h2>{ "Keys and signs" }</h2>

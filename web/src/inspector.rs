@@ -13,6 +13,7 @@ mod node;
 mod peers;
 mod store;
 
+use crate::lessons::words::{translated, words};
 use crate::action::{Action, Mode, Selection};
 use crate::keys::{self, Does};
 use crate::knobs;
@@ -48,7 +49,7 @@ pub fn Inspector(props: &PanelProps) -> Html {
     };
     // A node's pane has its own place for the reason of its last event.
     let why = !matches!(props.selection, Selection::Node(_));
-    html! {
+    translated! {
         <section class="inspector panel" id="inspector" aria-label="Inspector" ref={panel}>
             { body }
             if why { <Why ..props.clone() /> }
@@ -144,5 +145,5 @@ fn lock_hint(props: &PanelProps) -> Html {
 
 /// A line of a list of facts.
 fn fact(name: &str, value: impl Into<String>) -> Html {
-    html! { <><dt>{ name.to_string() }</dt><dd><Long text={value.into()} /></dd></> }
+    html! { <><dt>{ name.to_string() }</dt><dd><Long text={words().say(&value.into())} /></dd></> }
 }

@@ -7,6 +7,7 @@ mod answers;
 
 pub use answers::operations;
 
+use crate::lessons::words::translated;
 use crate::action::{Action, Mode, Selection};
 use crate::keys::{self, Does};
 use crate::panel::PanelProps;
@@ -141,7 +142,7 @@ pub fn KvPanel(props: &PanelProps) -> Html {
     let chosen = use_choice(props.selection);
     let wrong = use_state(|| None::<String>);
     if props.view.clients.is_empty() {
-        return html! {
+        return translated! {
             <section class="kv panel">
                 <p class="empty">{ NO_CLIENTS }</p>
             </section>
@@ -155,7 +156,7 @@ pub fn KvPanel(props: &PanelProps) -> Html {
         let form = form.clone();
         Callback::from(move |_: InputEvent| remember(&form))
     };
-    html! {
+    translated! {
         <section class="kv panel" aria-label="Clients">
             <form {onsubmit} {oninput} autocomplete="off">
                 { choices(props, &form, &chosen) }

@@ -1,5 +1,6 @@
 //! Texts that may be long: shown shortened, and whole after one click.
 
+use crate::lessons::words::words;
 use yew::prelude::*;
 
 /// Most characters shown at first.
@@ -62,7 +63,7 @@ pub fn Long(props: &LongProps) -> Html {
         <span class="long">{ if *open { whole } else { short.into() } }</span>
         { " " }
         <button class="link" aria-expanded={open.to_string()} {onclick}>
-            { if *open { "Less" } else { "Show all" } }</button>
+            { words().say(if *open { "Less" } else { "Show all" }) }</button>
     </> }
 }
 

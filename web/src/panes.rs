@@ -3,6 +3,7 @@
 //! Sizes are custom properties of the page's root, and closed panels are named in an attribute there,
 //! so that a drag draws nothing anew: the style sheet does the rest. Both are remembered.
 
+use crate::lessons::words::translated;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, HtmlElement, PointerEvent, Storage};
 use yew::prelude::*;
@@ -263,7 +264,7 @@ pub fn Edge(props: &EdgeProps) -> Html {
         if *closed { "Open" } else { "Close" },
         pane.name()
     );
-    html! {
+    translated! {
         <div class={classes!("edge", pane.id())}>
             if !*closed {
                 <div class="grip" role="separator" tabindex="0" {onkeydown}

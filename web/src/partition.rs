@@ -1,5 +1,6 @@
 //! The partition dialog: "12/345" means S1 and S2 on one side, the rest on the other.
 
+use crate::lessons::words::translated;
 use crate::action::Action;
 use raftwerk_sim::Intervention;
 use web_sys::HtmlInputElement;
@@ -122,7 +123,7 @@ pub fn PartitionDialog(props: &PartitionProps) -> Html {
         Err(_) if text.is_empty() => ("Who can still hear whom?".to_string(), false),
         Err(why) => (why.clone(), true),
     };
-    html! {
+    translated! {
         <div class="dialog" role="dialog" aria-modal="true" aria-label="Partition"><form {onsubmit}>
             <h2>{ "Partition" }</h2>
             <p class="soft">

@@ -32,7 +32,7 @@ pub use source::Source;
 pub use words::sentence;
 
 use crate::action::{Action, Selection};
-use crate::lessons::words::Words;
+use crate::lessons::words::{Words, translate};
 use moment::Write;
 use raftwerk_wire::figures::RangeFigures;
 use raftwerk_wire::ranges::{KeyRange, MAIN, RangesView};
@@ -224,8 +224,11 @@ pub fn Ranges(board: &Board) -> Html {
         Portion::All => html! {
             <main id="ranges" class="ranges" tabindex="-1">
                 { board.ring() }
-                <section>{ board.actions() }{ board.table() }{ board.forms() }{ board.nodes() }</section>
-                { board.decisions() }
+                <section>
+                    { translate(board.actions()) }{ board.table() }
+                    { translate(board.forms()) }{ translate(board.nodes()) }
+                </section>
+                { translate(board.decisions()) }
             </main>
         },
     }

@@ -1,5 +1,6 @@
 //! The settings: which run to begin, which optional rules are on, how much moves.
 
+use crate::lessons::words::translated;
 use crate::action::{Action, Theme};
 use raftwerk_core::Switches;
 use std::ops::RangeInclusive;
@@ -54,7 +55,7 @@ pub fn Settings(props: &SettingsProps) -> Html {
             }
         })
     };
-    html! {
+    translated! {
         <section id="settings" class="popover" aria-label="Settings" {onkeydown}>
             if props.playground {
                 { run(props) }

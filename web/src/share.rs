@@ -1,5 +1,6 @@
 //! Sharing what is shown: its link, what there is to say about this moment, and files.
 
+use crate::lessons::words::translated;
 use crate::action::{Action, Mode};
 use crate::files::{self, Read};
 use crate::keys::{self, Does};
@@ -37,7 +38,7 @@ pub struct ShareProps {
 pub fn Share(props: &ShareProps) -> Html {
     let playground = props.mode == Mode::Playground && !props.ranges;
     let input = use_node_ref();
-    html! {
+    translated! {
         <section id="share" class="popover" aria-label="Share">
             if !props.recorded {
                 <h2>{ "Link" }</h2>

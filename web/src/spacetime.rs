@@ -17,6 +17,7 @@ mod scene;
 mod search;
 mod thing;
 
+use crate::lessons::words::translated;
 use crate::math;
 use crate::action::{Action, Selection};
 use crate::keys::page::is_typing;
@@ -155,7 +156,7 @@ pub fn SpaceTime(props: &SpaceTimeProps) -> Html {
                 data-lane={node.to_string()}>{ format!("S{node}") }</button>
         }
     };
-    html! {
+    translated! {
         <section class={classes!("spacetime", props.large.then_some("large"))}
             aria-label="Space-time diagram" onkeydown={keys(props, &refs)}>
             if !props.large { { tools(props, &refs) } }
@@ -405,7 +406,7 @@ pub struct SwitchProps {
 #[function_component]
 pub fn Switch(props: &SwitchProps) -> Html {
     let onclick = props.act.reform(|_: MouseEvent| Action::SpaceTime);
-    html! {
+    translated! {
         <button id="time-open" class="toggle" aria-pressed={props.on.to_string()} {onclick}
             title={keys::tip("Space-time diagram", Does::SpaceTime)}
             aria-keyshortcuts={keys::name(Does::SpaceTime)}>

@@ -1,5 +1,6 @@
 //! The whole run at a glance: a lane per node coloured by term, marks above, drag to scrub.
 
+use crate::lessons::words::translated;
 use crate::action::Action;
 use crate::lanes::{self, Stretch, use_scrub};
 use raftwerk_core::trace::Role;
@@ -51,7 +52,7 @@ pub fn TimelineBar(props: &TimelineProps) -> Html {
         data.marks.len(),
         data.end_time as f64 / 1e6
     );
-    html! {
+    translated! {
         <div class="timeline" style={format!("--count:{}", data.lanes.len().max(1))}>
             { lanes::names(data.lanes.iter().map(|lane| lane.node)) }
             <div class="lanes" ref={scrub.bar} role="slider" tabindex="0" aria-label={label}
@@ -101,7 +102,7 @@ fn Drawing(props: &DrawingProps) -> Html {
         let all = lane.spans.iter().map(|span| stretch(span, horizon));
         (lane.node, all.collect())
     });
-    html! { <>
+    translated! { <>
         { lanes::drawing(rows) }
         <div class="marks">{ marks(data, horizon, &props.act) }</div>
     </> }

@@ -1,5 +1,6 @@
 //! The top bar: which page, which run, who leads, whether the checks hold, how it looks.
 
+use crate::lessons::words::translated;
 use crate::action::{Action, Mode, Theme};
 use crate::export::ExportMenu;
 use crate::host::Host;
@@ -82,7 +83,7 @@ pub struct TopBarProps {
 /// The top bar.
 #[function_component]
 pub fn TopBar(props: &TopBarProps) -> Html {
-    html! {
+    translated! {
         <header class="topbar">
             { pages(props) }
             if props.page == Page::Workbench {

@@ -1,6 +1,7 @@
 //! The transport: play, step, jump, speed. Small pictures are drawn, not typed, so that they
 //! look the same everywhere.
 
+use crate::lessons::words::translated;
 use crate::action::Action;
 use crate::keys::{self, Does};
 use crate::lessons::words::{Time, words};
@@ -100,7 +101,7 @@ pub fn buttons(act: &Callback<Action>, playing: bool, words: &Words) -> Html {
 pub fn Transport(props: &TransportProps) -> Html {
     let words = Words::of_run(props.playing);
     let (position, end) = props.position;
-    html! {
+    translated! {
         <div class="transport" role="group" lang={props.lang} aria-label={words.others.name}>
             { buttons(&props.act, props.playing, &words) }
             { speed(props.notch, props) }

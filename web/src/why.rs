@@ -1,6 +1,7 @@
 //! Why the last event happened: what, the comparison that decided it, the rule; then the chain
 //! of causes down to a timer, a client or a start. All words come from `wire::explain`.
 
+use crate::lessons::words::translated;
 use crate::action::{Action, Mode, Selection};
 use crate::events::{sentence, when};
 use crate::live;
@@ -35,7 +36,7 @@ pub fn Why(props: &PanelProps) -> Html {
         return by_hand(props, fault);
     }
     let Some(event) = chosen.or(newest) else {
-        return html! {
+        return translated! {
             <section class="why panel" aria-labelledby="why-title">
                 <h2 id="why-title">{ "Why" }</h2>
                 <p class="soft">{ nothing(props) }</p>
@@ -47,7 +48,7 @@ pub fn Why(props: &PanelProps) -> Html {
         let pinned = pinned.clone();
         Callback::from(move |_: MouseEvent| pinned.set(None))
     };
-    html! {
+    translated! {
         <section class="why panel" aria-labelledby="why-title" data-event={event.id.to_string()}>
             <div class="head">
                 <h2 id="why-title">{ title(props, is_chosen) }</h2>
@@ -104,7 +105,7 @@ fn fault_after(props: &PanelProps, step: u64) -> Option<&Landmark> {
 /// A fault has no chain of causes: a person or a lesson did it.
 fn by_hand(props: &PanelProps, fault: &Landmark) -> Html {
     let meaning = fault.what.as_ref().and_then(Intervention::meaning);
-    html! {
+    translated! {
         <section class="why panel" aria-labelledby="why-title">
             <div class="head">
                 <h2 id="why-title">{ title(props, false) }</h2>

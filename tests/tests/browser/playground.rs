@@ -6,6 +6,7 @@ mod checks;
 mod clients;
 mod controls;
 mod export;
+mod german;
 mod keys;
 mod knobs;
 mod lessons;

@@ -192,6 +192,7 @@ impl App {
         }
         self.observe(ctx, None);
         self.mode = mode;
+        lessons::words::set_live(mode == Mode::Live);
         self.news &= mode != Mode::Live;
         (self.data, self.tab) = match mode {
             Mode::Live => (false, Tab::Events),

@@ -1,5 +1,6 @@
 //! The look of the stage and the logs that the app shows.
 
+use crate::lessons::words::words;
 use super::App;
 use crate::action::Mode;
 use crate::look::Look;
@@ -14,6 +15,7 @@ impl App {
         let lesson = self.lesson_view();
         let look = lesson.as_ref().map_or_else(Look::default, Look::of_lesson);
         Look {
+            words: words(),
             values: self.values.unwrap_or(look.values),
             ..look
         }

@@ -3,7 +3,7 @@
 use super::App;
 use crate::action::Mode;
 use crate::address;
-use crate::lessons::words::{english, words};
+use crate::lessons::words::{translate, words};
 use crate::page::{self, Page};
 use crate::screen::Screen;
 use crate::{lessons, rules, story};
@@ -81,9 +81,9 @@ impl App {
         self.screen != Screen::Desk || self.page != Page::Workbench
     }
 
-    /// Marks the document after each draw. The panels of the workbench are English in every language.
+    /// Marks the document after each draw.
     pub(super) fn mark(&mut self) {
-        let words = if self.is_large() { words() } else { english() };
+        let words = words();
         let marks = Some((self.page, words.code));
         let before = std::mem::replace(&mut self.marks, marks);
         if before != marks {
@@ -123,7 +123,7 @@ impl App {
                 } else {
                     { story::figures(words().code, self.calm) }
                 }
-                { self.toast(ctx) }
+                { translate(self.toast(ctx)) }
             </div>
         }
     }

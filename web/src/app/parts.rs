@@ -6,7 +6,7 @@ use crate::driver::Undo;
 use crate::help::Help;
 use crate::host;
 use crate::lessons::LessonStrip;
-use crate::lessons::words::{english, words};
+use crate::lessons::words::words;
 use crate::live::bar::LiveBar;
 use crate::panes::{Edge, Pane};
 use crate::partition::PartitionDialog;
@@ -53,7 +53,7 @@ impl App {
             return remark.map_or_else(
                 || self.range_notice().unwrap_or_default(),
                 |text| {
-                    html! { <p id="remark" class="notice" role="status">{ text }</p> }
+                    html! { <p id="remark" class="notice" role="status" translate="no">{ text }</p> }
                 },
             );
         }
@@ -151,14 +151,13 @@ impl App {
         };
         let close = ctx.link().callback(|_: MouseEvent| Msg::ToastGone);
         let undo = |undo| ctx.link().callback(move |_: MouseEvent| Msg::Undo(undo));
-        let words = if self.is_large() { words() } else { english() };
         html! {
             <div class="toast" role="status">
-                <span>{ words.say(&toast.text) }</span>
+                <span>{ &toast.text }</span>
                 if let Some(way) = toast.undo {
                     <button id="undo" onclick={undo(way)}>{ "Undo" }</button>
                 }
-                <button class="quiet" aria-label={words.close} onclick={close}>{ "\u{00d7}" }</button>
+                <button class="quiet" aria-label={words().close} onclick={close}>{ "\u{00d7}" }</button>
             </div>
         }
     }

@@ -7,7 +7,7 @@ use crate::action::{Action, Course, Mode, Selection};
 use crate::driver::real_now;
 use crate::files::Opened;
 use crate::frame::Shared;
-use crate::lessons::words::{english, words};
+use crate::lessons::words::{translated, words};
 use crate::live::Live;
 use crate::page::Page;
 use crate::ranges::{self, Link, Portion, Ranges, Run, lesson_named};
@@ -57,7 +57,7 @@ impl App {
     /// The workbench with the ranges in place of the stage and its panels.
     pub(super) fn ranges_page(&self, ctx: &Context<Self>) -> Html {
         let narrow = (self.room == Room::Narrow).then_some("narrow");
-        html! {
+        translated! {
             <div class={classes!("app", "with-ranges", narrow, self.is_past().then_some("is-past"))}>
                 <div class="page" inert={self.has_dialog()}>
                     { self.top() }
@@ -78,11 +78,10 @@ impl App {
             Some(live) => self.source.remote.scene(live),
             None => self.source.run().scene(),
         };
-        let large = self.is_large();
         let is_open = self.mode == Mode::Playground || self.armed && !self.is_past();
         html! {
             <Ranges {scene} {portion} {is_open} calm={self.calm} selection={self.selection}
-                words={if large && self.mode == Mode::Playground { words() } else { english() }} act={self.wires.act.clone()} />
+                words={words()} act={self.wires.act.clone()} />
         }
     }
 
@@ -119,7 +118,7 @@ impl App {
             shared.horizon = timeline::horizon(self.timeline.end_time);
         }
         if let Some(why) = run.refusal.take() {
-            let text = ranges::sentence(english(), &format!("Not as asked: {why}."));
+            let text = ranges::sentence(words(), &format!("Not as asked: {why}."));
             self.wires.act.emit(Action::Toast(text));
         }
         shared.wake = f64::INFINITY;

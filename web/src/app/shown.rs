@@ -3,6 +3,7 @@
 //! On a wall nothing else is to be seen; the controls of time appear under the pointer. In an article
 //! and in a lesson they always stand below the picture.
 
+use crate::lessons::words::translated;
 use super::refresh::LOGS;
 use super::{App, Msg};
 use crate::action::Action;
@@ -49,7 +50,7 @@ impl App {
             playing: self.playing(),
             inert: false,
         };
-        html! {
+        translated! {
             <div class={classes!("app", self.screen.class())}>
                 <div class="page" inert={self.has_dialog()}>
                     if self.screen == Screen::Desk { { self.top() }{ self.sharing() } }
@@ -74,7 +75,7 @@ impl App {
                 if let Some(text) = self.newest_of_ranges() {
                     <p>{ text }</p>
                 } else if let Some((what, compared)) = self.newest() {
-                    <p>{ self.look().sentence(&what, &self.slow.view) }</p>
+                    <p>{ self.look().sentence(&words().say(&what), &self.slow.view) }</p>
                     if let Some(compared) = compared { <p class="soft">{ compared }</p> }
                 }
             </section>

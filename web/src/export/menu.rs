@@ -1,5 +1,6 @@
 //! The list of what can be taken away, below its button in the top bar.
 
+use crate::lessons::words::translated;
 use super::Export;
 use crate::action::Action;
 use crate::host::Host;
@@ -55,7 +56,7 @@ pub fn ExportMenu(props: &ExportProps) -> Html {
             }
         })
     };
-    html! {
+    translated! {
         <details id="export" class="export" ref={list} {onkeydown}>
             <summary class="icon" aria-label="Export" title="Export: picture, events, article">
                 <svg viewBox="0 0 24 24" aria-hidden="true">

@@ -1,5 +1,6 @@
 //! A link: the state of each direction, what is on it, and cutting or restoring it.
 
+use crate::lessons::words::words;
 use super::{action, actions, fact, lock_hint};
 use crate::action::{Action, Mode};
 use crate::keys::Does;
@@ -15,7 +16,7 @@ pub fn pane(props: &PanelProps, from: u64, to: u64) -> Html {
     let clogged = offers::is_clogged(view, from, to) || offers::is_clogged(view, to, from);
     html! { <>
         <div class="head">
-            <h2>{ "Link " }{ node_link(props, from) }{ " \u{2013} " }{ node_link(props, to) }</h2>
+            <h2>{ words().pick(["Link ", "Verbindung "]) }{ node_link(props, from) }{ " \u{2013} " }{ node_link(props, to) }</h2>
         </div>
         <dl class="facts wide">
             { direction(props, from, to) }

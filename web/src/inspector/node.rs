@@ -1,5 +1,6 @@
 //! A node: header, durable and volatile columns, peers, keys, and what can be done to it.
 
+use crate::lessons::words::translated;
 use super::fields::{Field, Memory, condition_name, durable, headline, volatile};
 use super::members::members;
 use super::peers::{self, hearsay};
@@ -28,7 +29,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
         return html! {};
     };
     let Some(card) = props.card(id) else {
-        return html! { <p class="empty">{ format!("There is no S{id} here.") }</p> };
+        return translated! { <p class="empty">{ format!("There is no S{id} here.") }</p> };
     };
     let Some(view) = &card.view else {
         return unknown(props, card);
@@ -45,7 +46,7 @@ pub fn NodePane(props: &PanelProps) -> Html {
     let step = card.last_event.as_ref().map_or(0, |event| event.step);
     let mut memory = memory.borrow_mut();
     memory.take(id, step, [&disk, &memory_only, &belong]);
-    html! { <>
+    translated! { <>
         { header(props, card, view) }
         if let Some(why) = &view.outside { <p class="empty"><b>{ "Out: " }</b>{ why }</p> }
         <div class="two-columns">
@@ -197,7 +198,7 @@ fn rules(view: &NodeView) -> Html {
 /// The node itself has said nothing.
 fn unknown(props: &PanelProps, card: &NodeCard) -> Html {
     let line = condition_name(card.condition).unwrap_or("unknown");
-    html! { <>
+    translated! { <>
         <div class="head node-head">
             <span class="badge unknown">{ format!("S{}", card.id) }</span>
             <div>

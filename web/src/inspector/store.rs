@@ -1,5 +1,6 @@
 //! The keys of a node's state machine, with a filter.
 
+use crate::lessons::words::translated;
 use crate::live::http;
 use crate::long::Long;
 use raftwerk_wire::view::{ItemView, StoreView};
@@ -40,7 +41,7 @@ pub fn StorePane(props: &StoreProps) -> Html {
     } else {
         String::new()
     };
-    html! {
+    translated! {
         <div class="store">
             <div class="head">
                 <h3>{ format!("Store of S{}", props.node) }</h3>

@@ -1,5 +1,6 @@
 //! How messages travel: on all links, or on one.
 
+use crate::lessons::words::translated;
 use super::choice::Choice;
 use crate::action::Action;
 use raftwerk_sim::Intervention;
@@ -80,7 +81,7 @@ pub fn LinkKnobs(props: &LinkKnobsProps) -> Html {
     } else {
         "As before"
     };
-    html! { <>
+    translated! { <>
         <div class="row">
             { for PLACES.map(place) }
             <button id={format!("{prefix}-back")} class="small" disabled={!props.changed} onclick={back}>

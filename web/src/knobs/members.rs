@@ -1,5 +1,6 @@
 //! Who is a member: several changes are chosen first and then asked for at once.
 
+use crate::lessons::words::translated;
 use super::choice::Choice;
 use crate::action::Action;
 use crate::membership::{self, Part};
@@ -97,7 +98,7 @@ pub fn MemberKnobs(props: &MemberKnobsProps) -> Html {
             }
         })
     };
-    html! { <>
+    translated! { <>
         <div class="seats">{ for props.parts.iter().map(seat) }</div>
         <p class="soft hint" role="status">{ say }</p>
         <div class="row">

@@ -1,5 +1,6 @@
 //! Election timeouts and heartbeat of all nodes.
 
+use crate::lessons::words::translated;
 use crate::action::Action;
 use raftwerk_sim::Intervention;
 use raftwerk_wire::view::Timeouts;
@@ -65,7 +66,7 @@ pub fn TimeoutKnobs(props: &TimeoutKnobsProps) -> Html {
                     value={value.div_ceil(1_000).to_string()} /></label>
         }
     };
-    html! {
+    translated! {
         <form {onsubmit}>
             <div class="row">
                 <button id="timeouts-half" type="button" class="small" disabled={now.heartbeat / 2 < LEAST}

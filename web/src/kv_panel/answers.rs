@@ -1,5 +1,7 @@
 //! What clients asked and what came of it: request, wait, answer, or no answer in time.
 
+use crate::lessons::words::words;
+use crate::stage::clients;
 use crate::action::Mode;
 use crate::long::Long;
 use crate::order::in_order;
@@ -84,8 +86,8 @@ fn operation(op: &OperationView, now: u64, mode: Mode) -> Html {
     let when = when.replace(' ', "\u{a0}").replacen('\u{a0}', " ", 1);
     let where_and_when = format!(" at S{}{read}{when}", op.node);
     html! { <>
-        <span class="asked">{ &op.text }<small>{ where_and_when }</small></span>
+        <span class="asked"><span translate="no">{ &op.text }</span><small>{ where_and_when }</small></span>
         <span class="outcome">{ label }<small>{ took }</small></span>
-        if let Some(answer) = &op.answer { <span class="answer"><Long text={answer.clone()} /></span> }
+        if let Some(answer) = &op.answer { <span class="answer"><Long text={clients::answer(answer, words())} /></span> }
     </> }
 }

@@ -1,12 +1,16 @@
 //! Every word around lessons and in the top bar, in each language. The texts of a lesson are in
 //! its file, in the same languages.
 //!
-//! A new language is a constant here, an entry of [`LANGUAGES`], and its texts in each scenario.
+//! A new language is a constant here, a file of [`phrases`], an entry of [`LANGUAGES`], and its texts
+//! in each scenario.
 
 mod english;
 mod german;
-mod german_phrases;
+mod markup;
 mod phrases;
+
+pub use markup::translate;
+pub(crate) use markup::translated;
 
 use crate::media::storage;
 use raftwerk_sim::Intervention;
@@ -20,6 +24,7 @@ pub const LANGUAGES: &[&Words] = &[&english::WORDS, &german::WORDS];
 
 thread_local! {
     static CHOSEN: Cell<&'static Words> = Cell::new(preferred());
+    static IS_LIVE: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The words of a language.
@@ -82,8 +87,8 @@ pub struct Words {
     pub nodes: Nodes,
     /// The controls of time.
     pub time: Time,
-    /// The phrases of the picture, each after its English; see [`Words::say`].
-    pub phrases: &'static [(&'static str, &'static str)],
+    /// The phrases of the picture and the panels; see [`Words::say`]. English needs none.
+    pub phrases: Option<fn() -> &'static [phrases::Phrase]>,
 }
 
 impl PartialEq for Words {
@@ -187,10 +192,19 @@ pub fn english() -> &'static Words {
     &english::WORDS
 }
 
-/// The words of the chosen language.
+/// The words of the page that is shown: those of the chosen language, but English in Live.
 #[must_use]
 pub fn words() -> &'static Words {
-    CHOSEN.get()
+    if IS_LIVE.get() {
+        english()
+    } else {
+        CHOSEN.get()
+    }
+}
+
+/// Says whether Live is shown. It quotes the server, which speaks only English.
+pub fn set_live(is_live: bool) {
+    IS_LIVE.set(is_live);
 }
 
 /// Chooses a language, and remembers it.

@@ -2,7 +2,7 @@
 
 use super::Board;
 use super::moment::write;
-use super::words::with_names;
+use super::words::sentence;
 use crate::action::{Action, Selection};
 use raftwerk_sim::ranges::Event;
 use raftwerk_wire::ranges::{Health, RangeChange};
@@ -152,7 +152,7 @@ impl Board {
         let map = &self.scene.view.map;
         let newest_first = (0..=map.generation).rev().zip(map.decisions.iter().rev());
         let row = |(number, reason): (u64, &String)| {
-            html! { <li key={number} value={number.to_string()}>{ with_names(reason) }</li> }
+            html! { <li key={number} value={number.to_string()}>{ sentence(self.words, reason) }</li> }
         };
         html! {
             <section class="decided" aria-label="Decisions" tabindex="0">

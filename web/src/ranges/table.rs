@@ -84,7 +84,7 @@ impl Board {
             facts.extend([counted(measured.keys, "key"), size(measured.bytes)]);
             facts.push(counted(measured.writes, "write") + "/s");
         } else if let Some(report) = report.filter(|_| self.portion == Portion::All) {
-            facts.push(counted(report.keys, "key"));
+            facts.push(words.say(&counted(report.keys, "key")));
         }
         facts.join(" \u{b7} ")
     }

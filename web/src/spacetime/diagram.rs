@@ -3,6 +3,7 @@
 
 mod hands;
 
+use crate::lessons::words::words;
 use super::axis::{self, Axis};
 use super::paint::{Emphasis, Painter};
 use super::scene::{EDGE, Line, Scene, selected};
@@ -389,7 +390,7 @@ impl Open {
     }
 
     fn count(&self, film: &Film) {
-        let text = self.search.count(film.position);
+        let text = words().say(&self.search.count(film.position));
         let count = self.board.count.as_ref();
         if let Some(count) = count.filter(|one| one.text_content().as_deref() != Some(&text)) {
             count.set_text_content(Some(&text));
@@ -409,7 +410,7 @@ impl Open {
             None => Default::default(),
         };
         light(&elements);
-        self.board.about.set_text_content(Some(&text));
+        self.board.about.set_text_content(Some(&words().say(&text)));
     }
 
     fn draw(&mut self, film: &Film) {

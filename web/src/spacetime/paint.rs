@@ -2,6 +2,7 @@
 //!
 //! It is a canvas, because thousands of elements would be too slow. Routine is drawn in one stroke.
 
+use crate::lessons::words::words;
 use crate::math;
 use super::scene::{Arrow, MARGIN, Scene};
 use super::search::Hit;
@@ -245,7 +246,7 @@ impl Painter {
                 pen.set_global_alpha(0.85);
                 pen.set_fill_style_str(&self.colours.paper);
                 pen.fill_rect(MARGIN, top + 4.0, scene.size.0 - MARGIN, bottom - top - 8.0);
-                let text = format!("{} of routine", span(part.time.1 - part.time.0));
+                let text = words().say(&format!("{} of routine", span(part.time.1 - part.time.0)));
                 let middle = (MARGIN + 8.0, (top + bottom) / 2.0 + 4.0);
                 self.words(&text, middle, &self.colours.soft);
                 continue;

@@ -127,7 +127,8 @@ fn ended(operation: &OperationView, outcome: &str, look: &Look) -> String {
         ("ok", Some(_), Some(found)) => {
             // A plain picture has not explained revisions.
             let plain = found.rsplit_once(" at revision ").filter(|_| !look.details);
-            let found = plain.map_or_else(|| answer(found, look), |(pair, _)| pair.to_string());
+            let found =
+                plain.map_or_else(|| answer(found, look.words), |(pair, _)| pair.to_string());
             shortened(&found).unwrap_or(found)
         }
         ("ok", ..) => format!("{} \u{2713}", asked(operation, look)),
@@ -140,17 +141,17 @@ fn ended(operation: &OperationView, outcome: &str, look: &Look) -> String {
 
 fn whole(operation: &OperationView, look: &Look) -> String {
     match &operation.answer {
-        Some(text) => format!("{}: {}", operation.text, answer(text, look)),
+        Some(text) => format!("{}: {}", operation.text, answer(text, look.words)),
         None => operation.text.clone(),
     }
 }
 
 /// An answer in the reader's language. That of a read begins with a user's text, which stays.
-fn answer(text: &str, look: &Look) -> String {
+pub fn answer(text: &str, words: &Words) -> String {
     if let Some(found) = text.strip_prefix("not as expected: ") {
-        return format!("{}: {}", look.say("not as expected"), answer(found, look));
+        return format!("{}: {}", words.say("not as expected"), answer(found, words));
     }
     let ours = text.rfind("at revision ").or(text.rfind("is not set"));
     let (theirs, ours) = text.split_at(ours.unwrap_or(0));
-    theirs.to_string() + &look.say(ours)
+    theirs.to_string() + &words.say(ours)
 }

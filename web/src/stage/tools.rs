@@ -47,7 +47,7 @@ pub fn Tools(props: &ToolsProps) -> Html {
             <button id="part-tool" class="icon" onclick={part}
                 title={keys::tip(&say("Partition the network; or draw a line around nodes"), Does::Partition)}
                 aria-label={say("Partition the network")} aria-keyshortcuts={keys::name(Does::Partition)}>{ picture(PART) }</button>
-            <button id="ranges-tool" class="icon" onclick={ranges} title="Ranges" aria-label="Ranges">
+            <button id="ranges-tool" class="icon" onclick={ranges} title={say("Ranges")} aria-label={say("Ranges")}>
                 { picture(ARCS) }</button>
             if props.moved {
                 <button id="ring" class="icon" onclick={ring} title={keys::tip(&say("Nodes back on the ring"), Does::Ring)}

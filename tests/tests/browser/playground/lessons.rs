@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use raftwerk_tests::{Browser, Viewport, artifact};
 
 /// Goes on as soon as the lesson waits, and plays fast in between; true at its end.
-const GO_ON: &str = "const lesson = document.getElementById('lesson'); \
+pub const GO_ON: &str = "const lesson = document.getElementById('lesson'); \
     if (lesson.dataset.standing === 'over') return true; \
     if (lesson.dataset.standing !== 'going') throw new Error(lesson.textContent); \
     const next = document.querySelector('#lesson-do, #lesson-skip, #lesson-on'); \

@@ -66,7 +66,7 @@ pub const WORDS: Words = Words {
         unsupported: "On Windows, real nodes need WSL. The playground and the lessons work without them.",
         ended: "The start ended before the real nodes ran. Run cargo xtask play again.",
     },
-    phrases: &[],
+    phrases: None,
     time: Time {
         name: "Time",
         start: "To the start",

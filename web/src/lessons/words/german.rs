@@ -1,7 +1,11 @@
 //! German.
 
+use super::phrases::{Phrase, parse};
 use super::{Bar, Nodes, Time, Words};
 use raftwerk_sim::Intervention;
+use std::sync::LazyLock;
+
+static PHRASES: LazyLock<Vec<Phrase>> = LazyLock::new(|| parse(include_str!("german.txt")));
 
 /// The words.
 pub const WORDS: Words = Words {
@@ -78,7 +82,7 @@ pub const WORDS: Words = Words {
         unsupported: "Unter Windows brauchen echte Knoten WSL. Spielwiese und Lektionen gehen auch ohne sie.",
         ended: "Der Start endete, bevor die echten Knoten liefen. Starte cargo xtask play noch einmal.",
     },
-    phrases: super::german_phrases::PHRASES,
+    phrases: Some(|| &PHRASES),
     time: Time {
         name: "Zeit",
         start: "Zum Anfang",

@@ -1,0 +1,112 @@
+//! With German chosen, the workbench of a lesson is German: panels, dialogs, notices and banners.
+
+use super::lessons::GO_ON;
+use super::visit::opened;
+use anyhow::{Result, ensure};
+use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
+use serde_json::json;
+
+/// Notes the texts that are shown or read aloud and have an English word. Source code stays English.
+const NOTE_ENGLISH: &str = "window.english ??= new Set(); \
+    const word = /\\b(the|of|to|is|not|no|on|at|has|its?|and|for|from|with|by|are|votes?|knows?|committed|\
+        crashed|majority|entry|entries|disk|nodes?|leader|follower|term|voters?|read|write|message|event)\\b/; \
+    const all = document.createTreeWalker(app, NodeFilter.SHOW_TEXT | NodeFilter.SHOW_ELEMENT); \
+    for (let node; node = all.nextNode(); ) \
+        for (const text of [node.data, node.title, node.ariaLabel, node.placeholder]) \
+            if (word.test(text ?? '') && !node.parentElement.closest('.source, style')) english.add(text);";
+
+async fn in_german(query: &str) -> Result<(Browser, FileServer)> {
+    let (browser, server) = opened(Viewport::DESK).await?;
+    browser
+        .script("localStorage.setItem('raftwerk-language', 'de')")
+        .await?;
+    browser.goto(&(server.url() + query)).await?;
+    browser.find("#lesson[lang='de']").await?;
+    Ok((browser, server))
+}
+
+async fn must_be_german(browser: &Browser) -> Result<()> {
+    let found = browser
+        .script(&format!("{NOTE_ENGLISH} return [...english]"))
+        .await?;
+    ensure!(found == json!([]), "in English: {found:#}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_panels_of_every_lesson_are_german() -> Result<()> {
+    let (mut browser, _server) = in_german("?lesson=agreement").await?;
+    browser.click("#workbench").await?;
+    browser.click("#tab-events").await?;
+    browser.click("#events-routine").await?;
+    let mut lessons = 0;
+    // The lessons about ranges come last, and have no such panels.
+    while browser
+        .script("return !document.getElementById('ranges')")
+        .await?
+        == true
+    {
+        browser.find("#lesson[data-standing='going']").await?;
+        browser.press(["1", "2"][lessons % 2]).await?;
+        browser.wait_for(&format!("{NOTE_ENGLISH} {GO_ON}")).await?;
+        if lessons == 2 {
+            browser.screenshot(&artifact("german-panels.png")).await?;
+        }
+        browser.click("#lesson-next").await?;
+        lessons += 1;
+    }
+    ensure!(lessons >= 35, "only {lessons} lessons");
+    must_be_german(&browser).await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn dialogs_and_notices_are_german_and_values_stay_as_they_are() -> Result<()> {
+    let (mut browser, _server) = in_german("?mode=playground&lesson=two-leaders").await?;
+    for (key, shows, text) in [
+        ("?", ".dialog", "Tasten und Zeichen"),
+        ("p", ".dialog", "Wer hört noch wen?"),
+        ("h", ".toast", "Neuer Zweig"),
+    ] {
+        if key == "h" {
+            browser.press(",").await?;
+        }
+        browser.press(key).await?;
+        browser.wait_for_text(shows, text).await?;
+        browser
+            .screenshot(&artifact(&format!("german-{text}.png")))
+            .await?;
+        must_be_german(&browser).await?;
+        browser.press("Escape").await?;
+    }
+    for button in [
+        "#settings-open",
+        "#share-open",
+        "#tab-checks",
+        "#tab-clients",
+    ] {
+        browser.click(button).await?;
+        must_be_german(&browser).await?;
+        browser.press("Escape").await?;
+    }
+    browser
+        .script("document.getElementById('kv-value').value = 'yes, no'")
+        .await?;
+    browser.click("#kv-send").await?;
+    browser.wait_for_text("#kv-answers", "x=yes, no").await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn the_banners_beside_the_path_of_a_rule_are_german() -> Result<()> {
+    let (mut browser, _server) = in_german("?break=e5-no-check").await?;
+    browser.wait_for(GO_ON).await?;
+    browser.press("3").await?;
+    browser.press("x").await?;
+    browser
+        .wait_for_text("#banner-rule", "Eine Regel ist abgeschaltet")
+        .await?;
+    browser.screenshot(&artifact("german-banners.png")).await?;
+    must_be_german(&browser).await?;
+    browser.must_be_quiet().await
+}
