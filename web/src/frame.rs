@@ -21,6 +21,11 @@ use yew::{Callback, NodeRef};
 
 /// While nothing of the loop is shown, it looks again this often (milliseconds).
 const DOZE: u32 = 200;
+/// A frame that comes so long after the last one shows that the machine is busy (milliseconds).
+const LATE: f64 = 45.0;
+/// For so long after it, the messages of a live cluster move in steps of so many milliseconds. Every
+/// step costs a layout and a paint, and the newest state matters more than smooth motion.
+const BUSY: (f64, f64) = (2_000.0, 80.0);
 /// Frames kept for the measurement.
 const KEPT: usize = 2_048;
 
@@ -111,6 +116,8 @@ pub struct Shared {
     pub hidden: bool,
     shown: f64,
     last: Option<f64>,
+    /// When the last late frame came.
+    late: f64,
     clock_text: String,
 }
 
@@ -134,6 +141,7 @@ impl Shared {
             hidden: false,
             shown: -1.0,
             last: None,
+            late: f64::MIN,
             clock_text: String::new(),
         }
     }
@@ -151,6 +159,9 @@ impl Shared {
     fn advance(&mut self, timestamp: f64) -> bool {
         let passed = timestamp - self.last.unwrap_or(timestamp);
         self.last = Some(timestamp);
+        if passed > LATE {
+            self.late = timestamp;
+        }
         self.layer.0.borrow_mut().set_live(self.mode == Mode::Live);
         if self.ranges.frame(self.live.as_ref(), passed) {
             return true;
@@ -170,7 +181,9 @@ impl Shared {
     /// Writes what moves.
     pub fn draw(&mut self) {
         let now = self.now();
-        if now == self.shown {
+        let is_busy = self.last.is_some_and(|last| last - self.late < BUSY.0);
+        let is_soon = (self.shown..self.shown + BUSY.1 * 1_000.0).contains(&now);
+        if now == self.shown || self.mode == Mode::Live && is_busy && is_soon {
             return;
         }
         self.shown = now;

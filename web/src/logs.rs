@@ -67,10 +67,11 @@ fn scrolled(
             return;
         };
         let now = seen(&element);
-        if now != *sight {
+        let is_by_hand = (now.left - placed.borrow().get()).abs() > 2.0;
+        if now != *sight && (is_by_hand || !*following) {
             sight.set(now);
         }
-        if (now.left - placed.borrow().get()).abs() > 2.0 {
+        if is_by_hand {
             let rest = f64::from(element.scroll_width()) - now.left - now.width;
             following.set(rest < pitch);
         }
@@ -110,6 +111,11 @@ pub fn Logs(props: &PanelProps) -> Html {
     let visible = ghosts
         .borrow()
         .list(crate::driver::real_now(), f64::from(GHOST), props.calm);
+    // Known before the scrolling, so that the cells are not drawn a second time after it.
+    let left = match *following {
+        true => left_of_newest(extent, sight.width),
+        false => sight.left,
+    };
     let look = &props.look;
     let class = classes!("logs", "panel", props.large.then_some("large"));
     html! {
@@ -131,7 +137,7 @@ pub fn Logs(props: &PanelProps) -> Html {
                 <div class="log-scroll" ref={scroller} {onscroll} tabindex="0" role="application"
                     aria-label={look.say("Logs. Arrow keys move from entry to entry.")}
                     onclick={click(props)} onkeydown={keyboard::onkeydown(props)}>
-                    { cells::grid(props, extent, (sight.left, sight.width), &visible) }
+                    { cells::grid(props, extent, (left, sight.width), &visible) }
                 </div>
                 if props.large && !look.details { { legend(props) } }
                 { summary::table(&props.view, look) }
@@ -157,16 +163,19 @@ fn place(
 ) {
     let width = f64::from(element.client_width());
     if following {
-        let left = (extent.x(extent.last + 1) - NEWEST_AT * width)
-            .max(0.0)
-            .round();
-        element.set_scroll_left(left as i32);
+        element.set_scroll_left(left_of_newest(extent, width) as i32);
         placed.set(f64::from(element.scroll_left()));
     }
     let now = seen(element);
-    if now != **sight {
+    if now.width != sight.width || !following && now != **sight {
         sight.set(now);
     }
+}
+
+/// How far the logs are scrolled while they follow the newest entry.
+fn left_of_newest(extent: Extent, width: f64) -> f64 {
+    let left = extent.x(extent.last + 1) - NEWEST_AT * width;
+    left.min(extent.width(width) - width).max(0.0).round()
 }
 
 /// A click on a cell selects the entry.

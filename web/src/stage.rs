@@ -99,6 +99,20 @@ pub struct StageProps {
     pub act: Callback<Action>,
 }
 
+impl StageProps {
+    fn has_places_of(&self, other: &StageProps) -> bool {
+        let all = |props: &StageProps| (props.ids(), props.large, props.look.details);
+        self.layout == other.layout && all(self) == all(other)
+    }
+
+    /// Those of the nodes, and those of the clients.
+    fn ids(&self) -> (Vec<u64>, Vec<u64>) {
+        let nodes = self.view.nodes.iter().map(|card| card.id);
+        let clients = self.view.clients.iter().map(|client| client.id);
+        (nodes.collect(), clients.collect())
+    }
+}
+
 /// What happens to the stage.
 pub enum Msg {
     /// It has another size now.
@@ -168,7 +182,10 @@ impl Component for Stage {
 
     fn changed(&mut self, ctx: &Context<Self>, old: &StageProps) -> bool {
         let props = ctx.props();
-        self.lay_out(props);
+        // Placing the words of the nodes takes many tries, and most pictures move no node.
+        if !props.has_places_of(old) {
+            self.lay_out(props);
+        }
         if props.pushed.0 != old.pushed.0 {
             self.push(props);
         }
@@ -325,9 +342,7 @@ impl Component for Stage {
 
 impl Stage {
     fn lay_out(&mut self, props: &StageProps) {
-        let view = &props.view;
-        let members: Vec<u64> = view.nodes.iter().map(|card| card.id).collect();
-        let clients: Vec<u64> = view.clients.iter().map(|client| client.id).collect();
+        let (members, clients) = props.ids();
         let (width, height) = self.size;
         self.unit = if props.large {
             (width.min(height) / LARGE).clamp(1.0, LARGEST)

@@ -15,6 +15,8 @@ use yew::AttrValue;
 
 /// While time runs, panels are taken anew at most this often (milliseconds).
 const SLOW: f64 = 160.0;
+/// The same in Live: with every second batch. Under load each batch replaces all cells of the logs.
+const SLOW_LIVE: f64 = 340.0;
 /// The timeline, in a frame of its own, at most this often (milliseconds).
 pub const SLOWER: f64 = 500.0;
 /// How many events the panels get.
@@ -108,7 +110,11 @@ impl App {
                 return;
             }
         }
-        if !all && now - self.slow_at < SLOW {
+        let pause = match self.mode {
+            Mode::Playground => SLOW,
+            Mode::Live => SLOW_LIVE,
+        };
+        if !all && now - self.slow_at < pause {
             return;
         }
         if let Some(live) = &shared.live
