@@ -98,6 +98,16 @@ async fn the_poll_outlives_the_leader_that_served_it() -> Result<()> {
         .await?;
     wall.screenshot(&artifact("poll-wall.png")).await?;
     phone.screenshot(&artifact("poll-phone.png")).await?;
+    let boxes = "const [bars, ring] = [answers, nodes].map(part => part.getBoundingClientRect());";
+    wall.wait_for(&format!(
+        "{boxes} return ring.left >= bars.right && ring.top < bars.bottom"
+    ))
+    .await?;
+    wall.resize(Viewport::PHONE).await?;
+    wall.wait_for(&format!("{boxes} return ring.top >= bars.bottom"))
+        .await?;
+    wall.screenshot(&artifact("poll-wall-narrow.png")).await?;
+    wall.resize(Viewport::DESK).await?;
     let survivor = ports[leader % 3];
     let revision = &as_root(survivor, "list")?["revision"];
     ensure!(
