@@ -137,6 +137,12 @@ pub const LAST_LINES: Duration = Duration::from_millis(500);
 /// Another node sends its figures within this time, or it is left out.
 pub const FIGURES_WAIT: Duration = Duration::from_secs(1);
 
+/// Answers with the figures of all nodes that a node collects at the same time.
+pub const FIGURES_ANSWERS: usize = 16;
+
+/// Answers with its own figures that a node makes for other nodes at the same time.
+pub const FIGURES_PARTS: usize = 64;
+
 /// Longest answer with the figures of one node.
 pub const FIGURES_BYTES: usize = 16 << 20;
 

@@ -16,9 +16,9 @@ use super::{Answer, ApiCall, json};
 use crate::access::{Caller, Credentials, Logins};
 use crate::client::Limits;
 use crate::figures::{GroupSample, Sample, by_second, groups, seconds, total};
-use crate::limits::{FIGURES_BYTES, FIGURES_WAIT, JSON_BODY_BYTES};
+use crate::limits::{FIGURES_ANSWERS, FIGURES_BYTES, FIGURES_WAIT, JSON_BODY_BYTES};
 use crate::past::End;
-use crate::problem::ApiError;
+use crate::problem::{ApiError, ErrorKind};
 use crate::settings::{Alarm, Settings};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
@@ -30,6 +30,7 @@ use raftwerk_wire::figures::{Figures, LISTED, NodeFigures, RangeFigures, SECONDS
 use raftwerk_wire::ranges::MAIN;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::spawn_blocking;
 
 /// The route on which nodes exchange their parts.
@@ -40,9 +41,13 @@ const RATE_SECONDS: usize = 3;
 /// A second is left out until all nodes have had this long to record it (milliseconds).
 const SETTLE: u64 = 300;
 
+/// Answers under way that hold the parts of all nodes.
+static PERMITS: Semaphore = Semaphore::const_new(FIGURES_ANSWERS);
+
 /// `GET /v1/figures?seconds=`.
 pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let _permit = permit(&PERMITS)?;
     let (wanted, viewer) = (wanted_seconds(&call)?, sampler.viewer(&call).await);
     let asked = wanted.max(RATE_SECONDS as u64) + 2;
     // Before the parts are taken: the wait for a silent node must not move it.
@@ -85,6 +90,12 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
     let samples = samples.split_off(&end.saturating_sub(wanted));
     figures.seconds = seconds(&samples, figures.nodes.iter().any(|node| node.older));
     Ok(json(StatusCode::OK, &figures))
+}
+
+fn permit(permits: &Semaphore) -> Result<SemaphorePermit<'_>, ApiError> {
+    let why = "this node is already collecting figures for others; try again shortly";
+    let taken = permits.try_acquire();
+    taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))
 }
 
 fn wanted_seconds(call: &ApiCall) -> Result<u64, ApiError> {

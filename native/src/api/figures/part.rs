@@ -1,13 +1,13 @@
 //! What one node contributes to the figures of its cluster. The work has limits that do not depend on
 //! the data.
 
-use super::wanted_seconds;
+use super::{permit, wanted_seconds};
 use crate::api::figures::Sampler;
 use crate::api::group::Group;
 use crate::api::query::bytes::key_text;
 use crate::api::{Answer, ApiCall, json};
 use crate::figures::Sample;
-use crate::limits::{FIGURES_WAIT, JSON_BODY_BYTES};
+use crate::limits::{FIGURES_PARTS, FIGURES_WAIT, JSON_BODY_BYTES};
 use crate::past::End;
 use crate::problem::ApiError;
 use axum::body::Body;
@@ -19,12 +19,16 @@ use raftwerk_wire::figures::{COUNTED, LEASE_KEYS, LISTED, LeaseFigures, NodeFigu
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// A smaller difference between two clocks may be the time that a message took (milliseconds).
 const SAME_TIME: u64 = 2_000;
 /// So many watchers of each store are looked at.
 const WATCHERS: usize = 1_000;
+
+/// Parts under way. They have permits of their own: two nodes that collect must not refuse each other.
+static PERMITS: Semaphore = Semaphore::const_new(FIGURES_PARTS);
 
 /// What a node sends to another.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -71,6 +75,7 @@ impl Part {
 /// `GET /v1/cluster/figures?seconds=`, which only nodes send.
 pub async fn part(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let _permit = permit(&PERMITS)?;
     let with_names = sampler.viewer(&call).await.is_some();
     let part = sampler.part(wanted_seconds(&call)?, with_names).await?;
     Ok(json(StatusCode::OK, &part))
