@@ -278,3 +278,25 @@ async fn a_german_browser_gets_the_story_and_lessons_wholly_in_german() -> Resul
         .await?;
     browser.must_be_quiet().await
 }
+
+#[tokio::test]
+async fn on_a_phone_a_figure_stays_whole_after_a_wrong_answer_and_its_logs_are_centred()
+-> Result<()> {
+    let (mut browser, _server) = opened(Viewport::PHONE, "").await?;
+    let figure = "const figure = document.querySelector('[data-chapter=two-leaders]'), \
+        box = css => figure.querySelector(css).getBoundingClientRect();";
+    browser.find(&chapter("two-leaders")).await?;
+    let answer = "if (figure.querySelector('[data-right=false][aria-pressed=true]')) return true; \
+        figure.scrollIntoView(false); \
+        figure.querySelector('.ask:not(:has([aria-pressed=true])) button, .row button').click()";
+    browser.wait_for(&format!("{figure} {answer}")).await?;
+    let whole = "return box('.board').top >= 0 && box('.row button').bottom <= innerHeight";
+    browser.wait_for(&format!("{figure} {whole}")).await?;
+    let centred = "const right = innerWidth - box('[data-entry=\"5\"]').right; \
+        return Math.abs(box('.log-row b').left - right) < 16";
+    browser.wait_for(&format!("{figure} {centred}")).await?;
+    browser
+        .screenshot(&artifact("story-wrong-answer.png"))
+        .await?;
+    browser.must_be_quiet().await
+}

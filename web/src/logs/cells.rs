@@ -52,12 +52,22 @@ fn snapshot(view: &NodeView, extent: Extent, look: &Look) -> Html {
 /// The grid.
 pub fn grid(props: &PanelProps, extent: Extent, sight: (f64, f64), ghosts: &[Ghost]) -> Html {
     let look = &props.look;
+    // Plain logs stand in the middle of their room, as the ring does.
+    let spare = match extent.is_large() && !look.details {
+        true => ((sight.1 - extent.x(extent.last + 1)) / 2.0)
+            .max(0.0)
+            .floor(),
+        false => 0.0,
+    };
+    let sight = (sight.0, sight.1 - spare);
     let committed = Some(props.view.committed).filter(|at| *at >= extent.first && look.commits);
     let cards = props.view.nodes.iter();
     let rows = cards.map(|card| row(props, card, extent, sight, ghosts));
     let width = extent.width(sight.1);
     let (unit, row, names) = (extent.unit, extent.row, extent.names());
-    let style = format!("width:{width:.0}px;--unit:{unit:.3};--row:{row}px;--names:{names:.0}px");
+    let style = format!(
+        "margin-left:{spare:.0}px;width:{width:.0}px;--unit:{unit:.3};--row:{row}px;--names:{names:.0}px"
+    );
     let column = |name: &Name| match name {
         Name::Index(index) if (extent.first..=extent.last).contains(index) => html! {
             <div class="column tone-index" data-index={index.to_string()} style={extent.place(*index)} />

@@ -285,3 +285,41 @@ async fn the_inspector_and_the_diagram_have_room_for_what_matters() -> Result<()
     browser.wait_for(large).await?;
     browser.must_be_quiet().await
 }
+
+#[tokio::test]
+async fn on_a_laptop_the_workbench_has_a_round_ring_beside_seven_whole_logs() -> Result<()> {
+    let laptop = Viewport {
+        width: 1366,
+        height: 768,
+        mobile: false,
+    };
+    let (mut browser, _server) = opened_with(laptop, "&lesson=figure-7").await?;
+    turn_to(&browser, "these are the seven logs").await?;
+    let round = "const discs = [...document.querySelectorAll('.node .body')].map(e => e.getBoundingClientRect()), \
+        spread = side => Math.max(...discs.map(d => d[side])) - Math.min(...discs.map(d => d[side])); \
+        return spread('x') < 1.25 * spread('y')";
+    browser.wait_for(round).await?;
+    for cell in [
+        r#"[data-log="7"][data-entry="1"]"#,
+        r#"[data-log="5"][data-entry="12"]"#,
+    ] {
+        ensure!(is_seen(&browser, cell).await?, "{cell} is not seen");
+    }
+    browser.screenshot(&artifact("room-figure-7.png")).await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn a_low_window_shows_all_deleted_lines_of_a_rule() -> Result<()> {
+    let low = Viewport {
+        width: 800,
+        height: 500,
+        mobile: false,
+    };
+    let (mut browser, _server) = opened_at(low, "?break=r13-old-term").await?;
+    let whole = "const bottom = css => document.querySelector(css).getBoundingClientRect().bottom; \
+        return document.querySelectorAll('.source del').length === 3 && bottom('.source') <= bottom('main')";
+    browser.wait_for(whole).await?;
+    browser.screenshot(&artifact("room-rule.png")).await?;
+    browser.must_be_quiet().await
+}
