@@ -18,13 +18,13 @@ mod first;
 mod letters;
 pub mod text;
 
-use raftwerk_wire::json;
 use crate::history::{MAX_BRANCHES, MAX_POSITION};
 use crate::intervention::Intervention;
 use crate::run::{Act, Claim, Run};
 use crate::setup::Setup;
 use changes::PackedSetup;
 use raftwerk_core::StableHasher;
+use raftwerk_wire::json;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::hash::Hasher;

@@ -20,7 +20,6 @@ mod wires;
 
 pub use panels::focus;
 
-use crate::lessons::words::translated;
 use crate::action::{Action, Mode, Selection, Theme};
 use crate::address::{self, Place};
 use crate::driver::{Driver, Undo};
@@ -28,6 +27,7 @@ use crate::files::{self, Read};
 use crate::frame::{self, Shared};
 use crate::hooks;
 use crate::host::{self, Host};
+use crate::lessons::words::translated;
 use crate::live::Live;
 use crate::live::bar::Reel;
 use crate::media::{self, Media};

@@ -1,8 +1,8 @@
 //! What must always hold, and whether it does: the checks that run after every event of a
 //! simulated run. A violation is named in a banner that leads to the event.
 
-use crate::lessons::words::translated;
 use crate::action::{Action, Mode};
+use crate::lessons::words::translated;
 use crate::panel::PanelProps;
 use raftwerk_wire::view::CheckView;
 use yew::prelude::*;

@@ -2,8 +2,8 @@
 //! other routine are folded into a count; a click goes to the moment. A real cluster commits all the
 //! time and reports only a sample of that, so there it is routine, too, and is not counted.
 
-use crate::lessons::words::translated;
 use crate::action::{Action, Mode, Selection};
+use crate::lessons::words::translated;
 use crate::live;
 use crate::palette::term_class;
 use crate::panel::{PanelProps, ago, moment};

@@ -2,9 +2,9 @@
 
 mod signs;
 
-use crate::lessons::words::translated;
 use crate::action::{Action, Mode};
 use crate::keys::{Does, KEYS, Row};
+use crate::lessons::words::translated;
 use yew::prelude::*;
 
 /// Props of [`Help`].

@@ -13,10 +13,10 @@ mod node;
 mod peers;
 mod store;
 
-use crate::lessons::words::{translated, words};
 use crate::action::{Action, Mode, Selection};
 use crate::keys::{self, Does};
 use crate::knobs;
+use crate::lessons::words::{translated, words};
 use crate::live::requests::executor;
 use crate::long::Long;
 use crate::membership;

@@ -7,9 +7,9 @@ mod answers;
 
 pub use answers::operations;
 
-use crate::lessons::words::translated;
 use crate::action::{Action, Mode, Selection};
 use crate::keys::{self, Does};
+use crate::lessons::words::translated;
 use crate::panel::PanelProps;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{Intervention, Op};

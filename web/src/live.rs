@@ -81,6 +81,8 @@ pub struct LiveStatus {
     pub chaos_allowed: bool,
     /// Whether the stream comes from a supervisor and not from a single node.
     pub supervisor: bool,
+    /// The node that serves the page, if it is one.
+    pub own: Option<u64>,
     /// What is wrong, or empty.
     pub message: String,
 }
@@ -329,6 +331,7 @@ impl Live {
             total,
             chaos_allowed: fold.chaos(),
             supervisor: fold.supervisor(),
+            own: self.0.own.get(),
             message,
         }
     }

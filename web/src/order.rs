@@ -31,6 +31,9 @@ mod tests {
     fn what_is_equal_stays_as_it_was() {
         let list = in_order([(2, 'a'), (1, 'b'), (2, 'c'), (1, 'd')], |one| one.0);
         assert_eq!(list, [(1, 'b'), (1, 'd'), (2, 'a'), (2, 'c')]);
-        assert_eq!(by_time(&[(2, 'a'), (1, 'b'), (2, 'c'), (1, 'd')], |one| one.0), list);
+        assert_eq!(
+            by_time(&[(2, 'a'), (1, 'b'), (2, 'c'), (1, 'd')], |one| one.0),
+            list
+        );
     }
 }

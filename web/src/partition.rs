@@ -1,7 +1,7 @@
 //! The partition dialog: "12/345" means S1 and S2 on one side, the rest on the other.
 
-use crate::lessons::words::translated;
 use crate::action::Action;
+use crate::lessons::words::translated;
 use raftwerk_sim::Intervention;
 use web_sys::HtmlInputElement;
 use yew::prelude::*;

@@ -1,7 +1,7 @@
 //! The settings: which run to begin, which optional rules are on, how much moves.
 
-use crate::lessons::words::translated;
 use crate::action::{Action, Theme};
+use crate::lessons::words::translated;
 use raftwerk_core::Switches;
 use std::ops::RangeInclusive;
 use web_sys::{HtmlInputElement, HtmlSelectElement};

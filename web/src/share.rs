@@ -1,9 +1,9 @@
 //! Sharing what is shown: its link, what there is to say about this moment, and files.
 
-use crate::lessons::words::translated;
 use crate::action::{Action, Mode};
 use crate::files::{self, Read};
 use crate::keys::{self, Does};
+use crate::lessons::words::translated;
 use raftwerk_sim::MAX_REMARK;
 use wasm_bindgen_futures::JsFuture;
 use web_sys::{HtmlInputElement, HtmlTextAreaElement};

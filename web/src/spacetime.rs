@@ -17,11 +17,11 @@ mod scene;
 mod search;
 mod thing;
 
-use crate::lessons::words::translated;
-use crate::math;
 use crate::action::{Action, Selection};
 use crate::keys::page::is_typing;
 use crate::keys::{self, Does};
+use crate::lessons::words::translated;
+use crate::math;
 use crate::size::use_size;
 use diagram::Board;
 pub use diagram::Diagram;

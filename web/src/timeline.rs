@@ -1,8 +1,8 @@
 //! The whole run at a glance: a lane per node coloured by term, marks above, drag to scrub.
 
-use crate::lessons::words::translated;
 use crate::action::Action;
 use crate::lanes::{self, Stretch, use_scrub};
+use crate::lessons::words::translated;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::{BranchInfo, Landmark, LandmarkKind, Span, Timeline as Data};
 use raftwerk_wire::view::NodeCondition;

@@ -1,10 +1,10 @@
 //! The top bar: which page, which run, who leads, whether the checks hold, how it looks.
 
-use crate::lessons::words::translated;
 use crate::action::{Action, Mode, Theme};
 use crate::export::ExportMenu;
 use crate::host::Host;
 use crate::keys::{self, Does};
+use crate::lessons::words::translated;
 use crate::lessons::words::{LANGUAGES, words};
 use crate::order::in_order;
 use crate::page::Page;
@@ -185,11 +185,11 @@ fn tools(props: &TopBarProps) -> Html {
                     if props.lies { <b class="lies">{ "disks lie" }</b> }
                     <svg viewBox="0 0 10 6" aria-hidden="true"><path d="M1 1 5 5 9 1" /></svg>
                 </button>
+                <button id="ranges-open" class="toggle" aria-pressed={shown.to_string()} onclick={ranges}
+                    title="Many Raft groups on nodes that come and go">{ "Ranges" }</button>
             } else {
                 { live(props) }
             }
-            <button id="ranges-open" class="toggle" aria-pressed={shown.to_string()} onclick={ranges}
-                title="Many Raft groups on nodes that come and go">{ "Ranges" }</button>
             <span class="grow" />
             { leader(&props.view) }
             { checks(props) }

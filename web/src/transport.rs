@@ -1,9 +1,9 @@
 //! The transport: play, step, jump, speed. Small pictures are drawn, not typed, so that they
 //! look the same everywhere.
 
-use crate::lessons::words::translated;
 use crate::action::Action;
 use crate::keys::{self, Does};
+use crate::lessons::words::translated;
 use crate::lessons::words::{Time, words};
 use crate::speed::{FASTEST, SLOWEST, rate};
 use web_sys::HtmlInputElement;

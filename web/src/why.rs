@@ -1,9 +1,9 @@
 //! Why the last event happened: what, the comparison that decided it, the rule; then the chain
 //! of causes down to a timer, a client or a start. All words come from `wire::explain`.
 
-use crate::lessons::words::translated;
 use crate::action::{Action, Mode, Selection};
 use crate::events::{sentence, when};
+use crate::lessons::words::translated;
 use crate::live;
 use crate::panel::PanelProps;
 use raftwerk_core::trace::Cause;

@@ -33,14 +33,18 @@ pub fn groups(nodes: &[u64], cuts: &[(u64, u64)], voters: &[u64], running: &[u64
             .filter(|node| voters.contains(node) && running.contains(node))
             .count();
         // The largest first, and among equals the one with the lowest node.
-        let is_before = |other: &Group| (members.len(), &other.nodes) < (other.nodes.len(), &members);
+        let is_before =
+            |other: &Group| (members.len(), &other.nodes) < (other.nodes.len(), &members);
         let place = found.partition_point(is_before);
-        found.insert(place, Group {
-            voters: count,
-            of: voters.len(),
-            quorum: count > voters.len() / 2,
-            nodes: members,
-        });
+        found.insert(
+            place,
+            Group {
+                voters: count,
+                of: voters.len(),
+                quorum: count > voters.len() / 2,
+                nodes: members,
+            },
+        );
     }
     if found.len() < 2 {
         return Vec::new();

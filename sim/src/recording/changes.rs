@@ -1,8 +1,8 @@
 //! A setup as its difference from [`Setup::playground`]: it is short, and stays readable when a setup
 //! gets a new field.
 
-use raftwerk_wire::json;
 use crate::setup::Setup;
+use raftwerk_wire::json;
 use serde_json::{Map, Value};
 
 /// Nodes, seed, and all other changes as JSON; nothing if there are none.

@@ -1,9 +1,9 @@
 //! Runs as the first version wrote them: one line of interventions, each with its time, and no
 //! checksum.
 
-use raftwerk_wire::json;
 use super::{Recording, changes, letters};
 use crate::run::{Act, Claim, Run};
+use raftwerk_wire::json;
 use serde::Deserialize;
 use serde_json::Value;
 

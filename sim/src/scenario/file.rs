@@ -3,13 +3,13 @@
 //! The file is JSON and holds only data. Reading it checks everything that can be checked without
 //! running it; each error names the file, the step, and what to do.
 
-use raftwerk_wire::json;
 use super::broken::{Broken, break_rule};
 use super::command::Order;
 use super::expression::Expression;
 use super::words::live;
 use crate::setup::Setup;
 use raftwerk_core::Span;
+use raftwerk_wire::json;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 

@@ -2,8 +2,10 @@
 
 use crate::late::{cli, cluster as play, leader};
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, Viewport, artifact, cluster, until, until_true};
+use raftwerk_tests::{Browser, Signal, Viewport, artifact, cluster, until, until_true};
 use serde_json::json;
+use std::io::{Write, read_to_string};
+use std::net::TcpStream;
 
 /// The folder of the keys of the load.
 const LOAD: &str = ".raftwerk-load/";
@@ -162,6 +164,32 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
     browser.wait_for_text("#users", "root").await
 }
 
+/// A frozen node makes each call wait for a second, so that the calls overlap.
+#[tokio::test]
+async fn a_node_refuses_too_many_calls_for_figures_and_the_console_recovers() -> Result<()> {
+    let (mut nodes, ports) = cluster()?;
+    let browser = open(&format!("http://127.0.0.1:{}", ports[0]), Viewport::DESK).await?;
+    nodes[2].process().signal(Signal::STOP)?;
+    let call = |_| -> Result<TcpStream> {
+        let mut stream = TcpStream::connect(("127.0.0.1", ports[0]))?;
+        stream.write_all(b"GET /v1/figures HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
+        Ok(stream)
+    };
+    until_true(
+        "some calls are answered, and the others refused",
+        async || {
+            let calls = (0..40).map(call).collect::<Result<Vec<_>>>()?;
+            let answers = calls.into_iter().map(read_to_string);
+            let answers = answers.collect::<Result<Vec<_>, _>>()?;
+            let some = |text| answers.iter().any(|answer| answer.contains(text));
+            Ok(some(" 200 OK") && some("already collecting figures"))
+        },
+    )
+    .await?;
+    nodes[2].process().signal(Signal::CONT)?;
+    browser.find("#health[data-state='well']").await.map(drop)
+}
+
 #[tokio::test]
 async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
@@ -198,4 +226,27 @@ async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> R
         .await?;
     browser.wait_for_text("#alarms", "NOSPACE").await?;
     browser.screenshot(&artifact("console-alarms.png")).await
+}
+
+#[tokio::test]
+async fn the_page_of_a_node_says_how_to_kill_the_leader_and_reports_the_pause() -> Result<()> {
+    let (mut nodes, ports) = cluster()?;
+    let url = |node: usize| format!("http://127.0.0.1:{}", ports[node - 1]);
+    let first = until("a leader", async || Ok(leader(&url(1)).ok())).await?;
+    let first = usize::try_from(first)?;
+    let browser = open(&url(first % 3 + 1), Viewport::DESK).await?;
+    let ranges = "return [...document.querySelectorAll('button')].filter(b => b.innerText === 'Ranges').length";
+    ensure!(
+        browser.script(ranges).await? == 1,
+        "one button leads to the ranges"
+    );
+    browser.wait_for_text("#drill-result", "by hand").await?;
+    start_load(&browser, &url(first)).await?;
+    browser.wait_for_text("#drill-result", "kill -9").await?;
+    browser.screenshot(&artifact("console-by-hand.png")).await?;
+    nodes[first - 1].process().kill()?;
+    browser
+        .wait_for_text("#drill-result", "Writes paused for")
+        .await?;
+    browser.wait_for_text("#drill-result", "None is lost").await
 }

@@ -89,7 +89,7 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
         .goto(&format!("http://127.0.0.1:{}/", ports[0]))
         .await?;
     browser.find("[data-role='leader']").await?;
-    browser.click("#ranges-open").await?;
+    browser.click("#tab-ranges").await?;
     browser.click("#ranges-arm").await?;
     browser.find("#drain-3").await?;
     let fill = "const all = document.querySelectorAll('#ranges input'); \
@@ -107,7 +107,7 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
         .await?;
     browser.wait_for_text("#live-status", "3 of 3").await?;
     browser.find("[data-role='leader']").await?;
-    browser.click("#ranges-open").await?;
+    browser.click("#tab-ranges").await?;
     browser.click("#ranges-arm").await?;
     // One of three is drained only if it does not answer.
     nodes[2].process().kill()?;

@@ -120,7 +120,7 @@ impl App {
                 if !is_opening { { health } }
                 <div class="numbers">
                     if is_main && status.total > 0 {
-                        <Drill {can_kill} armed={self.armed} {past} {has_spare} {signed_out} {act} />
+                        <Drill {can_kill} own={status.own} armed={self.armed} {past} {has_spare} {signed_out} {act} />
                     }
                     <Console view={self.view.clone()} reel={self.reel.clone()} {known} {act} />
                 </div>

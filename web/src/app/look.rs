@@ -1,8 +1,8 @@
 //! The look of the stage and the logs that the app shows.
 
-use crate::lessons::words::words;
 use super::App;
 use crate::action::Mode;
+use crate::lessons::words::words;
 use crate::look::Look;
 
 impl App {

@@ -3,13 +3,13 @@
 //! On a wall nothing else is to be seen; the controls of time appear under the pointer. In an article
 //! and in a lesson they always stand below the picture.
 
-use crate::lessons::words::translated;
 use super::refresh::LOGS;
 use super::{App, Msg};
 use crate::action::Action;
 use crate::events::sentence;
 use crate::figure::Figure;
 use crate::keys::{self, Does};
+use crate::lessons::words::translated;
 use crate::lessons::words::words;
 use crate::logs::Logs;
 use crate::page::Page;

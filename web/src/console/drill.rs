@@ -26,6 +26,8 @@ const NAMED: usize = 10;
 pub struct DrillProps {
     /// Whether the server of the page kills processes.
     pub can_kill: bool,
+    /// The node that serves the page, if it is one.
+    pub own: Option<u64>,
     /// Whether faults are unlocked.
     pub armed: bool,
     /// Whether a moment of the past is shown.
@@ -176,7 +178,12 @@ fn words(run: &Run, props: &DrillProps) -> (String, String) {
         }
         (Phase::Idle, _) => format!(
             "What does the death of the leader cost? The page writes up to 50 keys a second below {PREFIX}, \
-             reads them all back, and deletes them."
+             reads them all back, and deletes them.{}",
+            if props.can_kill {
+                ""
+            } else {
+                " In between, you end the leader's process by hand."
+            }
         ),
         _ if run.pause.is_some() => "In a moment the page reads every write back.".to_string(),
         _ if run.trouble.is_some() => format!(
@@ -189,9 +196,13 @@ fn words(run: &Run, props: &DrillProps) -> (String, String) {
             Some(_) if !props.has_spare => {
                 "Without the leader there would be no majority.".to_string()
             }
+            Some(id) if props.own == Some(id) => format!(
+                "S{id} acknowledges the writes, and serves this page. Open the page of another node to \
+                 watch its death."
+            ),
             Some(id) if !props.can_kill => format!(
-                "S{id} acknowledges the writes. Only raftwerk play kills from the page: end its process \
-                 yourself, unless it serves this page."
+                "S{id} acknowledges the writes. Now kill it by hand: on its machine, run kill -9 with the \
+                 process id of its raftwerk node. The page then says how long writes paused."
             ),
             Some(id) if props.armed => format!("S{id} acknowledges the writes. Now kill it."),
             Some(id) => format!("S{id} acknowledges the writes. Arm the controls, then kill it."),

@@ -1,7 +1,6 @@
 //! What the nodes have measured. The page asks once a second for as long as somebody looks, and only
 //! for the seconds that it lacks.
 
-use raftwerk_wire::json;
 use crate::action::Action;
 use crate::driver::real_now;
 use crate::live::http::send;
@@ -9,6 +8,7 @@ use crate::live::page_now;
 use crate::live::requests::{Request, words};
 use crate::panel::coarse;
 use raftwerk_wire::figures::{Figures, SECONDS, Second};
+use raftwerk_wire::json;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use wasm_bindgen_futures::JsFuture;

@@ -3,11 +3,11 @@
 //! If no majority confirms a read, the node's own copy is shown, and marked. A node of an older version
 //! knows only the plain list of keys, which is shown instead.
 
-use raftwerk_wire::json;
 use super::bytes::decode;
 use crate::driver::real_now;
 use crate::live::http::send_to_range;
 use crate::live::requests::{Reply, Request, encode_bytes, words};
+use raftwerk_wire::json;
 use serde::Deserialize;
 use std::rc::{Rc, Weak};
 use std::time::Duration;

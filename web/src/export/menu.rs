@@ -1,9 +1,9 @@
 //! The list of what can be taken away, below its button in the top bar.
 
-use crate::lessons::words::translated;
 use super::Export;
 use crate::action::Action;
 use crate::host::Host;
+use crate::lessons::words::translated;
 use web_sys::{Element, HtmlElement};
 use yew::prelude::*;
 

@@ -1,10 +1,10 @@
 //! A link: the state of each direction, what is on it, and cutting or restoring it.
 
-use crate::lessons::words::words;
 use super::{action, actions, fact, lock_hint};
 use crate::action::{Action, Mode};
 use crate::keys::Does;
 use crate::knobs;
+use crate::lessons::words::words;
 use crate::panel::{PanelProps, node_link};
 use crate::stage::offers;
 use raftwerk_sim::Intervention as I;

@@ -1,6 +1,5 @@
 //! A node: header, durable and volatile columns, peers, keys, and what can be done to it.
 
-use crate::lessons::words::translated;
 use super::fields::{Field, Memory, condition_name, durable, headline, volatile};
 use super::members::members;
 use super::peers::{self, hearsay};
@@ -8,6 +7,7 @@ use super::store::StorePane;
 use super::{action, lock_hint};
 use crate::action::{Action, Mode, Selection};
 use crate::keys::Does;
+use crate::lessons::words::translated;
 use crate::membership;
 use crate::palette::term_class;
 use crate::panel::{PanelProps, source};

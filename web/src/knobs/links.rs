@@ -1,8 +1,8 @@
 //! How messages travel: on all links, or on one.
 
-use crate::lessons::words::translated;
 use super::choice::Choice;
 use crate::action::Action;
+use crate::lessons::words::translated;
 use raftwerk_sim::Intervention;
 use raftwerk_wire::view::{LinkQuality, ms};
 use yew::prelude::*;

@@ -1,8 +1,8 @@
 //! Who is a member: several changes are chosen first and then asked for at once.
 
-use crate::lessons::words::translated;
 use super::choice::Choice;
 use crate::action::Action;
+use crate::lessons::words::translated;
 use crate::membership::{self, Part};
 use raftwerk_wire::view::ClusterView;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Election timeouts and heartbeat of all nodes.
 
-use crate::lessons::words::translated;
 use crate::action::Action;
+use crate::lessons::words::translated;
 use raftwerk_sim::Intervention;
 use raftwerk_wire::view::Timeouts;
 use web_sys::HtmlInputElement;

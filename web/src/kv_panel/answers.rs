@@ -1,11 +1,11 @@
 //! What clients asked and what came of it: request, wait, answer, or no answer in time.
 
-use crate::lessons::words::words;
-use crate::stage::clients;
 use crate::action::Mode;
+use crate::lessons::words::words;
 use crate::long::Long;
 use crate::order::in_order;
 use crate::panel::{PanelProps, ago, moment, span};
+use crate::stage::clients;
 use raftwerk_wire::view::{ClientView, OperationView};
 use yew::prelude::*;
 

@@ -1,9 +1,9 @@
 //! HTTP from the page: one request, one answer, and a time limit.
 
-use raftwerk_wire::json;
 use super::requests::{Outcome, Reply, Request, compared, ended, first, second, silent, words};
 use raftwerk_sim::Op;
 use raftwerk_wire::client::{HEADER_AGE, HEADER_NODE, HEADER_REVISION, ReadMode};
+use raftwerk_wire::json;
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::past::ClusterPast;
 use raftwerk_wire::ranges::HEADER_RANGE;

@@ -8,8 +8,8 @@
 
 mod events;
 
-use crate::order::by_time;
 use super::node::Node;
+use crate::order::by_time;
 pub use events::is_routine;
 use events::{EventLog, EventRecord, WORTHS, nearer};
 use raftwerk_wire::view::{EventView, NodeCondition};

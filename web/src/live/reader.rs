@@ -4,8 +4,8 @@
 //! batch gives its times from the moment at which the page asked for it. A server of an older version
 //! knows no batches and sends item by item; there the node's own clock shows how late a report is.
 
-use raftwerk_wire::json;
 use super::node::{moved, signed};
+use raftwerk_wire::json;
 use raftwerk_wire::observe::{FromSupervisor, Report};
 
 /// Most lives of nodes whose clocks are remembered.
@@ -95,8 +95,7 @@ impl News {
 
 fn parse(text: &str) -> Option<Item> {
     let item = json::from_str(text).map(Item::Supervisor);
-    item.or_else(|_| json::from_str(text).map(Item::Node))
-        .ok()
+    item.or_else(|_| json::from_str(text).map(Item::Node)).ok()
 }
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
 //! A recording of a live cluster: the last minutes that it kept, opened from a file. A real cluster
 //! does not run twice in the same way, so it is a past to look at and nothing can be done to it.
 
-use raftwerk_wire::json;
 use super::fold::Fold;
 use super::travel::{Arrival, Cursor};
 use super::{BEAT, Inner, Live, page_now, recall};
 use crate::action::Action;
 use gloo_timers::callback::Interval;
 use raftwerk_sim::text;
+use raftwerk_wire::json;
 use raftwerk_wire::past::{ClusterPast, VERSION};
 use std::cell::Cell;
 use std::rc::Rc;

@@ -1,7 +1,6 @@
 //! The ranges of a live cluster: asks for them again and again, and for changes. The answers of the last
 //! ten minutes are kept, so that the timeline of Live also moves this screen.
 
-use raftwerk_wire::json;
 use super::Scene;
 use super::moment::{AT_LEADER, COPIED, Write};
 use crate::action::Action;
@@ -11,6 +10,7 @@ use crate::live::Live;
 use crate::live::http::{RANGES, send};
 use crate::live::requests::{Request, words};
 use crate::replicas::Replicas;
+use raftwerk_wire::json;
 use raftwerk_wire::ranges::{RangeChange, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use std::cell::RefCell;

@@ -2,9 +2,9 @@
 //! that it holds. A range has no colour: gold is a leader, violet a value, and every other hue a
 //! term.
 
-use crate::math;
 use super::{Board, Owner, name_of};
 use crate::action::{Action, Selection};
+use crate::math;
 use raftwerk_wire::ranges::KeyRange;
 use std::f64::consts::TAU;
 use yew::prelude::*;

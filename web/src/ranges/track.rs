@@ -1,9 +1,9 @@
 //! The run at a glance, as the timeline draws it: each node's part in `main`, and a mark for every deed,
 //! every decision and every new leader of a range.
 
-use crate::lessons::words::words;
 use super::moment::Moment;
 use super::words::{deed, sentence};
+use crate::lessons::words::words;
 use raftwerk_core::trace::Role;
 use raftwerk_sim::ranges::{Event, TICK};
 use raftwerk_sim::{Landmark, LandmarkKind, Lane, Span, Timeline};

@@ -3,10 +3,10 @@
 //! travels backwards. It waits at the ring while its range has no leader, and at the leader until it is
 //! acknowledged.
 
-use crate::math;
 use super::moment::{AT_LEADER, AT_RING, COPIED, LEAVES_RING, Write};
 use super::ring::{Arc, RING, point, shortened};
 use super::{Board, Owner, name_of};
+use crate::math;
 use yew::prelude::*;
 
 type Point = (f64, f64);

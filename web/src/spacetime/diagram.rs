@@ -3,7 +3,6 @@
 
 mod hands;
 
-use crate::lessons::words::words;
 use super::axis::{self, Axis};
 use super::paint::{Emphasis, Painter};
 use super::scene::{EDGE, Line, Scene, selected};
@@ -11,6 +10,7 @@ use super::search::Search;
 use super::thing::{Thing, light};
 use crate::action::Selection;
 use crate::driver::{Driver, real_now};
+use crate::lessons::words::words;
 use raftwerk_sim::{History, Messages, Timeline};
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -2,12 +2,12 @@
 //!
 //! It is a canvas, because thousands of elements would be too slow. Routine is drawn in one stroke.
 
-use crate::lessons::words::words;
-use crate::math;
 use super::scene::{Arrow, MARGIN, Scene};
 use super::search::Hit;
 use super::thing::Thing;
 use crate::export::{Colours, colours};
+use crate::lessons::words::words;
+use crate::math;
 use crate::message::Message;
 use crate::palette::is_hatched;
 use crate::panel::span;

@@ -1,12 +1,12 @@
 //! What is in sight, where, and in which words: shared by the drawing, the pointer and the list for
 //! those who do not see it.
 
-use crate::order::by_time;
-use crate::math;
 use super::axis::Axis;
 use super::thing::Thing;
 use crate::action::Selection;
+use crate::math;
 use crate::message::Message;
+use crate::order::by_time;
 use crate::panel::moment;
 use crate::replicas;
 use crate::stage::geometry::Way;

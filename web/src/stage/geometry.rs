@@ -5,10 +5,10 @@
 //! nodes. A lane is a quadratic curve that lies to the right of travel, so the two directions never
 //! share a line.
 
-use crate::math;
 use super::captions::{self, Area, Caption};
 use super::lane::Lane;
 use super::layout::Layout;
+use crate::math;
 use std::f64::consts::PI;
 
 /// How far the control point of a lane stands off the straight line, as a part of its length.

@@ -1,8 +1,8 @@
 //! What a pointer means: a click, a lasso from empty ground, a band from node to node.
 
-use crate::math;
 use super::geometry::{self, Geometry, Point};
 use super::offers::Target;
+use crate::math;
 use std::fmt::Write;
 use wasm_bindgen::JsCast;
 use yew::NodeRef;

@@ -1,7 +1,7 @@
 //! The way of a message: a shallow curve, and where on it something is.
 
-use crate::math;
 use super::geometry::Point;
+use crate::math;
 use std::fmt::Write;
 
 /// Where on a clogged lane the bar is that holds everything back.

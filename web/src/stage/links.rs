@@ -1,9 +1,9 @@
 //! What lies under the messages: the lanes of each direction, what is cut or clogged, slow or lossy.
 
-use crate::math;
 use super::geometry::Geometry;
 use super::lane::{Lane, PLUG};
 use crate::lessons::words::Words;
+use crate::math;
 use raftwerk_core::trace::Role;
 use raftwerk_wire::view::{Clog, ClusterView, LinkQuality, NodeCondition, RunSettings};
 use yew::prelude::*;

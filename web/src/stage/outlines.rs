@@ -1,11 +1,11 @@
 //! Outlines around nodes, each with its arithmetic: groups that cannot hear each other, and the
 //! majorities that a change of members needs.
 
-use crate::math;
 use super::captions::Area;
 use super::geometry::{Geometry, Point};
 use super::hull;
 use crate::lessons::words::Words;
+use crate::math;
 use crate::membership::Half;
 use raftwerk_wire::view::Group;
 use yew::prelude::*;

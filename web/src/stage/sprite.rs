@@ -1,9 +1,9 @@
 //! One message on the stage: its elements, and its place as a pure function of time.
 
-use crate::math;
 use super::geometry::Way;
 use super::lane::Lane;
 use super::shapes;
+use crate::math;
 use crate::message::Message;
 use crate::palette;
 use std::fmt::Write;

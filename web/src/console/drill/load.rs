@@ -4,11 +4,11 @@
 //! a lease, so they go away even if the page is closed. Each answer names the leader that gave it: that
 //! is how the load sees a change of leader, whatever has caused it.
 
-use raftwerk_wire::json;
 use crate::driver::real_now;
 use crate::live::http::send_with;
 use crate::live::requests::{Reply, Request, encode, words};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, ListPage};
+use raftwerk_wire::json;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::cell::RefCell;
 use wasm_bindgen_futures::JsFuture;
