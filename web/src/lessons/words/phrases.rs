@@ -14,7 +14,7 @@
 use super::Words;
 
 /// What joins sentences and clauses, the loosest first. No `*` reaches across them.
-const STRONG_JOINTS: [&str; 5] = [". ", "; ", " \u{b7} ", " \u{2013} ", ": "];
+const STRONG_JOINTS: [&str; 5] = [". ", "; ", " \u{b7}", " \u{2013} ", ": "];
 /// What joins smaller parts.
 const WEAK_JOINTS: [&str; 3] = [" (", "), ", ", "];
 
