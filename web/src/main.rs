@@ -50,6 +50,7 @@ mod spacetime;
 mod speed;
 mod stage;
 mod story;
+mod table;
 mod timeline;
 mod topbar;
 mod transport;

@@ -178,6 +178,10 @@ fn finish(
     let (js, wasm) = (program(".js")?, program(".wasm")?);
     let mut finished = String::with_capacity(page.len() + 1024);
     let mut at = 0;
+    // All style sheets become the first one: together they compress better, and take one request.
+    let sheets = directives.iter().filter(|one| one.kind == Kind::Css);
+    let sheets = Vec::from_iter(sheets.map(|one| sources[&one.href].as_slice()));
+    let mut sheet = Some(sheets.concat());
     for directive in directives {
         finished.push_str(&page[at..directive.span.start]);
         at = directive.span.end;
@@ -185,20 +189,19 @@ fn finish(
         match directive.kind {
             Kind::Rust => finished.push_str(&start_tags(&js, &wasm)),
             Kind::Css | Kind::Icon => {
-                let content = &sources[&directive.href];
-                let (stem, extension) = name.rsplit_once('.').context("a file without a type")?;
-                let name = hashed(stem, extension, content);
-                let rel = if directive.kind == Kind::Css {
-                    "stylesheet"
-                } else {
-                    "icon"
+                let (rel, content) = match directive.kind {
+                    Kind::Css => ("stylesheet", sheet.take()),
+                    _ => ("icon", Some(sources[&directive.href].clone())),
                 };
+                let Some(content) = content else { continue };
+                let (stem, extension) = name.rsplit_once('.').context("a file without a type")?;
+                let name = hashed(stem, extension, &content);
                 write!(finished, "<link rel=\"{rel}\" href=\"./{name}\"")?;
                 if let Some(media_type) = &directive.media_type {
                     write!(finished, " type=\"{media_type}\"")?;
                 }
                 finished.push('>');
-                files.insert(name, content.clone());
+                files.insert(name, content);
             }
             Kind::CopyFile => {
                 files.insert(name.to_owned(), sources[&directive.href].clone());

@@ -13,7 +13,7 @@ use anyhow::{Context, Result, bail, ensure};
 pub enum Kind {
     /// The program itself.
     Rust,
-    /// A style sheet: linked under a name that changes with its content.
+    /// A style sheet: all are linked as one file, whose name changes with its content.
     Css,
     /// The icon of the tab, treated like a style sheet.
     Icon,

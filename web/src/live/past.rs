@@ -10,10 +10,11 @@ mod events;
 
 use super::node::Node;
 use crate::order::by_time;
+use crate::table::Table;
 pub use events::is_routine;
 use events::{EventLog, EventRecord, WORTHS, nearer};
 use raftwerk_wire::view::{EventView, NodeCondition};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// Nothing is kept longer (microseconds): ten minutes.
 pub const LONGEST: u64 = 600_000_000;
@@ -67,7 +68,7 @@ pub struct Track {
 /// What is kept of all nodes.
 #[derive(Default)]
 pub struct Past {
-    tracks: BTreeMap<u64, Track>,
+    tracks: Table<Track>,
     /// Moment of the first item, and the first one at which every node had reported.
     first: Option<u64>,
     begun: Option<u64>,
@@ -77,7 +78,7 @@ impl Past {
     /// A node is like this from now on.
     pub fn state(&mut self, at: u64, id: u64, node: &Node) {
         self.first.get_or_insert(at);
-        let track = self.tracks.entry(id).or_default();
+        let track = self.tracks.get_or_insert_with(id, Track::default);
         if track.states.back().is_some_and(|last| last.node == *node) {
             return;
         }
@@ -106,7 +107,7 @@ impl Past {
 
     /// Records an event of a node.
     pub fn event(&mut self, at: u64, id: u64, event: EventView) {
-        let track = self.tracks.entry(id).or_default();
+        let track = self.tracks.get_or_insert_with(id, Track::default);
         track.events.push(at, event);
         track.forget(at);
     }
@@ -116,7 +117,7 @@ impl Past {
     pub fn fill(&mut self, kept: Past, missed: Gap, shift: u64) {
         let is_first = missed.from == 0;
         for (id, old) in kept.tracks {
-            let track = self.tracks.entry(id).or_default();
+            let track = self.tracks.get_or_insert_with(id, Track::default);
             // The first items of a stream say that a node runs, and only the next what it is.
             let mut states = track.states.iter();
             let unknown = states.position(|state| state.node.said().is_some());
@@ -153,7 +154,7 @@ impl Past {
 
     /// Something of a node is missing between two of its words.
     pub fn gap(&mut self, id: u64, gap: Gap) {
-        let gaps = &mut self.tracks.entry(id).or_default().gaps;
+        let gaps = &mut self.tracks.get_or_insert_with(id, Track::default).gaps;
         if gaps.len() >= MOST_GAPS {
             gaps.pop_front();
         }

@@ -4,10 +4,10 @@
 use super::node::SILENCE;
 use super::past::{LONGEST, Past, State, Track};
 use crate::order::in_order;
+use crate::table::Table;
 use raftwerk_core::trace::{Kind, Role};
 use raftwerk_sim::LandmarkKind;
 use raftwerk_wire::view::NodeCondition;
-use std::collections::BTreeMap;
 
 /// Shortest stretch of time shown (microseconds).
 const SHORTEST: u64 = 60_000_000;
@@ -193,7 +193,7 @@ fn hearsay(past: &Past, node: u64, from: u64, until: u64) -> Vec<Span> {
     if until <= from {
         return Vec::new();
     }
-    let mut led: BTreeMap<u64, Span> = BTreeMap::new();
+    let mut led: Table<Span> = Table::default();
     for (_, track) in past.tracks().filter(|(other, _)| *other != node) {
         let states = track.states();
         for (at, state) in states.iter().enumerate() {
@@ -203,16 +203,20 @@ fn hearsay(past: &Past, node: u64, from: u64, until: u64) -> Vec<Span> {
             let Some(view) = view.filter(|_| begin < to) else {
                 continue;
             };
-            let span = led.entry(view.term).or_insert(Span {
-                from: begin,
-                to,
-                term: view.term,
-                state: Shape::Leader,
-            });
-            (span.from, span.to) = (span.from.min(begin), span.to.max(to));
+            let known = led.get(&view.term).map(|span| (span.from, span.to));
+            let (first, last) = known.unwrap_or((begin, to));
+            led.insert(
+                view.term,
+                Span {
+                    from: first.min(begin),
+                    to: last.max(to),
+                    term: view.term,
+                    state: Shape::Leader,
+                },
+            );
         }
     }
-    led.into_values().collect()
+    led.values().copied().collect()
 }
 
 /// The stretches of a lane: first what is equal is joined, then what is too short to be seen. A

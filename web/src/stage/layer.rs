@@ -8,8 +8,9 @@ use super::geometry::{Geometry, Way};
 use super::lane::place_in_queue;
 use super::sprite::{Manner, Sprite};
 use crate::message::{self, Message};
+use crate::table::Table;
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, TimerView};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt::Write;
 use web_sys::Element;
 
@@ -46,7 +47,7 @@ pub struct Layer {
     root: Option<Element>,
     /// Below the messages: the ways of some of them.
     courses: Option<Element>,
-    sprites: BTreeMap<u64, Sprite>,
+    sprites: Table<Sprite>,
     /// The last parked at the end, so that those of kinds that come no more go first.
     spares: VecDeque<Sprite>,
     rings: Vec<Ring>,
@@ -82,14 +83,12 @@ impl Layer {
         for flight in message::all(view).take(MOST_SPRITES) {
             self.sync_flight(&flight, limit(flight.way, &mut queues));
         }
-        let round = self.round;
-        let mut gone: Vec<Sprite> = self
-            .sprites
-            .extract_if(.., |_, sprite| sprite.round() != round)
-            .map(|(_, s)| s)
-            .collect();
-        for sprite in gone.drain(..) {
-            self.spare(sprite);
+        for (id, sprite) in std::mem::take(&mut self.sprites) {
+            if sprite.round() == self.round {
+                self.sprites.insert(id, sprite);
+            } else {
+                self.spare(sprite);
+            }
         }
         self.thin_out(root);
         self.sync_rings(root, &view.nodes, view.now);
@@ -144,7 +143,7 @@ impl Layer {
     /// Ways are shown of the chosen message and of the one under the pointer; with reduced
     /// motion of all.
     fn show_courses(&mut self) {
-        for (id, sprite) in &mut self.sprites {
+        for (id, sprite) in self.sprites.iter_mut() {
             let on = self.manner.calm || self.chosen == Some(*id) || self.hovered == Some(*id);
             sprite.show_course(self.courses.as_ref().filter(|_| on));
         }
@@ -166,7 +165,9 @@ impl Layer {
 
     /// Removes every message, for another size or another page.
     fn clear(&mut self) {
-        let all = std::mem::take(&mut self.sprites).into_values();
+        let all = std::mem::take(&mut self.sprites)
+            .into_iter()
+            .map(|(_, sprite)| sprite);
         for sprite in all.chain(std::mem::take(&mut self.spares)) {
             sprite.remove();
         }

@@ -1,7 +1,7 @@
 //! Where a person has put nodes: places on the stage in thousandths of its width and height, so
 //! that they mean the same in every window. All other nodes stand on the ring.
 
-use std::collections::BTreeMap;
+use crate::table::Table;
 use std::fmt::Write;
 
 /// A thousand: the whole width or height.
@@ -11,7 +11,7 @@ const MOST: usize = 32;
 
 /// Nodes that were moved, and where to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Layout(BTreeMap<u64, (u16, u16)>);
+pub struct Layout(Table<(u16, u16)>);
 
 impl Layout {
     /// Whether every node stands on the ring.
@@ -37,7 +37,7 @@ impl Layout {
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = String::new();
-        for (node, (x, y)) in &self.0 {
+        for (node, (x, y)) in self.0.iter() {
             let dash = if text.is_empty() { "" } else { "-" };
             // Writing to a String cannot fail.
             let _ = write!(text, "{dash}{node}.{x}.{y}");
@@ -56,7 +56,9 @@ impl Layout {
             fits.then_some((u64::from(node), (x, y)))
         };
         let mut layout = Layout::default();
-        layout.0.extend(text.split('-').take(MOST).filter_map(one));
+        for (node, place) in text.split('-').take(MOST).filter_map(one) {
+            layout.0.insert(node, place);
+        }
         layout
     }
 }
