@@ -14,7 +14,7 @@ use answer::{AdminReply, ReadReply, StatusReply, ViewReply, WriteReply};
 use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Payload, ReadPath, Streamed};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::Report;
-use raftwerk_wire::client::MemberChange;
+pub use raftwerk_node::AdminRequest;
 use raftwerk_wire::frame::Frame;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -99,17 +99,6 @@ pub enum Request {
         /// Where its outcome goes.
         reply: AdminReply,
     },
-}
-
-/// A change of the cluster itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AdminRequest {
-    /// Change the members.
-    Change(MemberChange),
-    /// Give a range these members.
-    Reconfigure(Box<raftwerk_core::Members>),
-    /// Transfer leadership, to this node or to one that the leader picks.
-    Transfer(Option<u64>),
 }
 
 /// What is read.

@@ -3,12 +3,12 @@
 //!
 //! The modules below stand in layers: each uses only its own layer and those above it in the list.
 //! Reading order for a node: [`NodeOptions`] and [`run`] (its options and its life), `inbox` (what
-//! the event loop receives), `node` (the event loop, which owns the core and the store),
+//! the event loop receives), `node` (the event loop, which drives a `raftwerk_node::Replica`),
 //! `raftwerk_disk` (the disk), `peers` (the other nodes), `api` (clients).
 //!
 //! | task            | thread                 | owns                                    |
 //! |-----------------|------------------------|-----------------------------------------|
-//! | loop            | `node::event_loop`     | core, store, tickets, views             |
+//! | loop            | `node::event_loop`     | the replica, views                      |
 //! | log             | `flusher`              | log files                               |
 //! | snapshots       | `snapshots`            | snapshot files                          |
 //! | sockets         | tokio's threads        | connections; each queue has a limit     |
@@ -21,7 +21,6 @@ pub mod clock;
 pub mod error;
 pub mod figures;
 pub mod leadership;
-mod leases;
 pub mod limits;
 pub mod logging;
 pub mod metrics;

@@ -21,9 +21,6 @@ pub const INBOX_QUESTIONS: usize = 1_024;
 /// Client requests taken in one turn of the loop, so that peers never wait long (trap C9).
 pub const REQUESTS_PER_TURN: usize = 512;
 
-/// Answers kept for proposals whose outcome was not reported yet.
-pub const KEPT_ANSWERS: usize = 16_384;
-
 /// Messages that wait for the connection to one peer; older ones are dropped first.
 pub const PEER_QUEUE_MESSAGES: usize = 960;
 
@@ -196,12 +193,6 @@ pub const LIST_BYTES: usize = 4 << 20;
 
 /// Bytes of events that a watch takes from the store at a time, and one event more.
 pub const WATCH_UPDATE_BYTES: usize = 8 << 10;
-
-/// An open watch can still read what this many compactions by clients have removed.
-pub const WATCH_COMPACTIONS: usize = 64;
-
-/// It can until this many bytes of entries have followed the compaction.
-pub const WATCH_GRACE_BYTES: u64 = 32 << 20;
 
 /// A watch without events reports its progress this often, which also finds clients that are gone.
 pub const WATCH_PROGRESS: Duration = Duration::from_secs(3);

@@ -7,8 +7,8 @@
 
 use crate::settings::Settings;
 use raftwerk_core::{Entry, EntryBody, LogId, View};
-use raftwerk_disk::entries::{damaged, newer};
 use raftwerk_kv::{Answer, Store};
+use raftwerk_wire::entries::{damaged, newer};
 
 /// See the module. Only entries with a command are kept.
 #[derive(Debug, Default)]

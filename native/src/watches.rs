@@ -1,47 +1,18 @@
-//! The open watches of a node, between the event loop and the tasks that serve clients. Nothing here
-//! knows a protocol.
+//! Shares the open watches of a group between its event loop and the tasks that serve clients.
+//! Nothing here knows a protocol, and the rules are in `raftwerk_node::watches`.
 //!
-//! The loop notes which watches each entry concerns. Once a turn it publishes a copy of the store,
-//! which shares its contents, and wakes their readers. Each reader takes its events from the newest
-//! copy, on its own thread and at its own pace. So there is no queue, and the loop never waits for
-//! a client. Only applied entries are seen, on leaders and followers alike.
-//!
-//! A compaction does not overtake a reader that is only a little behind: see `uncompacted`.
-
-mod uncompacted;
+//! The lock is never held while events are read or a store is freed.
 
 use crate::limits::WATCH_UPDATE_BYTES;
-use raftwerk_kv::{Compacted, Keys, Store, Update, Watch, Watchers};
-use std::collections::BTreeMap;
+use raftwerk_kv::{Compacted, Keys, Store, Update, Watch};
+use raftwerk_node::watches::OpenWatches;
+pub use raftwerk_node::watches::WatchRefusal;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
-use uncompacted::StoreCopies;
 
-/// All watches of a node.
+/// All watches of a group.
 #[derive(Clone, Debug)]
-pub struct Watches {
-    limit: usize,
-    shared: Arc<Mutex<Shared>>,
-}
-
-#[derive(Debug, Default)]
-struct Shared {
-    /// Empty while all watches are quiet: as long as a copy exists, writes have to copy tree nodes.
-    store: Arc<Store>,
-    uncompacted: StoreCopies,
-    waiting: Watchers,
-    readers: BTreeMap<u64, (Arc<Notify>, Keys)>,
-    last_id: u64,
-}
-
-/// Why a watch was not opened.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WatchRefusal {
-    /// Its start is compacted.
-    Compacted(Compacted),
-    /// The node already has this many, which is its limit.
-    TooMany(usize),
-}
+pub struct Watches(Arc<Mutex<OpenWatches<Arc<Notify>>>>);
 
 /// The reader of one watch. Dropping it ends the watch.
 #[derive(Debug)]
@@ -56,22 +27,19 @@ impl Watches {
     /// Room for this many watches.
     #[must_use]
     pub fn new(limit: usize) -> Watches {
-        let shared = Arc::default();
-        Watches { limit, shared }
+        Watches(Arc::new(Mutex::new(OpenWatches::new(limit))))
     }
 
     /// How many are open.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.lock().readers.len()
+        self.lock().keys().len()
     }
 
     /// What the oldest of them watch.
     #[must_use]
     pub fn keys(&self, most: usize) -> Vec<Keys> {
-        let shared = self.lock();
-        let readers = shared.readers.values().take(most);
-        readers.map(|(_, keys)| keys.clone()).collect()
+        self.lock().keys().take(most).cloned().collect()
     }
 
     /// For the loop: opens a watch of its store.
@@ -79,18 +47,8 @@ impl Watches {
     /// # Errors
     /// See [`WatchRefusal`].
     pub fn open(&self, watch: Watch, store: &Store) -> Result<Watcher, WatchRefusal> {
-        let known = store.can_watch(watch.progress());
-        known.map_err(WatchRefusal::Compacted)?;
-        let mut shared = self.lock();
-        if shared.readers.len() >= self.limit {
-            return Err(WatchRefusal::TooMany(self.limit));
-        }
-        shared.last_id += 1;
-        let (id, wake) = (shared.last_id, Arc::default());
-        shared
-            .readers
-            .insert(id, (Arc::clone(&wake), watch.keys.clone()));
-        drop(shared);
+        let wake = Arc::default();
+        let id = self.lock().open(&watch, store, Arc::clone(&wake))?;
         self.publish(store);
         let all = self.clone();
         Ok(Watcher {
@@ -103,40 +61,22 @@ impl Watches {
 
     /// For the loop: this entry is about to be applied.
     pub fn prepare(&self, store: &Store, index: u64, entry: &[u8]) {
-        let shared = &mut *self.lock();
-        if shared.readers.len() > shared.waiting.quiet() {
-            shared.uncompacted.keep(store, entry, shared.last_id);
-        }
-        shared.uncompacted.count(index, entry);
+        self.lock().prepare(store, index, entry);
     }
 
     /// For the loop: an entry was applied.
     pub fn note(&self, store: &Store) {
-        self.lock().waiting.note(store);
+        self.lock().note(store);
     }
 
     /// For the loop: lets the readers see this store, and wakes those that it concerns.
     pub fn publish(&self, store: &Store) {
-        let mut shared = self.lock();
-        shared.waiting.note(store);
-        let all_quiet = shared.readers.len() == shared.waiting.quiet();
-        let _expired = shared.uncompacted.expire(store, all_quiet);
-        let copy = if all_quiet {
-            (shared.store.applied() > 0).then(Store::new)
-        } else {
-            (shared.store.applied() != store.applied()).then(|| store.clone())
-        };
-        let _old = copy.map(|copy| std::mem::replace(&mut shared.store, Arc::new(copy)));
-        let due = shared.waiting.take_due();
-        let due = due.iter().filter_map(|id| shared.readers.get(id));
-        let due: Vec<Arc<Notify>> = due.map(|(wake, _)| Arc::clone(wake)).collect();
-        // Each reader needs the lock first, and freeing the old copy may take long.
-        drop(shared);
-        due.iter().for_each(|reader| reader.notify_one());
+        let published = self.lock().publish(store);
+        published.wake.iter().for_each(|reader| reader.notify_one());
     }
 
-    fn lock(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, OpenWatches<Arc<Notify>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -146,23 +86,12 @@ impl Watcher {
     /// # Errors
     /// The reader or this node was so far behind that the next revision is compacted.
     pub fn try_next(&mut self) -> Result<Option<Update>, Compacted> {
-        let mut shared = self.all.lock();
-        shared.waiting.resume(self.id, &mut self.watch);
         loop {
-            let older = shared
-                .uncompacted
-                .find(self.id, self.watch.progress(), &shared.store);
-            let store = Arc::clone(older.unwrap_or(&shared.store));
-            drop(shared);
-            if let Some(update) = self.watch.read(&store, WATCH_UPDATE_BYTES)? {
-                return Ok(Some(update));
-            }
+            let store = self.all.lock().source(self.id, &mut self.watch);
+            let update = self.watch.read(&store, WATCH_UPDATE_BYTES)?;
             drop(store);
-            shared = self.all.lock();
-            // Otherwise there is a newer copy, and no turn may follow soon.
-            if self.watch.progress() >= shared.store.revision() {
-                shared.waiting.wait(self.id, &self.watch);
-                return Ok(None);
+            if update.is_some() || self.all.lock().wait(self.id, &self.watch) {
+                return Ok(update);
             }
         }
     }
@@ -200,12 +129,42 @@ impl Watcher {
 
 impl Drop for Watcher {
     fn drop(&mut self) {
-        let mut shared = self.all.lock();
-        shared.waiting.resume(self.id, &mut self.watch);
-        shared.readers.remove(&self.id);
+        self.all.lock().close(self.id, &mut self.watch);
         self.wake.notify_one();
     }
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use super::*;
+    use raftwerk_kv::{Command, Request};
+    use std::time::Duration;
+
+    fn put(watches: &Watches, store: &mut Store, key: &str) {
+        let (index, entry) = (
+            store.applied() + 1,
+            Request::from(Command::put(key, "")).encode(),
+        );
+        watches.prepare(store, index, &entry);
+        store.apply(index, 0, &entry);
+        watches.note(store);
+        watches.publish(store);
+    }
+
+    /// Each write races with a reader that is about to wait, and no later write makes up for it.
+    #[tokio::test]
+    async fn a_reader_never_sleeps_through_a_write() {
+        let (watches, mut store) = (Watches::new(1), Store::new());
+        let mut watcher = watches.open(Watch::new(Keys::all(), 1), &store).unwrap();
+        let (order, orders) = std::sync::mpsc::sync_channel(1);
+        std::thread::spawn(move || orders.iter().for_each(|key| put(&watches, &mut store, key)));
+        for revision in 2..2_000 {
+            order.send("a").unwrap();
+            tokio::select! {
+                biased;
+                () = tokio::time::sleep(Duration::from_secs(60)) => panic!("it was not woken"),
+                update = watcher.next() => assert_eq!(update.unwrap().revision, revision),
+            }
+        }
+    }
+}

@@ -26,6 +26,20 @@ pub struct Options {
     pub fault: Option<crate::Fault>,
 }
 
+impl Options {
+    /// How the server runs its replicas.
+    #[must_use]
+    pub fn server() -> Options {
+        Options {
+            gather_writes: true,
+            stagger_snapshots: true,
+            repeat_expired_reads: true,
+            forwarding: true,
+            ..Options::default()
+        }
+    }
+}
+
 /// What the core has accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Accepted {

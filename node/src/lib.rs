@@ -14,9 +14,8 @@
 //! | `leases`    | when leases end                                                    |
 //! | `schedule`  | when a member takes a snapshot that is due                         |
 //! | `members`   | what a requested change makes of the members                       |
-//! | `entries`   | whether entries are intact and readable                            |
+//! | `watches`   | which watches a change concerns, and the store that each one reads |
 
-pub mod entries;
 mod gathering;
 mod host;
 mod leases;
@@ -25,6 +24,7 @@ mod replica;
 mod request;
 mod schedule;
 mod waiting;
+pub mod watches;
 
 pub use host::{Accepted, Host, Options};
 #[cfg(feature = "sabotage")]

@@ -54,7 +54,7 @@ pub enum Input {
     Streamed(NodeId, Lane, Streamed),
 }
 
-/// Why a replica has stopped for good, before an entry had any effect (see [`crate::entries`]).
+/// Why a replica has stopped for good, before an entry had any effect (see [`raftwerk_wire::entries`]).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Halt {
     /// This entry is not what was proposed.

@@ -16,6 +16,7 @@
 //! | `lease`    | a client and any node: bodies of leases              |
 //! | `frame`    | two nodes, over WebSocket                            |
 //! | `newer`    | a node and what a newer version of it wrote          |
+//! | `entries`  | a node and its log: are entries intact and readable? |
 //! | `ranges`   | all nodes: the map of ranges, and its rules          |
 //! | `record`   | a node and its own log file                          |
 //! | `snapshot` | a node and its own snapshot files                    |
@@ -24,6 +25,7 @@
 
 pub mod access;
 pub mod client;
+pub mod entries;
 pub mod explain;
 pub mod figures;
 pub mod frame;

@@ -236,7 +236,8 @@ mod tests {
     fn every_test_that_is_named_is_there() {
         let mut text = String::new();
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let folders = "core/tests core/src kv/tests kv/src native/src sim/tests".split(' ');
+        let folders =
+            "core/tests core/src kv/tests kv/src node/src native/src sim/tests".split(' ');
         let mut folders: Vec<_> = folders.map(|folder| root.join(folder)).collect();
         while let Some(folder) = folders.pop() {
             for file in std::fs::read_dir(folder).unwrap() {

@@ -9,7 +9,6 @@ mod shared;
 
 pub use shared::{Replica, Shared};
 
-use crate::entries;
 use crate::identity::{Addresses, Identity, check_layout, read_small};
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
@@ -17,6 +16,7 @@ use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
 use crate::wal::retired::is_retired;
 use crate::wal::{Files, NOTE, State};
 use raftwerk_core::{ClusterId, EntryBody, Index, Membership, NodeId, SnapshotMeta};
+use raftwerk_wire::entries;
 use raftwerk_wire::explain::suspicion;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::record::Opening;

@@ -9,13 +9,11 @@
 //! | `wal`       | the log                                                      |
 //! | `flusher`   | the thread that writes the log                               |
 //! | `snapshots` | snapshot files, and the thread that writes them              |
-//! | `entries`   | whether entries are intact, and whether they can be read     |
 //! | `inspect`   | reads a directory without changing it                        |
 //! | `recover`   | makes a new cluster from the last directory that is left     |
 //! | `backup`    | the format of backup files                                   |
 
 pub mod backup;
-pub mod entries;
 pub mod flusher;
 pub mod identity;
 pub mod inspect;

@@ -12,7 +12,6 @@ pub mod switch;
 #[cfg(test)]
 mod tests;
 
-use crate::entries;
 use crate::identity::{Addresses, DataDir, FORMAT, Identity, new_id};
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
@@ -24,6 +23,7 @@ use raftwerk_core::{
     SnapshotMeta, Term, Write, WriteSeq,
 };
 use raftwerk_kv::{Request, Store};
+use raftwerk_wire::entries;
 use raftwerk_wire::explain::suspicion;
 use raftwerk_wire::record::{self, Opening};
 use raftwerk_wire::snapshot::sign;

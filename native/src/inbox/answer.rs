@@ -1,10 +1,10 @@
 //! The replies of the event loop, and the channels that carry them.
 
-use crate::members::Objection;
 use crate::unapplied::Unapplied;
 use crate::watches::{WatchRefusal, Watcher};
-use raftwerk_core::{Members, Outcome, Refusal};
-use raftwerk_kv::{Answer, KeyValue, Lease, Page, RangeResult, Store, StoreError};
+use raftwerk_core::Refusal;
+use raftwerk_kv::{KeyValue, Lease, Page, RangeResult, Store, StoreError};
+pub use raftwerk_node::{AdminEnd, AdminOutcome, AppliedWrite, WriteOutcome};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::lease::LeaseList;
 use raftwerk_wire::view::NodeView;
@@ -20,62 +20,6 @@ pub type AdminReply = oneshot::Sender<AdminOutcome>;
 pub type StatusReply = oneshot::Sender<Box<Status>>;
 /// Carries a view.
 pub type ViewReply = oneshot::Sender<Box<NodeView>>;
-
-/// How a write ended.
-#[derive(Debug)]
-pub enum WriteOutcome {
-    /// Committed and applied.
-    Applied(AppliedWrite),
-    /// Nothing was done.
-    Refused(Refusal),
-    /// Nothing was done: the command was damaged in memory.
-    Damaged,
-    /// Nothing was done: the disk is full.
-    NoSpace,
-    /// Nothing was done: this member does not understand the command.
-    TooOld(u64),
-    /// Nothing was done: it does not fit the ranges that were there when its turn came.
-    OldMap,
-    /// It was not committed, and never will be.
-    Lost,
-    /// Leadership was lost while it was in the log: it may or may not be committed.
-    Unknown,
-}
-
-/// A write that the leader has applied.
-#[derive(Debug)]
-pub struct AppliedWrite {
-    /// The answer of the store.
-    pub answer: Answer,
-    /// The term of its entry.
-    pub term: u64,
-    /// The index of its entry.
-    pub index: u64,
-    /// The node that proposed it.
-    pub leader: u64,
-}
-
-/// How an admin request ended.
-#[derive(Debug)]
-pub enum AdminOutcome {
-    /// The core has ended it.
-    Ended(AdminEnd),
-    /// Nothing was done.
-    Refused(Refusal),
-    /// Nothing was done: the change is not possible with the current members.
-    Impossible(Objection),
-}
-
-/// An admin request that the core has ended.
-#[derive(Debug)]
-pub struct AdminEnd {
-    /// How.
-    pub outcome: Outcome,
-    /// The members in force at that moment.
-    pub members: Box<Members>,
-    /// The term at that moment.
-    pub term: u64,
-}
 
 /// How a read ended.
 #[derive(Debug)]

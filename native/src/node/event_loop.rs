@@ -1,44 +1,37 @@
-//! The event loop: the one task that owns the core and the store of a group.
+//! The event loop: the one task that owns the replica of a group, and connects it to the world.
 //!
-//! Each turn takes the queued input, feeds it to the core, and drains the core once: writes go to
-//! the log thread, messages to the connections, and results to the callers. Then it sleeps until
-//! there is new input, or until the core's next deadline. Nothing here blocks.
+//! Each turn takes the queued input, feeds it to the replica, and drains it once: writes go to the
+//! log thread, messages to the connections, and replies to the callers. Then it sleeps until there
+//! is new input, or until the next deadline. Nothing here blocks, and the rules are all in
+//! `raftwerk_node`.
 //!
 //! It shares the threads of the connections: handing a request to another thread and back costs more
 //! than Raft's work on it.
 
-mod admin;
-mod applying;
+mod callers;
 mod changes;
-mod gathering;
+mod host;
 mod range;
-mod reads;
-mod schedule;
 mod snapshots;
 
 use crate::clock;
 use crate::error::NodeError;
-use crate::inbox::answer::{
-    AdminEnd, AdminOutcome, AdminReply, AppliedWrite, ReadOutcome, ReadReply, WriteOutcome,
-    WriteReply,
-};
-use crate::inbox::{Batch, Inbox, Query, Request, Urgent};
+use crate::inbox::{Batch, Inbox, Urgent};
 use crate::leadership::Leadership;
-use crate::leases::Deadlines;
-use crate::limits::KEPT_ANSWERS;
 use crate::metrics::Metrics;
 use crate::node::publisher::Publisher;
 use crate::node::report;
 use crate::peers::Peers;
-use crate::watches::Watches;
-use raftwerk_core::trace::{Role, Timer};
-use raftwerk_core::{Fence, Index, NodeId, Outcome, Output, Payload, Raft, Ticket, Time};
+use callers::Caller;
+use host::ServerHost;
+use raftwerk_core::trace::Timer;
+use raftwerk_core::{EntryBody, Fence, Index, LogId, NodeId, Output, Raft, SnapshotMeta, Time};
 use raftwerk_disk::flusher::{DiskReport, LogQueue};
 use raftwerk_disk::identity::applied;
 use raftwerk_disk::snapshots::Snapshots;
-use raftwerk_kv::{Answer, Command, Store};
+use raftwerk_kv::Store;
+use raftwerk_node::{Input, Options, Replica};
 use raftwerk_wire::client::Status;
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,33 +72,28 @@ pub struct Parts {
     pub status: Status,
 }
 
-/// A caller that waits for a ticket.
-enum Waiter {
-    Write(WriteReply),
-    Read(Query, ReadReply),
-    Admin(AdminReply),
-}
-
-/// The loop's state.
+/// The loop's state. See [`Parts`] for the fields of the same names.
 pub struct EventLoop {
-    parts: Parts,
-    store: Store,
-    snapshot_work: snapshots::SnapshotWork,
-    waiting: BTreeMap<u64, Waiter>,
-    gathering: gathering::Gathering,
-    next_ticket: u64,
-    /// Answers of this drain, for tickets that end in it; `None` if the map refused the entry.
-    answers: BTreeMap<Index, Option<Answer>>,
+    replica: Replica<Caller>,
+    host: ServerHost,
+    group: u32,
+    inbox: Arc<Inbox>,
+    flusher: Box<dyn LogQueue>,
+    snapshots: Snapshots,
+    peers: Arc<Peers>,
+    publisher: Publisher,
+    applied: applied::Keeper,
+    metrics: Arc<Metrics>,
+    leader: watch::Sender<Leadership>,
+    status: Status,
+    /// Received snapshots that the core has neither installed nor discarded yet.
+    staged: Vec<(SnapshotMeta, Store)>,
+    /// The one that replaces the store at the end of this drain, with its last entry.
+    installing: Option<(LogId, Store)>,
     /// When the leader of a range renews its report.
     report_due: Time,
-    /// Reads whose lease had expired when the value was ready.
-    again: Vec<(Query, ReadReply)>,
-    /// The disk is full.
-    low: bool,
     /// The last term whose leader this node has seen.
     led_term: u64,
-    /// The last entry that each peer was sent.
-    sent: applying::LastSent,
     /// Whether the leader was still contacting removed nodes when the connections were last
     /// updated.
     removal_notices: Option<bool>,
@@ -114,11 +102,6 @@ pub struct EventLoop {
     leave_at: Option<Time>,
     /// Members that lost entries that they had acknowledged to this leader.
     broken: Vec<NodeId>,
-    /// When leases end, if this node leads.
-    deadlines: Deadlines,
-    /// Renewals of leases whose end is in the log, and not committed yet.
-    late_renewals: Vec<(Query, ReadReply)>,
-    watches: Watches,
     /// Why the disk failed, for the error at the end.
     disk_error: Option<String>,
     ended: Option<Result<(), NodeError>>,
@@ -129,30 +112,34 @@ impl EventLoop {
     #[must_use]
     pub fn new(mut parts: Parts) -> EventLoop {
         parts.publisher.booted(&mut parts.raft);
-        let store = std::mem::take(&mut parts.store);
         if parts.group == 0 {
-            parts.peers.note_store(&store);
+            parts.peers.note_store(&parts.store);
         }
-        let watches = parts.inbox.progress().watches().clone();
+        let options = Options {
+            node: parts.status.node,
+            starting: !parts.applied.complete,
+            ..Options::server()
+        };
         EventLoop {
-            parts,
-            store,
-            snapshot_work: snapshots::SnapshotWork::default(),
-            waiting: BTreeMap::new(),
-            gathering: gathering::Gathering::default(),
-            next_ticket: 1,
-            answers: BTreeMap::new(),
+            host: ServerHost::new(&parts),
+            replica: Replica::new(parts.raft, parts.store, options),
+            group: parts.group,
+            inbox: parts.inbox,
+            flusher: parts.flusher,
+            snapshots: parts.snapshots,
+            peers: parts.peers,
+            publisher: parts.publisher,
+            applied: parts.applied,
+            metrics: parts.metrics,
+            leader: parts.leader,
+            status: parts.status,
+            staged: Vec::new(),
+            installing: None,
             report_due: Time(0),
-            again: Vec::new(),
-            low: false,
             led_term: 0,
-            sent: applying::LastSent::default(),
             removal_notices: None,
             leave_at: None,
             broken: Vec::new(),
-            deadlines: Deadlines::default(),
-            late_renewals: Vec::new(),
-            watches,
             disk_error: None,
             ended: None,
         }
@@ -169,7 +156,7 @@ impl EventLoop {
         loop {
             self.turn(batch);
             if let Some(end) = self.ended.take() {
-                self.parts.inbox.close();
+                self.inbox.close();
                 return end;
             }
             // An alarm that is too early only costs an empty turn; moving it costs in every turn.
@@ -179,107 +166,101 @@ impl EventLoop {
             }
             tokio::select! {
                 biased;
-                () = self.parts.inbox.filled() => {}
+                () = self.inbox.filled() => {}
                 () = &mut alarm => {}
             }
             // The connections first deliver what has arrived, which makes batches larger.
             yield_now().await;
-            batch = self.parts.inbox.take();
+            batch = self.inbox.take();
         }
     }
 
     fn sleep(&self) -> Duration {
         let now = clock::now();
-        let until = self
-            .parts
-            .raft
-            .deadline()
-            .min(self.shared_beat())
-            .min(self.gathering.due())
-            .min(self.parts.publisher.view_due());
+        let until = self.replica.deadline().min(self.shared_beat());
+        let until = until.min(self.publisher.view_due());
         Duration::from_micros(until.since(now).0.min(LONGEST_SLEEP_MICROS))
     }
 
     fn turn(&mut self, batch: Batch) {
         let now = clock::now();
-        self.parts.publisher.start_turn(now);
+        self.publisher.start_turn(now);
         for urgent in batch.urgent {
             self.urgent(now, urgent);
         }
-        let view = self.parts.raft.view();
-        let busy = view.role() == Role::Leader && view.commit() < view.last().index;
-        for request in self.gathering.pass(batch.requests, busy, now) {
+        for request in batch.requests {
             self.request(now, request);
         }
-        self.keep_beat(now);
-        if now >= self.parts.raft.deadline() {
-            self.parts.publisher.input();
-            self.parts.raft.expire(now);
-            self.parts.publisher.events(&mut self.parts.raft);
+        if now >= self.shared_beat() {
+            self.input(now, Input::Fire(Timer::Heartbeat));
         }
-        self.end_leases(now);
+        if now >= self.replica.raft().deadline() {
+            self.input(now, Input::Deadline);
+        }
+        self.replica.drop_abandoned(Caller::is_gone);
+        self.replica.advance(now, &mut self.host);
         self.drain(now);
         // When a node ends at an entry, its store may be ahead of what the core counts as applied.
         if self.ended.is_none() {
-            self.serve_late_renewals();
-            self.watches.publish(&self.store);
-            self.begin_snapshot(now);
+            self.host.watches.publish(self.replica.store());
+            if let Some(meta) = self.replica.begin_snapshot(now) {
+                self.snapshots.take(meta, self.replica.store().clone());
+            }
         }
-        let watches = self.watches.count() as u64;
-        self.parts.metrics.watches.set(watches);
-        let commit = self.parts.raft.view().commit();
-        self.parts.snapshots.committed(commit.0);
+        let commit = self.replica.raft().view().commit();
+        self.snapshots.committed(commit.0);
         if self.is_main() {
             self.stay_in_touch(now);
         } else {
             self.report_lead(now);
         }
         self.note_losses();
-        let Parts {
-            raft, publisher, ..
-        } = &mut self.parts;
-        publisher.end_turn(raft, &self.store, now);
-        let waiting = self.waiting.len();
-        let progress = self.parts.inbox.progress();
+        self.publish(now);
+    }
+
+    /// Lets observers, handlers and metrics see the state after a turn.
+    fn publish(&mut self, now: Time) {
+        let (raft, store) = (self.replica.raft(), self.replica.store());
+        self.publisher.end_turn(raft, store, now);
+        let progress = self.inbox.progress();
         let campaigned = progress.campaigns();
-        progress.publish(&self.parts.raft, &self.store);
+        progress.publish(raft, store);
         if progress.campaigns() && !campaigned {
-            self.parts.metrics.elections.inc();
+            self.metrics.elections.inc();
         }
-        report::gauges(&self.parts.metrics, &self.parts.raft, &self.store, waiting);
+        self.metrics.watches.set(self.host.watches.count() as u64);
+        report::gauges(&self.metrics, raft, store, self.replica.waiting_count());
     }
 
     fn urgent(&mut self, now: Time, urgent: Urgent) {
-        let Parts {
-            raft,
-            publisher,
-            metrics,
-            status,
-            ..
-        } = &mut self.parts;
-        publisher.input();
+        let (raft, store) = (self.replica.raft(), self.replica.store());
         match urgent {
             Urgent::Message(frame) => {
-                metrics.received.count(&frame.message.body);
-                publisher.received(&frame);
-                raft.receive(now, frame.message);
+                self.metrics.received.count(&frame.message.body);
+                self.publisher.received(&frame);
+                self.input(now, Input::Message(frame.message));
             }
-            Urgent::Disk(DiskReport::Synced(seq)) => raft.persisted(now, seq),
-            Urgent::Disk(DiskReport::Low(low)) => self.note_low(low),
+            Urgent::Disk(DiskReport::Synced(seq)) => self.input(now, Input::Persisted(seq)),
+            Urgent::Disk(DiskReport::Low(low)) => self.note_low(now, low),
             Urgent::Disk(DiskReport::Failed { seq, why }) => {
                 error!("the disk failed, stopping: {why}");
                 self.disk_error = Some(why);
-                raft.persist_failed(now, seq);
+                self.input(now, Input::PersistFailed(seq));
             }
-            Urgent::Link { peer, up } => raft.link(now, peer, up),
+            Urgent::Link { peer, up } => self.input(now, Input::Link(peer, up)),
             Urgent::Snapshot(report) => self.snapshot_report(now, report),
             Urgent::Streamed {
                 to,
                 lane,
                 outcome,
                 damaged,
-            } => self.streamed(now, to, lane, outcome, damaged),
-            Urgent::Forgot => raft.forgot(now),
+            } => {
+                if damaged {
+                    self.input(now, Input::SnapshotDamaged);
+                }
+                self.input(now, Input::Streamed(to, lane, outcome));
+            }
+            Urgent::Forgot => self.input(now, Input::Forgot),
             Urgent::Ping(reply) => {
                 // A node that lost its data can still report that.
                 if raft.view().fenced().is_none_or(|why| why == Fence::Forgot) {
@@ -287,169 +268,98 @@ impl EventLoop {
                 }
             }
             Urgent::View(reply) => {
-                let _ = reply.send(Box::new(publisher.view(raft, &self.store, now)));
+                let _ = reply.send(Box::new(self.publisher.view(raft, store, now)));
             }
             Urgent::Status(reply) => {
-                let _ = reply.send(Box::new(report::status(status, raft, &self.store)));
+                let _ = reply.send(Box::new(report::status(&self.status, raft, store)));
             }
-            Urgent::TimeOut => raft.fire(now, Timer::Election),
+            Urgent::TimeOut => self.input(now, Input::Fire(Timer::Election)),
             Urgent::Fail(why) => self.end(why),
             Urgent::Stop => self.ended = Some(Ok(())),
         }
-        self.parts.publisher.events(&mut self.parts.raft);
     }
 
-    fn request(&mut self, now: Time, request: Request) {
-        let ticket = self.next_ticket;
-        self.parts.publisher.input();
-        match request {
-            Request::Write { command, reply } if !raftwerk_kv::Request::is_intact(&command) => {
-                self.parts.metrics.damaged.inc();
-                error!("refused a write: it was damaged in the memory of this machine");
-                let _ = reply.send(WriteOutcome::Damaged);
-            }
-            // Only writes of clients are refused: messages of peers, and whatever frees space, go
-            // on (trap D7). And only the leader refuses them: at any other node the write is
-            // forwarded.
-            Request::Write { reply, .. }
-                if self.low && self.parts.raft.view().role() == Role::Leader =>
-            {
-                self.parts.metrics.refused.inc();
-                let _ = reply.send(WriteOutcome::NoSpace);
-            }
-            Request::Write { command, reply } => {
-                let command = match self.in_common_form(command) {
-                    Ok(command) => command,
-                    Err(member) => {
-                        self.parts.metrics.refused.inc();
-                        let _ = reply.send(WriteOutcome::TooOld(member));
-                        return;
-                    }
-                };
-                match self.parts.raft.propose(now, Ticket(ticket), command) {
-                    Ok(()) => {
-                        self.parts.metrics.proposals.inc();
-                        self.wait(ticket, Waiter::Write(reply));
-                    }
-                    Err(why) => {
-                        self.parts.metrics.refused.inc();
-                        let _ = reply.send(WriteOutcome::Refused(why));
-                    }
-                }
-            }
-            Request::Read {
-                path: Some(path),
-                what,
-                reply,
-            } => self.ask_read(now, path, what, reply),
-            Request::Read {
-                path: None,
-                what,
-                reply,
-            } => self.serve_stale(now, what, reply),
-            Request::Admin { what, reply } => match self.administer(now, Ticket(ticket), &what) {
-                Ok(()) => self.wait(ticket, Waiter::Admin(reply)),
-                Err(refused) => {
-                    self.parts.metrics.refused.inc();
-                    let _ = reply.send(refused);
-                }
-            },
-        }
-        self.parts.publisher.events(&mut self.parts.raft);
+    fn input(&mut self, now: Time, input: Input) {
+        self.publisher.input();
+        self.replica.input(now, input);
+        self.publisher.events(&mut self.replica);
     }
 
-    /// At the leader: encodes a command so that all members understand it.
-    ///
-    /// # Errors
-    /// That is not possible: names the oldest member.
-    fn in_common_form(&self, command: Payload) -> Result<Payload, u64> {
-        let view = self.parts.raft.view();
-        match view.membership() {
-            Some(now) if view.role() == Role::Leader => {
-                let (peers, old) = (&self.parts.peers, self.store.settings().is_none());
-                peers.in_common_form(command, &now.members, old)
-            }
-            _ => Ok(command),
-        }
-    }
-
-    /// At the leader: puts the end of leases whose time is over into the log.
-    fn end_leases(&mut self, now: Time) {
-        let view = self.parts.raft.view();
-        let term = (view.role() == Role::Leader).then_some(view.term().0);
-        self.deadlines.lead(term, &self.store, now);
-        let mut leases = self.deadlines.over(now);
-        // The id of a revoked lease may be on its way to being granted again.
-        leases.retain(|lease| self.store.lease(*lease).is_some());
-        if leases.is_empty() {
-            return;
-        }
-        let revoke = Command::RevokeLeases {
-            leases: leases.clone(),
-        };
-        let command = raftwerk_kv::Request::from(revoke).encode();
-        self.parts.publisher.input();
-        let ticket = Ticket(self.next_ticket);
-        match self.parts.raft.propose(now, ticket, command.into()) {
-            // Nobody waits for it. If it is lost, another node leads, and counts again.
-            Ok(()) => self.next_ticket += 1,
-            Err(_) => self.deadlines.again(leases, now),
-        }
-        self.parts.publisher.events(&mut self.parts.raft);
-    }
-
-    fn wait(&mut self, ticket: u64, waiter: Waiter) {
-        self.next_ticket += 1;
-        self.waiting.insert(ticket, waiter);
-    }
-
-    /// Handles all outputs of the core. Applied entries and repeated reads are new input, so this
+    /// Handles all outputs and replies. Applied entries and repeated reads are new input, so this
     /// continues until there are no more outputs.
     fn drain(&mut self, now: Time) {
         loop {
-            let mut applied = None;
-            while let Some(output) = self.parts.raft.poll() {
-                self.output(output, &mut applied);
-                // Later outputs may depend on an entry that was not applied.
-                if matches!(self.ended, Some(Err(_))) {
-                    return;
-                }
+            self.publisher.events(&mut self.replica);
+            while !self.has_failed()
+                && let Some(output) = self.replica.poll()
+            {
+                self.output(output);
             }
-            self.parts.publisher.events(&mut self.parts.raft);
-            self.answers.clear();
-            if applied.is_none() && self.again.is_empty() {
-                break;
+            self.publisher.events(&mut self.replica);
+            if let Some(halt) = self.replica.halted() {
+                self.halted(halt);
             }
-            if let Some(index) = applied {
-                self.parts.publisher.input();
-                self.parts.raft.applied(now, index);
-                self.parts.publisher.events(&mut self.parts.raft);
+            if self.has_failed() {
+                return self.deliver();
             }
-            self.ask_again();
+            self.publisher.input();
+            let applied = self.apply(now);
+            // The clock is read again, since a read may rely on a lease that has ended by now.
+            let repeated = self.replica.serve(clock::now(), &mut self.host);
+            self.deliver();
+            if !applied && !repeated {
+                return;
+            }
         }
     }
 
-    fn output(&mut self, output: Output, applied: &mut Option<Index>) {
+    fn has_failed(&self) -> bool {
+        matches!(self.ended, Some(Err(_)))
+    }
+
+    /// Brings the store up to date. Returns whether there was anything to do.
+    fn apply(&mut self, now: Time) -> bool {
+        if let Some((last, store)) = self.installing.take() {
+            self.install(now, last, store);
+            return true;
+        }
+        let to = self.replica.applicable();
+        if to <= self.replica.applied() {
+            return false;
+        }
+        let last = self.replica.raft().entries(to, to).next();
+        let last = last.expect("what is handed out is in the log").id;
+        self.host.before_applying();
+        self.replica.apply(now, to, &mut self.host);
+        if self.replica.halted().is_none() {
+            self.applied.reached(last);
+        }
+        true
+    }
+
+    /// Remembers the ids of all members that these committed entries name.
+    fn note_used(&self, from: Index, to: Index) {
+        for entry in self.replica.raft().entries(from, to) {
+            if let EntryBody::Membership(members) = &entry.body {
+                self.peers.note_used(members);
+            }
+        }
+    }
+
+    fn output(&mut self, output: Output) {
         match output {
             Output::Write(write) => {
-                self.parts.publisher.wrote(&mut self.parts.raft, write.seq);
-                self.parts.flusher.write(write);
+                self.publisher.wrote(&mut self.replica, write.seq);
+                self.flusher.write(write);
             }
-            Output::Send(message) => self.send(message),
+            Output::Send(message) => {
+                let serial = self.publisher.sent(&message);
+                self.peers.send(self.group, serial, message);
+            }
             Output::Apply { from, to } => {
-                self.parts.publisher.applying(&mut self.parts.raft, to);
-                self.apply(from, to);
-                *applied = Some(to);
-            }
-            Output::Settled { ticket, outcome } => self.settle(ticket, outcome),
-            Output::ReadAt { ticket, until, .. } => {
-                if let Some(Waiter::Read(what, reply)) = self.waiting.remove(&ticket.0) {
-                    self.serve(what, reply, None, until);
-                }
-            }
-            Output::ReadFailed { ticket, why } => {
-                if let Some(Waiter::Read(_, reply)) = self.waiting.remove(&ticket.0) {
-                    let _ = reply.send(ReadOutcome::Refused(why));
+                self.publisher.applying(&mut self.replica, to);
+                if self.is_main() {
+                    self.note_used(from, to);
                 }
             }
             Output::Leader { term, id } => self.leader(term, id),
@@ -472,55 +382,27 @@ impl EventLoop {
             // The map decides when a replica is destroyed.
             Output::Removed => {}
             Output::Trusted => {
-                self.parts.flusher.forget_suspicion();
+                self.flusher.forget_suspicion();
                 info!(
                     "has recovered everything that its log had lost, and is no longer suspect: it \
                      votes, may lead and answers quorum reads"
                 );
             }
             Output::Fenced(why) => self.fenced(why),
-            Output::Install { meta } => {
-                self.install(&meta);
-                *applied = Some(meta.last.index);
+            Output::Install { meta } => self.installing = Some(self.take_staged(&meta)),
+            Output::Stream { to, meta, lane } => {
+                let paths = self.snapshots.paths(meta.last);
+                self.peers.stream(self.group, to, lane, *meta, paths);
             }
-            Output::Stream { .. } | Output::TakeSnapshot { .. } | Output::Discard { .. } => {
-                self.snapshot_output(output);
+            Output::Discard { meta } => {
+                self.forget_staged(&meta);
+                self.snapshots.discard(*meta);
             }
+            Output::Settled { .. }
+            | Output::ReadAt { .. }
+            | Output::ReadFailed { .. }
+            | Output::TakeSnapshot { .. } => {}
         }
-    }
-
-    fn settle(&mut self, ticket: Ticket, outcome: Outcome) {
-        let reply = match self.waiting.remove(&ticket.0) {
-            Some(Waiter::Write(reply)) => reply,
-            Some(Waiter::Admin(reply)) => {
-                let view = self.parts.raft.view();
-                let members = view.membership().map(|now| now.members.clone());
-                let _ = reply.send(AdminOutcome::Ended(AdminEnd {
-                    outcome,
-                    members: Box::new(members.unwrap_or_default()),
-                    term: view.term().0,
-                }));
-                return;
-            }
-            _ => return,
-        };
-        let written = match outcome {
-            Outcome::Committed(id) => match self.answers.remove(&id.index) {
-                Some(None) => WriteOutcome::OldMap,
-                Some(Some(answer)) => WriteOutcome::Applied(AppliedWrite {
-                    answer,
-                    term: id.term.0,
-                    index: id.index.0,
-                    leader: self.parts.status.node,
-                }),
-                None => WriteOutcome::Unknown,
-            },
-            Outcome::Lost => WriteOutcome::Lost,
-            Outcome::Unknown => WriteOutcome::Unknown,
-            // No write ends like this.
-            Outcome::HandedOver(_) | Outcome::Aborted(_) => return,
-        };
-        let _ = reply.send(written);
     }
 }
 

@@ -17,6 +17,7 @@ use crate::observe::Observer;
 use raftwerk_core::trace::{Cause, Event};
 use raftwerk_core::{Body, Index, Message, Raft, Span, Time, WriteSeq};
 use raftwerk_kv::Store;
+use raftwerk_node::Replica;
 use raftwerk_wire::frame::Frame;
 use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::past::{Worth, worth};
@@ -142,8 +143,8 @@ impl Publisher {
     }
 
     /// Publishes the events since the last call. Call this after each input and each drain.
-    pub fn events(&mut self, raft: &mut Raft) {
-        while let Some(event) = raft.poll_event() {
+    pub fn events<C>(&mut self, replica: &mut Replica<C>) {
+        while let Some(event) = replica.poll_event() {
             self.publish(event);
         }
     }
@@ -204,16 +205,16 @@ impl Publisher {
     }
 
     /// A write was passed to the disk.
-    pub fn wrote(&mut self, raft: &mut Raft, seq: WriteSeq) {
-        self.events(raft);
+    pub fn wrote<C>(&mut self, replica: &mut Replica<C>, seq: WriteSeq) {
+        self.events(replica);
         if self.on && self.sampler.is_open() && self.event > 0 {
             bounded(&mut self.writes, (seq, self.event));
         }
     }
 
     /// Entries were passed to the state machine.
-    pub fn applying(&mut self, raft: &mut Raft, to: Index) {
-        self.events(raft);
+    pub fn applying<C>(&mut self, replica: &mut Replica<C>, to: Index) {
+        self.events(replica);
         if self.on && self.sampler.is_open() && self.event > 0 {
             bounded(&mut self.applies, (to, self.event));
         }

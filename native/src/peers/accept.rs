@@ -14,7 +14,7 @@ use crate::limits::PEER_CONNECT;
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
 use axum::http::HeaderMap;
 use raftwerk_core::{Body, Term};
-use raftwerk_disk::entries::damaged;
+use raftwerk_wire::entries::damaged;
 use raftwerk_wire::frame::{self, Chunk, Frame, Got, Incoming, PeerHello};
 use raftwerk_wire::ranges::{LeaderReport, MAX_RANGES};
 use std::sync::atomic::Ordering::SeqCst;

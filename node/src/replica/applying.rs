@@ -1,12 +1,12 @@
 //! Applies committed entries (paper 5.3), and checks entries before they are applied or sent again.
 
 use super::{Halt, Replica};
-use crate::entries::damaged;
 use crate::host::Host;
 use crate::request::{AppliedWrite, WriteOutcome};
 use crate::waiting::Stage;
 use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId, Time};
 use raftwerk_kv::Answer;
+use raftwerk_wire::entries::damaged;
 
 impl<C> Replica<C> {
     /// The last entry that the store has reached.

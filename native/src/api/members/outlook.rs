@@ -1,10 +1,10 @@
 //! Whether a cluster keeps working after a membership change, and what a change in progress is
 //! waiting for. Both come from the leader's view of itself.
 
-use crate::members::{Objection, target};
 use crate::records::UsedIds;
 use raftwerk_core::quorum::reached;
 use raftwerk_core::{Members, NodeId};
+use raftwerk_node::members::{Objection, target};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::view::{ChangeView, NodeView};
 
@@ -21,7 +21,7 @@ pub fn examine(
     since: u64,
 ) -> Result<(), Objection> {
     let now = members(leader);
-    let next = target(&now, change, used)?;
+    let next = target(&now, change, |id| used.contains(id))?;
     if next == now {
         return Ok(());
     }

@@ -1,9 +1,9 @@
 //! The API errors for a membership change, or a transfer of leadership, that was not made.
 
 use super::outlook::nodes;
-use crate::members::Objection;
 use crate::problem::{ApiError, ErrorKind};
 use raftwerk_core::{Abort, NodeId, Outcome};
+use raftwerk_node::members::Objection;
 
 /// A membership change that the core has ended without making it.
 pub fn not_changed(outcome: Outcome) -> ApiError {

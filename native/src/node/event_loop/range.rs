@@ -2,34 +2,24 @@
 
 use super::EventLoop;
 use crate::limits::RANGE_REPORTS;
-use raftwerk_core::trace::Timer;
 use raftwerk_core::{Span, Time};
 use raftwerk_wire::ranges::LeaderReport;
 
 impl EventLoop {
     /// Whether this is the group of the whole cluster, whose members are nodes.
     pub(super) fn is_main(&self) -> bool {
-        self.parts.group == 0
+        self.group == 0
     }
 
     /// When the leader of a range sends its next heartbeat: early enough to fall on a beat that all groups
     /// of the node share. So the node wakes once, and writes once to each connection.
     pub(super) fn shared_beat(&self) -> Time {
-        let view = self.parts.raft.view();
+        let view = self.replica.raft().view();
         match view.heartbeat() {
             Some(timer) if !self.is_main() => {
                 Time(timer.due.0 - timer.due.0 % view.config().timing.heartbeat.0)
             }
             _ => Time::NEVER,
-        }
-    }
-
-    /// Sends that heartbeat if it is due.
-    pub(super) fn keep_beat(&mut self, now: Time) {
-        if now >= self.shared_beat() {
-            self.parts.publisher.input();
-            self.parts.raft.fire(now, Timer::Heartbeat);
-            self.parts.publisher.events(&mut self.parts.raft);
         }
     }
 
@@ -39,14 +29,10 @@ impl EventLoop {
             return;
         }
         self.report_due = now + Span(RANGE_REPORTS.as_micros() as u64 / 2);
-        let (parts, settings) = (&self.parts, self.parts.peers.settings.get());
-        if let Some(report) = LeaderReport::of(
-            parts.group,
-            settings.ranges.generation,
-            &parts.raft,
-            &self.store,
-        ) {
-            parts.peers.note_report(parts.status.node, report);
+        let generation = self.peers.settings.get().ranges.generation;
+        let (raft, store) = (self.replica.raft(), self.replica.store());
+        if let Some(report) = LeaderReport::of(self.group, generation, raft, store) {
+            self.peers.note_report(self.status.node, report);
         }
     }
 }

@@ -2,17 +2,17 @@
 
 mod damage;
 mod disk;
-mod leases;
-mod newer;
 mod rig;
 
 use super::*;
-use crate::inbox::answer::QueryResult;
+use crate::inbox::answer::{AppliedWrite, QueryResult, ReadOutcome, WriteOutcome};
+use crate::inbox::{Query, Request};
 use crate::observe::After;
 use raftwerk_core::trace::{Cause, Kind};
 use raftwerk_core::{ReadPath, Term};
+use raftwerk_kv::Answer;
 use raftwerk_wire::observe::ReportKind;
-use rig::{leading, start};
+use rig::start;
 use tokio::sync::oneshot;
 
 #[test]
@@ -89,37 +89,4 @@ fn events_are_linked_to_what_led_to_them() {
     assert_eq!(applying.cause, Some(committed.id));
     assert_eq!(appended.cause, None);
     drop(subscription);
-}
-
-/// Trap L6: the clock is looked at again after the value was read, and a read that comes too late
-/// is asked for again: this node still leads, so its client gets the value and no error.
-#[test]
-fn a_lease_that_is_over_when_the_value_is_there_is_not_served_from() {
-    let (mut event_loop, rig) = leading(true);
-    let read_at = |event_loop: &mut EventLoop, until| {
-        let (reply, answer) = oneshot::channel();
-        let ticket = event_loop.next_ticket;
-        event_loop.wait(ticket, Waiter::Read(Query::Get((*b"x").into()), reply));
-        let (ticket, index) = (Ticket(ticket), Index(2));
-        let output = Output::ReadAt {
-            ticket,
-            index,
-            until,
-        };
-        event_loop.output(output, &mut None);
-        answer
-    };
-    for in_time in [None, Some(Time::NEVER)] {
-        let mut answer = read_at(&mut event_loop, in_time);
-        assert!(matches!(answer.try_recv(), Ok(ReadOutcome::Served(_))));
-    }
-    let mut answer = read_at(&mut event_loop, Some(Time(1)));
-    assert!(answer.try_recv().is_err(), "the lease was over long ago");
-    event_loop.drain(clock::now());
-    assert!(matches!(answer.try_recv(), Ok(ReadOutcome::Served(_))));
-    let reads = event_loop.parts.metrics.reads.get();
-    assert_eq!((reads, event_loop.waiting.len()), (3, 0));
-    let path = rig(std::thread::spawn(|| Ok(()))).path;
-    drop(event_loop);
-    std::fs::remove_dir_all(path).expect("clean up");
 }

@@ -1,10 +1,10 @@
 //! A loop with all that it needs, and what is seen of it from outside.
 
-use super::super::*;
+use super::*;
 use crate::observe::Observer;
 use crate::peer_url::PeerUrl;
 use crate::records::PeerDisks;
-use raftwerk_core::{ClusterId, Config, Durable, Members, Write, WriteSeq};
+use raftwerk_core::{ClusterId, Config, Durable, Entry, Members, Payload, Write, WriteSeq};
 use raftwerk_disk::flusher::{Flusher, LogDisk};
 use raftwerk_disk::identity::DataDir;
 use raftwerk_disk::snapshots::folder::Folder;
@@ -14,6 +14,7 @@ use raftwerk_disk::wal::{Sizes, Wal};
 use raftwerk_kv::Command;
 use raftwerk_wire::frame::{Got, PeerHello};
 use raftwerk_wire::record::{FORMAT, Opening};
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::oneshot;
@@ -47,28 +48,10 @@ pub struct Rig {
     pub files: MemFiles,
     pub folder: Folder<MemFiles>,
     end: Join,
-    pub path: std::path::PathBuf,
+    path: std::path::PathBuf,
 }
 
-pub fn start() -> Rig {
-    let (event_loop, rig) = build(false);
-    let end = event_loop.on_a_thread();
-    rig(end)
-}
-
-pub type Join = std::thread::JoinHandle<Result<(), NodeError>>;
-
-impl EventLoop {
-    pub(super) fn on_a_thread(mut self) -> Join {
-        std::thread::spawn(move || block_on(self.run()))
-    }
-
-    pub(super) fn next_batch(&self) -> Batch {
-        let inbox = &self.parts.inbox;
-        let _ = block_on(async { tokio::time::timeout(self.sleep(), inbox.filled()).await });
-        inbox.take()
-    }
-}
+type Join = std::thread::JoinHandle<Result<(), NodeError>>;
 
 fn block_on<T>(work: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -77,8 +60,13 @@ fn block_on<T>(work: impl Future<Output = T>) -> T {
     runtime.expect("a runtime").block_on(work)
 }
 
-/// The loop, not running yet, and what is left when it runs.
-pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
+/// Runs the loop of a new node on a thread.
+pub fn start() -> Rig {
+    start_with(None)
+}
+
+/// The same, with a command in its log that nothing has checked.
+pub fn start_with(command: Option<Payload>) -> Rig {
     static COUNT: AtomicU64 = AtomicU64::new(0);
     let number = COUNT.fetch_add(1, Relaxed);
     let path = std::env::temp_dir().join(format!("raftwerk-loop-{}-{number}", std::process::id()));
@@ -90,10 +78,15 @@ pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
         node,
     };
     let (mut wal, _) = Wal::open(files.clone(), opening, Sizes::default()).expect("a new log");
-    let durable = Durable::bootstrap(&Members::of_voters([node]));
+    let mut durable = Durable::bootstrap(&Members::of_voters([node]));
+    if let Some(command) = command {
+        durable.hard_state.term = Term(1);
+        let (id, body) = (LogId::new(1, 2), EntryBody::Command(command));
+        durable.entries.push(Entry { id, body });
+    }
     wal.append(&[bootstrap(&durable)]).expect("no fault");
     let mut config = Config::demo(node, cluster, 1);
-    (config.switches.lease_reads, config.switches.snapshots) = (lease_reads, true);
+    config.switches.snapshots = true;
     let (metrics, inbox) = (Arc::new(Metrics::default()), Arc::new(Inbox::default()));
     let observer = Arc::new(Observer::new(1, 7, Arc::clone(&metrics)));
     let hello = PeerHello {
@@ -133,7 +126,7 @@ pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
         path: path.clone(),
         reserve: 0,
     };
-    let event_loop = EventLoop::new(Parts {
+    let mut event_loop = EventLoop::new(Parts {
         raft: Raft::boot(config, durable, clock::now()).expect("good"),
         store: Store::new(),
         inbox: Arc::clone(&inbox),
@@ -147,41 +140,14 @@ pub fn build(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
         leader: watch::Sender::default(),
         status: Status::default(),
     });
-    let rig = move |end| Rig {
+    Rig {
         inbox,
         observer,
         files,
         folder: kept,
-        end,
+        end: std::thread::spawn(move || block_on(event_loop.run())),
         path,
-    };
-    (event_loop, rig)
-}
-
-/// The same, when it leads and has applied its first entries.
-pub fn leading(lease_reads: bool) -> (EventLoop, impl FnOnce(Join) -> Rig) {
-    let (mut event_loop, rig) = build(lease_reads);
-    event_loop.turn(Batch::default());
-    while event_loop.parts.raft.view().applied() < Index(2) {
-        let batch = event_loop.next_batch();
-        event_loop.turn(batch);
     }
-    (event_loop, rig)
-}
-
-/// Puts a command into the log as it is: nothing checks it before. Returns what its client gets.
-pub fn propose(event_loop: &mut EventLoop, command: Payload) -> oneshot::Receiver<WriteOutcome> {
-    let (reply, answer) = oneshot::channel();
-    let ticket = event_loop.next_ticket;
-    let Parts {
-        raft, publisher, ..
-    } = &mut event_loop.parts;
-    publisher.input();
-    let taken = raft.propose(clock::now(), Ticket(ticket), command);
-    taken.expect("it leads");
-    publisher.events(raft);
-    event_loop.wait(ticket, Waiter::Write(reply));
-    answer
 }
 
 impl Rig {

@@ -4,10 +4,15 @@
 //! for its watchers. Ours have no queue, so they read them from a copy. The copies share their
 //! contents: together they hold at most the oldest one and what was written since.
 
-use crate::limits::{WATCH_COMPACTIONS, WATCH_GRACE_BYTES};
 use raftwerk_kv::{Command, Request, Store};
 use std::collections::VecDeque;
 use std::sync::Arc;
+
+/// An open watch can still read what this many compactions by clients have removed.
+pub(super) const WATCH_COMPACTIONS: usize = 64;
+
+/// It can until this many bytes of entries have followed the compaction.
+pub(super) const WATCH_GRACE_BYTES: u64 = 32 << 20;
 
 /// No compaction is longer, so most writes need not be decoded twice.
 const COMPACTION_BYTES: usize = 64;
@@ -16,7 +21,7 @@ const COMPACTION_BYTES: usize = 64;
 const ENTRY_BYTES: u64 = 1 << 10;
 
 /// The copies, oldest first.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct StoreCopies {
     copies: VecDeque<StoreCopy>,
     /// The bytes of all entries so far, and the index of the last.
@@ -24,7 +29,7 @@ pub(super) struct StoreCopies {
     applied: u64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct StoreCopy {
     store: Arc<Store>,
     written: u64,

@@ -7,7 +7,7 @@
 //! - On arrival, before the core sees it: in appends of a peer, by the server, and in writes of
 //!   clients, by the replica. A damaged command is refused, so it reaches neither this disk nor,
 //!   through a leader, the other nodes. The sender has to send it again.
-//! - Before it is sent a second time (`replica/applying.rs`). If the leader's own memory
+//! - Before it is sent a second time (`node/src/replica/applying.rs`). If the leader's own memory
 //!   damages an entry before the others have it, all of them refuse it, and nothing more would be
 //!   committed while that node leads. That it has to repeat the entry is the leader's only sign of
 //!   this. So it checks the entry then, and stops if it is damaged, so that another node can lead.
@@ -18,9 +18,9 @@
 //! - When the server starts: it may have been written to disk damaged. It is cut off with
 //!   everything after it, and the node is suspect until the others have sent it again.
 
+use crate::newer::Newer;
 use raftwerk_core::{Entry, EntryBody, LogId};
 use raftwerk_kv::{REQUEST_VERSION, Request};
-use raftwerk_wire::newer::Newer;
 
 /// The first of these entries that is not what was proposed.
 pub fn damaged<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Option<LogId> {

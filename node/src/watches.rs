@@ -1,0 +1,139 @@
+//! The open watches of a replica: which of them a change concerns, and which store each one reads.
+//!
+//! The driver reports each entry, and once a turn it publishes a copy of the store, which shares its
+//! contents. Each reader keeps its own position (a [`Watch`]), and takes its events from the newest
+//! copy at its own pace, on any thread. So there is no queue, and the replica never waits for a
+//! client. Only applied entries are seen, on leaders and followers alike.
+//!
+//! A compaction does not overtake a reader that is only a little behind: see `uncompacted`.
+
+mod uncompacted;
+
+use raftwerk_kv::{Compacted, Keys, Store, Watch, Watchers};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use uncompacted::StoreCopies;
+
+/// All watches of a replica. `R` is whatever the driver needs to wake a reader.
+#[derive(Clone, Debug)]
+pub struct OpenWatches<R> {
+    limit: usize,
+    /// Empty while all watches are quiet: as long as a copy exists, writes have to copy tree nodes.
+    store: Arc<Store>,
+    uncompacted: StoreCopies,
+    waiting: Watchers,
+    readers: BTreeMap<u64, (R, Keys)>,
+    last_id: u64,
+}
+
+/// Why a watch was not opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WatchRefusal {
+    /// Its start is compacted.
+    Compacted(Compacted),
+    /// The node already has this many, which is its limit.
+    TooMany(usize),
+}
+
+/// The result of [`OpenWatches::publish`]. Dropping it frees old copies of the store, which may
+/// take long.
+#[derive(Debug)]
+pub struct Published<R> {
+    /// The readers that have something new to read.
+    pub wake: Vec<R>,
+    _replaced: Option<Arc<Store>>,
+    _expired: Vec<Arc<Store>>,
+}
+
+impl<R: Clone> OpenWatches<R> {
+    /// Room for this many watches.
+    #[must_use]
+    pub fn new(limit: usize) -> OpenWatches<R> {
+        OpenWatches {
+            limit,
+            store: Arc::default(),
+            uncompacted: StoreCopies::default(),
+            waiting: Watchers::default(),
+            readers: BTreeMap::new(),
+            last_id: 0,
+        }
+    }
+
+    /// What each of them watches, oldest first.
+    pub fn keys(&self) -> impl ExactSizeIterator<Item = &Keys> {
+        self.readers.values().map(|(_, keys)| keys)
+    }
+
+    /// Opens a watch, and returns its id. Publish the store before the watch is read.
+    ///
+    /// # Errors
+    /// See [`WatchRefusal`].
+    pub fn open(&mut self, watch: &Watch, store: &Store, reader: R) -> Result<u64, WatchRefusal> {
+        let known = store.can_watch(watch.progress());
+        known.map_err(WatchRefusal::Compacted)?;
+        if self.readers.len() >= self.limit {
+            return Err(WatchRefusal::TooMany(self.limit));
+        }
+        self.last_id += 1;
+        self.readers
+            .insert(self.last_id, (reader, watch.keys.clone()));
+        Ok(self.last_id)
+    }
+
+    /// Ends a watch.
+    pub fn close(&mut self, id: u64, watch: &mut Watch) {
+        self.waiting.resume(id, watch);
+        self.readers.remove(&id);
+    }
+
+    /// This entry is about to be applied.
+    pub fn prepare(&mut self, store: &Store, index: u64, entry: &[u8]) {
+        if self.readers.len() > self.waiting.quiet() {
+            self.uncompacted.keep(store, entry, self.last_id);
+        }
+        self.uncompacted.count(index, entry);
+    }
+
+    /// An entry was applied.
+    pub fn note(&mut self, store: &Store) {
+        self.waiting.note(store);
+    }
+
+    /// Lets the readers see this store.
+    pub fn publish(&mut self, store: &Store) -> Published<R> {
+        self.waiting.note(store);
+        let all_quiet = self.readers.len() == self.waiting.quiet();
+        let copy = if all_quiet {
+            (self.store.applied() > 0).then(Store::new)
+        } else {
+            (self.store.applied() != store.applied()).then(|| store.clone())
+        };
+        let due = self.waiting.take_due();
+        let due = due.iter().filter_map(|id| self.readers.get(id));
+        Published {
+            wake: due.map(|(reader, _)| reader.clone()).collect(),
+            _replaced: copy.map(|copy| std::mem::replace(&mut self.store, Arc::new(copy))),
+            _expired: self.uncompacted.expire(store, all_quiet),
+        }
+    }
+
+    /// The store in which a watch finds its next events, with [`Watch::read`].
+    pub fn source(&mut self, id: u64, watch: &mut Watch) -> Arc<Store> {
+        self.waiting.resume(id, watch);
+        let older = self.uncompacted.find(id, watch.progress(), &self.store);
+        Arc::clone(older.unwrap_or(&self.store))
+    }
+
+    /// A watch has found nothing in its source. True: it has caught up, and its reader is woken
+    /// when there is more. False: there is a newer source, which it must read now.
+    pub fn wait(&mut self, id: u64, watch: &Watch) -> bool {
+        let caught_up = watch.progress() >= self.store.revision();
+        if caught_up {
+            self.waiting.wait(id, watch);
+        }
+        caught_up
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,162 @@
+//! Watches with a store in place of a replica.
+
+use super::uncompacted::{WATCH_COMPACTIONS, WATCH_GRACE_BYTES};
+use super::*;
+use raftwerk_kv::{Command, Request, Update};
+
+/// Each reader is a number.
+type Watches = OpenWatches<usize>;
+
+#[derive(Debug)]
+struct Watcher {
+    id: u64,
+    watch: Watch,
+}
+
+impl Watcher {
+    fn try_next(&mut self, watches: &mut Watches) -> Result<Option<Update>, Compacted> {
+        loop {
+            let store = watches.source(self.id, &mut self.watch);
+            let update = self.watch.read(&store, 8 << 10)?;
+            if update.is_some() || watches.wait(self.id, &self.watch) {
+                return Ok(update);
+            }
+        }
+    }
+}
+
+fn open(watches: &mut Watches, watch: Watch, store: &Store) -> Result<Watcher, WatchRefusal> {
+    let reader = watches.keys().len();
+    let id = watches.open(&watch, store, reader)?;
+    watches.publish(store);
+    Ok(Watcher { id, watch })
+}
+
+/// Returns the readers to wake.
+fn turn(
+    watches: &mut Watches,
+    store: &mut Store,
+    commands: impl IntoIterator<Item = Command>,
+) -> Vec<usize> {
+    for command in commands {
+        let (index, entry) = (store.applied() + 1, Request::from(command).encode());
+        watches.prepare(store, index, &entry);
+        store.apply(index, 0, &entry);
+        watches.note(store);
+    }
+    watches.publish(store).wake
+}
+
+fn put(watches: &mut Watches, store: &mut Store, key: &str) -> Vec<usize> {
+    turn(watches, store, [Command::put(key, "")])
+}
+
+/// Two writes and a compaction at the second, in one turn.
+fn write_and_compact(watches: &mut Watches, store: &mut Store) {
+    let (put, revision) = (Command::put("a", ""), store.revision() + 2);
+    turn(
+        watches,
+        store,
+        [put.clone(), put, Command::Compact { revision }],
+    );
+}
+
+fn with_previous(after: u64) -> Watch {
+    let mut watch = Watch::new(Keys::all(), after);
+    watch.previous = true;
+    watch
+}
+
+/// A watch that had caught up at revision 2, and has not read since the store was compacted at 4.
+fn overtaken() -> (Watches, Store, Watcher) {
+    let (mut watches, mut store) = (Watches::new(2), Store::new());
+    let first = [Command::Compact { revision: 0 }, Command::put("a", "")];
+    turn(&mut watches, &mut store, first);
+    let mut watcher = open(&mut watches, with_previous(2), &store).unwrap();
+    assert_eq!(watcher.try_next(&mut watches), Ok(None));
+    write_and_compact(&mut watches, &mut store);
+    (watches, store, watcher)
+}
+
+#[test]
+fn a_compaction_takes_nothing_from_a_watch_that_had_caught_up() {
+    let (mut watches, mut store, mut watcher) = overtaken();
+    (1..WATCH_COMPACTIONS).for_each(|_| write_and_compact(&mut watches, &mut store));
+    put(&mut watches, &mut store, "a");
+    for revision in 3..=store.revision() {
+        let update = watcher.try_next(&mut watches).unwrap().unwrap();
+        let previous = update.events[0].previous.as_ref().unwrap().mod_revision;
+        assert_eq!((previous, update.revision), (revision - 1, revision));
+    }
+    assert_eq!(watcher.try_next(&mut watches), Ok(None));
+    watches.publish(&store);
+    assert_eq!(watches.uncompacted.expire(&store, true), []);
+}
+
+#[test]
+fn a_later_watch_does_not_see_what_was_compacted() {
+    let (mut watches, store, _behind) = overtaken();
+    assert!(open(&mut watches, with_previous(2), &store).is_err());
+    let mut later = open(&mut watches, with_previous(3), &store).unwrap();
+    assert_eq!(
+        later.try_next(&mut watches).unwrap().unwrap().events[0].previous,
+        None
+    );
+}
+
+#[test]
+fn a_reader_that_stalls_holds_no_copy_for_good() {
+    let limits: [fn(&mut Watches, &mut Store); 3] = [
+        |watches, store| (0..WATCH_COMPACTIONS).for_each(|_| write_and_compact(watches, store)),
+        |watches, store| {
+            let large = Command::put("a", vec![0; 1 << 20]);
+            turn(
+                watches,
+                store,
+                vec![large; WATCH_GRACE_BYTES as usize >> 20],
+            );
+        },
+        |watches, snapshot| {
+            put(&mut Watches::new(0), snapshot, "a");
+            watches.publish(snapshot);
+        },
+    ];
+    for exceed in limits {
+        let (mut watches, mut store, mut watcher) = overtaken();
+        exceed(&mut watches, &mut store);
+        let revision = store.compacted_revision();
+        assert_eq!(watcher.try_next(&mut watches), Err(Compacted { revision }));
+    }
+}
+
+#[test]
+fn a_write_wakes_one_of_ten_thousand() {
+    let (mut watches, mut store) = (Watches::new(10_000), Store::new());
+    let watch = |n| Watch::new(Keys::prefix(format!("{n}/").as_bytes()), 1);
+    let all = (0..10_000).map(|n| open(&mut watches, watch(n), &store).unwrap());
+    let mut all: Vec<Watcher> = all.collect();
+    assert!(
+        all.iter_mut()
+            .all(|one| one.try_next(&mut watches) == Ok(None))
+    );
+    let refusal = open(&mut watches, watch(0), &store).err();
+    assert_eq!(refusal, Some(WatchRefusal::TooMany(10_000)));
+    assert_eq!(put(&mut watches, &mut store, "77/a"), [77]);
+    assert_eq!(all[77].try_next(&mut watches).unwrap().unwrap().revision, 2);
+    assert_eq!(
+        (all[78].try_next(&mut watches), all[78].watch.progress()),
+        (Ok(None), 2)
+    );
+    assert_eq!(all[77].try_next(&mut watches), Ok(None));
+    put(&mut watches, &mut store, "other");
+    assert_eq!(*watches.store, Store::new(), "no copy is kept");
+    assert_eq!(
+        (all[78].try_next(&mut watches), all[78].watch.progress()),
+        (Ok(None), 3)
+    );
+    put(&mut watches, &mut store, "78/a");
+    assert_eq!(all[78].try_next(&mut watches).unwrap().unwrap().revision, 4);
+    all.iter_mut()
+        .for_each(|one| watches.close(one.id, &mut one.watch));
+    assert_eq!((watches.keys().len(), watches.waiting.quiet()), (0, 0));
+}
