@@ -4,7 +4,6 @@
 //! leadership, and requests in progress are finished (`start::stop`). A node may also be killed at
 //! any moment, so there is nothing to save at the end.
 
-mod alone;
 mod disk;
 mod event_loop;
 mod join;

@@ -5,7 +5,7 @@
 use std::fmt;
 
 /// What this version understands, as one number (`native/src/peers/level.rs`).
-pub const LEVEL: u8 = 5;
+pub const LEVEL: u8 = 6;
 
 /// Something that a newer version wrote.
 #[derive(Clone, Debug, PartialEq, Eq)]

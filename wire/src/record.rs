@@ -1,32 +1,51 @@
-//! Records of a node's log files: what one write leaves on disk.
+//! The format of a node's log files. All groups of a node share one log.
+//!
+//! A file is named after the number of its first record, a [`Start`]. [`Record`]s follow:
 //!
 //! ```text
-//! magic u32 | kind u8 | 0 u8 | 0 u16 | group u32 | length u32 | number u64 | synced u64
-//!           | crc32 of the body u32 | crc32 of the header u32 | body | zeros to 8 bytes
+//! magic u32 | kind u8 | 0 u8 | 0 u16 | padding u32 | length u32 | number u64 | synced u64
+//!           | crc32 of the body u32 | crc32 of the header u32 | body | zeros to 8 bytes | padding
 //! ```
 //!
-//! Numbers are little-endian; a header has [`HEADER_BYTES`]. Header and body have separate
-//! checksums, so that damage inside a record can be told from a record that is not there. Records
-//! are numbered without gaps over all files; `synced` is the number of the last record that was
-//! known to be on disk when this one was made. So a damaged record with a later one that calls
-//! it synced was promised and rotted; one without may never have been finished (trap D3).
+//! Numbers are little-endian, and bodies are in postcard; a header has [`HEADER_BYTES`]. Header and
+//! body have separate checksums, so that damage inside a record can be told from a record that is not
+//! there. Records are numbered without gaps over all files; `synced` is the number of the last record
+//! that was known to be on disk when this one was made. So a damaged record with a later one that
+//! calls it synced was promised and rotted; one without may never have been finished (trap D3).
 //!
-//! **To change the format** ([`Change`], [`Start`], or any type of the core inside them, such as
+//! The records of one sync are a batch. The last of them is padded to the end of its block, and a
+//! [`Record::Seal`] in the next block repeats the terms and votes:
+//!
+//! ```text
+//! | start, batch 1, padding | seal 1, batch 2, padding | seal 2, zeros |
+//! ```
+//!
+//! A disk writes whole blocks, and may spoil the one that it is writing when the power fails. The next
+//! batch shares its first block only with a seal, so that cannot destroy anything that was
+//! acknowledged. And if a block rots, the seal after it still has the votes that were in it. A seal
+//! counts as synced only with the batch after it.
+//!
+//! **To change the format** ([`Record`], [`Start`], or any type of the core inside them, such as
 //! `Entry`, `EntryBody`, `Members`, `HardState`): postcard numbers variants and fields and knows no
 //! defaults, so every change makes other bytes. Raise [`FORMAT`], keep the old types to read the old
-//! files, and write the new format only when no node has to go back (`native/src/peers/level.rs`). The
+//! files (`raftwerk_disk::older`), and write the new format only when no node has to go back. The
 //! header, and [`Opening`] as the first thing in a file, stay as they are for ever: by them an older
 //! version knows that a newer one wrote the file.
 //!
 //! Guarantees: decoding never panics and allocates at most a fixed multiple of the record; no
 //! length is trusted before the header's checksum holds (trap D6).
 
-mod shared;
+mod body;
 
-pub use shared::{CopyHead, SharedBody, SharedRecord};
+pub use body::{Change, Head, Opening, Record, Replica, Start};
 
-use raftwerk_core::{ClusterId, Entry, HardState, Index, LogId, NodeId};
 use serde::{Deserialize, Serialize};
+
+/// Version of the log format.
+pub const FORMAT: u16 = 3;
+
+/// The feature level of the first version that reads it.
+pub const FORMAT_LEVEL: u8 = 6;
 
 /// Length of a header.
 pub const HEADER_BYTES: usize = 40;
@@ -35,16 +54,21 @@ pub const HEADER_BYTES: usize = 40;
 /// always fits.
 pub const MAX_BODY_BYTES: usize = 4 << 20;
 
+/// Longest padding.
+const MAX_PADDING_BYTES: u32 = 64 << 10;
+
 /// First bytes of every record: "RWL1".
 const MAGIC: [u8; 4] = *b"RWL1";
 
 /// What a record is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// First record of a file.
+    /// The first record of a file.
     Open,
-    /// State to replay.
-    Data,
+    /// A bare [`Change`], in a file of an older format.
+    Change,
+    /// A [`Record`].
+    Record,
 }
 
 /// A header whose checksum holds.
@@ -52,8 +76,8 @@ pub enum Kind {
 pub struct Header {
     /// What the record is.
     pub kind: Kind,
-    /// Always 0: a [`SharedRecord`] names the group of a range.
-    pub group: u32,
+    /// Zeros after the record, up to the end of a block.
+    pub padding: u32,
     /// Length of the body.
     pub length: u32,
     /// Position in the sequence of records, from 1.
@@ -61,51 +85,6 @@ pub struct Header {
     /// Last record known to be on disk when this one was made.
     pub synced: u64,
     body_sum: u32,
-}
-
-/// Whose log a file is part of.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Opening {
-    /// Version of the format.
-    pub format: u16,
-    /// The cluster.
-    pub cluster: ClusterId,
-    /// The node.
-    pub node: NodeId,
-}
-
-/// Body of an `Open` record: whose log this is, and where it stood when the file was begun. So the
-/// log can be read from any file on, once a snapshot covers what the files before it held.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Start {
-    /// Whose log it is. Stays in front in every version of the format, so that a log of another
-    /// version is told from damage.
-    pub opening: Opening,
-    /// Term and vote.
-    pub hard_state: HardState,
-    /// Last index of the log.
-    pub end: Index,
-}
-
-/// Version of the log format. Version 1 is read, too: its files do not say where the log stood, and
-/// its records remove no beginning.
-pub const FORMAT: u16 = 2;
-
-/// The format of the file that marks a log as retired. No version reads it as a log.
-pub const RETIRED: u16 = u16::MAX;
-
-/// Body of a `Data` record: replayed in order, field by field.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Change {
-    /// New term and vote.
-    pub hard_state: Option<HardState>,
-    /// Remove every entry; the log goes on after this one, the last inside a snapshot that is in
-    /// force from here on.
-    pub after: Option<LogId>,
-    /// Remove this position and all after it.
-    pub cut_from: Option<Index>,
-    /// Then append these.
-    pub append: Vec<Entry>,
 }
 
 /// The checksum of records and of small files beside them.
@@ -137,7 +116,7 @@ pub fn push<T: Serialize>(out: &mut Vec<u8>, kind: Kind, number: u64, synced: u6
     let length = u32::try_from(length).expect("checked above");
     let header = Header {
         kind,
-        group: 0,
+        padding: 0,
         length,
         number,
         synced,
@@ -147,15 +126,26 @@ pub fn push<T: Serialize>(out: &mut Vec<u8>, kind: Kind, number: u64, synced: u6
     out.resize(start + aligned(out.len() - start), 0);
 }
 
+/// Adds padding, a multiple of 8, to the last record in `out`, which begins at `start`.
+///
+/// # Panics
+/// If no record begins there.
+pub fn pad(out: &mut Vec<u8>, start: usize, padding: u32) {
+    let header = Header::read(&out[start..]).expect("a record begins there");
+    out[start..start + HEADER_BYTES].copy_from_slice(&Header { padding, ..header }.bytes());
+    out.resize(out.len() + padding as usize, 0);
+}
+
 impl Header {
     fn bytes(&self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         bytes[0..4].copy_from_slice(&MAGIC);
         bytes[4] = match self.kind {
             Kind::Open => 1,
-            Kind::Data => 2,
+            Kind::Change => 2,
+            Kind::Record => 3,
         };
-        bytes[8..12].copy_from_slice(&self.group.to_le_bytes());
+        bytes[8..12].copy_from_slice(&self.padding.to_le_bytes());
         bytes[12..16].copy_from_slice(&self.length.to_le_bytes());
         bytes[16..24].copy_from_slice(&self.number.to_le_bytes());
         bytes[24..32].copy_from_slice(&self.synced.to_le_bytes());
@@ -177,18 +167,20 @@ impl Header {
         }
         let kind = match head[4] {
             1 => Kind::Open,
-            2 => Kind::Data,
+            2 => Kind::Change,
+            3 => Kind::Record,
             _ => return None,
         };
         let header = Header {
             kind,
-            group: word(8),
+            padding: word(8),
             length: word(12),
             number: long(16),
             synced: long(24),
             body_sum: word(32),
         };
-        (header.length as usize <= MAX_BODY_BYTES).then_some(header)
+        let padded = header.padding <= MAX_PADDING_BYTES && header.padding.is_multiple_of(8);
+        (padded && header.length as usize <= MAX_BODY_BYTES).then_some(header)
     }
 
     /// Whether the bytes start with a header that is as it was written, but says something that this
@@ -204,7 +196,7 @@ impl Header {
     /// Bytes the whole record takes, with the zeros that fill it up.
     #[must_use]
     pub fn record_bytes(&self) -> usize {
-        aligned(HEADER_BYTES + self.length as usize)
+        aligned(HEADER_BYTES + self.length as usize) + self.padding as usize
     }
 
     /// The body, if `record` (which starts at the header) holds all of it undamaged.
@@ -222,33 +214,6 @@ pub fn read_opening(body: &[u8]) -> Option<Opening> {
     read.ok().map(|(opening, _)| opening)
 }
 
-/// Reads the body of an `Open` record: whose log it is, and for this version of the format where
-/// the log stood.
-#[must_use]
-pub fn read_start(body: &[u8]) -> Option<(Opening, Option<Start>)> {
-    let (opening, rest) = postcard::take_from_bytes::<Opening>(body).ok()?;
-    match opening.format {
-        FORMAT => read_body(body).map(|start| (opening, Some(start))),
-        1 if !rest.is_empty() => None,
-        _ => Some((opening, None)),
-    }
-}
-
-/// Reads the body of a `Data` record in a file of this version of the format.
-#[must_use]
-pub fn read_change(format: u16, body: &[u8]) -> Option<Change> {
-    if format == FORMAT {
-        return read_body(body);
-    }
-    let (hard_state, cut_from, append) = read_body(body)?;
-    Some(Change {
-        hard_state,
-        after: None,
-        cut_from,
-        append,
-    })
-}
-
 /// Reads a body that passed its checksum; it must be filled exactly.
 #[must_use]
 pub fn read_body<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Option<T> {
@@ -262,7 +227,7 @@ pub fn read_body<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Option<T> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use raftwerk_core::{EntryBody, Term};
+    use raftwerk_core::{ClusterId, Entry, EntryBody, HardState, Index, LogId, NodeId, Term};
 
     fn change() -> Change {
         let command = |index, text: &str| Entry {
@@ -290,22 +255,23 @@ mod tests {
         };
         let start = Start {
             opening,
-            hard_state: HardState::default(),
-            end: Index(9),
+            replaces: false,
+            heads: vec![Head::default()],
         };
         push(&mut out, Kind::Open, 1, 0, &start);
+        pad(&mut out, 0, 64);
         let first = Header::read(&out).expect("the first record");
         assert_eq!((first.kind, first.number, first.synced), (Kind::Open, 1, 0));
         assert_eq!(first.body(&out).and_then(read_body), Some(start));
-        let read = first.body(&out).and_then(read_start);
-        assert_eq!(read, Some((opening, Some(start))));
+        let read = first.body(&out).and_then(read_opening);
+        assert_eq!((read, first.padding), (Some(opening), 64));
         let at = first.record_bytes();
         assert_eq!((at, at % 8), (out.len(), 0));
-        push(&mut out, Kind::Data, 2, 1, &change());
+        push(&mut out, Kind::Change, 2, 1, &change());
         let second = Header::read(&out[at..]).expect("the second record");
         assert_eq!(
             (second.kind, second.number, second.synced),
-            (Kind::Data, 2, 1)
+            (Kind::Change, 2, 1)
         );
         assert_eq!(second.body(&out[at..]).and_then(read_body), Some(change()));
         assert_eq!(at + second.record_bytes(), out.len());
@@ -314,7 +280,7 @@ mod tests {
     #[test]
     fn damage_is_told_apart() {
         let mut good = Vec::new();
-        push(&mut good, Kind::Data, 2, 1, &change());
+        push(&mut good, Kind::Change, 2, 1, &change());
         let length = Header::read(&good).expect("good").length as usize;
         for at in 0..good.len() {
             let mut bad = good.clone();
@@ -335,9 +301,9 @@ mod tests {
     #[test]
     fn a_header_of_a_newer_version_is_told_from_damage() {
         let mut good = Vec::new();
-        push(&mut good, Kind::Data, 2, 1, &change());
+        push(&mut good, Kind::Change, 2, 1, &change());
         assert!(!Header::is_newer(&good));
-        for (at, value) in [(4, 3), (6, 1), (14, 0xff)] {
+        for (at, value) in [(4, 4), (6, 1), (8, 1), (11, 1), (14, 0xff)] {
             let mut newer = good.clone();
             newer[at] = value;
             assert!(!Header::is_newer(&newer), "its checksum is wrong");
@@ -354,7 +320,7 @@ mod tests {
             prop_assert_eq!(found, None);
             let _: Option<Change> = read_body(&bytes);
             let _: Option<Start> = read_body(&bytes);
-            let _ = (read_start(&bytes), read_change(1, &bytes));
+            let _: Option<Record> = read_body(&bytes);
         }
     }
 }

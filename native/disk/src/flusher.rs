@@ -1,14 +1,18 @@
 //! The log thread: group commit without a timer (thesis 10.2.1).
 //!
-//! It takes all waiting writes, writes them with one call and one sync, and reports the highest
-//! number. During the sync, the next batch collects. After an error it reports that and ends: it
-//! never retries (trap D2). The core bounds the queue, with at most `Limits::writes_in_flight`
-//! writes in flight.
+//! It takes the waiting writes of all groups, writes them with one call and one sync, and reports to
+//! each group its highest number. During the sync, the next batch collects. After an error it reports
+//! that to every group and ends: it never retries (trap D2). The cores bound the queue, each with at
+//! most `Limits::writes_in_flight` writes in flight.
 
 use crate::limits::RESERVE_PAUSE;
 use crate::wal::{Files, Wal, WalError, with_a_file};
 use raftwerk_core::{Write, WriteSeq};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// A report about the disk.
@@ -27,180 +31,242 @@ pub enum DiskReport {
     },
 }
 
-/// What the thread is asked to do.
-enum Job {
-    Write(Write),
-    /// The node has recovered everything that its log had lost.
-    ForgetSuspicion,
-}
-
-/// A log, and the space that is kept free for it.
-pub struct LogDisk<F: Files> {
-    /// The log.
-    pub wal: Wal<F>,
-    /// Bytes to keep in reserve for a disk that runs full.
-    pub reserve: u64,
-}
-
-/// Where an event loop sends its writes. They are reported to its inbox.
+/// Where an event loop sends its writes.
 pub trait LogQueue: Send {
     /// Queues a write. After a failure, which was reported, it is dropped.
     fn write(&self, write: Write);
-    /// Forgets that the log had rotted.
-    fn forget_suspicion(&self) {}
+    /// Notes that the group has recovered everything that its log had lost.
+    fn forget_suspicion(&self);
 }
 
-impl<Q: LogQueue + Sync> LogQueue for std::sync::Arc<Q> {
-    fn write(&self, write: Write) {
-        Q::write(self, write);
-    }
-
-    fn forget_suspicion(&self) {
-        Q::forget_suspicion(self);
-    }
+/// What the thread is asked to do, in this order.
+enum Job<F: Files> {
+    Write(u32, Write),
+    /// A group begins to run, or with `None` has ended.
+    Owner(u32, Option<Owner>),
+    Call(Call<F>),
 }
 
-/// The log thread. Dropping it lets the thread finish what waits and end.
-pub struct Flusher<F: Files> {
-    queue: Option<Sender<Job>>,
-    thread: Option<std::thread::JoinHandle<Option<Wal<F>>>>,
+/// Other work on the log. An error ends the thread.
+type Call<F> = Box<dyn FnOnce(&mut Wal<F>) -> Result<(), String> + Send>;
+
+/// Does whatever else a write needs, before it is reported as on disk.
+type Complete = Box<dyn FnMut(&Write) -> io::Result<()> + Send>;
+
+/// A group that runs.
+struct Owner {
+    complete: Complete,
+    report: Box<dyn Fn(DiskReport) + Send>,
+    /// Its last write that the thread has taken.
+    last: WriteSeq,
+}
+
+/// The log thread. When this and all its queues are dropped, it finishes what waits and ends.
+pub struct Flusher<F: Files>(Arc<Thread<F>>);
+
+struct Thread<F: Files> {
+    jobs: Option<Sender<Job<F>>>,
+    handle: Option<JoinHandle<()>>,
+}
+
+/// The way of one group to the log thread.
+pub struct GroupQueue<F: Files> {
+    thread: Arc<Thread<F>>,
+    group: u32,
 }
 
 impl<F: Files> Flusher<F> {
-    /// Starts the thread. `complete` does whatever else a write needs, before the write is reported
-    /// as on disk. `timed` gets the duration of each sync, and the number of its writes.
+    /// Starts the thread, which keeps `reserve` bytes for a disk that runs full. `timed` gets the
+    /// duration of each sync, and the number of its writes.
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
     pub fn start(
-        disk: LogDisk<F>,
+        wal: Wal<F>,
+        reserve: u64,
         timed: impl Fn(Duration, usize) + Send + 'static,
-        complete: impl FnMut(&Write) -> std::io::Result<()> + Send + 'static,
-        report: impl Fn(DiskReport) + Send + 'static,
     ) -> Flusher<F> {
-        let (queue, waiting) = channel::<Job>();
+        let (jobs, waiting) = channel();
         let worker = Worker {
-            disk,
+            wal,
+            reserve,
             looked: Instant::now(),
+            low: false,
+            owners: BTreeMap::new(),
             timed: Box::new(timed),
-            complete,
-            report,
         };
-        let thread = std::thread::Builder::new()
+        let handle = std::thread::Builder::new()
             .name("raft log".to_string())
             .spawn(move || worker.run(&waiting));
-        let thread = thread.expect("a thread for the log");
-        Flusher {
-            queue: Some(queue),
-            thread: Some(thread),
+        Flusher(Arc::new(Thread {
+            jobs: Some(jobs),
+            handle: Some(handle.expect("a thread for the log")),
+        }))
+    }
+
+    /// The queue of a group that has a replica in the log, and no other queue. `complete` does whatever
+    /// else a write needs, before the write is reported as on disk.
+    pub fn queue(
+        &self,
+        group: u32,
+        complete: impl FnMut(&Write) -> io::Result<()> + Send + 'static,
+        report: impl Fn(DiskReport) + Send + 'static,
+    ) -> GroupQueue<F> {
+        let owner = Owner {
+            complete: Box::new(complete),
+            report: Box::new(report),
+            last: WriteSeq(0),
+        };
+        self.0.send(Job::Owner(group, Some(owner)));
+        GroupQueue {
+            thread: Arc::clone(&self.0),
+            group,
         }
     }
 
-    /// Lets the thread finish what waits, and returns the log; `None` if a write has failed.
-    #[must_use]
-    pub fn finish(mut self) -> Option<Wal<F>> {
-        self.join()
-    }
-
-    fn join(&mut self) -> Option<Wal<F>> {
-        self.queue = None;
-        self.thread.take()?.join().ok()?
+    /// Works on the log after the writes that are queued, and waits for that.
+    ///
+    /// # Errors
+    /// The disk has failed, now or earlier. The log is closed.
+    pub fn call<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Wal<F>) -> Result<T, WalError> + Send + 'static,
+    ) -> Result<T, WalError> {
+        let (reply, answer) = channel();
+        self.0.send(Job::Call(Box::new(move |wal| {
+            let done = work(wal);
+            let outcome = done.as_ref().map(drop).map_err(WalError::to_string);
+            let _ = reply.send(done);
+            outcome
+        })));
+        answer.recv().unwrap_or(Err(WalError::Ended))
     }
 }
 
-impl<F: Files> LogQueue for Flusher<F> {
-    fn write(&self, write: Write) {
-        if let Some(queue) = &self.queue {
-            let _ = queue.send(Job::Write(write));
+impl<F: Files> Thread<F> {
+    fn send(&self, job: Job<F>) {
+        if let Some(jobs) = &self.jobs {
+            let _ = jobs.send(job);
         }
+    }
+}
+
+impl<F: Files> Drop for Thread<F> {
+    fn drop(&mut self) {
+        self.jobs = None;
+        if let Some(handle) = self.handle.take() {
+            let _ = handle.join();
+        }
+    }
+}
+
+impl<F: Files> LogQueue for GroupQueue<F> {
+    fn write(&self, write: Write) {
+        self.thread.send(Job::Write(self.group, write));
     }
 
     fn forget_suspicion(&self) {
-        if let Some(queue) = &self.queue {
-            let _ = queue.send(Job::ForgetSuspicion);
-        }
+        let group = self.group;
+        self.thread.send(Job::Call(Box::new(move |wal| {
+            wal.forget_suspicion(group).map_err(|why| why.to_string())
+        })));
     }
 }
 
-impl<F: Files> Drop for Flusher<F> {
+impl<F: Files> Drop for GroupQueue<F> {
     fn drop(&mut self) {
-        self.join();
+        self.thread.send(Job::Owner(self.group, None));
     }
 }
 
 /// The state of the thread.
-struct Worker<F: Files, C, R> {
-    disk: LogDisk<F>,
+struct Worker<F: Files> {
+    wal: Wal<F>,
+    reserve: u64,
     /// When it last tried to restore the reserve.
     looked: Instant,
+    /// Whether the groups were told that the disk is full.
+    low: bool,
+    owners: BTreeMap<u32, Owner>,
     timed: Box<dyn Fn(Duration, usize) + Send>,
-    complete: C,
-    report: R,
 }
 
-impl<F: Files, C, R> Worker<F, C, R>
-where
-    C: FnMut(&Write) -> std::io::Result<()>,
-    R: Fn(DiskReport),
-{
-    fn run(mut self, waiting: &Receiver<Job>) -> Option<Wal<F>> {
-        self.disk.wal.keep_reserve(self.disk.reserve);
-        if self.disk.wal.is_low() {
-            (self.report)(DiskReport::Low(true));
-        }
+impl<F: Files> Worker<F> {
+    fn run(mut self, waiting: &Receiver<Job<F>>) {
+        self.wal.keep_reserve(self.reserve);
         while let Some(first) = self.wait(waiting) {
-            let (mut batch, mut forget) = (Vec::new(), false);
-            for job in std::iter::once(first).chain(waiting.try_iter()) {
-                match job {
-                    Job::Write(write) => batch.push(write),
-                    Job::ForgetSuspicion => forget = true,
+            if let Err(why) = self.work(std::iter::once(first).chain(waiting.try_iter())) {
+                for Owner { report, last, .. } in self.owners.values() {
+                    let (seq, why) = (*last, why.clone());
+                    report(DiskReport::Failed { seq, why });
                 }
-            }
-            // The writes that it depends on were already reported as on disk.
-            if forget {
-                self.disk.wal.forget_suspicion();
-            }
-            let Some(seq) = batch.last().map(|write| write.seq) else {
-                continue;
-            };
-            let was_low = self.disk.wal.is_low();
-            let started = Instant::now();
-            if let Err(error) = self.write(&batch) {
-                let why = error.to_string();
-                (self.report)(DiskReport::Failed { seq, why });
-                return None;
-            }
-            (self.timed)(started.elapsed(), batch.len());
-            (self.report)(DiskReport::Synced(seq));
-            if self.disk.wal.is_low() && !was_low {
-                (self.report)(DiskReport::Low(true));
+                return;
             }
         }
-        Some(self.disk.wal)
     }
 
-    fn write(&mut self, batch: &[Write]) -> Result<(), WalError> {
-        let Worker { disk, complete, .. } = self;
-        disk.wal.append(batch)?;
-        for write in batch {
-            disk.wal.with_reserve(|_| {
-                let what = "write beside the log".to_string();
-                with_a_file(|| complete(write)).map_err(|source| WalError::Io { what, source })
-            })?;
+    /// Performs the writes at the front as one batch, and then the next other job.
+    fn work(&mut self, jobs: impl Iterator<Item = Job<F>>) -> Result<(), String> {
+        let mut batch = Vec::new();
+        for job in jobs {
+            match job {
+                Job::Write(group, write) => batch.push((group, write)),
+                Job::Call(call) => return self.write(&batch).and_then(|()| call(&mut self.wal)),
+                Job::Owner(group, owner) => {
+                    self.write(&batch)?;
+                    self.owners.remove(&group);
+                    if let Some(owner) = owner {
+                        if self.low {
+                            (owner.report)(DiskReport::Low(true));
+                        }
+                        self.owners.insert(group, owner);
+                    }
+                    return Ok(());
+                }
+            }
+        }
+        self.write(&batch)
+    }
+
+    fn write(&mut self, batch: &[(u32, Write)]) -> Result<(), String> {
+        if batch.is_empty() {
+            return Ok(());
+        }
+        let Worker { wal, owners, .. } = self;
+        for (group, write) in batch {
+            owners.get_mut(group).expect("it has a queue").last = write.seq;
+        }
+        let started = Instant::now();
+        wal.append(batch).map_err(|why| why.to_string())?;
+        for (group, write) in batch {
+            let complete = &mut owners.get_mut(group).expect("it has a queue").complete;
+            let completed = wal.with_reserve(|_| {
+                with_a_file(|| complete(write)).map_err(|source| WalError::Io {
+                    what: "write beside the log".to_string(),
+                    source,
+                })
+            });
+            completed.map_err(|why| why.to_string())?;
+        }
+        (self.timed)(started.elapsed(), batch.len());
+        for (group, write) in batch {
+            let Owner { report, last, .. } = &self.owners[group];
+            if write.seq == *last {
+                report(DiskReport::Synced(*last));
+            }
         }
         Ok(())
     }
 
     /// Waits for the next job. While the reserve is in use, also tries to restore it. `None`: there
     /// will be no more jobs.
-    fn wait(&mut self, waiting: &Receiver<Job>) -> Option<Job> {
-        while self.disk.wal.is_low() {
+    fn wait(&mut self, waiting: &Receiver<Job<F>>) -> Option<Job<F>> {
+        self.report_space();
+        while self.low {
             if self.looked.elapsed() >= RESERVE_PAUSE {
-                self.disk.wal.keep_reserve(self.disk.reserve);
+                self.wal.keep_reserve(self.reserve);
                 self.looked = Instant::now();
-                if !self.disk.wal.is_low() {
-                    (self.report)(DiskReport::Low(false));
-                }
+                self.report_space();
             }
             match waiting.recv_timeout(RESERVE_PAUSE) {
                 Ok(job) => return Some(job),
@@ -210,130 +276,16 @@ where
         }
         waiting.recv().ok()
     }
+
+    fn report_space(&mut self) {
+        let low = self.wal.is_low();
+        if std::mem::replace(&mut self.low, low) != low {
+            for owner in self.owners.values() {
+                (owner.report)(DiskReport::Low(low));
+            }
+        }
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::wal::faulty::MemFiles;
-    use crate::wal::{Sizes, Wal};
-    use raftwerk_core::{ClusterId, Entries, HardState, NodeId, Term};
-    use raftwerk_wire::record::{FORMAT, Opening};
-    use std::sync::Arc;
-
-    const OPENING: Opening = Opening {
-        format: FORMAT,
-        cluster: ClusterId(1),
-        node: NodeId(1),
-    };
-
-    fn write(seq: u64) -> Write {
-        Write {
-            seq: WriteSeq(seq),
-            install: None,
-            hard_state: Some(HardState {
-                term: Term(seq),
-                vote: None,
-            }),
-            cut_from: None,
-            append: Entries::default(),
-            trim_to: None,
-            must_sync: true,
-        }
-    }
-
-    #[test]
-    fn what_waits_shares_one_sync() {
-        let files = MemFiles::default();
-        let (wal, _) = Wal::open(files.clone(), OPENING, Sizes::default()).expect("a new log");
-        let calls = files.calls();
-        let (reports, received) = channel();
-        let gate = Arc::new(std::sync::Mutex::new(()));
-        let (held, in_thread) = (gate.lock().expect("free"), Arc::clone(&gate));
-        let report = move |report| {
-            reports.send(report).expect("the test listens");
-            drop(in_thread.lock());
-        };
-        let flusher = Flusher::start(LogDisk { wal, reserve: 0 }, |_, _| (), |_| Ok(()), report);
-        flusher.write(write(1));
-        let next = || {
-            received
-                .recv_timeout(Duration::from_secs(10))
-                .expect("a report")
-        };
-        assert!(matches!(next(), DiskReport::Synced(WriteSeq(1))));
-        // The thread stands in its report; all of these collect.
-        (2..=40).for_each(|seq| flusher.write(write(seq)));
-        drop(held);
-        assert!(matches!(next(), DiskReport::Synced(WriteSeq(40))));
-        drop(flusher);
-        assert_eq!(
-            files.calls() - calls,
-            2 * 3,
-            "write, sync and watermark, twice"
-        );
-        let (_, found) = Wal::open(files, OPENING, Sizes::default()).expect("a good log");
-        assert_eq!(found.state.hard_state.term, Term(40));
-    }
-
-    /// Trap D7: a full disk is reported, after the write that needed the reserve; and that
-    /// there is again, without anything being written.
-    #[test]
-    fn d7_a_full_disk_is_told_and_when_there_is_space_again() {
-        let files = MemFiles::default();
-        let growing = Sizes {
-            growth: 0,
-            ..Sizes::default()
-        };
-        let (wal, _) = Wal::open(files.clone(), OPENING, growing).expect("a new log");
-        let (reports, received) = channel();
-        let report = move |report| reports.send(report).expect("the test listens");
-        files.set_space(Some(files.used() + 2_000));
-        let flusher = Flusher::start(
-            LogDisk {
-                wal,
-                reserve: 1_000,
-            },
-            |_, _| (),
-            |_| Ok(()),
-            report,
-        );
-        let next = || {
-            received
-                .recv_timeout(Duration::from_secs(30))
-                .expect("a report")
-        };
-        flusher.write(write(1));
-        assert!(matches!(next(), DiskReport::Synced(WriteSeq(1))));
-        files.set_space(Some(files.used()));
-        flusher.write(write(2));
-        assert!(matches!(next(), DiskReport::Synced(WriteSeq(2))));
-        assert!(matches!(next(), DiskReport::Low(true)));
-        flusher.write(write(3));
-        assert!(matches!(next(), DiskReport::Synced(WriteSeq(3))));
-        files.set_space(None);
-        assert!(matches!(next(), DiskReport::Low(false)));
-        flusher.write(write(4));
-        assert!(matches!(next(), DiskReport::Synced(WriteSeq(4))));
-    }
-
-    #[test]
-    fn a_failure_is_reported_and_nothing_is_tried_again() {
-        let files = MemFiles::default();
-        let (wal, _) = Wal::open(files.clone(), OPENING, Sizes::default()).expect("a new log");
-        files.fail_after(1);
-        let (reports, received) = channel();
-        let report = move |report| reports.send(report).expect("the test listens");
-        let flusher = Flusher::start(LogDisk { wal, reserve: 0 }, |_, _| (), |_| Ok(()), report);
-        flusher.write(write(1));
-        let failed = received.recv().expect("a report");
-        assert!(
-            matches!(&failed, DiskReport::Failed { seq: WriteSeq(1), why } if why.contains("sync"))
-        );
-        let calls = files.calls();
-        flusher.write(write(2));
-        drop(flusher);
-        assert!(received.recv().is_err(), "the thread has ended");
-        assert_eq!(files.calls(), calls, "nothing was written any more");
-    }
-}
+mod tests;

@@ -17,11 +17,10 @@
 //! | `used.json`      | ids that nodes ever had, so that no new node gets them      |
 //! | `members.json`   | the newest committed members, for when log and snapshot are damaged |
 //! | `joining.json`   | how a node without `--id` got its id (see `node::join`)     |
-//! | `applied`        | the newest entry that was applied (see `applied`)           |
-//! | `log/`           | the log (see `wal`); with ranges only a mark (see `wal::retired`) |
-//! | `snapshots/`     | snapshots (see `snapshots`)                                 |
-//! | `ranges/`        | with ranges: the log of all groups, and the snapshots of the ranges |
-//! | `ranges.json`    | nothing; proves that there was such a log                   |
+//! | `applied`        | the newest entry that each group has applied (see `applied`) |
+//! | `log/`           | the log of all groups (see `wal`)                           |
+//! | `snapshots/`     | the snapshots of `main` (see `snapshots`)                   |
+//! | `ranges/`        | a folder with the snapshots of each range                   |
 //!
 //! The server keeps the small files up to date while the node runs. `location` says where a new one may be.
 
@@ -32,6 +31,7 @@ mod small_file;
 
 pub use small_file::{MAX_FILE_BYTES, read_small, replace};
 
+use crate::wal::MAIN;
 use raftwerk_core::{ClusterId, Membership};
 use raftwerk_wire::newer::{LEVEL, Newer};
 use serde::de::DeserializeOwned;
@@ -49,11 +49,8 @@ pub const FORMAT: u32 = 1;
 /// The newest layout that this version can read.
 pub const NEWEST: u32 = LEVEL as u32;
 
-/// The folder with the shared log and the snapshots of ranges.
+/// The folder with the snapshots of ranges.
 pub const RANGES: &str = "ranges";
-
-/// This file proves that there was a shared log.
-pub const RANGES_PROOF: &str = "ranges.json";
 
 /// Nodes that say that this one lost its data.
 pub const FORGOT: &str = "forgot.json";
@@ -180,18 +177,6 @@ impl DataDir {
         self.path.join("log")
     }
 
-    /// The folder of the snapshots.
-    #[must_use]
-    pub fn snapshots_path(&self) -> PathBuf {
-        self.path.join("snapshots")
-    }
-
-    /// The file that names the newest applied entry.
-    #[must_use]
-    pub fn applied_path(&self) -> PathBuf {
-        self.path.join("applied")
-    }
-
     /// Reads the identity; `None` if the directory is new.
     pub fn identity(&self) -> Result<Option<Identity>, DataError> {
         check_layout(&self.path).map_err(DataError::Newer)?;
@@ -297,6 +282,22 @@ impl DataDir {
             ))
         })
     }
+}
+
+/// The folder with the snapshots of a group, in the data directory.
+#[must_use]
+pub fn snapshots_folder(group: u32) -> String {
+    match group {
+        MAIN => "snapshots".to_string(),
+        _ => format!("{RANGES}/snapshots-{group}"),
+    }
+}
+
+/// The cluster id in the messages and snapshots of a group. So those of another group are refused like
+/// those of another cluster.
+#[must_use]
+pub fn cluster_of(cluster: ClusterId, group: u32) -> ClusterId {
+    ClusterId(cluster.0 ^ u128::from(group))
 }
 
 /// What the user can do about a damaged file.

@@ -5,16 +5,16 @@
 //! also read a directory that a node is using. It says so then, since files that are just being
 //! written may look incomplete.
 
-mod shared;
+mod ranges;
 
-pub use shared::{Replica, Shared};
+pub use ranges::{Replica, Shared};
 
 use crate::identity::{Addresses, Identity, check_layout, read_small};
+use crate::older::{self, note::NOTE};
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
-use crate::wal::retired::is_retired;
-use crate::wal::{Files, NOTE, State};
+use crate::wal::{Files, State, TornTail, WalError};
 use raftwerk_core::{ClusterId, EntryBody, Index, Membership, NodeId, SnapshotMeta};
 use raftwerk_wire::entries;
 use raftwerk_wire::explain::suspicion;
@@ -24,11 +24,14 @@ use raftwerk_wire::view::EntryView;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::Path;
+
+/// What a start does with a log whose snapshot is lost.
+const EMPTIED: &str = "The next start empties it, and the node is suspect; if there is no other voter, \
+                       the node refuses to start";
 
 /// The content of a data directory.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -45,7 +48,7 @@ pub struct Inspected {
     pub vote: Option<u64>,
     /// The log of `main`.
     pub log: Log,
-    /// The log of all groups, if the node has had a replica of a range.
+    /// The other groups in the log, if the node has had a replica of a range.
     pub shared: Option<Shared>,
     /// Snapshots, the newest first.
     pub snapshots: Vec<Snapshot>,
@@ -142,27 +145,17 @@ pub fn inspect(path: &Path, shown: Option<RangeInclusive<u64>>) -> Result<Inspec
     all.in_use = matches!(lock, Lock::Taken);
     all.small(path);
     let noted: Option<Membership> = all.read(path, "members.json");
-    let own = ReadOnly(path.join("log"));
-    let failed = |error: &dyn Display| format!("{}: {error}", own.0.display());
-    let has_moved = is_retired(&own).map_err(|error| failed(&error))?;
-    let log = match all.shared_log(path, has_moved)? {
-        Some(log) => log,
-        None => {
-            let log = inspect_log(&own).map_err(|error| failed(&error))?;
-            all.ending("log", &log.end, false);
-            log
-        }
-    };
+    let log = all.read_log(path)?;
     all.log(&log);
     all.owner(path, &log);
     let snapshot = all.snapshots(path, &log)?;
     let covered = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
-    let behind = log.state.entries.iter();
+    let behind = log.main().entries.iter();
     let behind = behind.filter(|entry| entry.id.index > covered);
     all.newer = entries::newer(behind).map(|newer| newer.to_string());
-    all.members = newest(&log.state, snapshot.as_ref(), noted.as_ref());
+    all.members = newest(log.main(), snapshot.as_ref(), noted.as_ref());
     let shown = shown.unwrap_or(RangeInclusive::new(1, 0));
-    let entries = log.state.entries.iter();
+    let entries = log.main().entries.iter();
     let entries = entries.filter(|entry| shown.contains(&entry.id.index.0));
     all.entries = entries.map(EntryView::from).collect();
     Ok(all)
@@ -223,7 +216,7 @@ impl Inspected {
 
     /// Checks that identity and log belong together, as a node does that starts.
     fn owner(&mut self, path: &Path, log: &LogContent) {
-        let (state, hard) = (&log.state, log.state.hard_state);
+        let (state, hard) = (log.main(), log.main().hard_state);
         let Some(found) = &self.identity else {
             // A first start that died between the first entry and the identity is continued.
             let more = state.end().0 > 1 || hard.term.0 > 1 || hard.vote.is_some();
@@ -250,15 +243,39 @@ impl Inspected {
         self.damaged("identity.json", what);
     }
 
+    /// Reads the log, and lists the ranges in it.
+    fn read_log(&mut self, path: &Path) -> Result<LogContent, String> {
+        let failed =
+            |folder: &str, error: WalError| format!("{}: {error}", path.join(folder).display());
+        if older::ranges::is_due(path) {
+            let folder = older::ranges::NESTED;
+            let nested = older::ranges::inspect(path).map_err(|error| failed(folder, error))?;
+            self.ending(folder, &nested.log.end, true);
+            if let Some(why) = nested.lost {
+                self.damaged(folder, format!("{why}: the node refuses to start"));
+            }
+            self.ranges(path, &nested.log, nested.holds_main)?;
+            if nested.holds_main {
+                return Ok(nested.log);
+            }
+        }
+        let log = inspect_log(&ReadOnly(path.join("log"))).map_err(|error| failed("log", error))?;
+        self.ending("log", &log.end, false);
+        if log.groups.len() > 1 {
+            self.ranges(path, &log, true)?;
+        }
+        Ok(log)
+    }
+
     /// Names the damage at the end of the log in a folder.
-    fn ending(&mut self, folder: &str, end: &Ending, is_shared: bool) {
+    fn ending(&mut self, folder: &str, end: &Ending, is_nested: bool) {
         match end {
             Ending::Clean => {}
-            Ending::Torn {
+            Ending::Torn(TornTail {
                 file,
                 offset,
                 bytes,
-            } => self.damaged(
+            }) => self.damaged(
                 format!("{folder}/{file}, byte {offset}"),
                 format!(
                     "a write was under way when the node ended: {bytes} bytes that were never \
@@ -272,10 +289,11 @@ impl Inspected {
                 why,
                 repairable,
             } => {
-                let then = if is_shared {
+                let then = if is_nested {
                     "It may have held the vote of any group: the node refuses to start"
                 } else if *repairable {
-                    "The next start cuts off this record and all after it, and the node is suspect"
+                    "The next start cuts off this record and all after it, and each group that loses \
+                     something is suspect"
                 } else {
                     "No later record contains the term and vote: the node refuses to start"
                 };
@@ -286,7 +304,7 @@ impl Inspected {
     }
 
     fn log(&mut self, log: &LogContent) {
-        let state = &log.state;
+        let state = log.main();
         if let Some(why) = &log.wrong_note {
             self.damaged(format!("log/{NOTE}"), why.to_string());
         }
@@ -306,16 +324,13 @@ impl Inspected {
         };
         self.term = state.hard_state.term.0;
         self.vote = state.hard_state.vote.map(|node| node.0);
-        self.suspect = log.lost.map(|lost| match lost {
-            Some(lost) => suspicion(lost),
-            None => "the file that says what was lost is damaged itself".to_string(),
-        });
+        self.suspect = state.suspicion.map(suspicion);
     }
 
     /// Verifies each snapshot. Returns the newest that a node could start from.
     fn snapshots(&mut self, path: &Path, log: &LogContent) -> Result<Option<SnapshotMeta>, String> {
         let failed = |error: io::Error| format!("{}: {error}", path.join("snapshots").display());
-        for part in ["log", "snapshots", "ranges/log"] {
+        for part in ["log", "snapshots", older::ranges::NESTED] {
             let names = ReadOnly(path.join(part)).names().map_err(failed)?;
             let kept = names.iter().filter(|name| name.starts_with("damaged-"));
             self.kept.extend(kept.map(|name| format!("{part}/{name}")));
@@ -323,19 +338,13 @@ impl Inspected {
         let cluster = log.opening.map(|opening| opening.cluster);
         let cluster = cluster.or_else(|| self.identity.as_ref().and_then(Identity::cluster_id));
         let cluster = cluster.unwrap_or(ClusterId(0));
-        let (all, newest) = self.verify(path, "snapshots", cluster, &log.state)?;
+        let (all, newest) = self.verify(path, "snapshots", cluster, log.main())?;
         self.snapshots = all;
-        let base = log.state.base;
+        let base = log.main().base;
         if newest.as_ref().map_or(Index(0), |meta| meta.last.index) < base {
-            let then = if self.shared.as_ref().is_some_and(|shared| shared.holds_main) {
-                "The node refuses to start"
-            } else {
-                "The next start empties it, and the node is suspect; if there is no other voter, \
-                 the node refuses to start"
-            };
             let what = format!(
                 "it begins after entry {base}, and no snapshot that can be used reaches that far. \
-                 {then}"
+                 {EMPTIED}"
             );
             self.damaged("log", what);
         }

@@ -9,15 +9,19 @@
 //! | `wal`       | the log                                                      |
 //! | `flusher`   | the thread that writes the log                               |
 //! | `snapshots` | snapshot files, and the thread that writes them              |
+//! | `boot`      | what a group starts from, given its log and its snapshots    |
 //! | `inspect`   | reads a directory without changing it                        |
 //! | `recover`   | makes a new cluster from the last directory that is left     |
 //! | `backup`    | the format of backup files                                   |
+//! | `older`     | what only the files of older versions need                   |
 
 pub mod backup;
+pub mod boot;
 pub mod flusher;
 pub mod identity;
 pub mod inspect;
 pub mod limits;
+pub mod older;
 pub mod recover;
 pub mod snapshots;
 pub mod wal;

@@ -8,6 +8,16 @@ pub const SEGMENT_BYTES: u64 = 16 << 20;
 /// Log files grow by this many zeros at a time.
 pub const SEGMENT_GROWTH: u64 = 1 << 20;
 
+/// The unit in which common disks write.
+pub const BLOCK_BYTES: u64 = 4 << 10;
+
+/// The log may be this many files larger than twice its entries, before entries are copied so that
+/// old files can be removed.
+pub const SPARE_SEGMENTS: u64 = 4;
+
+/// While the log has fewer files, a snapshot ends the current one before it is full.
+pub const EARLY_FILES: usize = 8;
+
 /// Default size of the reserve beside the log: all entries that a leader may have
 /// uncommitted, which it may write before it learns that the disk is full, and [`RESERVE_RECORDS`].
 pub const RESERVE_BYTES: u64 = 24 << 20;

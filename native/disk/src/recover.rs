@@ -13,11 +13,11 @@ pub mod switch;
 mod tests;
 
 use crate::identity::{Addresses, DataDir, FORMAT, Identity, new_id};
+use crate::older;
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
-use crate::wal::retired::is_retired;
-use crate::wal::{DirFiles, Sizes, Wal};
+use crate::wal::{DirFiles, MAIN, Sizes, Wal};
 use raftwerk_core::{
     ClusterId, Entry, EntryBody, HardState, Index, LogId, Members, Membership, NodeId,
     SnapshotMeta, Term, Write, WriteSeq,
@@ -72,10 +72,13 @@ impl Survivor {
         let identity = dir.identity().map_err(|error| error.to_string())?;
         let identity = identity.ok_or("identity.json is gone")?;
         let files = ReadOnly(path.join("log"));
-        if is_retired(&files).map_err(|error| error.to_string())? {
+        if older::ranges::is_due(path) {
             return Err(has_ranges(path));
         }
         let log = inspect_log(&files).map_err(|error| error.to_string())?;
+        if log.groups.len() > 1 {
+            return Err(has_ranges(path));
+        }
         let mut lost = lost_by(&log);
         let cluster = identity.cluster_id();
         let cluster = cluster.ok_or("identity.json contains no valid cluster id")?;
@@ -127,7 +130,7 @@ impl Survivor {
             removed: dir.removed().unwrap_or_default(),
             silent: silent(&path.join("log"), &log),
             lost,
-            term: log.state.hard_state.term.max(last.term),
+            term: log.main().hard_state.term.max(last.term),
             _dir: dir,
         })
     }
@@ -171,7 +174,7 @@ impl Survivor {
             };
             let opened = Wal::open(files, opening, Sizes::default());
             let (mut log, _) = opened.map_err(|error| failed(&error))?;
-            let begun = log.append(&[first(self.term, meta.clone())]);
+            let begun = log.append(&[(MAIN, first(self.term, meta.clone()))]);
             begun.map_err(|error| failed(&error))?;
             switch::write_identity(&new, &identity).map_err(|error| failed(&error))
         };
@@ -212,17 +215,10 @@ fn lost_by(log: &LogContent) -> Vec<String> {
     if let Ending::Rot { file, offset, .. } = &log.end {
         lost.push(format!(
             "the log is damaged in {file} at byte {offset}: entries after {} cannot be read",
-            log.state.end()
+            log.main().end()
         ));
     }
-    if let Some(noted) = &log.lost {
-        lost.push(match noted {
-            Some(noted) => suspicion(*noted),
-            None => "the log was damaged before, and the file that says what it lost is damaged \
-                     too"
-            .to_string(),
-        });
-    }
+    lost.extend(log.main().suspicion.map(suspicion));
     lost
 }
 
@@ -233,7 +229,7 @@ fn newest(
     lost: &mut Vec<String>,
 ) -> Result<(Option<SnapshotMeta>, Store), String> {
     let failed = |error: std::io::Error| format!("the snapshots cannot be read: {error}");
-    for (name, last) in folder.candidates(log.state.installed).map_err(failed)? {
+    for (name, last) in folder.candidates(log.main().installed).map_err(failed)? {
         match boot::load(folder, &name, last).map_err(failed)? {
             Ok((meta, store)) => return Ok((Some(meta), store)),
             Err(why) => lost.push(format!("the snapshot {name} cannot be used: {why}")),
@@ -244,12 +240,13 @@ fn newest(
 
 /// The entries that follow the snapshot, up to the first that is missing or damaged.
 fn following<'a>(log: &'a LogContent, covered: LogId, lost: &mut Vec<String>) -> &'a [Entry] {
-    let entries = &log.state.entries;
-    if log.state.base > covered.index {
+    let entries = &log.main().entries;
+    if log.main().base > covered.index {
         lost.push(format!(
             "the log begins after entry {}, and no readable snapshot contains what was before: the \
              state ends with entry {}",
-            log.state.base, covered.index
+            log.main().base,
+            covered.index
         ));
         return &[];
     }

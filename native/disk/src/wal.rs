@@ -1,5 +1,6 @@
-//! The durable log: what the core wants written, as numbered records in files of bounded size.
-//! Paper figure 2 ("persistent state on all servers"); traps D1 to D6.
+//! The durable log: what the cores of all groups of a node want written, as numbered records in files
+//! of bounded size. Paper figure 2 ("persistent state on all servers"); traps D1 to D6.
+//! `raftwerk_wire::record` describes the format.
 //!
 //! It assumes one process per directory (see `identity`), and a disk that keeps what it has synced,
 //! or at least returns bytes that fail their checksum. It guarantees:
@@ -7,61 +8,58 @@
 //! - [`Wal::append`] returns only after everything it was given is on disk, in order;
 //! - after the first error nothing more is written, since a later success would prove nothing (trap
 //!   D2);
-//! - [`Wal::open`] returns everything that was ever acknowledged, or says what is missing. A write
+//! - [`Wal::open`] finds everything that was ever acknowledged, or says what is missing. A write
 //!   that was under way when the machine or the process died is cut off, durably, and reported
-//!   ([`Verdict::TornTail`]). If promised entries cannot be read, the log is cut before them, and
-//!   what may be lost is recorded and reported ([`Verdict::Suspect`], `rot`) until
-//!   [`Wal::forget_suspicion`]. If not even term and vote are certain, or there is no log at all,
-//!   it returns an error and changes nothing.
+//!   ([`TornTail`]). If promised records cannot be read, the log is cut before them, and each group
+//!   that loses something by that is suspect (`rot`) until [`Wal::forget_suspicion`]. If not even
+//!   terms and votes are certain, it returns an error and changes nothing.
 //!
-//! A log begins after the entries that a snapshot covers. When the core trims the log, old files
-//! are removed as a whole (`chain`). An installed snapshot replaces all entries with one record.
+//! Old files are removed as a whole when snapshots cover their entries (`content`). If a quiet group
+//! keeps them until the log has more than twice the size of its entries, its entries are copied to the
+//! newest file.
 //!
-//! Each file is named after the number of its first record. A small file, [`WATERMARK`], holds the
-//! number of the last synced record. It is written without a sync of its own, so it may be behind
-//! but never ahead; with it even the very last record can be told from an unfinished one. Another,
-//! [`NOTE`], exists while the node is suspect. Files whose names begin with `damaged-` hold what
-//! was cut off then, and are not read again. A third, [`RESERVE`], is space for a disk that runs
-//! full.
+//! A small file, [`WATERMARK`], holds the number of the last synced record. It is written without a
+//! sync of its own, so it may be behind but never ahead; with it even the very last batch can be told
+//! from an unfinished one. Files whose names begin with `damaged-` hold what a repair has cut off, and
+//! are not read again. [`RESERVE`] is space for a disk that runs full.
 
-mod chain;
+mod content;
 mod direct;
+mod encoder;
 pub mod faulty;
 mod files;
 pub mod inspect;
-mod note;
-mod recover;
-mod replay;
+mod open;
+mod read;
+mod replicas;
 mod reserve;
-pub mod retired;
+mod rewrite;
 mod rot;
 mod scan;
 mod segment;
-pub mod shared;
+mod state;
 #[cfg(test)]
 mod tests;
-mod trim;
 mod watermark;
 
+pub(crate) use files::open_or_create;
 pub use files::{DirFiles, Files, LogFile, lacks_files, with_a_file};
-pub use note::{NOTE, Note};
-pub use recover::{Recovered, Verdict};
-pub use replay::State;
+pub use read::TornTail;
+pub use replicas::Repair;
 pub use reserve::{RESERVE, free_reserve};
+pub(crate) use rewrite::rewrite;
 pub use segment::{segment_name, segment_number};
+pub use state::{Groups, MAIN, State};
 pub use watermark::WATERMARK;
 
-use crate::limits::{SEGMENT_BYTES, SEGMENT_GROWTH};
-use chain::Chain;
-use raftwerk_core::{Entry, HardState, Index, Term, Write};
+use crate::limits::{BLOCK_BYTES, EARLY_FILES, SEGMENT_BYTES, SEGMENT_GROWTH, SPARE_SEGMENTS};
+use crate::older::note::NOTE;
+use encoder::Encoder;
+use raftwerk_core::{Term, Write};
 use raftwerk_wire::newer::Newer;
-use raftwerk_wire::record::{self, Change, Kind, Opening, Start};
+use raftwerk_wire::record::{Change, Opening};
 use std::fmt;
 use std::io;
-
-/// Limit for the entries of one record, by [`Entry::size`]. A larger single entry still gets its
-/// record.
-const CHUNK_BYTES: u64 = 1 << 20;
 
 /// How large files get.
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +69,8 @@ pub struct Sizes {
     /// Files grow by this many zeros at a time, so that most syncs do not change the length of a
     /// file. 0: files grow with each write.
     pub growth: u64,
+    /// What the disk writes as a whole, a multiple of 8. No two batches share such a block.
+    pub block: u64,
 }
 
 impl Default for Sizes {
@@ -78,6 +78,7 @@ impl Default for Sizes {
         Sizes {
             segment: SEGMENT_BYTES,
             growth: SEGMENT_GROWTH,
+            block: BLOCK_BYTES,
         }
     }
 }
@@ -127,6 +128,8 @@ pub enum WalError {
         /// The term of the log.
         log: Term,
     },
+    /// The log that an older version kept for ranges cannot be used, for this reason.
+    Unconvertible(&'static str),
     /// An earlier error ended this log.
     Ended,
 }
@@ -171,6 +174,12 @@ impl fmt::Display for WalError {
                  from the cluster, empty its data directory and let it join again with a new id",
                 term.0, log.0
             ),
+            WalError::Unconvertible(why) => write!(
+                f,
+                "the log that an older version kept for ranges cannot be converted: {why}. If other \
+                 nodes have the data, replace this node by a new one with an empty --data. If not, \
+                 keep this directory, and restore a copy or a backup"
+            ),
             WalError::Ended => f.write_str("the log was closed after an earlier error"),
         }
     }
@@ -185,7 +194,7 @@ impl WalError {
     }
 }
 
-fn io_error(what: impl fmt::Display) -> impl FnOnce(io::Error) -> WalError {
+pub(crate) fn io_error(what: impl fmt::Display) -> impl FnOnce(io::Error) -> WalError {
     move |source| WalError::Io {
         what: what.to_string(),
         source,
@@ -200,14 +209,20 @@ fn sync_error(what: impl fmt::Display) -> impl FnOnce(io::Error) -> WalError {
 }
 
 /// Makes names in the log's directory durable (trap D4).
-fn sync_dir<F: Files>(files: &F) -> Result<(), WalError> {
+pub(crate) fn sync_dir<F: Files>(files: &F) -> Result<(), WalError> {
     let what = sync_error("syncing the log directory");
     files.sync_dir().map_err(what)
+}
+
+/// The names in the log's directory.
+fn names<F: Files>(files: &F) -> Result<Vec<String>, WalError> {
+    with_a_file(|| files.names()).map_err(io_error("reading the log directory"))
 }
 
 /// An open log, ready to append.
 pub struct Wal<F: Files> {
     files: F,
+    /// Its owner, and the format in which the next record is written.
     opening: Opening,
     sizes: Sizes,
     file: F::File,
@@ -216,17 +231,8 @@ pub struct Wal<F: Files> {
     offset: u64,
     /// Length of the file, which contains zeros from `offset` on.
     length: u64,
-    /// Number of the next record.
-    next: u64,
-    /// Last record known to be on disk.
-    synced: u64,
     watermark: F::File,
-    buffer: Vec<u8>,
-    /// Term, vote and last index after the record that was encoded last.
-    hard_state: HardState,
-    end: Index,
-    /// The files of the log.
-    chain: Chain,
+    encoder: Encoder,
     /// The next write begins a new file.
     roll: bool,
     /// The reserve is in use, or could not be made.
@@ -235,109 +241,123 @@ pub struct Wal<F: Files> {
 }
 
 impl<F: Files> Wal<F> {
-    /// Opens the log in a directory, or begins one if there is none.
-    pub fn open(files: F, opening: Opening, sizes: Sizes) -> Result<(Self, Recovered), WalError> {
-        recover::open(files, opening, sizes)
+    /// The state of `main`, and of every range that ever had a replica on this node.
+    pub fn groups(&self) -> impl Iterator<Item = (u32, &State)> {
+        self.encoder.content.states()
     }
 
-    /// Writes everything and syncs once. When this returns, all of it is on disk.
+    /// The state of one of them.
+    ///
+    /// # Panics
+    /// If it is none of them.
+    #[must_use]
+    pub fn group(&self, group: u32) -> &State {
+        let state = self.encoder.content.state(group);
+        state.expect("the group has a replica")
+    }
+
+    /// Performs writes, each for its group, and syncs once. When this returns, all of it is on disk.
     ///
     /// # Errors
     /// The disk failed. How much of this is on disk is unknown, and the log is closed.
-    pub fn append(&mut self, writes: &[Write]) -> Result<(), WalError> {
+    pub fn append(&mut self, writes: &[(u32, Write)]) -> Result<(), WalError> {
+        let any = |is: fn(&Write) -> bool| writes.iter().any(|(_, write)| is(write));
+        if any(|write| write.install.is_some()) {
+            self.roll_early();
+        }
+        self.batch(any(needs_record), |encoder| {
+            for (group, write) in writes {
+                if needs_record(write) {
+                    let change = Change {
+                        hard_state: write.hard_state,
+                        after: write.install.as_ref().map(|meta| meta.last),
+                        cut_from: write.cut_from,
+                        append: Vec::new(),
+                    };
+                    encoder.change(*group, change, write.append.iter());
+                }
+                if let Some(covered) = write.trim_to {
+                    encoder.content.trim(*group, covered);
+                }
+            }
+        })?;
+        let is_worth_it = self.offset >= self.sizes.segment / 16;
+        if is_worth_it && any(|write| write.trim_to.is_some()) {
+            self.roll_early();
+        }
+        Ok(())
+    }
+
+    /// Lets the next write begin a new file, so that the present one can be removed sooner.
+    fn roll_early(&mut self) {
+        self.roll |= self.encoder.content.files() < EARLY_FILES;
+    }
+
+    /// Writes and syncs the records that `encode` adds, if it `has_records`. Then removes the files
+    /// that no group needs any more.
+    fn batch(
+        &mut self,
+        has_records: bool,
+        encode: impl FnOnce(&mut Encoder),
+    ) -> Result<(), WalError> {
         if self.ended {
             return Err(WalError::Ended);
         }
         // Every early return below closes the log.
         self.ended = true;
-        for write in writes {
-            // An install begins a file, so that nothing before it is read again.
-            let full = self.offset >= self.sizes.segment || self.roll;
-            if write.install.is_some() || (full && self.buffer.is_empty() && needs_record(write)) {
-                self.begin_segment(write.install.is_some())?;
-            }
-            self.encode(write);
+        let must = self.encoder.format != self.opening.format;
+        if has_records && (must || self.roll || self.offset >= self.sizes.segment) {
+            self.begin_segment(must)?;
         }
-        if !self.buffer.is_empty() {
+        encode(&mut self.encoder);
+        if has_records {
+            self.copy_if_due();
             self.flush()?;
         }
-        let installed = |write: &Write| write.install.as_ref().map(|meta| meta.last.index);
-        let covered = writes.iter().flat_map(|w| [w.trim_to, installed(w)]);
-        if let Some(covered) = covered.flatten().max() {
-            self.drop_files(covered)?;
+        // The oldest files go first, so that the rest is a log at any time.
+        while let Some(name) = self.encoder.content.useless() {
+            let what = format!("removing the log file {name}");
+            self.files.remove(name).map_err(io_error(what))?;
+            sync_dir(&self.files)?;
+            self.encoder.content.drop_oldest();
         }
         self.ended = false;
         Ok(())
     }
 
-    /// Notes that the node has recovered everything that its log had lost. If this fails or is lost
-    /// in a crash, the node is suspect again after its next start, which does no harm.
-    pub fn forget_suspicion(&mut self) {
-        note::forget(&self.files);
-    }
-
-    /// Bytes in the current file, for metrics.
-    #[must_use]
-    pub fn segment_offset(&self) -> u64 {
-        self.offset
-    }
-
-    /// Divides a write into records. Any number of its first records is a valid state, because
-    /// nothing of the write is acknowledged before all of it is on disk. Each record contains the
-    /// term, the vote and the end of the log, so that any of them can stand in for the ones before
-    /// it (see `rot`).
-    fn encode(&mut self, write: &Write) {
-        if !needs_record(write) {
+    /// Adds to the batch the entries of one group that keeps too many old files. A copy that does not
+    /// fit on the disk is put off, since a write that fails would end the node.
+    fn copy_if_due(&mut self) {
+        if !self.encoder.is_sealed_format() {
             return;
         }
-        let mut after = write.install.as_ref().map(|meta| meta.last);
-        let (mut cut, mut entries) = (write.cut_from, write.append.iter().peekable());
-        self.hard_state = write.hard_state.unwrap_or(self.hard_state);
-        if let Some(last) = after {
-            self.end = last.index;
-            self.chain.restart(last.index);
-        }
-        if let Some(cut) = cut {
-            self.end = self.end.min(cut.prev());
-            self.chain.cut(self.end);
-        }
-        loop {
-            let append = take_chunk(&mut entries);
-            let follows = |first: &Entry| first.id.index == self.end.next();
-            assert!(
-                append.first().is_none_or(follows),
-                "the core writes a log without holes"
-            );
-            // A record without entries marks the end of the log by cutting there.
-            let end = append.is_empty().then(|| self.end.next());
-            self.end = append.last().map_or(self.end, |last| last.id.index);
-            let change = Change {
-                hard_state: Some(self.hard_state),
-                after: after.take(),
-                cut_from: cut.take().or(end),
-                append,
-            };
-            let (number, synced) = (self.next, self.synced);
-            record::push(&mut self.buffer, Kind::Data, number, synced, &change);
-            self.next += 1;
-            if entries.peek().is_none() {
-                return;
-            }
+        let spare = if self.low { 0 } else { SPARE_SEGMENTS };
+        let slack = self.sizes.segment.saturating_mul(spare);
+        let Some((group, entries)) = self.encoder.content.in_the_way(slack) else {
+            return;
+        };
+        // Half of the space stays for the entries that follow.
+        let needed = 2 * content::size(entries) + self.encoder.buffer.len() as u64;
+        if self.files.room().is_none_or(|room| room >= needed) {
+            let entries = entries.to_vec();
+            self.encoder.copy(group, &entries);
         }
     }
 
     fn flush(&mut self) -> Result<(), WalError> {
-        let end = self.offset + self.buffer.len() as u64;
+        // Scarce space is not spent on padding or zeros.
+        let block = if self.low { 8 } else { self.sizes.block };
+        let synced = self.encoder.seal(self.offset, block);
+        let end = self.offset + self.encoder.buffer.len() as u64;
         let written = self.with_reserve(|wal| {
             let (growth, mut until) = (wal.sizes.growth, end);
-            // Scarce space is not spent on zeros.
             let done = if growth == 0 || wal.low {
-                wal.file.write_at(wal.offset, &wal.buffer)
+                wal.file.write_at(wal.offset, &wal.encoder.buffer)
             } else {
                 if end > wal.length {
                     until = end.next_multiple_of(growth);
                 }
-                wal.file.write_end(wal.offset, &wal.buffer, until)
+                wal.file.write_end(wal.offset, &wal.encoder.buffer, until)
             };
             done.map_err(io_error(format_args!("writing the log file {}", wal.name)))?;
             Ok(until)
@@ -348,16 +368,17 @@ impl<F: Files> Wal<F> {
         )))?;
         self.offset = end;
         self.length = self.length.max(written);
-        self.buffer.clear();
+        self.encoder.content.set_length(end);
+        self.encoder.buffer.clear();
         // A large batch must not keep its memory for ever.
-        self.buffer.shrink_to(4 << 20);
-        self.note_synced()
+        self.encoder.buffer.shrink_to(4 << 20);
+        self.note_synced(synced)
     }
 
-    /// Notes that everything up to the last record is on disk.
-    fn note_synced(&mut self) -> Result<(), WalError> {
-        self.synced = self.next - 1;
-        let bytes = watermark::bytes(self.synced);
+    /// Notes that everything up to this record is on disk for good.
+    fn note_synced(&mut self, synced: u64) -> Result<(), WalError> {
+        self.encoder.synced = synced;
+        let bytes = watermark::bytes(synced);
         self.with_reserve(|wal| {
             let done = wal.watermark.write_at(0, &bytes);
             done.map_err(io_error(format_args!("writing {WATERMARK}")))
@@ -370,30 +391,18 @@ impl<F: Files> Wal<F> {
     /// If the process may open no further file, the log continues in the old one and tries again at
     /// the next write. If it `must` begin a new one, it waits.
     fn begin_segment(&mut self, must: bool) -> Result<(), WalError> {
-        if !self.buffer.is_empty() {
-            self.flush()?;
-        }
         // The sync is outside the loop, because nothing may be repeated after a failed one.
         let made = loop {
-            match self.with_reserve(|wal| segment::create_file(&wal.files, wal.next)) {
+            match self.with_reserve(|wal| segment::create_file(&wal.files, wal.encoder.next)) {
                 Err(error) if error.lacks_files() && !must => return Ok(()),
                 Err(error) if error.lacks_files() => std::thread::sleep(files::NO_FILE_PAUSE),
                 made => break made?,
             }
         };
         sync_dir(&self.files)?;
-        let (name, file) = made;
-        (self.name, self.file) = (name, file);
+        (self.name, self.file) = made;
         (self.offset, self.length, self.roll) = (0, 0, false);
-        let start = Start {
-            opening: self.opening,
-            hard_state: self.hard_state,
-            end: self.end,
-        };
-        let (number, synced) = (self.next, self.synced);
-        record::push(&mut self.buffer, Kind::Open, number, synced, &start);
-        self.next += 1;
-        self.chain.begin(self.name.clone(), self.end);
+        self.encoder.continue_in(&self.name, self.opening);
         Ok(())
     }
 }
@@ -408,18 +417,4 @@ fn needs_record(write: &Write) -> bool {
         ..
     } = write;
     hard_state.is_some() || install.is_some() || cut_from.is_some() || !append.is_empty()
-}
-
-/// Takes the entries for one record.
-fn take_chunk<'a>(
-    entries: &mut std::iter::Peekable<impl Iterator<Item = &'a Entry>>,
-) -> Vec<Entry> {
-    let mut chunk = Vec::new();
-    let mut bytes = 0;
-    while let Some(entry) = entries.next_if(|e| chunk.is_empty() || bytes + e.size() <= CHUNK_BYTES)
-    {
-        bytes += entry.size();
-        chunk.push(entry.clone());
-    }
-    chunk
 }

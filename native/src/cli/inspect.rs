@@ -33,7 +33,9 @@ pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
         json: json!(found),
         note: None,
     };
-    let sound = found.damage.is_empty() && found.suspect.is_none() && found.newer.is_none();
+    let mut replicas = found.shared.iter().flat_map(|log| &log.replicas);
+    let is_suspect = found.suspect.is_some() || replicas.any(|one| one.suspect.is_some());
+    let sound = found.damage.is_empty() && !is_suspect && found.newer.is_none();
     Ok((output, sound))
 }
 
@@ -148,6 +150,8 @@ fn shared(log: &Shared) -> Vec<String> {
             "group {}, replica {}: term {}, vote for {vote}, log up to {}, snapshot up to {snapshot}",
             one.group, one.id, one.term, one.last
         ));
+        let lost = one.suspect.iter();
+        lines.extend(lost.map(|lost| format!("group {}, suspect: {lost}", one.group)));
     }
     lines
 }

@@ -9,13 +9,12 @@ pub use listeners::listen;
 use crate::admission::REMOVED;
 use crate::api;
 use crate::client::Client;
-use crate::clock;
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Urgent};
 use crate::leadership::Leadership;
 use crate::logging;
 use crate::metrics::Metrics;
-use crate::node::disk::{Disk, beyond_help};
+use crate::node::disk::{Booted, Disk, Writers};
 use crate::node::event_loop::{EventLoop, Parts};
 use crate::node::join;
 use crate::node::publisher::Publisher;
@@ -26,16 +25,10 @@ use crate::peer_url::PeerUrl;
 use crate::peers::{self, Peers};
 use crate::records::PeerDisks;
 use crate::shutdown::{ShutdownPhase, Stages};
-use raftwerk_core::{NodeId, Raft};
-use raftwerk_disk::flusher::LogQueue;
-use raftwerk_disk::identity::applied::Keeper;
+use raftwerk_core::NodeId;
 use raftwerk_disk::identity::new_id;
-use raftwerk_disk::limits::RESERVE_BYTES;
-use raftwerk_disk::snapshots::{Hears, Report, SnapshotDisk, Snapshots};
-use raftwerk_disk::wal::DirFiles;
-use raftwerk_kv::Store;
 use raftwerk_wire::client::Status;
-use raftwerk_wire::frame::{Got, PeerHello};
+use raftwerk_wire::frame::PeerHello;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -85,7 +78,6 @@ impl Node {
         let disk = Disk::open(&options, &checked)?;
         let drawn = || new_id().map_err(NodeError::Fenced);
         let (boot, seed) = (drawn()?, drawn()?);
-        let snapshots_path = disk.dir.snapshots_path();
         disk.say();
         if let Some(tls) = &tls {
             tls.follow();
@@ -96,25 +88,20 @@ impl Node {
         let removed = disk.removed;
         // A removed node connects to no other node; it only answers.
         let urls = if removed { BTreeMap::new() } else { disk.urls };
-        let applied_path = disk.dir.applied_path();
         let disks = PeerDisks::new(disk.dir)?;
         let new = disk.is_blank.then(Instant::now);
         disks.admission.ask(&disk.asks, new);
         let peers = common.peers(&checked, hello, urls, disk.moved, disks);
         // An earlier run may have ended right after it synced these entries.
-        let noted = peers.note_entries(&disk.durable.entries);
+        let noted = peers.note_entries(&disk.main.loaded.durable.entries);
         noted.map_err(|error| NodeError::Data(format!("cannot write identity.json: {error}")))?;
         let mut config = checked.config.clone();
         config.seed = seed;
-        let mut raft = Raft::boot(config, disk.durable, clock::now())
-            .map_err(|error| NodeError::Data(error.to_string()))?;
-        let view = raft.view();
-        if view.suspect_alone() || (disk.alone && view.suspect().is_some()) {
-            return Err(beyond_help(&options, &disk.condition));
-        }
-        if view.suspect().is_some() {
-            warn!("does not vote until it has recovered everything that its log has lost");
-        }
+        let held = disk.wal.groups().map(|(group, log)| (group, log.replica));
+        let held = held.collect();
+        let writers = Writers::start(&options, disk.wal, Arc::clone(&common.metrics));
+        let main = disk.main.boot(config, &writers, &common.inbox, &peers)?;
+        let raft = &main.raft;
         // A node that was removed on purpose does not ask to join again.
         let membership = raft.view().membership();
         let me = NodeId(options.id);
@@ -125,24 +112,11 @@ impl Node {
             boot,
             peers: Arc::clone(&peers),
             main: Arc::clone(&common.inbox),
-            metrics: Arc::clone(&common.metrics),
+            writers,
         };
-        let suspect = raft.view().suspect().is_some();
-        let replicas = Replicas::open(host, disk.log, disk.folder.clone(), suspect)?;
-        let complete = disk.applied.is_some_and(|applied| raft.recall(applied));
-        let reserve = options.disk_reserve.unwrap_or(RESERVE_BYTES);
-        let storage = Storage {
-            applied: Keeper::start(&applied_path, complete),
-            log: replicas.main_log(),
-            store: disk.store,
-            snapshots: SnapshotDisk {
-                folder: disk.folder,
-                path: snapshots_path,
-                reserve,
-            },
-        };
+        let replicas = Replicas::new(host, held);
         let (leader, leaderships) = watch::channel(Leadership::default());
-        let parts = common.parts(raft, storage, &peers, leader, status);
+        let parts = common.parts(main, &peers, leader, status);
         if peers.has_forgotten() {
             common.inbox.urgent(Urgent::Forgot);
         }
@@ -220,14 +194,6 @@ struct Common {
     metrics: Arc<Metrics>,
 }
 
-/// The data of a node on its disk, for the loop and its threads.
-struct Storage {
-    applied: Keeper,
-    log: Box<dyn LogQueue>,
-    store: Store,
-    snapshots: SnapshotDisk<DirFiles>,
-}
-
 impl Common {
     fn new(options: &NodeOptions, boot: u64, client: Client) -> Common {
         let metrics = Arc::new(Metrics::default());
@@ -262,31 +228,25 @@ impl Common {
         }))
     }
 
-    /// The parts that the event loop works with. Starts the snapshot thread.
+    /// The parts that the event loop works with.
     fn parts(
         &self,
-        raft: Raft,
-        storage: Storage,
+        main: Booted,
         peers: &Arc<Peers>,
         leader: watch::Sender<Leadership>,
         status: Status,
     ) -> Parts {
-        let hears = SnapshotListener {
-            inbox: Arc::clone(&self.inbox),
-            peers: Arc::clone(peers),
-        };
-        let snapshots = Snapshots::start(storage.snapshots, hears);
-        peers.take_chunks(snapshots.chunks());
+        peers.take_chunks(main.snapshots.chunks());
         Parts {
-            raft,
-            store: storage.store,
+            raft: main.raft,
+            store: main.store,
             inbox: Arc::clone(&self.inbox),
             group: 0,
-            flusher: storage.log,
-            snapshots,
+            flusher: main.log,
+            snapshots: main.snapshots,
             peers: Arc::clone(peers),
             publisher: Publisher::new(Arc::clone(&self.observer)),
-            applied: storage.applied,
+            applied: main.applied,
             metrics: Arc::clone(&self.metrics),
             leader,
             status,
@@ -308,22 +268,6 @@ impl Common {
             leader,
             phases,
         }
-    }
-}
-
-/// Passes the reports of the snapshot thread to the loop, and its answers to the peers.
-pub(super) struct SnapshotListener {
-    pub inbox: Arc<Inbox>,
-    pub peers: Arc<Peers>,
-}
-
-impl Hears for SnapshotListener {
-    fn report(&self, report: Report) {
-        self.inbox.urgent(Urgent::Snapshot(report));
-    }
-
-    fn answer(&self, to: u64, got: Got) {
-        self.peers.answer(to, got);
     }
 }
 
@@ -353,7 +297,7 @@ fn constant_status(options: &NodeOptions, disk: &Disk) -> Status {
         cluster: options.cluster.to_string(),
         node: options.id,
         version: env!("CARGO_PKG_VERSION").to_string(),
-        disk: disk.condition.clone(),
+        disk: disk.main.condition.clone(),
         founders: disk.identity.founders.clone(),
         removed: disk.removed,
         ..Status::default()

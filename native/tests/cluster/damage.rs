@@ -3,12 +3,12 @@
 
 use super::rig::Rig;
 use raftwerk_core::{ClusterId, Entry, EntryBody, LogId, Members, NodeId, Write, WriteSeq};
-use raftwerk_disk::wal::{DirFiles, Sizes, Wal};
+use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, Wal};
 use raftwerk_kv::Request;
 use raftwerk_native::NodeOptions;
 use raftwerk_native::options::ClusterInfo;
 use raftwerk_wire::client::Status;
-use raftwerk_wire::record::{self, FORMAT, Header, Kind, Opening};
+use raftwerk_wire::record::{self, FORMAT, Header, Kind, Opening, Record};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -188,9 +188,8 @@ pub fn damage_command(rig: &Rig, id: u64, key: &str) {
     let mut at = 0;
     while let Some(header) = Header::read(&bytes[at..]) {
         let body = header.body(&bytes[at..]).expect("whole");
-        let change = record::read_change(FORMAT, body);
-        let change = change.filter(|_| header.kind == Kind::Data);
-        if let Some(mut change) = change {
+        let found = record::read_body(body).filter(|_| header.kind == Kind::Record);
+        if let Some(Record::Change { group, mut change }) = found {
             for entry in &mut change.append {
                 let EntryBody::Command(command) = &entry.body else {
                     continue;
@@ -204,7 +203,9 @@ pub fn damage_command(rig: &Rig, id: u64, key: &str) {
                     command[last] ^= 1;
                     entry.body = EntryBody::Command(command.into());
                     let (mut record, number) = (Vec::new(), header.number);
-                    record::push(&mut record, Kind::Data, number, header.synced, &change);
+                    let changed = Record::Change { group, change };
+                    record::push(&mut record, Kind::Record, number, header.synced, &changed);
+                    record::pad(&mut record, 0, header.padding);
                     assert_eq!(record.len(), header.record_bytes());
                     bytes[at..at + record.len()].copy_from_slice(&record);
                     return std::fs::write(&path, &bytes).expect("writable");
@@ -286,12 +287,12 @@ fn append_second_voter(rig: &Rig, id: u64) {
         cluster: ClusterId(0xfeed),
         node: NodeId(id),
     };
-    let (mut wal, found) = Wal::open(files, opening, Sizes::default()).expect("a good log");
-    let last = found.state.end();
+    let (mut wal, _) = Wal::open(files, opening, Sizes::default()).expect("a good log");
+    let last = wal.group(MAIN).end();
     let members = Members::of_voters([1, 2].map(NodeId));
     let entry = Entry {
         id: LogId {
-            term: found.state.hard_state.term,
+            term: wal.group(MAIN).hard_state.term,
             index: last.next(),
         },
         body: EntryBody::Membership(members.into()),
@@ -305,7 +306,7 @@ fn append_second_voter(rig: &Rig, id: u64) {
         trim_to: None,
         must_sync: true,
     };
-    wal.append(&[write]).expect("it has space");
+    wal.append(&[(MAIN, write)]).expect("it has space");
 }
 
 /// A second voter that only an entry behind the damage names may have heard of nothing: it is asked

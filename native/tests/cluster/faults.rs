@@ -252,7 +252,7 @@ async fn a_data_directory_is_guarded() {
     rig.stop(1).await;
 
     let mut bytes = std::fs::read(&log).expect("the log");
-    bytes[60] ^= 1;
+    bytes[HEADER_BYTES] ^= 1;
     std::fs::write(&log, &bytes).expect("writable");
     let why = rig.start(1).expect_err("rot").to_string();
     assert!(why.contains("no other voter"), "{why}");

@@ -6,6 +6,7 @@
 use super::load::Writers;
 use super::rig::{BOUND, Fleet};
 use hyper::http::Method;
+use raftwerk_kv::REQUEST_VERSION;
 use raftwerk_wire::newer::LEVEL;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
@@ -194,7 +195,10 @@ async fn after_the_upgrade_the_released_program_stays_out() {
     upgrade.fleet.restart(3);
     let (status, last) = upgrade.fleet.end_of(3).await;
     assert_ne!(status, Some(0));
-    assert!(last.contains(&format!("has layout {LEVEL}")), "{last}");
+    assert!(
+        last.contains(&format!("has layout {REQUEST_VERSION}")),
+        "{last}"
+    );
     upgrade.start_as(3, true).await;
 
     upgrade.fleet.programs.insert(4, released);

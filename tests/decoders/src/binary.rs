@@ -4,9 +4,10 @@
 //! with corrected sums, as a malicious peer would send it.
 
 use crate::meter::bounded;
+use raftwerk_disk::older;
 use raftwerk_kv::{Command, Request, Store};
 use raftwerk_wire::frame::{self, Incoming};
-use raftwerk_wire::record::{self, Change, HEADER_BYTES, Header, Kind, Start};
+use raftwerk_wire::record::{self, Change, HEADER_BYTES, Header, Kind, Record, Start};
 use raftwerk_wire::snapshot::{self, Head};
 
 /// A list makes room for as many entries as it claims and as there are bytes left: one entry in
@@ -58,44 +59,35 @@ pub fn record(bytes: &[u8]) -> bool {
     let Some(body) = header.body(&mended) else {
         return false;
     };
-    let mut again = Vec::new();
-    let push = |out: &mut Vec<u8>, change: &Change| {
-        record::push(out, header.kind, header.number, header.synced, change);
-    };
     match header.kind {
-        Kind::Data => {
-            let Some(change) = bounded(body, TIMES, |body| record::read_body::<Change>(body))
-            else {
-                return is_older(header.kind, body);
-            };
-            push(&mut again, &change);
-            let header = Header::read(&again).expect("what was written is read");
-            let body = header.body(&again).expect("with its body");
-            assert_eq!(record::read_body(body), Some(change));
-            assert!(body.len() <= bytes.len(), "the encoding is the shortest");
-        }
-        Kind::Open => {
-            let Some(opening) = bounded(body, TIMES, |body| record::read_body::<Start>(body))
-            else {
-                return is_older(header.kind, body);
-            };
-            record::push(&mut again, header.kind, 1, 0, &opening);
-            let header = Header::read(&again).expect("what was written is read");
-            let body = header.body(&again).expect("with its body");
-            assert_eq!(record::read_body(body), Some(opening));
-        }
+        Kind::Record => comes_back::<Record>(header.kind, body),
+        Kind::Change => comes_back::<Change>(header.kind, body) || is_older(header.kind, body),
+        Kind::Open => comes_back::<Start>(header.kind, body) || is_older(header.kind, body),
     }
+}
+
+/// Whether a body can be read as this type. Then it is the same after it is written again.
+fn comes_back<T>(kind: Kind, body: &[u8]) -> bool
+where
+    T: serde::Serialize + serde::de::DeserializeOwned + PartialEq + std::fmt::Debug,
+{
+    let Some(value) = bounded(body, TIMES, |body| record::read_body::<T>(body)) else {
+        return false;
+    };
+    let mut again = Vec::new();
+    record::push(&mut again, kind, 1, 0, &value);
+    let header = Header::read(&again).expect("what was written is read");
+    let written = header.body(&again).expect("with its body");
+    assert_eq!(record::read_body(written), Some(value));
+    assert!(written.len() <= body.len(), "the encoding is the shortest");
     true
 }
 
-/// Whether the body alone looks like one of the previous format.
+/// Whether the body alone looks like one of an older format.
 fn is_older(kind: Kind, body: &[u8]) -> bool {
     match kind {
-        Kind::Data => bounded(body, TIMES, |body| record::read_change(1, body)).is_some(),
-        Kind::Open => {
-            let read = bounded(body, TIMES, record::read_start);
-            matches!(read, Some((opening, None)) if opening.format == 1)
-        }
+        Kind::Open => bounded(body, TIMES, |body| older::records::read_start(1, body)).is_some(),
+        _ => bounded(body, TIMES, |body| older::records::read_change(1, body)).is_some(),
     }
 }
 

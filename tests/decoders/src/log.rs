@@ -8,7 +8,8 @@
 use crate::binary::mend_record;
 use crate::meter::bounded;
 use raftwerk_core::{ClusterId, LogId, NodeId};
-use raftwerk_disk::wal::{Files, LogFile, NOTE, Note, Sizes, Verdict, WATERMARK, Wal};
+use raftwerk_disk::older::note::{NOTE, Note};
+use raftwerk_disk::wal::{Files, Groups, LogFile, Sizes, WATERMARK, Wal};
 use raftwerk_wire::record::{self, FORMAT, Header, Opening};
 use std::collections::BTreeMap;
 use std::io;
@@ -28,6 +29,7 @@ pub const OPENING: Opening = Opening {
 pub const SIZES: Sizes = Sizes {
     segment: 400,
     growth: 64,
+    block: 32,
 };
 
 type Content = Arc<Mutex<Vec<u8>>>;
@@ -212,27 +214,30 @@ pub fn note(bytes: &[u8]) -> bool {
 
 /// Opens the directory that an input means, and again what became of it.
 fn opens(input: &[u8], means: impl Fn(&[u8]) -> Memory) -> bool {
+    let groups = |wal: &Wal<Memory>| -> Groups {
+        let all = wal.groups();
+        all.map(|(group, state)| (group, state.clone())).collect()
+    };
     let opened = bounded(input, 400, |input| {
         let files = means(input);
-        let recovered = Wal::open(files.clone(), OPENING, SIZES);
-        recovered.ok().map(|(_, recovered)| (files, recovered))
+        let opened = Wal::open(files.clone(), OPENING, SIZES);
+        opened.ok().map(|(wal, _)| (files, groups(&wal)))
     });
-    let Some((files, recovered)) = opened else {
+    let Some((files, found)) = opened else {
         return false;
     };
-    let mut last = LogId::new(0, recovered.state.base.0);
-    for entry in &recovered.state.entries {
-        assert_eq!(entry.id.index, last.index.next(), "no gap");
-        assert!(entry.id.term >= last.term, "terms never fall");
-        last = entry.id;
+    for state in found.values() {
+        let mut last = LogId::new(0, state.base.0);
+        for entry in &state.entries {
+            assert_eq!(entry.id.index, last.index.next(), "no gap");
+            assert!(entry.id.term >= last.term, "terms never fall");
+            last = entry.id;
+        }
     }
-    let Ok((_, again)) = Wal::open(files, OPENING, SIZES) else {
+    let Ok((again, torn)) = Wal::open(files, OPENING, SIZES) else {
         panic!("what was opened does not open again");
     };
-    assert_eq!(again.state, recovered.state);
-    match recovered.verdict {
-        Verdict::Suspect(_) => assert_eq!(again.verdict, recovered.verdict, "it is not forgotten"),
-        _ => assert_eq!(again.verdict, Verdict::Clean, "the torn tail is gone"),
-    }
+    assert_eq!(groups(&again), found, "no suspicion is forgotten");
+    assert_eq!(torn, None, "the torn tail is gone");
     true
 }

@@ -1,4 +1,4 @@
-//! Records the newest entry that the state machine has applied, in the file `applied`.
+//! Records the newest entry that each group has applied, in the file `applied`.
 //!
 //! A log on disk does not say which of its entries are committed: after a start only a leader can.
 //! From this record a node knows it again up to where it was (`Raft::recall`), so that the last
@@ -6,11 +6,10 @@
 //! hurry. Except for the last moment it survives the end of the process, even SIGKILL; after a
 //! power cut it may be half a minute old. An applied entry stays committed, so an old record is as
 //! true as a new one.
-//!
-//! That is how `main` does it. The replicas of ranges put the record into their shared log instead
-//! (`node/replicas/disk.rs`), which spares each a thread, a file and its syncs.
 
+use crate::wal::{Files, LogFile, MAIN, open_or_create};
 use raftwerk_core::LogId;
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -20,44 +19,74 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+/// The name of the file.
+pub const APPLIED: &str = "applied";
+
 /// Shortest time between two writes.
-pub const PAUSE: Duration = Duration::from_millis(10);
+const PAUSE: Duration = Duration::from_millis(10);
 /// Shortest time between two syncs.
 const SYNC_PAUSE: Duration = Duration::from_secs(1);
 
-/// The record as text of constant length. It contains the same line twice; if they differ it is
-/// damaged, and ignored.
-fn encode(applied: LogId) -> String {
-    let line = format!(
-        "term {:>20} index {:>20}\n",
-        applied.term.0, applied.index.0
-    );
+/// The newest applied entry, by group.
+pub type Applied = BTreeMap<u32, LogId>;
+
+/// The record of a group as text of constant length. It contains the same line twice; if they differ
+/// it is damaged, and ignored.
+fn encode(group: u32, applied: LogId) -> String {
+    let (term, index) = (applied.term.0, applied.index.0);
+    let line = match group {
+        MAIN => format!("term {term:>20} index {index:>20}\n"),
+        _ => format!("term {term:>20} index {index:>20} group {group:>10}\n"),
+    };
     line.repeat(2)
 }
 
-/// Reads the record; `None` if it is missing or damaged.
-pub fn read(path: &Path) -> Option<LogId> {
-    let text = std::fs::read_to_string(path).ok()?;
-    let mut words = text.split_whitespace();
-    let (term, index) = (words.nth(1)?.parse().ok()?, words.nth(1)?.parse().ok()?);
-    let applied = LogId::new(term, index);
-    (text == encode(applied)).then_some(applied)
+/// The records in the file that are not damaged.
+pub(crate) fn decode(bytes: &[u8]) -> Applied {
+    let text = String::from_utf8_lossy(bytes);
+    let lines: Vec<&str> = text.split_inclusive('\n').collect();
+    let record = |pair: &[&str]| {
+        let mut words = pair[0].split_whitespace();
+        let (term, index) = (words.nth(1)?.parse().ok()?, words.nth(1)?.parse().ok()?);
+        let group = words.nth(1).map_or(Ok(MAIN), str::parse).ok()?;
+        let applied = LogId::new(term, index);
+        (pair.concat() == encode(group, applied)).then_some((group, applied))
+    };
+    lines.windows(2).filter_map(record).collect()
+}
+
+/// Reads the file, which may be missing.
+#[must_use]
+pub fn read(path: &Path) -> Applied {
+    decode(&std::fs::read(path).unwrap_or_default())
+}
+
+/// Adds records to the file in a data directory that no node is using.
+pub(crate) fn add<F: Files>(data: &F, more: &Applied) -> io::Result<()> {
+    let mut file = open_or_create(data, APPLIED)?;
+    let mut all = more.clone();
+    all.extend(decode(&file.read()?));
+    let records = all.iter().map(|(group, applied)| encode(*group, *applied));
+    file.write_at(0, records.collect::<String>().as_bytes())?;
+    file.sync()
 }
 
 /// What the thread has to do.
 #[derive(Default)]
 struct Task {
-    /// Write this.
-    applied: Option<LogId>,
+    /// Write these.
+    applied: Applied,
     /// End after that.
     ended: bool,
 }
 
-/// Where the thread finds its task. A newer one replaces the one before.
+/// Where the thread finds its task. A newer record of a group replaces the one before.
 #[derive(Default)]
 struct Mailbox {
     task: Mutex<Task>,
     changed: Condvar,
+    /// The file was removed or renamed.
+    gone: AtomicBool,
 }
 
 impl Mailbox {
@@ -68,11 +97,11 @@ impl Mailbox {
 
     /// Waits until there is something to do.
     fn take(&self) -> Task {
-        let idle = |task: &mut Task| task.applied.is_none() && !task.ended;
+        let idle = |task: &mut Task| task.applied.is_empty() && !task.ended;
         let task = self.changed.wait_while(self.lock(), idle);
         let mut task = task.unwrap_or_else(PoisonError::into_inner);
         Task {
-            applied: task.applied.take(),
+            applied: std::mem::take(&mut task.applied),
             ended: task.ended,
         }
     }
@@ -89,73 +118,45 @@ impl Mailbox {
     }
 }
 
-/// Keeps the record up to date. When this is dropped, the newest one is written.
-pub struct Keeper {
-    /// Whether the state machine has caught up with where it was before this node was started.
-    pub complete: bool,
+/// The thread that keeps the file up to date. When this is dropped, the newest records are written.
+pub struct Recorder {
     mailbox: Arc<Mailbox>,
-    /// The file was removed or renamed.
-    gone: Arc<AtomicBool>,
+    /// What the file held at the start.
+    found: Applied,
     thread: Option<JoinHandle<()>>,
-    /// Gets the record instead of the mailbox, if there is no file.
-    caller: Option<Box<dyn Fn(LogId) + Send>>,
 }
 
-impl Keeper {
-    /// Starts the thread.
+impl Recorder {
+    /// Reads the file, and starts the thread.
     ///
     /// # Panics
     /// If the operating system cannot start a thread.
     #[must_use]
-    pub fn start(path: &Path, complete: bool) -> Keeper {
-        let mailbox = Arc::new(Mailbox::default());
-        let (path, given) = (path.to_path_buf(), Arc::clone(&mailbox));
-        let gone = Arc::new(AtomicBool::new(false));
-        let note_gone = Arc::clone(&gone);
+    pub fn start(path: &Path) -> Arc<Recorder> {
+        let (mailbox, found) = (Arc::new(Mailbox::default()), read(path));
+        let (path, given, known) = (path.to_path_buf(), Arc::clone(&mailbox), found.clone());
         let thread = std::thread::Builder::new()
             .name("applied note".to_string())
-            .spawn(move || keep(&path, &given, &note_gone));
-        Keeper {
-            complete,
+            .spawn(move || keep(&path, &given, &known));
+        Arc::new(Recorder {
             mailbox,
-            gone,
+            found,
             thread: Some(thread.expect("a thread for the note")),
-            caller: None,
-        }
+        })
     }
 
-    /// Passes the record to a caller that stores it with something else.
-    #[must_use]
-    pub fn without_file(complete: bool, caller: impl Fn(LogId) + Send + 'static) -> Keeper {
+    /// The handle of a group. `recall` gets the entry that the group had applied in an earlier run,
+    /// and returns whether the group will reach it again without a leader.
+    pub fn keeper(self: &Arc<Self>, group: u32, recall: impl FnOnce(LogId) -> bool) -> Keeper {
         Keeper {
-            complete,
-            mailbox: Arc::default(),
-            gone: Arc::default(),
-            thread: None,
-            caller: Some(Box::new(caller)),
-        }
-    }
-
-    /// Whether the data directory was removed or renamed while this node was writing to it.
-    #[must_use]
-    pub fn is_gone(&self) -> bool {
-        self.gone.load(Relaxed)
-    }
-
-    /// The state machine has applied everything up to this entry.
-    pub fn reached(&self, applied: LogId) {
-        if let Some(caller) = &self.caller {
-            caller(applied);
-            return;
-        }
-        // If a record is waiting, the thread knows.
-        if self.mailbox.lock().applied.replace(applied).is_none() {
-            self.mailbox.changed.notify_one();
+            complete: self.found.get(&group).copied().is_some_and(recall),
+            group,
+            recorder: Arc::clone(self),
         }
     }
 }
 
-impl Drop for Keeper {
+impl Drop for Recorder {
     fn drop(&mut self) {
         self.mailbox.change(|task| task.ended = true);
         if let Some(thread) = self.thread.take() {
@@ -164,26 +165,61 @@ impl Drop for Keeper {
     }
 }
 
-fn write(file: &mut Option<File>, path: &Path, applied: LogId) -> io::Result<()> {
+/// Keeps the record of one group up to date.
+pub struct Keeper {
+    /// Whether the state machine has caught up with where it was before this node was started.
+    pub complete: bool,
+    group: u32,
+    recorder: Arc<Recorder>,
+}
+
+impl Keeper {
+    /// Whether the data directory was removed or renamed while this node was writing to it. Only
+    /// `main` learns that, since it speaks for the node.
+    #[must_use]
+    pub fn is_gone(&self) -> bool {
+        self.group == MAIN && self.recorder.mailbox.gone.load(Relaxed)
+    }
+
+    /// The state machine has applied everything up to this entry.
+    pub fn reached(&self, applied: LogId) {
+        let mailbox = &self.recorder.mailbox;
+        let mut task = mailbox.lock();
+        // If a record is waiting, the thread knows.
+        let knows = !task.applied.is_empty();
+        task.applied.insert(self.group, applied);
+        drop(task);
+        if !knows {
+            mailbox.changed.notify_one();
+        }
+    }
+}
+
+fn write(file: &mut Option<File>, path: &Path, text: &str) -> io::Result<()> {
     if file.is_none() {
         let mut options = OpenOptions::new();
         options.create(true).truncate(false).write(true);
-        *file = Some(options.open(path)?);
+        let opened = options.open(path)?;
+        // From here on the text only grows.
+        opened.set_len(text.len() as u64)?;
+        *file = Some(opened);
     }
     let file = file.as_ref();
-    file.map_or(Ok(()), |file| {
-        file.write_all_at(encode(applied).as_bytes(), 0)
-    })
+    file.map_or(Ok(()), |file| file.write_all_at(text.as_bytes(), 0))
 }
 
 /// Writes what is in the mailbox until that is closed. A write that fails is not repeated, since
 /// the next one replaces it; the log notices a broken disk.
-fn keep(path: &Path, mailbox: &Mailbox, gone: &AtomicBool) {
+fn keep(path: &Path, mailbox: &Mailbox, known: &Applied) {
+    let encoded = |(group, applied): (&u32, &LogId)| (*group, encode(*group, *applied));
+    let mut records: BTreeMap<u32, String> = known.iter().map(encoded).collect();
     let (mut file, mut synced) = (None, Instant::now());
     loop {
         let Task { applied, ended } = mailbox.take();
-        if let Some(applied) = applied {
-            let _ = write(&mut file, path, applied);
+        if !applied.is_empty() {
+            records.extend(applied.iter().map(encoded));
+            let text: String = records.values().map(String::as_str).collect();
+            let _ = write(&mut file, path, &text);
         }
         if ended {
             return;
@@ -191,7 +227,7 @@ fn keep(path: &Path, mailbox: &Mailbox, gone: &AtomicBool) {
         if synced.elapsed() >= SYNC_PAUSE {
             let _ = file.as_ref().map(File::sync_data);
             let is_there = path.try_exists().unwrap_or(true);
-            gone.store(file.is_some() && !is_there, Relaxed);
+            mailbox.gone.store(file.is_some() && !is_there, Relaxed);
             synced = Instant::now();
         }
         mailbox.pause();
@@ -203,24 +239,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_note_is_there_after_the_end_and_a_damaged_one_says_nothing() {
+    fn the_newest_records_are_there_after_the_end_and_a_damaged_one_says_nothing() {
         let place = tempfile::tempdir().expect("a folder");
-        let path = place.path().join("applied");
-        assert_eq!(read(&path), None);
-        for upto in [9, 123_456] {
-            let keeper = Keeper::start(&path, true);
+        let path = place.path().join(APPLIED);
+        let mut expected = Applied::new();
+        for (group, upto) in [(7, 5), (MAIN, 9), (MAIN, 123_456)] {
+            let before = expected.insert(group, LogId::new(3, upto));
+            let keeper = Recorder::start(&path).keeper(group, |found| Some(found) == before);
+            assert_eq!(keeper.complete, before.is_some());
             (1..=upto).for_each(|index| keeper.reached(LogId::new(3, index)));
             drop(keeper);
-            assert_eq!(read(&path), Some(LogId::new(3, upto)));
+            assert_eq!(read(&path), expected);
         }
         let whole = std::fs::read(&path).expect("there");
         for at in 0..whole.len() {
             let mut damaged = whole.clone();
             damaged[at] ^= 1;
-            std::fs::write(&path, damaged).expect("writable");
-            assert_eq!(read(&path), None, "byte {at}");
-            std::fs::write(&path, &whole[..at]).expect("writable");
-            assert_eq!(read(&path), None, "{at} bytes");
+            for found in [decode(&damaged), decode(&whole[..at])] {
+                assert!(found.len() < 2, "byte {at}");
+                assert!(found.iter().all(|(group, entry)| expected[group] == *entry));
+            }
         }
     }
 }

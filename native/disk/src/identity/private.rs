@@ -18,7 +18,7 @@ const OTHERS: u32 = 0o077;
 const SHARED: u32 = 0o1002;
 
 /// Folders that a data directory may hold.
-const OURS: [&str; 4] = ["log", "snapshots", "tls", "lost+found"];
+const OURS: [&str; 5] = ["log", "ranges", "snapshots", "tls", "lost+found"];
 
 /// From now on, only the user of this process can read the files that it creates.
 pub fn files() {

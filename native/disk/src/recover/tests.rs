@@ -42,7 +42,7 @@ fn survivor(path: &Path, keys: u64) {
             },
         )
     };
-    log.append(&[write]).unwrap();
+    log.append(&[(MAIN, write)]).unwrap();
     let dir = DataDir::lock(path).unwrap();
     dir.write_identity(&Identity {
         format: FORMAT,
@@ -156,10 +156,14 @@ fn what_is_damaged_is_said() {
     let place = tempfile::tempdir().unwrap();
     let path = place.path();
     survivor(path, 50);
-    // The last record contains all entries, and the mark file says that it is on disk.
+    // The batch in the second block contains all entries, and the mark file says that it is on disk.
     let log = path.join("log").join(crate::wal::segment_name(1));
     let mut bytes = std::fs::read(&log).unwrap();
-    let last = bytes.iter().rposition(|byte| *byte != 0).unwrap();
+    let last = bytes
+        .iter()
+        .take(2 << 12)
+        .rposition(|byte| *byte != 0)
+        .unwrap();
     bytes[last] ^= 1;
     std::fs::write(&log, bytes).unwrap();
     let why = Survivor::read(path).err().unwrap();

@@ -3,15 +3,15 @@
 //! The log is synced after every write and not read before the next start, so the cache gains nothing.
 //! Filling its pages and finding them again for the sync is about a third of what a sync costs the CPU.
 //!
-//! Such a write has to consist of whole blocks, so the last one is written again until it is full, as
-//! the cache would do. It still needs its sync.
+//! Such a write has to consist of whole blocks, so the last one, which holds a seal, is written again
+//! with the next batch, as the cache would do. It still needs its sync.
 
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
 /// Position, length and memory of a write are multiples of this, which suits the sectors of common disks.
-const BLOCK: usize = 4_096;
+const BLOCK: usize = crate::limits::BLOCK_BYTES as usize;
 
 /// Most bytes that are written with one call, and so the size of the buffer.
 const PIECE: usize = 1 << 20;

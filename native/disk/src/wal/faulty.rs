@@ -1,5 +1,5 @@
-//! A file system in memory for tests. It fails on request, and when it crashes it forgets or tears
-//! what was not synced.
+//! A file system in memory for tests and simulations. It fails on request, and when it crashes it
+//! forgets or tears what was not synced, or garbles the blocks that were being written.
 
 use super::{Files, LogFile};
 use raftwerk_core::rng::Rng;
@@ -56,6 +56,14 @@ pub enum Crash {
     Lose,
     /// Each sector, length and name is kept or lost by the bits of this number.
     Tear(u64),
+    /// The same, and a block of this size that was being written may be spoiled as a whole, with
+    /// whatever it held before.
+    Garble {
+        /// Decides what happens to each block.
+        seed: u64,
+        /// The size of a block.
+        block: usize,
+    },
 }
 
 impl MemFiles {
@@ -109,7 +117,7 @@ impl MemFiles {
     /// What is on disk after a crash, as a new file system.
     pub fn crash(&self, how: Crash) -> MemFiles {
         let mut random = Rng::new(match how {
-            Crash::Tear(seed) => seed.wrapping_mul(2).wrapping_add(1),
+            Crash::Tear(seed) | Crash::Garble { seed, .. } => seed.wrapping_mul(2).wrapping_add(1),
             _ => 1,
         });
         let disk = self.lock();
@@ -122,7 +130,7 @@ impl MemFiles {
             let keep_now = match how {
                 Crash::Process => true,
                 Crash::Lose => false,
-                Crash::Tear(_) => coin(&mut random),
+                Crash::Tear(_) | Crash::Garble { .. } => coin(&mut random),
             };
             let Some(content) = (if keep_now { now } else { safe }) else {
                 continue;
@@ -132,6 +140,7 @@ impl MemFiles {
                 Crash::Process => content.visible.clone(),
                 Crash::Lose => content.durable.clone(),
                 Crash::Tear(_) => torn(&content, &mut random),
+                Crash::Garble { block, .. } => garbled(&content, block, &mut random),
             };
             let mut content = content.clone();
             if !matches!(how, Crash::Process) {
@@ -175,6 +184,24 @@ fn torn(content: &Content, random: &mut Rng) -> Vec<u8> {
         let end = (start + SECTOR).min(length);
         for (at, byte) in (start..end).zip(&mut bytes[start..end]) {
             *byte = from.get(at).or(old.get(at)).copied().unwrap_or(0);
+        }
+    }
+    bytes
+}
+
+/// Also fills some of the blocks that were being written with noise or zeros.
+fn garbled(content: &Content, block: usize, random: &mut Rng) -> Vec<u8> {
+    let mut bytes = torn(content, random);
+    for (start, chunk) in (0..).step_by(block).zip(bytes.chunks_mut(block)) {
+        let end = start + block;
+        let differs = (start..end).any(|at| content.durable.get(at) != content.visible.get(at));
+        let mut dirty = content.dirty.iter();
+        if differs || dirty.any(|range| range.start < end && start < range.end) {
+            match random.below(3) {
+                0 => chunk.fill(0),
+                1 => chunk.fill_with(|| random.bits().to_le_bytes()[0]),
+                _ => {}
+            }
         }
     }
     bytes

@@ -103,6 +103,14 @@ pub trait LogFile: Send + 'static {
     fn set_len(&mut self, length: u64) -> io::Result<()>;
 }
 
+/// Opens a file, or creates it if it is missing.
+pub(crate) fn open_or_create<F: Files>(files: &F, name: &str) -> io::Result<F::File> {
+    match files.open(name) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => files.create(name),
+        opened => opened,
+    }
+}
+
 /// The bytes for `offset`, with zeros up to `until`.
 pub(super) fn padded(offset: u64, bytes: &[u8], until: u64) -> Vec<u8> {
     let mut padded = bytes.to_vec();
@@ -149,13 +157,10 @@ impl DirFiles {
     /// See [`Files::names`].
     pub fn new(path: &Path) -> io::Result<DirFiles> {
         if !path.is_dir() {
+            let parent = path.parent().filter(|parent| *parent != Path::new(""));
+            let parent = parent.map(DirFiles::new).transpose()?;
             std::fs::create_dir_all(path)?;
-            if let Some(parent) = path
-                .parent()
-                .filter(|parent| !parent.as_os_str().is_empty())
-            {
-                File::open(parent)?.sync_all()?;
-            }
+            parent.map_or(Ok(()), |parent| parent.sync_dir())?;
         }
         Ok(DirFiles {
             path: path.to_path_buf(),

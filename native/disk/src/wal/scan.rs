@@ -1,12 +1,12 @@
 //! Reads records in order, up to the end of the log or to the first promised record that cannot be
 //! read.
 
-use super::chain::Chain;
+use super::content::Content;
 use super::segment::{Segment, segment_name};
-use super::{State, WalError};
-use raftwerk_core::Index;
+use super::{MAIN, WalError};
+use crate::older;
 use raftwerk_wire::newer::Newer;
-use raftwerk_wire::record::{self, Change, HEADER_BYTES, Header, Kind, Opening, Start};
+use raftwerk_wire::record::{self, FORMAT, HEADER_BYTES, Header, Kind, Opening, Record, Start};
 
 impl<F> Segment<F> {
     fn newer(&self, offset: usize, unknown: &str) -> Stop {
@@ -49,12 +49,12 @@ pub(super) enum Stop {
 pub(super) struct End {
     /// Which segment.
     pub segment: usize,
-    /// Offset after its last good record.
+    /// Offset after its last good record. The file may lack the zeros at the end of that.
     pub offset: usize,
     /// Whether anything but zeros follows.
     pub dirty: bool,
-    /// Position of its first record that the watermark does not cover.
-    pub unmarked: Option<usize>,
+    /// Position of its first record that is not known to have been synced.
+    pub unsynced: Option<usize>,
 }
 
 /// Replays records in order.
@@ -62,20 +62,28 @@ pub(super) struct Scan {
     pub opening: Opening,
     /// Last record that the watermark file calls synced.
     pub marked: u64,
-    pub state: State,
-    /// The files that were read.
-    pub chain: Chain,
+    pub content: Content,
     /// Version of the format of the file being read.
     pub format: u16,
     /// Number of the record that comes next.
     pub next: u64,
-    /// Whether the first file may be unfinished, because the log was just being begun, or begun
-    /// again after all of it was damaged. Otherwise there were files before it, which are removed
-    /// only when this one is on disk.
-    pub fresh: bool,
+    /// Whether the last record was a seal.
+    pub ends_with_seal: bool,
 }
 
 impl Scan {
+    /// Prepares a scan of a log whose first file begins with this record.
+    pub fn new(opening: Opening, marked: u64, next: u64) -> Scan {
+        Scan {
+            opening,
+            marked,
+            content: Content::default(),
+            format: opening.format,
+            next,
+            ends_with_seal: false,
+        }
+    }
+
     /// Reads all segments; `None` if there is no good record.
     pub fn run<F>(&mut self, segments: &[Segment<F>]) -> Result<Option<End>, Stop> {
         // This comes before any search for damage: a newer version may have written only the last
@@ -89,12 +97,17 @@ impl Scan {
                 return Err(self.rot(at, segment, 0, "is missing, and so is its file"));
             }
             let found = self.segment(at, segment)?;
-            let complete = found.offset > 0 && !found.dirty;
+            // If the next file begins with the next record, only the zeros in between are damaged.
+            let goes_on = segments
+                .get(at + 1)
+                .is_some_and(|next| next.first == self.next);
+            let complete = found.offset > 0 && (!found.dirty || goes_on);
             if complete {
                 end = Some(found);
                 continue;
             }
-            let begun = found.offset > 0 || at > 0 || self.fresh;
+            // Files before the first one are removed only when it is on disk.
+            let begun = found.offset > 0 || at > 0 || self.next == 1;
             let followed = at + 1 < segments.len() || !begun;
             let promised = promised(&segment.bytes, found.offset, self.next, self.marked);
             if promised || followed {
@@ -124,42 +137,45 @@ impl Scan {
 
     /// Replays one file up to its end or the first record that cannot be read.
     fn segment<F>(&mut self, at: usize, segment: &Segment<F>) -> Result<End, Stop> {
-        let bytes = &segment.bytes;
-        let mut end = End {
-            segment: at,
-            offset: 0,
-            dirty: false,
-            unmarked: None,
-        };
-        while let Some(header) = bytes.get(end.offset..).and_then(Header::read) {
-            let rest = &bytes[end.offset..];
+        let (bytes, mut offset) = (&segment.bytes, 0);
+        // The numbers and places of the records that are not known to have been synced.
+        let mut unsynced = std::collections::VecDeque::new();
+        while let Some(header) = bytes.get(offset..).and_then(Header::read) {
             if header.number != self.next {
-                return Err(self.rot(at, segment, end.offset, "has the wrong number"));
+                return Err(self.rot(at, segment, offset, "has the wrong number"));
             }
-            let Some(body) = header.body(rest) else { break };
-            let fits = if end.offset == 0 {
-                Kind::Open
-            } else {
-                Kind::Data
-            } == header.kind;
-            if !fits || !self.replay(segment, end.offset, header.kind, body)? {
-                return Err(self.rot(at, segment, end.offset, "contradicts the records before it"));
+            let Some(body) = header.body(&bytes[offset..]) else {
+                break;
+            };
+            if !self.replay(segment, offset, header.kind, body)? {
+                return Err(self.rot(at, segment, offset, "contradicts the records before it"));
             }
-            if self.next > self.marked && end.unmarked.is_none() {
-                end.unmarked = Some(end.offset);
+            unsynced.push_back((self.next, offset));
+            let synced = self.marked.max(header.synced);
+            while unsynced
+                .front()
+                .is_some_and(|(number, _)| *number <= synced)
+            {
+                unsynced.pop_front();
             }
             self.next += 1;
-            end.offset = (end.offset + header.record_bytes()).min(bytes.len());
+            offset += header.record_bytes();
+            self.content.set_length(offset as u64);
         }
-        if Header::is_newer(&bytes[end.offset..]) {
-            return Err(segment.newer(end.offset, "an unknown kind of record"));
+        let rest = bytes.get(offset..).unwrap_or_default();
+        if Header::is_newer(rest) {
+            return Err(segment.newer(offset, "an unknown kind of record"));
         }
-        end.dirty = bytes[end.offset..].iter().any(|byte| *byte != 0);
-        Ok(end)
+        Ok(End {
+            segment: at,
+            offset,
+            dirty: rest.iter().any(|byte| *byte != 0),
+            unsynced: unsynced.front().map(|(_, offset)| *offset),
+        })
     }
 
-    /// Replays one record. Its checksum is right, so if it cannot be read, a newer version wrote
-    /// it.
+    /// Replays one record; `false` if it contradicts the ones before it. Its checksum is right, so if
+    /// it cannot be read, a newer version wrote it.
     fn replay<F>(
         &mut self,
         segment: &Segment<F>,
@@ -167,45 +183,36 @@ impl Scan {
         kind: Kind,
         body: &[u8],
     ) -> Result<bool, Stop> {
-        match kind {
-            Kind::Open => match record::read_start(body) {
-                Some((found, start)) if is_ours(found, self.opening) => {
-                    self.format = found.format;
-                    Ok(self.begin(&segment.name, start))
-                }
-                Some((found, _)) => Err(Stop::Error(WalError::Foreign { found })),
-                None => Err(segment.newer(offset, "an unknown first record")),
-            },
-            Kind::Data => match record::read_change(self.format, body) {
-                Some(change) => Ok(self.change(change)),
-                None => Err(segment.newer(offset, "an unknown kind of entry")),
-            },
-        }
-    }
-
-    /// Begins a file. It must begin where the log ends; the first file defines that.
-    fn begin(&mut self, name: &str, start: Option<Start>) -> bool {
-        let Some(start) = start else {
-            // The oldest format does not contain this, and never removed earlier files.
-            self.chain.begin(name.to_string(), self.state.end());
-            return !self.chain.is_first() || self.next == 1;
+        let record = match (kind, offset, self.format) {
+            (Kind::Open, 0, _) => {
+                let start = read_start(self.next, body);
+                let start = start.ok_or_else(|| segment.newer(0, "an unknown first record"))?;
+                return self.begin(&segment.name, &start);
+            }
+            (Kind::Record, 1.., FORMAT) => record::read_body(body),
+            (Kind::Change, 1.., ..FORMAT) => {
+                let change = older::records::read_change(self.format, body);
+                change.map(|change| Record::Change {
+                    group: MAIN,
+                    change,
+                })
+            }
+            _ => return Ok(false),
         };
-        if self.chain.is_empty() {
-            self.state.begin(&start);
-        }
-        let known = (self.state.hard_state, self.state.end());
-        self.chain.begin(name.to_string(), start.end);
-        (start.hard_state, start.end) == known
+        let record = record.ok_or_else(|| segment.newer(offset, "an unknown kind of entry"))?;
+        self.ends_with_seal = matches!(record, Record::Seal { .. });
+        Ok(self.content.apply(self.next, record))
     }
 
-    fn change(&mut self, change: Change) -> bool {
-        if let Some(last) = change.after {
-            self.chain.restart(last.index);
+    fn begin(&mut self, name: &str, start: &Start) -> Result<bool, Stop> {
+        let found = start.opening;
+        if !is_ours(found, self.opening) {
+            return Err(Stop::Error(WalError::Foreign { found }));
         }
-        if let Some(cut) = change.cut_from {
-            self.chain.cut(Index(cut.0.saturating_sub(1)));
-        }
-        self.state.replay(change)
+        (self.format, self.ends_with_seal) = (found.format, false);
+        // A file of format 1 has no heads, so it is of no use without the files before it.
+        let is_known = !start.heads.is_empty() || self.content.files() > 0 || self.next == 1;
+        Ok(is_known && self.content.begin(name, &start.heads))
     }
 
     /// The damage at this position: the next record was promised and cannot be read.
@@ -222,21 +229,29 @@ impl Scan {
 
 /// The error for a file in the format of a newer version.
 fn newer_format<F>(segment: &Segment<F>) -> Option<WalError> {
-    let found = opening(&segment.bytes).filter(|found| found.format > record::FORMAT)?;
+    let found = first_record(&segment.bytes).and_then(record::read_opening);
+    let found = found.filter(|found| found.format > FORMAT)?;
     let what = format!("the log file {}", segment.name);
     let unknown = format!("log format {}", found.format);
     Some(WalError::Newer(Newer::new(what, unknown)))
 }
 
-/// The owner of a file, according to its first record.
-pub(super) fn opening(bytes: &[u8]) -> Option<Opening> {
-    let body = Header::read(bytes)?.body(bytes)?;
-    record::read_opening(body)
+/// The body of the first record of a file.
+pub(super) fn first_record(bytes: &[u8]) -> Option<&[u8]> {
+    Header::read(bytes)?.body(bytes)
+}
+
+/// Reads that body, in any format. `number` is that of the record.
+pub(super) fn read_start(number: u64, body: &[u8]) -> Option<Start> {
+    match record::read_opening(body)?.format {
+        FORMAT => record::read_body(body),
+        _ => older::records::read_start(number, body),
+    }
 }
 
 /// Whether a file belongs to this log and has a known format.
 pub(super) fn is_ours(found: Opening, ours: Opening) -> bool {
-    let known = (1..=record::FORMAT).contains(&found.format);
+    let known = (1..=FORMAT).contains(&found.format);
     let Opening { cluster, node, .. } = ours;
     known && (found.cluster, found.node) == (cluster, node)
 }

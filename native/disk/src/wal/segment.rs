@@ -1,6 +1,6 @@
 //! The files of a log: their names, and what is in them.
 
-use super::{Files, LogFile, WalError, io_error};
+use super::{Files, LogFile, WalError, io_error, names, sync_error};
 
 /// One file of the log, and its content.
 pub(super) struct Segment<F> {
@@ -57,4 +57,19 @@ pub(super) fn read_segments<F: Files>(
     }
     segments.sort_by_key(|segment| segment.first);
     Ok(segments)
+}
+
+/// Keeps bytes under a name that is not read again, for people who want to examine them. The name is
+/// not durable yet.
+pub(super) fn keep_copy<F: Files>(files: &F, name: &str, bytes: &[u8]) -> Result<(), WalError> {
+    let names = names(files)?;
+    let mut copies = (1..).map(|number| format!("damaged-{number}-{name}"));
+    let copy = copies
+        .find(|copy| !names.contains(copy))
+        .expect("there are numbers enough");
+    let what = || io_error(format!("keeping a copy of {name}"));
+    let mut copy = files.create(&copy).map_err(what())?;
+    copy.write_at(0, bytes).map_err(what())?;
+    copy.sync()
+        .map_err(sync_error(format!("syncing a copy of {name}")))
 }

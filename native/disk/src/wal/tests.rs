@@ -2,12 +2,12 @@
 //! and a real process that is killed.
 
 use super::faulty::{Crash, MemFiles};
-use super::{Files, Recovered, Sizes, State, Verdict, WATERMARK, Wal, WalError};
+use super::{Files, MAIN, Sizes, State, TornTail, WATERMARK, Wal, WalError};
 use proptest::prelude::*;
 use raftwerk_core::{
     ClusterId, Entry, EntryBody, HardState, Index, LogId, NodeId, Term, Write, WriteSeq,
 };
-use raftwerk_wire::record::{FORMAT, Opening};
+use raftwerk_wire::record::{FORMAT, Header, Opening};
 
 const OPENING: Opening = Opening {
     format: FORMAT,
@@ -17,10 +17,12 @@ const OPENING: Opening = Opening {
 const SMALL: Sizes = Sizes {
     segment: 600,
     growth: 256,
+    block: 128,
 };
 const ONE_FILE: Sizes = Sizes {
     segment: u64::MAX,
     growth: 0,
+    block: 8,
 };
 
 fn entry(term: u64, index: u64, text: &str) -> Entry {
@@ -63,25 +65,44 @@ fn script(count: u64) -> Vec<Write> {
     writes
 }
 
+fn perform(state: &mut State, write: &Write) {
+    let change = raftwerk_wire::record::Change {
+        hard_state: write.hard_state,
+        after: write.install.as_ref().map(|meta| meta.last),
+        cut_from: write.cut_from,
+        append: write.append.to_vec(),
+    };
+    assert!(state.replay(change), "the script is a possible one");
+}
+
 /// The state after each prefix of the writes.
 fn states(writes: &[Write]) -> Vec<State> {
     let mut state = State::default();
     let mut all = vec![state.clone()];
     for write in writes {
-        let change = raftwerk_wire::record::Change {
-            hard_state: write.hard_state,
-            after: write.install.as_ref().map(|meta| meta.last),
-            cut_from: write.cut_from,
-            append: write.append.to_vec(),
-        };
-        assert!(state.replay(change), "the script is a possible one");
+        perform(&mut state, write);
         all.push(state.clone());
     }
     all
 }
 
+/// What a start finds of `main`.
+#[derive(Debug, PartialEq)]
+struct Recovered {
+    state: State,
+    torn: Option<TornTail>,
+}
+
 fn open(files: &MemFiles, sizes: Sizes) -> Result<(Wal<MemFiles>, Recovered), WalError> {
-    Wal::open(files.clone(), OPENING, sizes)
+    let (wal, torn) = Wal::open(files.clone(), OPENING, sizes)?;
+    let state = wal.group(MAIN).clone();
+    Ok((wal, Recovered { state, torn }))
+}
+
+/// Appends writes of `main`.
+fn append<F: Files>(wal: &mut Wal<F>, writes: &[Write]) -> Result<(), WalError> {
+    let writes: Vec<_> = writes.iter().map(|write| (MAIN, write.clone())).collect();
+    wal.append(&writes)
 }
 
 #[test]
@@ -93,16 +114,16 @@ fn what_was_written_comes_back() {
             found,
             Recovered {
                 state: State::default(),
-                verdict: Verdict::Clean
+                torn: None
             }
         );
         let mut written = Vec::new();
         for batch in writes.chunks(3) {
-            wal.append(batch).expect("no fault");
+            append(&mut wal, batch).expect("no fault");
             written.extend_from_slice(batch);
             drop(wal);
             let (again, found) = open(&files, sizes).expect("a good log");
-            assert_eq!(found.verdict, Verdict::Clean);
+            assert_eq!(found.torn, None);
             assert_eq!(Some(&found.state), states(&written).last());
             wal = again;
         }
@@ -116,15 +137,29 @@ fn a_large_write_is_cut_into_records() {
     let files = MemFiles::default();
     let (mut wal, _) = open(&files, Sizes::default()).expect("a new log");
     let text = "x".repeat(900_000);
-    let mut append: Vec<Entry> = (1..=6).map(|n| entry(1, n, &text)).collect();
-    append.push(Entry {
+    let mut entries: Vec<Entry> = (1..=6).map(|n| entry(1, n, &text)).collect();
+    entries.push(Entry {
         id: LogId::new(1, 7),
         body: EntryBody::Command(vec![1; 2 << 20].into()),
     });
-    wal.append(&[write(Some(1), None, append.clone())])
-        .expect("no fault");
+    append(&mut wal, &[write(Some(1), None, entries.clone())]).expect("no fault");
     let (_, found) = open(&files, Sizes::default()).expect("a good log");
-    assert_eq!(found.state.entries, append);
+    assert_eq!(found.state.entries, entries);
+}
+
+fn log_files(files: &MemFiles) -> Vec<String> {
+    let names = files.names().expect("no fault").into_iter();
+    names.filter(|name| name.starts_with("log-")).collect()
+}
+
+/// Places of the records in a file.
+fn records(bytes: &[u8]) -> Vec<(usize, Header)> {
+    let (mut at, mut found) = (0, Vec::new());
+    while let Some(header) = bytes.get(at..).and_then(Header::read) {
+        found.push((at, header));
+        at += header.record_bytes();
+    }
+    found
 }
 
 /// The name of the only file of a small log.
@@ -141,12 +176,13 @@ fn a_torn_last_record_is_cut_off() {
     let files = MemFiles::default();
     let (mut wal, _) = open(&files, ONE_FILE).expect("a new log");
     let (last, rest) = writes.split_last().expect("not empty");
-    wal.append(rest).expect("no fault");
+    append(&mut wal, rest).expect("no fault");
     let watermark = files.bytes(WATERMARK);
     let name = only_file(&files);
     let before = files.bytes(&name).len();
-    wal.append(std::slice::from_ref(last)).expect("no fault");
+    append(&mut wal, std::slice::from_ref(last)).expect("no fault");
     let whole = files.bytes(&name);
+    let seal = records(&whole).last().expect("not empty").0;
     for length in before..whole.len() {
         for filled in [false, true] {
             let mut bytes = whole[..length].to_vec();
@@ -156,27 +192,17 @@ fn a_torn_last_record_is_cut_off() {
             files.set_bytes(&name, bytes);
             files.set_bytes(WATERMARK, watermark.clone());
             let (_, found) = open(&files, ONE_FILE).expect("a torn tail is no reason to refuse");
-            if found.state == all[all.len() - 1] {
-                // Only the zeros that fill up the record, or zero bytes at its end, were missing.
-                assert!(length + 8 > whole.len() || filled, "length {length}");
-                continue;
+            if length < seal - 8 {
+                assert_eq!(found.state, all[all.len() - 2], "length {length}");
+                assert_eq!(found.torn.is_some(), length > before, "length {length}");
+            } else if length >= seal {
+                assert_eq!(found.state, all[all.len() - 1], "length {length}");
+            } else {
+                // Perhaps only the zeros that fill up the record were missing.
+                assert!(all[all.len() - 2..].contains(&found.state));
             }
-            assert_eq!(found.state, all[all.len() - 2], "length {length}");
-            let torn = matches!(found.verdict, Verdict::TornTail { .. });
-            assert_eq!(
-                torn,
-                length > before,
-                "length {length}: {:?}",
-                found.verdict
-            );
             let (_, again) = open(&files, ONE_FILE).expect("the cut is done");
-            assert_eq!(
-                again,
-                Recovered {
-                    verdict: Verdict::Clean,
-                    ..found
-                }
-            );
+            assert_eq!((again.state, again.torn), (found.state, None));
         }
     }
 }
@@ -186,10 +212,11 @@ fn a_torn_last_record_is_cut_off() {
 fn an_acknowledged_last_record_is_not_cut_off() {
     let files = MemFiles::default();
     let (mut wal, _) = open(&files, ONE_FILE).expect("a new log");
-    wal.append(&script(12)).expect("no fault");
+    append(&mut wal, &script(12)).expect("no fault");
     let name = only_file(&files);
     let whole = files.bytes(&name);
-    for length in 0..whole.len() - 8 {
+    let seal = records(&whole).last().expect("not empty").0;
+    for length in 0..seal - 8 {
         files.set_bytes(&name, whole[..length].to_vec());
         let error = open(&files, ONE_FILE).err().expect("it must not start");
         assert!(
@@ -209,8 +236,8 @@ fn an_acknowledged_last_record_is_not_cut_off() {
     ));
 }
 
-/// One bit is flipped, in every byte of a small log in turn. The state is exactly what it was; or
-/// the node learns that it is not, with the right term and vote; or it refuses to start.
+/// One bit is flipped, in every byte of a small log in turn, and the watermark is lost as well. The
+/// end may be taken for torn then, but nothing is found that was never written.
 #[test]
 fn damage_never_gives_wrong_data() {
     for sizes in [SMALL, ONE_FILE] {
@@ -218,11 +245,11 @@ fn damage_never_gives_wrong_data() {
         let files = MemFiles::default();
         let (mut wal, _) = open(&files, sizes).expect("a new log");
         for batch in writes.chunks(2) {
-            wal.append(batch).expect("no fault");
+            append(&mut wal, batch).expect("no fault");
         }
         let all = states(&writes);
         let (mut suspects, mut bytes) = (0, 0);
-        for name in files.names().expect("no fault") {
+        for name in log_files(&files) {
             let good = files.bytes(&name);
             for at in 0..good.len() {
                 bytes += 1;
@@ -230,30 +257,20 @@ fn damage_never_gives_wrong_data() {
                 let mut bad = good.clone();
                 bad[at] ^= 1 << (at % 8);
                 copy.set_bytes(&name, bad);
-                let without_mark = copy.crash(Crash::Process);
+                copy.set_bytes(WATERMARK, Vec::new());
                 match open(&copy, sizes) {
-                    Ok((_, found)) if matches!(found.verdict, Verdict::Suspect(_)) => {
-                        assert_ne!(name, WATERMARK);
+                    Ok((_, found)) if found.state.suspicion.is_some() => {
                         rot::is_honest(&found, &all);
                         suspects += 1;
                     }
-                    Ok((_, found)) => assert_eq!(Some(&found.state), all.last(), "{name} at {at}"),
-                    Err(WalError::Suspect { .. }) => assert_ne!(name, WATERMARK),
-                    Err(other) => panic!("{name} at {at}: {other}"),
-                }
-                // Without the watermark, the end may be taken for torn. A prefix is the worst case then.
-                without_mark.set_bytes(WATERMARK, Vec::new());
-                match open(&without_mark, sizes) {
-                    Ok((_, found)) if matches!(found.verdict, Verdict::Suspect(_)) => {
-                        rot::is_honest(&found, &all);
-                    }
                     Ok((_, found)) => assert!(all.contains(&found.state), "{name} at {at}"),
-                    Err(_) => {}
+                    Err(WalError::Suspect { .. }) => {}
+                    Err(other) => panic!("{name} at {at}: {other}"),
                 }
             }
         }
-        // All but the last records, and what fills them up.
-        assert!(suspects * 2 > bytes, "{suspects} of {bytes}");
+        // All bodies but those of the last batch.
+        assert!(suspects * 8 > bytes, "{suspects} of {bytes}");
     }
 }
 
@@ -264,9 +281,9 @@ fn run(files: &MemFiles, sizes: Sizes, writes: &[Write], batch: usize) -> usize 
     };
     let mut acknowledged = 0;
     for batch in writes.chunks(batch) {
-        if wal.append(batch).is_err() {
+        if append(&mut wal, batch).is_err() {
             assert!(
-                matches!(wal.append(batch), Err(WalError::Ended)),
+                matches!(append(&mut wal, batch), Err(WalError::Ended)),
                 "no second try"
             );
             break;
@@ -329,7 +346,7 @@ proptest! {
             let at = all.iter().rposition(|s| *s == found.state).expect("a state that was");
             prop_assert!(at >= acknowledged);
             let more = writes[at..].iter().take(3).cloned().collect::<Vec<_>>();
-            let done = wal.append(&more).is_ok();
+            let done = append(&mut wal, &more).is_ok();
             let files = files.crash(Crash::Tear(!seed));
             let (_, found) = open(&files, SMALL).expect("torn tails are cut off");
             let at_least = if done { at + more.len() } else { at };
@@ -362,10 +379,12 @@ fn another_nodes_log_is_refused() {
 }
 
 mod full;
+mod groups;
 mod holes;
 mod kill;
 mod newer;
 mod no_file;
+mod older;
 mod rot;
 mod trim;
 

@@ -2,6 +2,7 @@
 //!
 //! It is written without a sync of its own, so it may be behind but never ahead.
 
+use super::files::open_or_create;
 use super::{Files, LogFile, WalError, io_error};
 
 /// Its name.
@@ -15,26 +16,18 @@ pub(super) fn bytes(synced: u64) -> [u8; 16] {
     content
 }
 
-/// Reads the watermark; 0 (nothing is known) if it is damaged.
-pub(super) fn read(content: &[u8]) -> u64 {
-    let Some(number) = content.first_chunk::<8>() else {
-        return 0;
-    };
-    let synced = u64::from_le_bytes(*number);
-    if content == bytes(synced) { synced } else { 0 }
+/// Reads the watermark; 0 (nothing is known) if it is missing or damaged.
+pub(super) fn read<F: Files>(files: &F, names: &[String]) -> Result<u64, WalError> {
+    if !names.iter().any(|name| name == WATERMARK) {
+        return Ok(0);
+    }
+    let content = files.open(WATERMARK).and_then(|mut file| file.read());
+    let content = content.map_err(io_error(format!("reading {WATERMARK}")))?;
+    let synced = content.first_chunk().copied().map_or(0, u64::from_le_bytes);
+    Ok(if content == bytes(synced) { synced } else { 0 })
 }
 
 /// Opens the watermark file, or creates it.
-pub(super) fn open<F: Files>(files: &F, names: &[String]) -> Result<(F::File, u64), WalError> {
-    let there = names.iter().any(|name| name == WATERMARK);
-    let opened = if there {
-        files.open(WATERMARK)
-    } else {
-        files.create(WATERMARK)
-    };
-    let mut watermark = opened.map_err(io_error(format!("opening {WATERMARK}")))?;
-    let content = watermark
-        .read()
-        .map_err(io_error(format!("reading {WATERMARK}")))?;
-    Ok((watermark, read(&content)))
+pub(super) fn open<F: Files>(files: &F) -> Result<F::File, WalError> {
+    open_or_create(files, WATERMARK).map_err(io_error(format!("opening {WATERMARK}")))
 }

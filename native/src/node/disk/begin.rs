@@ -5,7 +5,7 @@ use crate::error::NodeError;
 use crate::options::NodeOptions;
 use raftwerk_core::{Durable, HardState, Members, NodeId, Term, Write, WriteSeq};
 use raftwerk_disk::identity::{FORMAT, Identity, new_id};
-use raftwerk_disk::wal::{DirFiles, State, Wal};
+use raftwerk_disk::wal::{DirFiles, MAIN, State, Wal};
 
 /// The identity that the options describe.
 pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Identity, NodeError> {
@@ -72,13 +72,12 @@ pub fn begin(
     options: &NodeOptions,
     identity: &Identity,
     wal: &mut Wal<DirFiles>,
-    state: &mut State,
 ) -> Result<(), String> {
     let first = first_state(options, identity);
+    let state = wal.group(MAIN);
     if *state == State::default() {
-        let begun = wal.append(&[first_write(&first)]);
+        let begun = wal.append(&[(MAIN, first_write(&first))]);
         begun.map_err(|error| error.to_string())?;
-        *state = first;
     } else if *state != first {
         return Err(NO_IDENTITY.to_string());
     }

@@ -82,9 +82,8 @@ fn a_node_that_held_ranges_starts_over_with_its_old_volume() {
     let same = SAME.replace("stable-ms 600000", "stable-ms 500") + " --ranges low=a..m";
     (1..=3).for_each(|n| net.start(n, n, &same));
     let old = net.united()[&3];
-    let moved =
-        "timeout 60 sh -c 'until [ -e d3/log/log-ffffffffffffffff.rwl ]; do sleep 0.1; done'";
-    sh(&format!("{moved}; raftwerk put b kept --timeout 60"));
+    let holds = "timeout 60 sh -c 'until [ -e d3/ranges ]; do sleep 0.1; done'";
+    sh(&format!("{holds}; raftwerk put b kept --timeout 60"));
     net.kill(3);
     // One of three is drained only after it is known to be silent.
     let drain = format!("raftwerk drain {old} --timeout 60");
@@ -93,7 +92,7 @@ fn a_node_that_held_ranges_starts_over_with_its_old_volume() {
     net.start(3, 3, &same);
     assert_eq!(net.united()[&3], 4);
     assert!(Path::new("d3/before-removal/ranges").exists());
-    sh(moved);
+    sh(holds);
     assert_eq!(sh("raftwerk get b --timeout 60").trim(), "kept");
 }
 

@@ -111,26 +111,6 @@ async fn all_nodes_are_killed_while_replicas_leave_a_node_and_while_they_return(
 }
 
 #[tokio::test]
-async fn a_node_that_has_lost_the_log_of_its_ranges_does_not_start() {
-    let mut fleet = started(1, &[]).await;
-    fleet.run(1, "put w1 kept").unwrap();
-    fleet.kill(1);
-    let log = fleet.data(1).join("ranges/log");
-    std::fs::rename(&log, fleet.data(2)).unwrap();
-    fleet.restart(1);
-    assert!(
-        fleet
-            .last_words(1)
-            .await
-            .contains("files of the log were deleted")
-    );
-    std::fs::remove_dir_all(&log).unwrap();
-    std::fs::rename(fleet.data(2), &log).unwrap();
-    fleet.restart(1);
-    assert_eq!(fleet.run(1, "get w1").unwrap(), "kept");
-}
-
-#[tokio::test]
 async fn replicas_spread_over_zones_but_not_to_a_full_disk() {
     let mut fleet = started(3, &["--zone=east"]).await;
     assert!(

@@ -4,9 +4,8 @@ use crate::load::Writers;
 use crate::rig::{BOUND, Fleet};
 use axum::http::Method;
 use raftwerk_core::rng::Rng;
+use raftwerk_disk::inspect::Inspected;
 use raftwerk_disk::inspect::inspect;
-use raftwerk_disk::wal::segment_name;
-use raftwerk_wire::ranges::Health;
 use raftwerk_wire::record::HEADER_BYTES;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -27,18 +26,6 @@ fn damage(file: &Path, text: &str, after: usize) {
 }
 
 impl Fleet {
-    /// Waits until `main` has moved into the shared log.
-    async fn moved(&self, node: u64) {
-        let (log, end) = (self.data(node).join("log"), Instant::now() + BOUND);
-        let is_old = |file: &PathBuf| {
-            !file.ends_with(segment_name(u64::MAX)) && !file.to_string_lossy().contains("damaged-")
-        };
-        while files(&log).iter().any(is_old) {
-            assert!(Instant::now() < end, "{:?}", files(&log));
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    }
-
     fn log_threads(&self, node: u64) -> usize {
         let threads = files(format!("/proc/{}/task", self.pid(node))).into_iter();
         let names = threads.flat_map(|thread| std::fs::read_to_string(thread.join("comm")));
@@ -68,7 +55,7 @@ impl Fleet {
 
 /// The first writer and the sessions stay in `main`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn nothing_acknowledged_is_lost_by_kills_while_main_moves_and_after_it() {
+async fn nothing_acknowledged_is_lost_by_kills_while_replicas_move() {
     let flags = [
         "--expect=3",
         "--autopilot-stable-ms=500",
@@ -95,24 +82,21 @@ async fn nothing_acknowledged_is_lost_by_kills_while_main_moves_and_after_it() {
         victims.iter().for_each(|node| fleet.restart(*node));
         writers.go_on(100).await;
     }
-    let view = fleet.settled(1, 5).await;
+    fleet.settled(1, 5).await;
     writers.finish(&fleet).await;
     for node in fleet.ids() {
-        if view.map.held_by(node).count() > 0 {
-            fleet.moved(node).await;
-        }
         assert_eq!(fleet.log_threads(node), 1);
     }
 }
 
 #[tokio::test]
-async fn a_directory_whose_main_has_moved_is_inspected_and_never_started_from_a_part() {
+async fn a_directory_with_ranges_is_inspected_and_never_started_from_a_part() {
     let mut fleet = Fleet::start(1, &["--snapshot-entries=5"]);
     let data = fleet.data(1);
     fleet.run(1, "put a before").unwrap();
     assert!(inspect(&data, None).unwrap().shared.is_none() && !data.join("ranges").exists());
     fleet.run(1, "range add low b..f").unwrap();
-    fleet.moved(1).await;
+    fleet.until(1, |view| !view.reports.is_empty()).await;
     for key in ["b", "x", "y", "z", "x", "y", "z"] {
         fleet.run(1, &format!("put {key} after")).unwrap();
     }
@@ -134,7 +118,6 @@ async fn a_directory_whose_main_has_moved_is_inspected_and_never_started_from_a_
     assert!(String::from_utf8_lossy(&refusal.unwrap().stderr).contains("with ranges"));
 
     for (part, refusal) in [
-        ("ranges", "files of the log were deleted"),
         ("log", "its files were deleted"),
         ("identity.json", "identity.json is missing"),
     ] {
@@ -151,76 +134,109 @@ async fn a_directory_whose_main_has_moved_is_inspected_and_never_started_from_a_
         assert_eq!(fleet.run(1, &format!("get {key}")).unwrap(), value);
     }
     fleet.kill(1);
-    let log = data.join("ranges/log").join(&shared.files[0].0);
+    let log = data.join("log").join(&shared.files[0].0);
     damage(&log, "RWL1", HEADER_BYTES);
     let found = inspect(&data, None).unwrap();
-    assert!(
-        found.damage[0].place.starts_with("ranges/log/"),
-        "{found:?}"
-    );
+    assert!(found.damage[0].place.starts_with("log/"), "{found:?}");
     fleet.restart(1);
-    assert!(fleet.last_words(1).await.contains("the log is damaged"));
+    assert!(fleet.last_words(1).await.contains("no other voter"));
 }
 
-#[tokio::test]
-async fn a_node_whose_main_has_moved_does_not_start_without_its_snapshot() {
-    let flags = [
-        "--ranges=low=b..f",
-        "--snapshot-entries=5",
-        "--snapshot-keep=1",
-    ];
-    let mut fleet = Fleet::start(2, &flags);
-    fleet.leader_of(&fleet.ids()).await;
-    fleet.moved(2).await;
-    while !inspect(&fleet.data(2), None).is_ok_and(|found| found.log.first > 1) {
-        fleet.run(1, "put x y").unwrap();
+/// Whether `main` and the only range are suspect.
+fn suspects(found: &Inspected) -> [bool; 2] {
+    let mut replicas = found.shared.iter().flat_map(|log| &log.replicas);
+    [
+        found.suspect.is_some(),
+        replicas.any(|one| one.suspect.is_some()),
+    ]
+}
+
+/// Waits until the directory of a running node shows something.
+async fn until_on_disk(data: &Path, so: impl Fn(&Inspected) -> bool) {
+    let end = Instant::now() + BOUND;
+    while !inspect(data, None).is_ok_and(|found| so(&found)) {
+        assert!(Instant::now() < end, "{:?}", inspect(data, None));
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    fleet.kill(2);
-    std::fs::remove_dir_all(fleet.data(2).join("snapshots")).unwrap();
-    fleet.restart(2);
-    assert!(fleet.last_words(2).await.contains("replace this node"));
 }
 
-/// A node has both logs after a crash during the move, and after a version without the move.
-#[tokio::test]
-async fn a_suspect_main_is_repaired_in_its_own_log_and_moves_then() {
-    let mut fleet = Fleet::start(3, &["--autopilot-stable-ms=500"]);
-    fleet.run(1, "put a early").unwrap();
-    fleet.run(1, "put x later").unwrap();
-    assert_eq!(fleet.run(3, "get x --read follower").unwrap(), "later");
-    fleet.kill(3);
-    let (log, kept) = (fleet.data(3).join("log"), fleet.data(4));
-    assert!(
-        Command::new("cp")
-            .arg("-r")
-            .args([&log, &kept])
-            .status()
-            .unwrap()
-            .success()
-    );
-    fleet.restart(3);
+/// Three nodes with the range `b..f`, which has the key `c`. `main` has `a`.
+async fn with_a_range(flags: &[&str]) -> Fleet {
+    let fleet = Fleet::start(3, &[&["--ranges=low=b..f", "--expect=3"], flags].concat());
+    fleet.leader_of(&fleet.ids()).await;
+    fleet.until(1, |view| !view.reports.is_empty()).await;
+    fleet.run(1, "put c early").unwrap();
+    fleet.run(1, "put a later").unwrap();
+    assert_eq!(fleet.run(3, "get c --read follower").unwrap(), "early");
+    assert_eq!(fleet.run(3, "get a --read follower").unwrap(), "later");
     fleet
-        .until(1, |view| view.health(3) == Health::Steady)
-        .await;
-    fleet.run(1, "range add low b..f").unwrap();
-    fleet.moved(3).await;
-    fleet.ids().into_iter().for_each(|node| fleet.kill(node));
-    std::fs::remove_dir_all(&log).unwrap();
-    std::fs::rename(kept, &log).unwrap();
-    damage(&log.join(segment_name(1)), "early", 0);
+}
 
+/// Waits until the third node has recovered everything.
+async fn recovers(fleet: &Fleet) {
+    until_on_disk(&fleet.data(3), |found| suspects(found) == [false; 2]).await;
+    assert_eq!(fleet.run(3, "get c --read follower").unwrap(), "early");
+    assert_eq!(fleet.run(3, "get a --read follower").unwrap(), "later");
+}
+
+#[tokio::test]
+async fn a_damaged_record_of_a_range_is_repaired_and_no_suspect_group_votes() {
+    let mut fleet = with_a_range(&[]).await;
+    let data = fleet.data(3);
+    until_on_disk(&data, |found| found.log.last >= 3).await;
+    fleet.signal(3, rustix::process::Signal::TERM);
+    fleet.end_of(3).await;
+    fleet.kill(1);
+    fleet.kill(2);
+    let before = inspect(&data, None).unwrap();
+    damage(&data.join("log").join(&before.log.files[0].0), "early", 0);
+
+    fleet.restart(3);
+    fleet.restart(2);
+    assert!(fleet.condition_of(3).await.starts_with("suspect"));
+    // With its vote, the two would be a majority.
+    for key in ["z", "d"] {
+        let mut put = Command::new(fleet.program(2));
+        put.args([
+            "put",
+            key,
+            "x",
+            "--timeout",
+            "2",
+            "--endpoint",
+            &fleet.url(2),
+        ]);
+        assert!(!put.output().unwrap().status.success());
+    }
+    let found = inspect(&data, None).unwrap();
+    assert_eq!(suspects(&found), [true; 2]);
+    let votes = |of: &Inspected| {
+        let range = &of.shared.as_ref().unwrap().replicas[0];
+        [(of.term, of.vote), (range.term, range.vote)]
+    };
+    assert_eq!(votes(&found), votes(&before));
+    fleet.restart(1);
+    recovers(&fleet).await;
+}
+
+#[tokio::test]
+async fn lost_snapshots_of_main_and_of_a_range_are_fetched_again() {
+    let mut fleet = with_a_range(&["--snapshot-entries=5", "--snapshot-keep=1"]).await;
+    let (data, value) = (fleet.data(3), "v".repeat(50_000));
+    let is_trimmed = |found: Inspected| {
+        found.log.first > 1 && found.shared.is_some_and(|log| log.replicas[0].first > 1)
+    };
+    while !inspect(&data, None).is_ok_and(is_trimmed) {
+        fleet.run(1, &format!("put x {value}")).unwrap();
+        fleet.run(1, &format!("put d {value}")).unwrap();
+    }
+    fleet.kill(3);
+    std::fs::remove_dir_all(data.join("snapshots")).unwrap();
+    std::fs::remove_dir_all(data.join("ranges")).unwrap();
     fleet.restart(3);
     assert!(fleet.condition_of(3).await.starts_with("suspect"));
-    // Without a leader it stays suspect, however long this takes.
-    tokio::time::sleep(Duration::from_millis(500)).await;
-    assert_eq!(fleet.log_threads(3), 2);
-    fleet.restart(1);
-    fleet.restart(2);
-    fleet.moved(3).await;
-    fleet.kill(3);
-    fleet.restart(3);
-    assert_eq!(fleet.run(3, "get a --read follower").unwrap(), "early");
-    assert_eq!(fleet.log_threads(3), 1);
+    until_on_disk(&data, |found| found.damage.is_empty()).await;
+    recovers(&fleet).await;
 }
 
 #[tokio::test]

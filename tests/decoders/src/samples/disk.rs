@@ -4,24 +4,46 @@ use super::{Samples, command, entries, entry, joint, json, snapshot, store, url}
 use crate::log::{Memory, OPENING, SIZES};
 use raftwerk_core::*;
 use raftwerk_disk::identity::{Addresses, Identity, Levels};
-use raftwerk_disk::wal::{Note, Wal};
+use raftwerk_disk::older::note::Note;
+use raftwerk_disk::wal::{MAIN, Wal};
 use raftwerk_native::records::UsedIds;
-use raftwerk_wire::record::{self, Change, Kind, Start};
+use raftwerk_wire::record::{self, Change, Kind, Record, Replica, Start};
 use raftwerk_wire::snapshot::{Head, sign};
 use std::sync::OnceLock;
 
 /// Records of log files.
 pub fn records() -> Samples {
-    let record = |kind, change: &Change| {
+    let record = |record: Record| {
         let mut out = Vec::new();
-        record::push(&mut out, kind, 300, 299, change);
+        record::push(&mut out, Kind::Record, 300, 299, &record);
         out
     };
     let mut open = Vec::new();
+    let (group, replica) = (
+        3,
+        Replica {
+            id: 4,
+            destroyed: false,
+        },
+    );
+    let suspicion = Some(Suspicion {
+        from: Index(2),
+        to: Some(Index(9)),
+        since: Term(2),
+    });
+    let heads = vec![
+        record::Head::default(),
+        record::Head {
+            group,
+            replica,
+            suspicion,
+            ..record::Head::default()
+        },
+    ];
     let start = Start {
         opening: OPENING,
-        hard_state: HardState::default(),
-        end: Index(0),
+        replaces: false,
+        heads: heads.clone(),
     };
     record::push(&mut open, Kind::Open, 1, 0, &start);
     let change = Change {
@@ -35,8 +57,24 @@ pub fn records() -> Samples {
     };
     vec![
         ("open", open),
-        ("empty", record(Kind::Data, &Change::default())),
-        ("change", record(Kind::Data, &change)),
+        (
+            "empty",
+            record(Record::Replica {
+                group,
+                replica,
+                suspicion,
+                change: Change::default(),
+            }),
+        ),
+        ("change", record(Record::Change { group, change })),
+        (
+            "copy",
+            record(Record::Copy {
+                group,
+                entries: entries(),
+            }),
+        ),
+        ("seal", record(Record::Seal { from: 7, heads })),
     ]
 }
 
@@ -74,7 +112,7 @@ fn logs_made() -> [Vec<u8>; 3] {
         let files = Memory::default();
         let (mut log, _) = Wal::open(files.clone(), OPENING, SIZES).expect("a new log");
         for write in writes {
-            log.append(std::slice::from_ref(write))
+            log.append(&[(MAIN, write.clone())])
                 .expect("memory takes it");
         }
         files.input()

@@ -21,7 +21,7 @@ fn full(sizes: Sizes, left: u64) -> (MemFiles, Wal<MemFiles>) {
 fn append_all(wal: &mut Wal<MemFiles>, writes: &[Write]) -> (usize, usize) {
     let (mut done, mut low) = (0, 0);
     for write in writes {
-        match wal.append(std::slice::from_ref(write)) {
+        match append(wal, std::slice::from_ref(write)) {
             Ok(()) => done += 1,
             Err(_) => break,
         }
@@ -44,7 +44,10 @@ fn d7_a_log_without_space_goes_on_with_the_reserve_and_then_ends() {
                 .expect("no fault")
                 .contains(&RESERVE.to_string());
             assert!(gone, "it is used");
-            assert!(matches!(wal.append(&writes[..1]), Err(WalError::Ended)));
+            assert!(matches!(
+                append(&mut wal, &writes[..1]),
+                Err(WalError::Ended)
+            ));
             drop(wal);
             for how in [Crash::Process, Crash::Lose, Crash::Tear(left + 7)] {
                 let after = files.crash(how);
@@ -77,7 +80,7 @@ fn d7_the_reserve_is_made_again_when_there_is_space() {
     files.set_bytes(RESERVE, vec![1; 7]);
     wal.keep_reserve(BYTES);
     assert_eq!(files.bytes(RESERVE).len() as u64, BYTES);
-    wal.append(&writes[6..]).expect("there is space");
+    append(&mut wal, &writes[6..]).expect("there is space");
     drop(wal);
     let (_, found) = open(&files, ONE_FILE).expect("a good log");
     assert_eq!(Some(&found.state), states(&writes).last());
@@ -99,10 +102,10 @@ fn d7_using_the_reserve_may_be_cut_off_anywhere() {
         for call in 0..10 {
             for how in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
                 let (files, mut wal) = full(sizes, 100_000);
-                wal.append(rest).expect("there is space");
+                append(&mut wal, rest).expect("there is space");
                 files.set_space(Some(files.used()));
                 files.fail_after(call);
-                let done = wal.append(std::slice::from_ref(last)).is_ok();
+                let done = append(&mut wal, std::slice::from_ref(last)).is_ok();
                 drop(wal);
                 let after = files.crash(how);
                 after.set_space(None);
@@ -120,12 +123,12 @@ fn d7_using_the_reserve_may_be_cut_off_anywhere() {
 fn d2_after_a_failed_sync_the_reserve_is_of_no_use() {
     let (files, mut wal) = full(ONE_FILE, 100_000);
     files.fail_after(1);
-    assert!(wal.append(&script(3)).is_err());
+    assert!(append(&mut wal, &script(3)).is_err());
     assert!(
         files
             .names()
             .expect("no fault")
             .contains(&RESERVE.to_string())
     );
-    assert!(matches!(wal.append(&script(1)), Err(WalError::Ended)));
+    assert!(matches!(append(&mut wal, &script(1)), Err(WalError::Ended)));
 }

@@ -2,11 +2,11 @@
 //! count, and does not come back after what is written in its place (trap D3).
 
 use super::*;
-use raftwerk_wire::record::Header;
 
 const GROWING: Sizes = Sizes {
     segment: u64::MAX,
     growth: 4_096,
+    block: 8,
 };
 
 /// Records that one sync was meant to cover, and the file without and with them.
@@ -25,20 +25,20 @@ fn unsynced(writes: &[Write], sizes: Sizes) -> Unsynced {
     let files = MemFiles::default();
     let (mut wal, _) = open(&files, sizes).expect("a new log");
     let (synced, under_way) = writes.split_at(writes.len() - 4);
-    wal.append(synced).expect("no fault");
+    append(&mut wal, synced).expect("no fault");
     let watermark = files.bytes(WATERMARK);
     let names = files.names().expect("no fault").into_iter();
     let mut logs = names.filter(|name| name != WATERMARK);
     let name = logs.next_back().expect("a file");
-    let (without, mut at) = (files.bytes(&name), wal.segment_offset() as usize);
-    wal.append(under_way).expect("no fault");
+    let (without, mut at) = (files.bytes(&name), wal.offset as usize);
+    append(&mut wal, under_way).expect("no fault");
     let with = files.bytes(&name);
     let mut places = vec![at];
     while let Some(header) = with.get(at..).and_then(Header::read) {
         at += header.record_bytes();
         places.push(at);
     }
-    assert_eq!(places.len(), 5, "one record for each write");
+    assert_eq!(places.len(), 6, "one record for each write, and a seal");
     Unsynced {
         files,
         name,
@@ -80,9 +80,7 @@ fn d3_a_later_record_without_the_earlier_one_is_not_taken() {
             let (_, found) = open(&files, sizes).expect("a hole is no reason to refuse");
             assert_eq!(found.state, all[writes.len() - 4 + first], "{reached:04b}");
             let behind = reached >> first != 0;
-            let torn = matches!(found.verdict, Verdict::TornTail { .. });
-            assert_eq!(torn, behind, "{reached:04b}: {:?}", found.verdict);
-            assert!(torn || found.verdict == Verdict::Clean);
+            assert_eq!(found.torn.is_some(), behind, "{reached:04b}: {found:?}");
         }
     }
 }
@@ -101,12 +99,12 @@ fn d3_what_was_behind_a_hole_does_not_come_back() {
             let (mut wal, _) = open(&files, sizes).expect("a hole is no reason to refuse");
             let from = writes.len() - 4 + first;
             let again: Vec<Write> = writes[from..].iter().take(1).cloned().collect();
-            wal.append(&again).expect("no fault");
+            append(&mut wal, &again).expect("no fault");
             for how in [Crash::Process, Crash::Lose, Crash::Tear(reached.into())] {
                 let (_, found) = open(&files.crash(how), sizes).expect("a good log");
                 let state = &all[from + again.len()];
                 assert_eq!(found.state, *state, "{reached:04b}, {how:?}");
-                assert_eq!(found.verdict, Verdict::Clean, "{reached:04b}, {how:?}");
+                assert_eq!(found.torn, None, "{reached:04b}, {how:?}");
             }
         }
     }

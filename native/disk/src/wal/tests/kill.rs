@@ -1,7 +1,7 @@
 //! A real process that writes a real log, killed for real.
 
-use super::{OPENING, entry, write};
-use crate::wal::{DirFiles, Sizes, Wal};
+use super::{OPENING, append, entry, write};
+use crate::wal::{DirFiles, MAIN, Sizes, Wal};
 
 /// The child of the next test: writes as fast as it can and says what was acknowledged.
 #[test]
@@ -14,16 +14,16 @@ fn writer_to_be_killed() {
     let sizes = Sizes {
         segment: 64 << 10,
         growth: 16 << 10,
+        ..Sizes::default()
     };
-    let (mut wal, found) = Wal::open(files, OPENING, sizes).expect("a good log");
-    let mut last = found.state.entries.len() as u64;
+    let (mut wal, _) = Wal::open(files, OPENING, sizes).expect("a good log");
+    let mut last = wal.group(MAIN).entries.len() as u64;
     loop {
         let text = "y".repeat(usize::try_from(last % 3_000).expect("small"));
-        let append = (1..=last % 5 + 1)
+        let entries = (1..=last % 5 + 1)
             .map(|n| entry(1, last + n, &text))
             .collect();
-        wal.append(&[write(Some(1), None, append)])
-            .expect("the disk works");
+        append(&mut wal, &[write(Some(1), None, entries)]).expect("the disk works");
         last += last % 5 + 1;
         println!("acknowledged {last}");
     }
@@ -67,10 +67,11 @@ fn killed_for_real() {
         let sizes = Sizes {
             segment: 64 << 10,
             growth: 16 << 10,
+            ..Sizes::default()
         };
-        let (_, found) = Wal::open(files, OPENING, sizes).expect("a good log");
+        let (wal, _) = Wal::open(files, OPENING, sizes).expect("a good log");
         assert!(
-            found.state.entries.len() as u64 >= last,
+            wal.group(MAIN).entries.len() as u64 >= last,
             "round {round}: {last} was promised"
         );
     }

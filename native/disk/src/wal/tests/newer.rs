@@ -3,19 +3,18 @@
 
 use super::*;
 use crate::wal::inspect::inspect_log;
-use raftwerk_wire::record::{self, Header, Kind, Start, checksum};
+use raftwerk_wire::record::{self, Kind, Start, checksum};
 use serde::Serialize;
 
-/// A log of three records in one file, and the number of the next one.
+/// A log of three batches in one file, and the number of the next one.
 fn written() -> (MemFiles, String, u64) {
     let files = MemFiles::default();
     let (mut wal, _) = open(&files, ONE_FILE).expect("a new log");
     for index in 1..=2 {
         let entries = vec![entry(1, index, "known")];
-        wal.append(&[write(Some(1), None, entries)])
-            .expect("no fault");
+        append(&mut wal, &[write(Some(1), None, entries)]).expect("no fault");
     }
-    (files, super::super::segment_name(1), 4)
+    (files, super::super::segment_name(1), 7)
 }
 
 /// The bodies of entries as a newer version may define them.
@@ -49,7 +48,7 @@ fn change<T>(append: Vec<(LogId, Body)>, more: T) -> Change<T> {
 /// An intact record of an unknown kind.
 fn unknown_kind(number: u64) -> Vec<u8> {
     let mut bytes = Vec::new();
-    record::push(&mut bytes, Kind::Data, number, number - 1, &0u8);
+    record::push(&mut bytes, Kind::Change, number, number - 1, &0u8);
     bytes[4] = 9;
     let sum = checksum(&bytes[..36]);
     bytes[36..40].copy_from_slice(&sum.to_le_bytes());
@@ -69,8 +68,25 @@ fn what_a_newer_version_wrote_is_not_taken_for_damage() {
     let more_fields = change(vec![], 5u8);
     let records = [
         unknown_kind(next),
-        record(&|out| record::push(out, Kind::Data, next, next - 1, &unknown_entry)),
-        record(&|out| record::push(out, Kind::Data, next, next - 1, &more_fields)),
+        record(&|out| {
+            record::push(
+                out,
+                Kind::Record,
+                next,
+                next - 1,
+                &(0u8, MAIN, &unknown_entry),
+            )
+        }),
+        record(&|out| {
+            record::push(
+                out,
+                Kind::Record,
+                next,
+                next - 1,
+                &(0u8, MAIN, &more_fields),
+            )
+        }),
+        record(&|out| record::push(out, Kind::Record, next, next - 1, &9u8)),
     ];
     for record in records {
         let (files, name, _) = written();
@@ -89,8 +105,8 @@ fn a_log_that_a_newer_version_went_on_with_is_not_repaired() {
     };
     let start = Start {
         opening,
-        hard_state: HardState::default(),
-        end: Index(2),
+        replaces: false,
+        heads: Vec::new(),
     };
     let mut file = Vec::new();
     record::push(&mut file, Kind::Open, next, next - 1, &(start, "more"));

@@ -2,47 +2,26 @@
 //! D3).
 
 use super::*;
-use crate::wal::NOTE;
+use crate::wal::Repair;
 use raftwerk_core::Suspicion;
-use raftwerk_wire::record::{self, Change, Header, Kind};
+use raftwerk_wire::entries;
+use raftwerk_wire::record::{self, Head, Kind, Record};
 
 fn written(sizes: Sizes, writes: &[Write]) -> MemFiles {
     let files = MemFiles::default();
     let (mut wal, _) = open(&files, sizes).expect("a new log");
     for batch in writes.chunks(2) {
-        wal.append(batch).expect("no fault");
+        append(&mut wal, batch).expect("no fault");
     }
     files
-}
-
-fn log_files(files: &MemFiles) -> Vec<String> {
-    let names = files.names().expect("no fault").into_iter();
-    names.filter(|name| name.starts_with("log-")).collect()
-}
-
-/// Places of the records in a file.
-fn records(bytes: &[u8]) -> Vec<(usize, Header)> {
-    let (mut at, mut found) = (0, Vec::new());
-    while let Some(header) = bytes.get(at..).and_then(Header::read) {
-        found.push((at, header));
-        at += header.record_bytes();
-    }
-    found
-}
-
-fn suspicion(found: &Recovered) -> Option<Suspicion> {
-    match found.verdict {
-        Verdict::Suspect(suspicion) => Some(suspicion),
-        _ => None,
-    }
 }
 
 /// Compares the result with what had been written: at least everything that is missing must be
 /// reported.
 pub(super) fn is_honest(found: &Recovered, all: &[State]) {
     let last = all.last().expect("not empty");
-    let Some(Suspicion { from, to, since }) = suspicion(found) else {
-        panic!("{:?}", found.verdict);
+    let Some(Suspicion { from, to, since }) = found.state.suspicion else {
+        panic!("{found:?}");
     };
     assert_eq!(found.state.hard_state, last.hard_state, "term and vote");
     assert_eq!(since, last.hard_state.term);
@@ -55,8 +34,8 @@ pub(super) fn is_honest(found: &Recovered, all: &[State]) {
     assert!(from <= lost && to >= Some(Index(last.entries.len() as u64)));
 }
 
-/// One byte is damaged, in the middle of every record but the last. The log is cut there, the
-/// damaged bytes are kept, and every later start reports the same until the suspicion is forgotten.
+/// One byte is damaged, in every record before the last write. The log is cut there, the damaged bytes
+/// are kept, and every later start reports the same until the suspicion is forgotten.
 #[test]
 fn rot_is_noted_and_cut_and_said_until_it_is_forgotten() {
     let writes = script(14);
@@ -67,46 +46,42 @@ fn rot_is_noted_and_cut_and_said_until_it_is_forgotten() {
         let mut suspects = 0;
         for name in &names {
             let good = files.bytes(name);
-            let places = records(&good);
-            for at in places.iter().map(|(at, _)| *at) {
-                let last = Some(name) == names.last() && Some(at) == places.last().map(|p| p.0);
+            let mut places = records(&good);
+            if Some(name) == names.last() {
+                // The last seal was not promised.
+                places.pop();
+            }
+            for (at, _) in places {
                 let copy = files.crash(Crash::Process);
                 let mut bad = good.clone();
                 bad[at + record::HEADER_BYTES] ^= 1;
                 copy.set_bytes(name, bad.clone());
-                let opened = open(&copy, sizes);
-                if last {
-                    // No later record contains term and vote.
-                    assert!(matches!(opened, Err(WalError::Suspect { .. })));
-                    assert_eq!(copy.bytes(name), bad, "and nothing was changed");
-                    continue;
-                }
                 suspects += 1;
-                let (mut wal, found) = opened.expect("it starts, suspect");
+                let (mut wal, found) = open(&copy, sizes).expect("it starts, suspect");
                 is_honest(&found, &all);
                 let kept = format!("damaged-1-{name}");
                 assert_eq!(copy.bytes(&kept), bad, "kept to be examined");
                 let (next, vote) = (found.state.entries.len() as u64 + 1, found.state.hard_state);
                 let term = vote.term.0 + 1;
-                wal.append(&[write(Some(term), None, vec![entry(term, next, "again")])])
-                    .expect("no fault");
+                append(
+                    &mut wal,
+                    &[write(Some(term), None, vec![entry(term, next, "again")])],
+                )
+                .expect("no fault");
                 drop(wal);
-                let (mut wal, again) = open(&copy, sizes).expect("a good log");
-                assert_eq!(again.verdict, found.verdict);
+                let (mut wal, mut again) = open(&copy, sizes).expect("a good log");
+                assert_eq!(again.state.suspicion.take(), found.state.suspicion);
                 assert_eq!(again.state.entries.len() as u64, next);
-                wal.forget_suspicion();
+                wal.forget_suspicion(MAIN).expect("no fault");
                 drop(wal);
-                let (_, clean) = open(&copy, sizes).expect("a good log");
-                assert_eq!(clean.verdict, Verdict::Clean);
-                assert_eq!(clean.state, again.state);
+                assert_eq!(open(&copy, sizes).expect("a good log").1, again);
             }
         }
         assert!(suspects >= 10, "{suspects}");
     }
 }
 
-/// Any call of a repair fails, and unsynced data is lost or torn. The next start reports at least
-/// as much, with term and vote.
+/// Any call of a repair fails, and unsynced data is lost or torn. The next start finds the same.
 #[test]
 fn a_repair_may_be_cut_off_anywhere() {
     let writes = script(14);
@@ -121,7 +96,7 @@ fn a_repair_may_be_cut_off_anywhere() {
     let before = quiet.calls();
     let (_, expected) = open(&quiet, SMALL).expect("it starts, suspect");
     let calls = quiet.calls() - before;
-    assert!(calls > 12, "{calls}");
+    assert!(calls > 10, "{calls}");
     for call in 0..calls {
         for how in [
             Crash::Process,
@@ -136,43 +111,38 @@ fn a_repair_may_be_cut_off_anywhere() {
             let (_, found) = open(&after, SMALL)
                 .unwrap_or_else(|error| panic!("call {call} ({failed}), {how:?}: {error}"));
             assert_eq!(found.state, expected.state, "call {call}, {how:?}");
-            if found.verdict != expected.verdict {
-                // The note itself was torn, so it is unknown how much was lost.
-                assert_eq!(
-                    suspicion(&found).map(|s| s.to),
-                    Some(None),
-                    "call {call}, {how:?}"
-                );
-            }
         }
     }
     is_honest(&expected, &all);
 }
 
-/// More is damaged before the node has recovered everything, and then the note is damaged as well.
+/// More is damaged before the node has recovered everything.
 #[test]
 fn rot_while_suspect_widens_what_may_be_lost() {
     let writes = script(14);
     let files = written(ONE_FILE, &writes);
-    let name = &log_files(&files)[0];
     let rot = |number: usize| {
+        let name = &log_files(&files)[0];
         let mut bad = files.bytes(name);
         let at = records(&bad)[number].0;
         bad[at + record::HEADER_BYTES] ^= 1;
         files.set_bytes(name, bad);
     };
-    rot(9);
+    rot(14);
     let (mut wal, found) = open(&files, ONE_FILE).expect("suspect");
-    let first = suspicion(&found).expect("suspect");
+    let first = found.state.suspicion.expect("suspect");
     let next = found.state.entries.len() as u64 + 1;
     for n in next..next + 3 {
-        wal.append(&[write(Some(20), None, vec![entry(20, n, "again")])])
-            .expect("no fault");
+        append(
+            &mut wal,
+            &[write(Some(20), None, vec![entry(20, n, "again")])],
+        )
+        .expect("no fault");
     }
     drop(wal);
-    rot(5);
+    rot(1);
     let (_, found) = open(&files, ONE_FILE).expect("suspect");
-    let second = suspicion(&found).expect("suspect");
+    let second = found.state.suspicion.expect("suspect");
     assert!(
         second.from < first.from && second.to >= first.to,
         "{first:?} {second:?}"
@@ -181,13 +151,6 @@ fn rot_while_suspect_widens_what_may_be_lost() {
         (second.since, found.state.hard_state.term),
         (Term(20), Term(20))
     );
-    let mut note = files.bytes(NOTE);
-    note[9] ^= 4;
-    files.set_bytes(NOTE, note);
-    let (_, found) = open(&files, ONE_FILE).expect("suspect");
-    let third = suspicion(&found).expect("suspect");
-    assert_eq!((third.to, third.since), (None, Term(20)));
-    assert_eq!(third.from, Index(found.state.entries.len() as u64 + 1));
 }
 
 /// The value of a client contains bytes that look like a record of a later term, and just the
@@ -195,15 +158,18 @@ fn rot_while_suspect_widens_what_may_be_lost() {
 #[test]
 fn a_value_that_looks_like_a_record_vouches_for_nothing() {
     let mut forged = Vec::new();
-    for number in 4..8 {
-        let change = Change {
-            hard_state: Some(HardState {
+    for number in 5..9 {
+        let head = Head {
+            hard_state: HardState {
                 term: Term(99),
                 vote: Some(NodeId(3)),
-            }),
-            ..Change::default()
+            },
+            record: number,
+            ..Head::default()
         };
-        record::push(&mut forged, Kind::Data, number, number - 1, &change);
+        let (from, heads) = (0, vec![head]);
+        let seal = Record::Seal { from, heads };
+        record::push(&mut forged, Kind::Record, number, number - 1, &seal);
     }
     for pad in 0..8 {
         let mut value = vec![b'-'; pad];
@@ -220,21 +186,15 @@ fn a_value_that_looks_like_a_record_vouches_for_nothing() {
             }
             let files = MemFiles::default();
             let (mut wal, _) = open(&files, ONE_FILE).expect("a new log");
-            wal.append(&writes).expect("no fault");
+            append(&mut wal, &writes).expect("no fault");
             drop(wal);
             let name = &log_files(&files)[0];
             let mut bad = files.bytes(name);
-            let at = records(&bad)[2].0;
+            let at = records(&bad)[3].0;
             bad[at] ^= 1;
             files.set_bytes(name, bad);
-            match open(&files, ONE_FILE) {
-                Ok((_, found)) => {
-                    assert!(followed);
-                    is_honest(&found, &states(&writes));
-                }
-                Err(WalError::Suspect { .. }) => assert!(!followed),
-                Err(other) => panic!("{other}"),
-            }
+            let (_, found) = open(&files, ONE_FILE).expect("the real seal is found");
+            is_honest(&found, &states(&writes));
         }
     }
 }
@@ -254,7 +214,7 @@ fn an_entry_is_lost_in_steps_that_may_be_cut_off_anywhere() {
         let lose = |files: &MemFiles| {
             let (mut wal, found) = open(files, sizes)?;
             let there = found.state.end() >= from;
-            let lost = there.then(|| wal.lose_from(from, b"held", suspicion(&found)));
+            let lost = there.then(|| wal.repair(MAIN, Repair::LoseFrom(from)));
             lost.transpose().map(|_| there)
         };
         let quiet = files.crash(Crash::Process);
@@ -268,17 +228,15 @@ fn an_entry_is_lost_in_steps_that_may_be_cut_off_anywhere() {
             let kept = usize::try_from(from.0 - 1).expect("small");
             assert_eq!(found.state.entries, last.entries[..kept]);
             assert_eq!(found.state.hard_state, last.hard_state);
-            let lost = suspicion(found).expect("noted");
-            assert!(
-                lost.from <= from && lost.to.is_none_or(|to| to >= Index(end)),
-                "{lost:?}"
-            );
+            let lost = found.state.suspicion.expect("noted");
+            assert!(lost.from == from && lost.to == Some(Index(end)), "{lost:?}");
             assert_eq!(lost.since, last.hard_state.term);
             lost.to
         };
         assert_eq!(is_cut(&expected), Some(Index(end)));
-        let name = format!("damaged-1-entry-{}", from.0);
-        assert_eq!(quiet.bytes(&name), b"held");
+        let held =
+            entries::damaged_bytes(&last.entries[end as usize / 2 - 1..]).expect("no request");
+        assert_eq!(quiet.bytes(&format!("damaged-1-entry-{}", from.0)), held.1);
         for name in files.names().expect("no fault") {
             if name.starts_with("log-") {
                 let kept = quiet.bytes(&format!("damaged-1-{name}"));
@@ -295,7 +253,10 @@ fn an_entry_is_lost_in_steps_that_may_be_cut_off_anywhere() {
                 let (wal, found) = open(&after, sizes).expect("a good log");
                 drop(wal);
                 let cut = found.state.end() < from;
-                assert!(!cut || suspicion(&found).is_some(), "call {call}, {how:?}");
+                assert!(
+                    !cut || found.state.suspicion.is_some(),
+                    "call {call}, {how:?}"
+                );
                 assert_eq!(lose(&after).expect("no fault"), !cut);
                 let (_, found) = open(&after, sizes).expect("a good log");
                 is_cut(&found);

@@ -76,11 +76,11 @@ fn what_snapshots_cover_goes_and_everything_else_comes_back() {
         let (mut wal, _) = open(&files, SMALL).expect("a new log");
         let mut most = 0;
         for (number, some) in all.chunks(batch).enumerate() {
-            wal.append(some).expect("no fault");
+            append(&mut wal, some).expect("no fault");
             drop(wal);
             let written = (batch * (number + 1)).min(all.len());
             let (again, found) = open(&files, SMALL).expect("a good log");
-            assert_eq!(found.verdict, Verdict::Clean);
+            assert_eq!(found.torn, None);
             let covered = covered(&all[..written]);
             assert!(
                 is_suffix(&found.state, &whole[written], covered),
@@ -111,7 +111,7 @@ fn s3_any_call_fails_and_the_log_is_the_old_one_or_the_new_one() {
         };
         // And the log can continue from there.
         if let Some(next) = all.get(kept) {
-            wal.append(std::slice::from_ref(next)).expect("no fault");
+            append(&mut wal, std::slice::from_ref(next)).expect("no fault");
             let (_, found) = open(after, SMALL).expect("a good log");
             assert_eq!(found.state.end(), whole[kept + 1].end());
         }
@@ -141,7 +141,7 @@ fn d3_rot_where_a_trimmed_log_begins_is_never_taken_for_a_new_log() {
             assert!(forget_mark);
             continue;
         };
-        let Verdict::Suspect(suspicion) = found.verdict else {
+        let Some(suspicion) = found.state.suspicion else {
             panic!("{place}: {found:?}");
         };
         assert_eq!(suspicion.from, Index(1));
@@ -149,29 +149,27 @@ fn d3_rot_where_a_trimmed_log_begins_is_never_taken_for_a_new_log() {
         assert_eq!(found.state.hard_state, last.hard_state);
         assert_eq!((found.state.base, found.state.entries.len()), (Index(0), 0));
         let term = last.hard_state.term.0;
-        wal.append(&[install(term, 400, vec![entry(term, 401, "again")])])
-            .expect("no fault");
+        append(
+            &mut wal,
+            &[install(term, 400, vec![entry(term, 401, "again")])],
+        )
+        .expect("no fault");
         drop(wal);
         let (_, again) = open(&files, SMALL).expect("a good log");
-        assert_eq!(again.verdict, found.verdict);
+        assert_eq!(again.state.suspicion, found.state.suspicion);
         assert_eq!(again.state.end(), Index(401));
         assert_eq!(again.state.installed, Some(LogId::new(term, 400)));
     }
 }
 
-/// A log that lost its snapshot is emptied, and that is noted first. After a crash at any point the
-/// node still knows that it is suspect.
+/// A log that lost its snapshot is emptied, and that is noted in the same record.
 #[test]
 fn d3_a_log_that_lost_its_snapshot_is_emptied_and_suspect() {
     let all = writes();
     let last = states(&all).pop().expect("not empty");
     let lose = |files: &MemFiles| -> Result<(), WalError> {
-        let (mut wal, found) = open(files, SMALL)?;
-        let noted = match found.verdict {
-            Verdict::Suspect(noted) => Some(noted),
-            _ => None,
-        };
-        wal.lose_all(noted).map(drop)
+        let (mut wal, _) = open(files, SMALL)?;
+        wal.repair(MAIN, crate::wal::Repair::LoseAll).map(drop)
     };
     let start = MemFiles::default();
     assert_eq!(run(&start, SMALL, &all, 2), all.len());
@@ -187,61 +185,12 @@ fn d3_a_log_that_lost_its_snapshot_is_emptied_and_suspect() {
                 lose(&after).unwrap_or_else(|error| panic!("call {call}, {how:?}: {error}"));
             }
             let (_, found) = open(&after, SMALL).expect("a good log");
-            let Verdict::Suspect(suspicion) = found.verdict else {
+            let Some(suspicion) = found.state.suspicion else {
                 panic!("call {call}, {how:?}: {found:?}");
             };
             assert_eq!(found.state.hard_state, last.hard_state);
             assert_eq!((found.state.end(), suspicion.from), (Index(0), Index(1)));
-            let to = suspicion.to;
-            assert!(to.is_none() || to == Some(last.end()), "{suspicion:?}");
+            assert_eq!(suspicion.to, Some(last.end()));
         }
     }
-}
-
-/// A log of the previous format can be read, and continues in files of the current one.
-#[test]
-fn a_log_of_format_1_goes_on_in_format_2() {
-    use raftwerk_wire::record::{self, Kind};
-    let (all, files) = (script(20), MemFiles::default());
-    let mut bytes = Vec::new();
-    let opening = Opening {
-        format: 1,
-        ..OPENING
-    };
-    record::push(&mut bytes, Kind::Open, 1, 0, &opening);
-    for (number, write) in (2..).zip(&all[..10]) {
-        let body = (write.hard_state, write.cut_from, write.append.to_vec());
-        record::push(&mut bytes, Kind::Data, number, number - 1, &body);
-    }
-    let first = "log-0000000000000001.rwl";
-    files.create(first).expect("no fault");
-    files.set_bytes(first, bytes.clone());
-    let (mut wal, found) = open(&files, SMALL).expect("it can be read");
-    let whole = states(&all);
-    assert_eq!((&found.state, found.verdict), (&whole[10], Verdict::Clean));
-    wal.append(&all[10..]).expect("no fault");
-    drop(wal);
-    assert_eq!(files.bytes(first), bytes, "nothing is added to it");
-    let (mut wal, found) = open(&files, SMALL).expect("a good log");
-    assert_eq!(Some(&found.state), whole.last());
-    let end = found.state.end();
-    wal.append(&[trimmed(write(None, None, Vec::new()), end.0)])
-        .expect("no fault");
-    assert!(
-        !files
-            .names()
-            .expect("no fault")
-            .contains(&first.to_string())
-    );
-    // A log of format 1 is not usable without its first file.
-    let lost = MemFiles::default();
-    let second = "log-0000000000000007.rwl";
-    lost.create(second).expect("no fault");
-    let mut bytes = Vec::new();
-    record::push(&mut bytes, Kind::Open, 7, 6, &opening);
-    let term = (all[0].hard_state, None::<Index>, Vec::<Entry>::new());
-    record::push(&mut bytes, Kind::Data, 8, 7, &term);
-    lost.set_bytes(second, bytes);
-    let (_, found) = open(&lost, SMALL).expect("it starts, suspect");
-    assert!(matches!(found.verdict, Verdict::Suspect(_)));
 }

@@ -4,7 +4,7 @@ use super::rig::{start, view};
 use super::*;
 use raftwerk_core::{ClusterId, EntryBody};
 use raftwerk_disk::snapshots::boot::{self, Lookup};
-use raftwerk_disk::wal::{Sizes, Wal};
+use raftwerk_disk::wal::{MAIN, Sizes, Wal};
 use raftwerk_wire::record::{FORMAT, Opening};
 
 /// Trap D7: a node whose disk is full takes no writes of clients and serves reads, takes a snapshot,
@@ -74,13 +74,13 @@ fn it_takes_snapshots_and_another_life_starts_from_them() {
         cluster: ClusterId(1),
         node: NodeId(1),
     };
-    let (_, log) = Wal::open(files, opening, Sizes::default()).expect("a good log");
-    let (found, damaged) = boot::find(&folder, &log.state).expect("no fault");
+    let (log, _) = Wal::open(files, opening, Sizes::default()).expect("a good log");
+    let (found, damaged) = boot::find(&folder, log.group(MAIN)).expect("no fault");
     let Lookup::Snapshot(meta, mut store) = found else {
         panic!("{found:?}");
     };
     assert!(damaged.is_empty() && meta.last.index >= Index(50));
-    for entry in &log.state.entries {
+    for entry in &log.group(MAIN).entries {
         if entry.id.index > meta.last.index
             && let EntryBody::Command(bytes) = &entry.body
         {

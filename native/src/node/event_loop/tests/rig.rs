@@ -5,12 +5,12 @@ use crate::observe::Observer;
 use crate::peer_url::PeerUrl;
 use crate::records::PeerDisks;
 use raftwerk_core::{ClusterId, Config, Durable, Entry, Members, Payload, Write, WriteSeq};
-use raftwerk_disk::flusher::{Flusher, LogDisk};
+use raftwerk_disk::flusher::Flusher;
 use raftwerk_disk::identity::DataDir;
 use raftwerk_disk::snapshots::folder::Folder;
 use raftwerk_disk::snapshots::{Hears, Report, SnapshotDisk};
 use raftwerk_disk::wal::faulty::MemFiles;
-use raftwerk_disk::wal::{Sizes, Wal};
+use raftwerk_disk::wal::{MAIN, Sizes, Wal};
 use raftwerk_kv::Command;
 use raftwerk_wire::frame::{Got, PeerHello};
 use raftwerk_wire::record::{FORMAT, Opening};
@@ -84,7 +84,8 @@ pub fn start_with(command: Option<Payload>) -> Rig {
         let (id, body) = (LogId::new(1, 2), EntryBody::Command(command));
         durable.entries.push(Entry { id, body });
     }
-    wal.append(&[bootstrap(&durable)]).expect("no fault");
+    wal.append(&[(MAIN, bootstrap(&durable))])
+        .expect("no fault");
     let mut config = Config::demo(node, cluster, 1);
     config.switches.snapshots = true;
     let (metrics, inbox) = (Arc::new(Metrics::default()), Arc::new(Inbox::default()));
@@ -119,7 +120,8 @@ pub fn start_with(command: Option<Payload>) -> Rig {
         let installed = write.install.as_ref();
         installed.map_or(Ok(()), |meta| install_in.install(meta.last))
     };
-    let log_disk = LogDisk { wal, reserve: 0 };
+    let mut applied = applied::Recorder::start(&path.join("applied")).keeper(MAIN, |_| true);
+    applied.complete = true;
     let hears = Hearing(Arc::clone(&inbox));
     let snapshots = SnapshotDisk {
         folder,
@@ -131,11 +133,11 @@ pub fn start_with(command: Option<Payload>) -> Rig {
         store: Store::new(),
         inbox: Arc::clone(&inbox),
         group: 0,
-        flusher: Box::new(Flusher::start(log_disk, |_, _| (), complete, report)),
+        flusher: Box::new(Flusher::start(wal, 0, |_, _| ()).queue(MAIN, complete, report)),
         snapshots: Snapshots::start(snapshots, hears),
         peers,
         publisher: Publisher::new(Arc::clone(&observer)),
-        applied: applied::Keeper::start(&path.join("applied"), true),
+        applied,
         metrics,
         leader: watch::Sender::default(),
         status: Status::default(),

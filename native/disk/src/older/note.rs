@@ -1,12 +1,10 @@
-//! The note about a damaged log, which keeps a node suspect across crashes (trap D3).
+//! The file in which 698b3da and e3c4c09 record that a node is suspect (trap D3).
 //!
-//! It is on disk, under its name, before anything is cut. It contains everything that the cut log
-//! no longer does: what may have been promised, and the term and vote. It is removed when the node
-//! has recovered everything. If that removal is lost in a crash, the node is suspect again, and
-//! soon finds that it need not be. A note that cannot be read is taken for the worst case, in which
-//! no one knows how far the log went.
+//! They write it before they cut a damaged log, with everything that the cut log no longer contains:
+//! what may have been promised, and the term and vote. A start of this version moves all that into
+//! the log, and then removes the file.
 
-use super::{Files, LogFile, WalError, io_error, sync_dir, sync_error};
+use crate::wal::{Files, LogFile, State, WalError, io_error, sync_dir};
 use raftwerk_core::{HardState, Index, NodeId, Suspicion, Term};
 use raftwerk_wire::newer::Newer;
 use raftwerk_wire::record::checksum;
@@ -31,27 +29,14 @@ pub struct Note {
 
 /// The content of the file, if there is one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NoteFile {
+pub(crate) enum NoteFile {
     Note(Note),
     Unreadable,
 }
 
 impl NoteFile {
-    /// The note, if it can be read.
-    pub(super) fn note(self) -> Option<Note> {
-        match self {
-            NoteFile::Note(note) => Some(note),
-            NoteFile::Unreadable => None,
-        }
-    }
-}
-
-impl Note {
     /// Reads the note, if there is one.
-    pub(super) fn read<F: Files>(
-        files: &F,
-        names: &[String],
-    ) -> Result<Option<NoteFile>, WalError> {
+    pub fn read<F: Files>(files: &F, names: &[String]) -> Result<Option<NoteFile>, WalError> {
         if !names.iter().any(|name| name == NOTE) {
             return Ok(None);
         }
@@ -66,37 +51,43 @@ impl Note {
         ))
     }
 
-    /// Checks that the note belongs to a log with this term and vote. Until the log is cut nothing
-    /// is written to it, so the rest of it cannot be newer than the note. After that the log may
-    /// be.
-    pub(super) fn fits(&self, log: HardState) -> Result<(), WalError> {
-        let noted = self.hard_state;
-        let voted_twice = noted.term == log.term && log.vote.is_some() && log.vote != noted.vote;
-        if !self.cut && (noted.term < log.term || voted_twice) {
-            let (term, log) = (noted.term, log.term);
-            return Err(WalError::ForeignNote { term, log });
+    /// Whether a crash has interrupted the repair. Then the note has the current term and vote, and
+    /// nothing was written to the log since.
+    pub fn has_the_vote(self) -> bool {
+        matches!(self, NoteFile::Note(note) if !note.cut)
+    }
+
+    /// Adds what it says to the log of `main`.
+    ///
+    /// # Errors
+    /// It belongs to another log.
+    pub fn apply(self, main: &mut State) -> Result<(), WalError> {
+        let NoteFile::Note(note) = self else {
+            // No one knows how far the log went.
+            main.suspicion = Some(main.suspicion_of(main.end().next(), None));
+            return Ok(());
+        };
+        if !note.cut {
+            let (noted, log) = (note.hard_state, main.hard_state);
+            let voted_twice =
+                noted.term == log.term && log.vote.is_some() && log.vote != noted.vote;
+            if noted.term < log.term || voted_twice {
+                let (term, log) = (noted.term, log.term);
+                return Err(WalError::ForeignNote { term, log });
+            }
+            main.hard_state = noted;
         }
+        let Suspicion { from, to, .. } = note.suspicion;
+        main.suspicion = Some(match main.suspicion {
+            Some(_) => main.suspicion_of(from, to),
+            None => note.suspicion,
+        });
         Ok(())
     }
+}
 
-    /// Writes the note durably, replacing an earlier one.
-    pub(super) fn write<F: Files>(&self, files: &F) -> Result<(), WalError> {
-        let there = files
-            .names()
-            .map_err(io_error("reading the log directory"))?;
-        let opened = if there.iter().any(|name| name == NOTE) {
-            files.open(NOTE)
-        } else {
-            files.create(NOTE)
-        };
-        let what = || io_error(format!("writing {NOTE}"));
-        let mut file = opened.map_err(what())?;
-        file.write_at(0, &self.bytes()).map_err(what())?;
-        file.sync().map_err(sync_error(format!("syncing {NOTE}")))?;
-        sync_dir(files)
-    }
-
-    /// The bytes of the file.
+impl Note {
+    /// The bytes of the file, as those versions write it.
     #[must_use]
     pub fn bytes(&self) -> [u8; BYTES] {
         let Note {
@@ -162,12 +153,11 @@ fn is_newer(bytes: &[u8]) -> bool {
     whole && bytes.starts_with(&MAGIC[..3]) && Note::decode(bytes).is_none()
 }
 
-/// Removes the note, because everything was recovered. If that fails or is lost in a crash, the
-/// node is suspect again after its next start, which does no harm.
-pub(super) fn forget<F: Files>(files: &F) {
-    if files.remove(NOTE).is_ok() {
-        let _ = files.sync_dir();
-    }
+/// Removes the file, durably.
+pub(crate) fn remove<F: Files>(files: &F) -> Result<(), WalError> {
+    let what = io_error(format!("removing {NOTE}"));
+    files.remove(NOTE).map_err(what)?;
+    sync_dir(files)
 }
 
 #[cfg(test)]

@@ -1,0 +1,87 @@
+//! Inspects the replicas of ranges in a log, and their snapshots.
+
+use super::{EMPTIED, Inspected, Snapshot};
+use crate::identity::{cluster_of, snapshots_folder};
+use crate::wal::inspect::LogContent;
+use crate::wal::{MAIN, State};
+use raftwerk_core::ClusterId;
+use raftwerk_wire::explain::suspicion;
+use serde::Serialize;
+use std::path::Path;
+
+/// The log that ranges share, as far as it can be read.
+#[derive(Clone, Debug, Serialize)]
+pub struct Shared {
+    /// Whether `main` is in it, as always except in a directory that is not converted yet.
+    pub holds_main: bool,
+    /// Its files with their lengths, oldest first.
+    pub files: Vec<(String, usize)>,
+    /// The replicas of ranges in it.
+    pub replicas: Vec<Replica>,
+}
+
+/// The replica of a range.
+#[derive(Clone, Debug, Serialize)]
+pub struct Replica {
+    /// The group of the range.
+    pub group: u32,
+    /// Its id in that group.
+    pub id: u64,
+    /// Current term.
+    pub term: u64,
+    /// The replica that it voted for in this term.
+    pub vote: Option<u64>,
+    /// The first entry.
+    pub first: u64,
+    /// The last entry; `first - 1` if there is none.
+    pub last: u64,
+    /// What it has lost and not recovered yet.
+    pub suspect: Option<String>,
+    /// Its snapshots, the newest first.
+    pub snapshots: Vec<Snapshot>,
+}
+
+impl Inspected {
+    /// Lists the ranges in a log.
+    pub(super) fn ranges(
+        &mut self,
+        path: &Path,
+        log: &LogContent,
+        holds_main: bool,
+    ) -> Result<(), String> {
+        let cluster = log.opening.map_or(ClusterId(0), |opening| opening.cluster);
+        let groups = log.groups.iter();
+        let held = groups.filter(|(group, state)| **group != MAIN && !state.replica.destroyed);
+        let replicas = held.map(|(group, state)| self.replica(path, cluster, *group, state));
+        self.shared = Some(Shared {
+            holds_main,
+            files: log.files.clone(),
+            replicas: replicas.collect::<Result<_, _>>()?,
+        });
+        Ok(())
+    }
+
+    fn replica(
+        &mut self,
+        path: &Path,
+        cluster: ClusterId,
+        group: u32,
+        state: &State,
+    ) -> Result<Replica, String> {
+        let folder = snapshots_folder(group);
+        let (snapshots, _) = self.verify(path, &folder, cluster_of(cluster, group), state)?;
+        if snapshots.iter().map(|one| one.last).max().unwrap_or(0) < state.base.0 {
+            self.damaged(folder, format!("no snapshot fits the log. {EMPTIED}"));
+        }
+        Ok(Replica {
+            group,
+            id: state.replica.id,
+            term: state.hard_state.term.0,
+            vote: state.hard_state.vote.map(|replica| replica.0),
+            first: state.base.0 + 1,
+            last: state.end().0,
+            suspect: state.suspicion.map(suspicion),
+            snapshots,
+        })
+    }
+}
