@@ -49,10 +49,12 @@ mod kv;
 mod layer;
 mod leases;
 mod local_node;
+pub mod login;
 mod members;
 mod observe;
 mod older_versions;
 mod openapi;
+mod options;
 pub(crate) mod past;
 pub mod query;
 mod ranges;
@@ -70,9 +72,11 @@ pub(crate) mod websocket;
 #[doc(hidden)]
 pub use kv::session;
 
+pub use options::{ApiOptions, PageFn};
+pub use ranges::Ranges;
+
 pub(crate) use group::{is_idempotent, unknown};
 
-use crate::access::Caller;
 use crate::budget::{ANSWERS, Part};
 use crate::grpc::{Head, Messages};
 use crate::inbox::Inbox;
@@ -80,7 +84,6 @@ use crate::leadership::Leaderships;
 use crate::limits::PEER_READ_BYTES;
 use crate::metrics::Metrics;
 use crate::observe::Observer;
-use crate::options::{NodeOptions, ValidOptions};
 use crate::peers::Peers;
 use crate::problem::{ApiError, ErrorKind};
 use crate::shutdown::{ShutdownPhase, Stages, reached};
@@ -104,9 +107,9 @@ use hyper::upgrade::OnUpgrade;
 use layer::Front;
 use local_node::LocalNode;
 use raftwerk_net::listener;
+use raftwerk_node::access::Caller;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_NODE, HEADER_REVISION, HEADER_TERM};
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
-use ranges::Placer;
 use std::sync::Arc;
 use websocket::Upgrade;
 
@@ -127,20 +130,20 @@ pub struct Shared {
 }
 
 /// The parts that serve the clients of one node. A handler names those that it needs as its `State`.
-pub struct Server {
+pub struct Api {
     groups: Arc<Groups>,
     users: Arc<Users>,
     front: Arc<Front>,
     etcd: Arc<Etcd>,
     console: Arc<Console>,
-    placer: Arc<Placer>,
+    ranges: Arc<Ranges>,
     sampler: Arc<Sampler>,
     profile: etcd::Profile,
 }
 
 /// The state of the router.
 #[derive(Clone)]
-struct Parts(Arc<Server>);
+struct Parts(Arc<Api>);
 
 macro_rules! parts {
     ($($part:ty = $($field:ident).+;)*) => {$(
@@ -159,7 +162,7 @@ parts! {
     Front = front;
     Etcd = etcd;
     Console = console;
-    Placer = placer;
+    Ranges = ranges;
     Sampler = sampler;
 }
 
@@ -209,10 +212,10 @@ pub fn paths() -> Vec<&'static str> {
     table().into_iter().map(|(path, _)| path).collect()
 }
 
-impl Server {
+impl Api {
     /// Prepares the routes.
     #[must_use]
-    pub fn new(options: &NodeOptions, checked: &ValidOptions, shared: Shared) -> Server {
+    pub fn new(options: ApiOptions, shared: Shared) -> Api {
         let Shared {
             inbox,
             peers,
@@ -221,9 +224,8 @@ impl Server {
             leader,
             phases,
         } = shared;
-        let own_url = checked.urls[&options.id].clone();
-        let profile = etcd::Profile::new(options, &own_url);
-        let node = Arc::new(LocalNode::new(options, own_url, peers, phases));
+        let profile = etcd::Profile::new(&options);
+        let node = Arc::new(LocalNode::new(&options, peers, phases));
         let replica = Replica {
             id: node.id,
             inbox,
@@ -234,16 +236,16 @@ impl Server {
         let main = Arc::new(Group::of_main(node, leader, replica));
         let groups = Arc::new(Groups::new(Arc::clone(&main)));
         let users = Arc::new(Users::new(&main, options.token_seconds));
-        Server {
-            front: Arc::new(Front::new(&main, users.clone(), options, checked)),
-            etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), options)),
-            console: Arc::new(Console::new(options)),
-            placer: Arc::new(Placer::new(&main, options, checked)),
+        Api {
+            etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), &options)),
+            console: Arc::new(Console::new(&options)),
+            ranges: Arc::new(Ranges::new(&main, options.unseen)),
             sampler: Arc::new(Sampler::new(
                 groups.clone(),
                 users.clone(),
                 options.data.clone(),
             )),
+            front: Arc::new(Front::new(&main, users.clone(), options)),
             groups,
             users,
             profile,
@@ -256,24 +258,28 @@ impl Server {
         listeners: Vec<listener::Listener>,
         dns: Option<crate::dns::Sockets>,
     ) {
-        let (main, routes) = (&self.groups.main, Server::routes(Arc::clone(&self)));
+        let (main, routes) = (&self.groups.main, Api::routes(Arc::clone(&self)));
         let phases = main.node.phases.clone();
         tokio::select! {
             () = listener::serve(listeners, routes, Some(self.clone()), phases) => {}
             () = etcd::keep_member_list(main, &self.profile) => {}
-            () = self.placer.keep_placement() => {}
             () = self.sampler.keep_figures() => {}
             () = dns::serve(main, dns) => {}
         }
+    }
+
+    /// After [`Api::serve`]: gives the calls that it has ended a moment to release their locks.
+    pub async fn finish(&self) {
         self.etcd.finish_lock_cleanups().await;
     }
 
-    /// `--leave`: returns when this node has left the cluster, or will stop as a member.
-    pub async fn leave(&self) {
-        self.placer.leave().await;
+    /// The handle for the map of ranges.
+    #[must_use]
+    pub fn ranges(&self) -> Arc<Ranges> {
+        Arc::clone(&self.ranges)
     }
 
-    fn routes(server: Arc<Server>) -> Router {
+    fn routes(server: Arc<Api>) -> Router {
         let mut routes = crate::poll::routes();
         for (path, route) in table() {
             routes = routes.route(path, route);
@@ -301,7 +307,7 @@ impl Server {
     }
 }
 
-impl listener::Protocols for Server {
+impl listener::Protocols for Api {
     fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Messages {
         etcd::call(Arc::clone(&self.etcd), head, remote, requests)
     }

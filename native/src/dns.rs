@@ -21,15 +21,12 @@ mod sockets;
 
 pub use cluster::NodeUrls;
 pub use service::{RECORD_BYTES, key_of};
-pub use sockets::{Sockets, read_frame, write_frame};
+pub use sockets::Sockets;
 
 use raftwerk_kv::Store;
 
 /// The domain of the nodes, and of services that are registered without one.
 pub const DOMAIN: &str = "raftwerk.internal";
-
-/// The longest message over UDP: it fits into one packet on any network.
-pub const UDP_BYTES: u16 = 1_232;
 
 /// What DNS needs from a node. `None`: it does not know at the moment.
 pub trait Source: Send + Sync + 'static {

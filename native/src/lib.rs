@@ -15,7 +15,6 @@
 //! | log lines       | `logging`              | standard error                          |
 
 // What every part may need.
-pub mod access;
 pub mod admission;
 pub mod clock;
 pub mod error;
@@ -40,7 +39,6 @@ pub mod peers;
 pub mod records;
 pub mod seeds;
 pub mod ui;
-pub mod unapplied;
 
 // Clients, the node as a whole, and the commands.
 pub mod api;
@@ -51,7 +49,7 @@ mod poll;
 
 pub use error::NodeError;
 pub use node::run;
-pub use options::{NodeOptions, PageFn};
+pub use options::NodeOptions;
 pub use raftwerk_net::{
     budget, client, forwarding, grpc, guard, open_files, problem, request_body, shutdown, tls,
 };

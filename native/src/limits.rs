@@ -238,3 +238,6 @@ pub const LEAVE: Duration = Duration::from_secs(80);
 
 /// And this long for a leader, or for enough other nodes that answer.
 pub const LEAVE_BLOCKED: Duration = Duration::from_secs(20);
+
+/// The largest id of a node: numbers in JSON are exact up to here.
+pub const MAX_NODE_ID: u64 = (1 << 53) - 1;

@@ -7,6 +7,7 @@
 mod disk;
 mod event_loop;
 mod join;
+mod placer;
 mod publisher;
 mod replicas;
 mod report;

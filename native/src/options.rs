@@ -3,6 +3,7 @@
 //! Guarantee: [`NodeOptions::check`] finds every error that shows without disk or network, and
 //! describes each in one sentence that names the flag.
 
+mod api;
 mod listen;
 pub mod names;
 pub mod paths;
@@ -11,20 +12,16 @@ mod tls;
 
 pub use listen::ListenUrl;
 
+use crate::api::PageFn;
+use crate::limits::MAX_NODE_ID;
 use crate::peer_url::PeerUrl;
 use crate::tls::TlsOptions;
-use axum::http::HeaderMap;
-use axum::response::Response;
 use raftwerk_core::autopilot::Policy;
 use raftwerk_core::{ClusterId, Config, Limits, NodeId, Span, Timing};
 use raftwerk_disk::limits::{RESERVE_BYTES, RESERVE_RECORDS};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-
-/// Serves one file of the embedded page: called with the path of the URL (such as `/` or
-/// `/app.js`) and the headers of the request. `None`: there is no such file.
-pub type PageFn = fn(path: &str, headers: &HeaderMap) -> Option<Response>;
 
 /// The options of a node, as `raftwerk node` takes them.
 #[derive(Clone, Debug)]
@@ -130,9 +127,6 @@ const MAX_FIRST_MEMBERS: usize = 9;
 
 /// The longest time that the core takes, in milliseconds.
 const LONGEST_MS: u64 = 24 * 3_600_000;
-
-/// Numbers in JSON are exact up to here.
-pub const MAX_NODE_ID: u64 = (1 << 53) - 1;
 
 impl NodeOptions {
     /// Options with defaults for everything that has one.

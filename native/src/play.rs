@@ -27,18 +27,16 @@ mod server;
 mod watch;
 
 // The functions that read bytes from outside are public for `tests/decoders`.
-pub use flags::{DEFAULT_PORT, PlayFlags};
-pub use folder::{Cluster, DEFAULT_NODES, MAX_NODES};
 #[doc(hidden)]
-pub use forward::take_node;
-
 use crate::client::Client;
 use crate::open_files;
 use crate::shutdown::ShutdownPhase;
 use crate::signals::Signals;
 use board::Board;
+pub use flags::{DEFAULT_PORT, PlayFlags};
 use fleet::{Fleet, FleetError, Launch};
 use folder::Folder;
+pub use folder::{Cluster, DEFAULT_NODES, MAX_NODES};
 use raftwerk_net::listener::{self, ListenerPolicy};
 use std::fmt::Write as _;
 use std::io::Write as _;

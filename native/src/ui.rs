@@ -18,6 +18,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use raftwerk_net::etag::names_tag;
 use rust_embed::EmbeddedFile;
 use sha2::{Digest, Sha256};
 use std::borrow::Cow;
@@ -201,16 +202,6 @@ pub fn takes(headers: &HeaderMap, wanted: &str) -> bool {
                     && weight.is_some_and(|w| w.trim().parse().is_ok_and(|w: f32| w > 0.0))
             })
         })
-}
-
-/// Whether a list of tags that a browser has holds this one.
-#[doc(hidden)]
-#[must_use]
-pub fn names_tag(seen: &str, tag: &str) -> bool {
-    seen.split(',').any(|one| {
-        let one = one.trim();
-        one == "*" || one.strip_prefix("W/").unwrap_or(one) == tag
-    })
 }
 
 fn tag(hash: &[u8]) -> String {

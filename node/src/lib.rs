@@ -15,7 +15,11 @@
 //! | `schedule`  | when a member takes a snapshot that is due                         |
 //! | `members`   | what a requested change makes of the members                       |
 //! | `watches`   | which watches a change concerns, and the store that each one reads |
+//! | `settings`  | what a cluster agrees on beside its keys, and which entries apply  |
+//! | `access`    | users and roles, and what a caller may do                          |
+//! | `unapplied` | the entries that a backup without a leader may have to include     |
 
+pub mod access;
 mod gathering;
 mod host;
 mod leases;
@@ -23,6 +27,8 @@ pub mod members;
 mod replica;
 mod request;
 mod schedule;
+pub mod settings;
+pub mod unapplied;
 mod waiting;
 pub mod watches;
 

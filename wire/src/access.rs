@@ -1,4 +1,5 @@
 //! The JSON of `/v1/tokens` and `/v1/access`. The changes are also the verbs of `raftwerk access`.
+//! [`AccessError`] says why a caller or a change is refused.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -145,4 +146,48 @@ pub struct KeyPermission {
     pub key: String,
     /// The key after the last. Empty: only the first key; U+0000: there is no end.
     pub end: String,
+}
+
+/// Longest name of a user or role, in bytes: a token contains it, and has to fit into a header.
+pub const NAME_BYTES: usize = 256;
+
+/// Why a caller or a change is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AccessError {
+    /// The request names no user.
+    Anonymous,
+    /// The token is forged, has expired, or is older than the user's password.
+    BadToken,
+    /// The name or the password is wrong.
+    BadPassword,
+    /// The user lacks the right.
+    Denied,
+    /// Too many passwords are being hashed.
+    Busy,
+    /// There are no tokens while users are not enabled.
+    NotEnabled,
+    /// The name of a new user is empty.
+    EmptyUser,
+    /// The name of a new role is empty.
+    EmptyRole,
+    /// A name is longer than [`NAME_BYTES`].
+    LongName,
+    /// A user has this name.
+    UserExists,
+    /// A role has this name.
+    RoleExists,
+    /// No user has this name.
+    NoSuchUser,
+    /// No role has this name.
+    NoSuchRole,
+    /// The user does not have the role.
+    RoleNotGranted,
+    /// The role does not have the permission.
+    NotPermitted,
+    /// Users cannot be enabled without the user `root`.
+    NoRootUser,
+    /// Nor if that lacks the role `root`.
+    NoRootRole,
+    /// While users are enabled, `root` stays.
+    RootIsNeeded,
 }

@@ -9,17 +9,21 @@
 //! | `grpc`         | the part of HTTP/2 that a gRPC server needs                       |
 //! | `client`       | the HTTP and gRPC client, which knows "not sent" from "unknown"   |
 //! | `forwarding`   | the connection over which a node sends writes to the leader       |
+//! | `proxy`        | passes a request on to the node that `?node=` names               |
 //! | `tls`          | certificates, and who is at the other end of a connection         |
 //! | `guard`        | refuses requests from pages of other servers                      |
 //! | `problem`      | errors as HTTP responses                                          |
 //! | `request_body` | reads a body within its limits                                    |
 //! | `percent`      | decodes `%41` in URLs and in the errors of gRPC                   |
+//! | `etag`, `dns`  | entity tags, and the frames of DNS over TCP                       |
 //! | `budget`       | the memory that all bodies share                                  |
 //! | `open_files`   | the sockets that this process may open                            |
 //! | `shutdown`     | the phases in which a server stops                                |
 
 pub mod budget;
 pub mod client;
+pub mod dns;
+pub mod etag;
 pub mod forwarding;
 pub mod grpc;
 pub mod guard;
@@ -28,6 +32,7 @@ pub mod listener;
 pub mod open_files;
 pub mod percent;
 pub mod problem;
+pub mod proxy;
 pub mod request_body;
 pub mod shutdown;
 pub mod tls;

@@ -6,6 +6,7 @@
 use axum::body::Body;
 use axum::http::{HeaderValue, Response, StatusCode, header};
 use axum::response::IntoResponse;
+use raftwerk_wire::access::{AccessError, NAME_BYTES};
 use raftwerk_wire::client::Problem;
 pub use raftwerk_wire::problem::ErrorKind;
 
@@ -183,5 +184,44 @@ impl IntoResponse for ApiError {
             );
         }
         response
+    }
+}
+
+impl From<AccessError> for ApiError {
+    fn from(error: AccessError) -> ApiError {
+        let unknown = |why| ApiError::new(ErrorKind::Unauthenticated, why);
+        let impossible = |why: &str| ApiError::new(ErrorKind::NotPossible, why);
+        match error {
+            AccessError::Anonymous => {
+                unknown("users are enabled: send the header Authorization, or use --user")
+            }
+            AccessError::BadToken => {
+                unknown("the token is not valid, or not any more; log in again")
+            }
+            AccessError::BadPassword => unknown("the name or the password is wrong"),
+            AccessError::Denied => {
+                let why = "no role of this user permits that. Nothing was done";
+                ApiError::new(ErrorKind::Denied, why)
+            }
+            AccessError::Busy => ApiError::new(
+                ErrorKind::Overloaded,
+                "too many passwords are being checked; try again shortly",
+            ),
+            AccessError::NotEnabled => impossible("users are not enabled, so no token is needed"),
+            AccessError::EmptyUser | AccessError::EmptyRole | AccessError::LongName => {
+                impossible(&format!("a name has 1 to {NAME_BYTES} bytes"))
+            }
+            AccessError::UserExists => impossible("there is already such a user"),
+            AccessError::RoleExists => impossible("there is already such a role"),
+            AccessError::NoSuchUser => impossible("there is no such user"),
+            AccessError::NoSuchRole => impossible("there is no such role"),
+            AccessError::RoleNotGranted => impossible("the user does not have this role"),
+            AccessError::NotPermitted => {
+                impossible("the role has no permission for exactly these keys")
+            }
+            AccessError::NoRootUser => impossible("add the user root first"),
+            AccessError::NoRootRole => impossible("grant the user root the role root first"),
+            AccessError::RootIsNeeded => impossible("root is needed while users are enabled"),
+        }
     }
 }

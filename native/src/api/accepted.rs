@@ -7,7 +7,7 @@
 
 use super::openapi::Inputs;
 use super::query::Query;
-use crate::access::supervisor;
+use crate::api::login::supervisor;
 use crate::limits::JSON_BODY_BYTES;
 use crate::problem::{ApiError, ErrorKind};
 use crate::request_body;

@@ -1,7 +1,7 @@
 //! Reads JSON bodies, and refuses the forms that only serde knows: a list in the place of an object,
 //! whose missing items would get defaults, and a number in the place of the name of a change.
 
-use crate::options::MAX_NODE_ID;
+use crate::limits::MAX_NODE_ID;
 use serde::de::{DeserializeOwned, Error};
 use serde_json::Value;
 use std::ops::BitOr;

@@ -8,12 +8,14 @@
 
 use super::group::Group;
 use super::local_node::LocalNode;
-use crate::access::{AccessError, Caller, Change, Credentials, Logins, ROOT, supervisor};
+use crate::api::login::{Credentials, Logins, supervisor};
 use crate::problem::ApiError;
 use crate::tls::Remote;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
+use raftwerk_node::access::{Caller, Change, ROOT};
+use raftwerk_wire::access::AccessError;
 use raftwerk_wire::client::HEADER_FORWARDED;
 use std::sync::Arc;
 

@@ -9,11 +9,11 @@ use super::query::Query;
 use super::{Answer, ApiCall};
 use crate::client::{ClientError, Limits};
 use crate::limits::{LIST_BYTES, REQUEST};
-use crate::play::forward::{pass_back, passed, take_node};
 use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::http::Request;
 use raftwerk_kv::MAX_VALUE_BYTES;
+use raftwerk_net::proxy::{pass_back, passed, take_node};
 use raftwerk_wire::client::HEADER_FORWARDED;
 
 /// The URL of the node that a request names, unless that is this one.

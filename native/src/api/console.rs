@@ -1,7 +1,7 @@
 //! What the routes share with which a page watches a cluster and breaks it: `observe`, `past` and `chaos`.
 
+use super::ApiOptions;
 use crate::open_files::Shares;
-use crate::options::NodeOptions;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
@@ -14,7 +14,7 @@ pub struct Console {
 }
 
 impl Console {
-    pub fn new(options: &NodeOptions) -> Console {
+    pub fn new(options: &ApiOptions) -> Console {
         Console {
             chaos: options.enable_chaos,
             relays: Arc::new(Semaphore::new(Shares::now().relays)),

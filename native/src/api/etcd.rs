@@ -28,15 +28,14 @@ pub(crate) mod proto {
 
 pub(super) use profile::{Profile, keep_member_list};
 
+use super::ApiOptions;
 use super::checks::Users;
 use super::group::Group;
 use super::groups::Groups;
-use crate::access::Caller;
 use crate::grpc::{Head, Messages, Status};
 use crate::inbox::Query;
 use crate::inbox::answer::QueryResult;
 use crate::limits::{LEADERLESS, LIST_MAX};
-use crate::options::NodeOptions;
 use crate::problem::ApiError;
 use crate::tls::Remote;
 use crate::watches::{WatchRefusal, Watcher};
@@ -46,6 +45,7 @@ use raftwerk_kv::{
     Watch,
 };
 use raftwerk_net::limits::GRPC_STREAMS;
+use raftwerk_node::access::Caller;
 use raftwerk_wire::ranges::keys_of;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -75,7 +75,7 @@ pub(super) struct Etcd {
 }
 
 impl Etcd {
-    pub fn new(groups: Arc<Groups>, users: Arc<Users>, options: &NodeOptions) -> Etcd {
+    pub fn new(groups: Arc<Groups>, users: Arc<Users>, options: &ApiOptions) -> Etcd {
         let most_streams = options
             .max_concurrent_streams
             .map_or(GRPC_STREAMS, |most| GRPC_STREAMS.min(most as usize));
@@ -84,8 +84,8 @@ impl Etcd {
             users,
             cluster_id: (options.cluster.0 ^ (options.cluster.0 >> 64)) as u64,
             version: options.etcd_version.clone().unwrap_or(VERSION.into()),
-            range_ports: options.placement.etcd_range.clone(),
-            scales: options.placement.expect.is_some(),
+            range_ports: options.range_ports.clone(),
+            scales: options.scales,
             most_streams,
             gateway_streams: Arc::new(Semaphore::new(most_streams)),
             lock_cleanups: tokio::sync::watch::Sender::default(),

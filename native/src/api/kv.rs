@@ -13,7 +13,6 @@ use super::query::{self, Query, bytes};
 use super::sessions::session_of;
 use super::txn::refused;
 use super::{Answer, ApiCall, json_in, room, stamped};
-use crate::access::Right;
 use crate::inbox;
 use crate::inbox::answer::{AppliedWrite, QueryResult, ReadResult};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
@@ -26,6 +25,7 @@ use raftwerk_kv::{
     Answer as Stored, Command, CommandError, Detail, Expect, KeyValue, Keys, MAX_LONG_VALUE_BYTES,
     MAX_VALUE_BYTES, Payload, Put, Range, SessionTag,
 };
+use raftwerk_wire::access::Right;
 use raftwerk_wire::client::{
     HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ReadMode, WriteResult,
 };

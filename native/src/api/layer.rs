@@ -4,12 +4,12 @@
 use super::checks::Users;
 use super::group::Group;
 use super::local_node::LocalNode;
+use super::{ApiOptions, PageFn};
 use super::{accepted, chosen, cors, figures};
-use crate::access::supervisor;
+use crate::api::login::supervisor;
 use crate::guard::Guard;
 use crate::limits::HTTP_REQUESTS;
 use crate::metrics::Metrics;
-use crate::options::{NodeOptions, PageFn, ValidOptions};
 use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
@@ -120,20 +120,12 @@ async fn route(node: &LocalNode, request: Request<Body>, next: Next) -> Response
 }
 
 impl Front {
-    pub fn new(
-        main: &Group,
-        users: Arc<Users>,
-        options: &NodeOptions,
-        checked: &ValidOptions,
-    ) -> Front {
-        let names = checked.urls.values().map(|url| url.host().to_string());
-        let exposed = options.exposed_urls().next();
-        let address = exposed.map_or(options.listen, |url| url.address);
+    pub fn new(main: &Group, users: Arc<Users>, options: ApiOptions) -> Front {
         Front {
             node: Arc::clone(&main.node),
             users,
             metrics: Arc::clone(&main.local().metrics),
-            guard: Guard::new(address.ip(), names.chain(options.own_hosts(checked))),
+            guard: options.guard,
             requests: Semaphore::new(HTTP_REQUESTS),
             reserved_requests: Semaphore::new(FORWARDED_REQUESTS as usize),
             page: options.page,

@@ -1,13 +1,14 @@
 //! This node among the others: what all of its groups share.
 
+use super::ApiOptions;
 use super::uplinks::{Uplink, Uplinks};
-use crate::access::{AccessError, Caller, Rights};
-use crate::options::NodeOptions;
 use crate::peer_url::PeerUrl;
 use crate::peers::Peers;
 use crate::problem::ApiError;
-use crate::settings::Settings;
 use crate::shutdown::Stages;
+use raftwerk_node::access::{Caller, Rights};
+use raftwerk_node::settings::Settings;
+use raftwerk_wire::access::AccessError;
 use raftwerk_wire::client::MemberStatus;
 use std::sync::Arc;
 
@@ -26,19 +27,14 @@ pub struct LocalNode {
 }
 
 impl LocalNode {
-    pub fn new(
-        options: &NodeOptions,
-        own_url: PeerUrl,
-        peers: Arc<Peers>,
-        phases: Stages,
-    ) -> LocalNode {
+    pub fn new(options: &ApiOptions, peers: Arc<Peers>, phases: Stages) -> LocalNode {
         LocalNode {
             id: options.id,
             cluster: options.cluster.to_string(),
             quota_bytes: options.quota_bytes,
-            unguarded: [false, true].map(|users| options.unguarded(users)),
+            unguarded: options.unguarded.clone(),
             uplinks: Uplinks::new(peers.client.clone()),
-            own_url,
+            own_url: options.own_url.clone(),
             peers,
             phases,
         }

@@ -8,7 +8,7 @@
 
 use super::browse::{BrowsePage, VersionPage};
 use super::layer::Front;
-use crate::options::MAX_NODE_ID;
+use crate::limits::MAX_NODE_ID;
 use Form::{
     Any, Bytes, Cursor, EventId, Events, Flag, Key, Name, Node, Number, OneOf, Positive, Signed,
     SignedOr, Star, Tag, Text, Type,

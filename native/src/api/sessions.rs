@@ -4,6 +4,7 @@ use super::group::{AnswerSize, ServedBy};
 use super::groups::Groups;
 use super::kv::{of_session, session};
 use super::local_node::LocalNode;
+use super::login::secrets::{find_session, hide_session};
 use super::{Answer, ApiCall, json, no_content, stamped};
 use crate::limits::JSON_BODY_BYTES;
 use crate::problem::{ApiError, ErrorKind};
@@ -28,7 +29,7 @@ pub async fn open(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
     };
     match applied.answer {
         Stored::SessionOpened { session: id } => {
-            let session = group.node.settings().access.hide_session(&call.caller, id);
+            let session = hide_session(&group.node.settings().access, &call.caller, id);
             let response = json(StatusCode::CREATED, &SessionOpened { session });
             Ok(stamped(response, applied.leader, applied.term, id))
         }
@@ -46,11 +47,7 @@ pub async fn close(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
             "a session id must be a number",
         ));
     };
-    let session = group
-        .node
-        .settings()
-        .access
-        .find_session(&call.caller, session);
+    let session = find_session(&group.node.settings().access, &call.caller, session);
     let command = raftwerk_kv::Request::from(Command::CloseSession { session }).encode();
     let applied = match group
         .write(&call, command.into(), AnswerSize::Short)
@@ -71,7 +68,7 @@ pub async fn close(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
 
 /// The session of a request, as the store knows it.
 pub(super) fn session_of(node: &LocalNode, call: &ApiCall) -> Result<Option<SessionTag>, ApiError> {
-    let find = |number| node.settings().access.find_session(&call.caller, number);
+    let find = |number| find_session(&node.settings().access, &call.caller, number);
     Ok(session(&call.headers)?.map(|tag| SessionTag {
         session: find(tag.session),
         ..tag

@@ -2,7 +2,7 @@
 
 use super::etcd::Etcd;
 use super::group::{Group, silent};
-use super::ranges::{Placer, leaderless_ranges, range_gauges};
+use super::ranges::{Ranges, leaderless_ranges, range_gauges};
 use super::{Answer, ApiCall, json};
 use crate::inbox::{Query, Urgent};
 use crate::limits::{JSON_BODY_BYTES, READY};
@@ -41,7 +41,7 @@ pub async fn healthz(State(main): State<Arc<Group>>) -> Answer {
 /// leader that a majority follows, and it has caught up.
 pub async fn readyz(
     State(main): State<Arc<Group>>,
-    State(placer): State<Arc<Placer>>,
+    State(ranges): State<Arc<Ranges>>,
     request: Request<Body>,
 ) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
@@ -53,7 +53,7 @@ pub async fn readyz(
     timeout(READY, read)
         .await
         .map_err(|_| ApiError::new(ErrorKind::NotReady, why))??;
-    if !placer.replicas_have_caught_up() {
+    if !ranges.replicas_have_caught_up() {
         return Err(ApiError::new(ErrorKind::NotReady, why));
     }
     Ok(text("ok\n".to_string()))

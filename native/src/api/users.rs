@@ -5,7 +5,8 @@ use super::group::Group;
 use super::groups::Groups;
 use super::query::bytes::key_text;
 use super::{Answer, ApiCall, json};
-use crate::access::{AccessError, Change, NAME_BYTES, Password, Permission, Secret};
+use crate::api::login::hash_password;
+use crate::api::login::secrets::random_secret;
 use crate::limits::JSON_BODY_BYTES;
 use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
@@ -13,6 +14,7 @@ use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use axum::response::IntoResponse;
 use raftwerk_kv::Keys;
+use raftwerk_node::access::{Change, Permission};
 use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission, Login, Token};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -75,14 +77,14 @@ pub async fn change(State(users): State<Arc<Users>>, request: Request<Body>) -> 
             let why = "the key is empty, so this would permit nothing. Nothing was changed";
             return Err(ApiError::new(ErrorKind::BadChange, why));
         }
-        AccessChange::Enable {} => Change::Enable(Secret::random()),
+        AccessChange::Enable {} => Change::Enable(random_secret()),
         AccessChange::Disable {} => Change::Disable,
         AccessChange::AddUser { user, password } => match password {
-            Some(text) => Change::AddUser(user, Some(Password::hashed(text).await?)),
+            Some(text) => Change::AddUser(user, Some(hash_password(text).await?)),
             None => Change::AddUser(user, None),
         },
         AccessChange::SetPassword { user, password } => {
-            Change::SetPassword(user, Password::hashed(password).await?)
+            Change::SetPassword(user, hash_password(password).await?)
         }
         AccessChange::DeleteUser { user } => Change::DeleteUser(user),
         AccessChange::AddRole { role } => Change::AddRole(role),
@@ -127,43 +129,4 @@ fn parse<T: DeserializeOwned>(call: &ApiCall, example: &str) -> Result<T, ApiErr
             format!("cannot read the body: {error}. Example: {example}"),
         )
     })
-}
-
-impl From<AccessError> for ApiError {
-    fn from(error: AccessError) -> ApiError {
-        let unknown = |why| ApiError::new(ErrorKind::Unauthenticated, why);
-        let impossible = |why: &str| ApiError::new(ErrorKind::NotPossible, why);
-        match error {
-            AccessError::Anonymous => {
-                unknown("users are enabled: send the header Authorization, or use --user")
-            }
-            AccessError::BadToken => {
-                unknown("the token is not valid, or not any more; log in again")
-            }
-            AccessError::BadPassword => unknown("the name or the password is wrong"),
-            AccessError::Denied => {
-                let why = "no role of this user permits that. Nothing was done";
-                ApiError::new(ErrorKind::Denied, why)
-            }
-            AccessError::Busy => ApiError::new(
-                ErrorKind::Overloaded,
-                "too many passwords are being checked; try again shortly",
-            ),
-            AccessError::NotEnabled => impossible("users are not enabled, so no token is needed"),
-            AccessError::EmptyUser | AccessError::EmptyRole | AccessError::LongName => {
-                impossible(&format!("a name has 1 to {NAME_BYTES} bytes"))
-            }
-            AccessError::UserExists => impossible("there is already such a user"),
-            AccessError::RoleExists => impossible("there is already such a role"),
-            AccessError::NoSuchUser => impossible("there is no such user"),
-            AccessError::NoSuchRole => impossible("there is no such role"),
-            AccessError::RoleNotGranted => impossible("the user does not have this role"),
-            AccessError::NotPermitted => {
-                impossible("the role has no permission for exactly these keys")
-            }
-            AccessError::NoRootUser => impossible("add the user root first"),
-            AccessError::NoRootRole => impossible("grant the user root the role root first"),
-            AccessError::RootIsNeeded => impossible("root is needed while users are enabled"),
-        }
-    }
 }

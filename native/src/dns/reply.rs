@@ -3,12 +3,13 @@
 use super::expiry::Expiries;
 use super::records::Lookup;
 use super::service::Directory;
-use super::{Source, UDP_BYTES, cluster};
+use super::{Source, cluster};
 use hickory_proto::op::{
     Edns, Header, Message, MessageType, Metadata, OpCode, Query, ResponseCode,
 };
 use hickory_proto::rr::{DNSClass, RecordType};
 use hickory_proto::serialize::binary::{BinDecodable, BinEncodable, BinEncoder};
+use raftwerk_net::dns::UDP_BYTES;
 use std::sync::Arc;
 
 /// How a question came.

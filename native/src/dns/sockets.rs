@@ -1,13 +1,13 @@
 //! The UDP and TCP sockets of `--dns`.
 
+use super::Source;
 use super::reply::{Responder, Transport};
-use super::{Source, UDP_BYTES};
 use crate::error::NodeError;
+use raftwerk_net::dns::{UDP_BYTES, read_frame, write_frame};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -111,19 +111,4 @@ async fn converse(mut stream: TcpStream, responder: Arc<Responder<impl Source>>)
         timeout(EXCHANGE, exchange).await.ok()??;
     }
     Some(())
-}
-
-/// Reads a message behind its length (RFC 1035, section 4.2.2).
-pub async fn read_frame(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
-    let mut message = vec![0; stream.read_u16().await?.into()];
-    stream.read_exact(&mut message).await?;
-    Ok(message)
-}
-
-/// Writes a message behind its length.
-pub async fn write_frame(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
-    let length = u16::try_from(message.len()).map_err(io::Error::other)?;
-    stream
-        .write_all(&[&length.to_be_bytes(), message].concat())
-        .await
 }

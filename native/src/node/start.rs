@@ -7,7 +7,7 @@ mod warning;
 pub use listeners::listen;
 
 use crate::admission::REMOVED;
-use crate::api;
+use crate::api::{self, Api};
 use crate::client::Client;
 use crate::error::NodeError;
 use crate::inbox::{Inbox, Urgent};
@@ -17,6 +17,7 @@ use crate::metrics::Metrics;
 use crate::node::disk::{Booted, Disk, Writers};
 use crate::node::event_loop::{EventLoop, Parts};
 use crate::node::join;
+use crate::node::placer::Placer;
 use crate::node::publisher::Publisher;
 use crate::node::replicas::{Host, Replicas};
 use crate::observe::Observer;
@@ -27,6 +28,7 @@ use crate::records::PeerDisks;
 use crate::shutdown::{ShutdownPhase, Stages};
 use raftwerk_core::NodeId;
 use raftwerk_disk::identity::new_id;
+use raftwerk_net::listener::Listener;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::PeerHello;
 use std::collections::BTreeMap;
@@ -48,7 +50,7 @@ pub struct Node {
     /// Receives the reason if this node can never be a member.
     refused: oneshot::Receiver<NodeError>,
     server: JoinHandle<()>,
-    api: Arc<api::Server>,
+    placer: Arc<Placer>,
     replicas: JoinHandle<()>,
     phase: watch::Sender<ShutdownPhase>,
     span: Span,
@@ -126,9 +128,17 @@ impl Node {
         let (event_loop, end) = start_loop(parts);
         let (phase, phases) = watch::channel(ShutdownPhase::default());
         let replicas = tokio::spawn(replicas.run(phases.clone()).in_current_span());
-        let shared = common.shared(&peers, leaderships, phases);
-        let api = Arc::new(api::Server::new(&options, &checked, shared));
-        let server = tokio::spawn(Arc::clone(&api).serve(listeners, dns).in_current_span());
+        let shared = common.shared(&peers, leaderships.clone(), phases);
+        let api = Arc::new(Api::new(options.for_api(&checked), shared));
+        let placer = Arc::new(Placer::new(
+            &options,
+            api.ranges(),
+            Arc::clone(&peers),
+            Arc::clone(&common.inbox),
+            leaderships,
+        ));
+        let server =
+            tokio::spawn(serve(api, Arc::clone(&placer), listeners, dns).in_current_span());
         let inbox = Arc::clone(&common.inbox);
         tokio::spawn(warning::warn(options.clone(), inbox, Arc::clone(&peers)).in_current_span());
         let (refuse, refused) = oneshot::channel();
@@ -154,7 +164,7 @@ impl Node {
             joining,
             refused,
             server,
-            api,
+            placer,
             replicas,
             phase,
             span,
@@ -269,6 +279,20 @@ impl Common {
             phases,
         }
     }
+}
+
+/// Serves clients and keeps the placement, until the node stops.
+async fn serve(
+    api: Arc<Api>,
+    placer: Arc<Placer>,
+    listeners: Vec<Listener>,
+    dns: Option<crate::dns::Sockets>,
+) {
+    tokio::select! {
+        () = Arc::clone(&api).serve(listeners, dns) => {}
+        () = placer.keep_placement() => {}
+    }
+    api.finish().await;
 }
 
 type End = oneshot::Receiver<Result<(), NodeError>>;

@@ -261,7 +261,7 @@ impl FaultHandler {
             .ok_or(FleetError::NoSuchNode(node))?;
         let form = HeaderValue::from_static("application/json");
         let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, form)]);
-        crate::access::supervisor::sign(&mut headers);
+        crate::api::login::supervisor::sign(&mut headers);
         let body = serde_json::to_vec(fault).expect("a fault has text keys only");
         let limits = Limits {
             connect: ORDER,

@@ -180,7 +180,7 @@ impl Fleet {
             .arg(&self.launch.data[&node])
             // Ctrl-C in the terminal is for the supervisor, which stops the nodes in order.
             .process_group(0);
-        crate::access::supervisor::introduce(&mut command);
+        crate::api::login::supervisor::introduce(&mut command);
         command
     }
 

@@ -4,7 +4,7 @@
 
 use super::board::{Board, past};
 use super::chaos::{FaultHandler, chaos};
-use super::forward::{Forwarder, forward, forward_long, take_node};
+use super::forward::{Forwarder, forward, forward_long};
 use super::pages::{Pages, observe};
 use super::proxy::restore_host;
 use super::watch::watch;
@@ -20,6 +20,7 @@ use axum::http::Uri;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get, post};
+use raftwerk_net::proxy::take_node;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -140,7 +141,7 @@ async fn enter(
 
 /// The page shows the map and the figures without a password, as it shows the nodes.
 async fn signed(to: State<Forwarder>, mut request: Request) -> Response {
-    crate::access::supervisor::sign(request.headers_mut());
+    crate::api::login::supervisor::sign(request.headers_mut());
     forward(to, request).await
 }
 

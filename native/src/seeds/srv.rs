@@ -1,11 +1,11 @@
 //! Looks up the SRV records of `--join srv://NAME`, for which the system's resolver has no portable call.
 
 use super::any_port;
-use crate::dns::{UDP_BYTES, read_frame, write_frame};
 use crate::peer_url::PeerUrl;
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 use raftwerk_disk::identity::new_id;
+use raftwerk_net::dns::{UDP_BYTES, read_frame, write_frame};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

@@ -7,8 +7,9 @@ use raftwerk_disk::identity::{Addresses, Identity, Levels};
 use raftwerk_native::api::query::{self, Query};
 use raftwerk_native::client::events::EventReader;
 use raftwerk_native::peer_url::PeerUrl;
-use raftwerk_native::play::{Cluster, take_node};
+use raftwerk_native::play::Cluster;
 use raftwerk_native::records::UsedIds;
+use raftwerk_net::proxy::take_node;
 use raftwerk_sim::scenario::File;
 use raftwerk_sim::{Recording, World};
 use raftwerk_wire::client::{

@@ -10,7 +10,8 @@ use raftwerk_native::cli::{cluster_id, member};
 use raftwerk_native::client;
 use raftwerk_native::guard::{Guard, is_local, same_origin};
 use raftwerk_native::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
-use raftwerk_native::ui::{names_tag, takes};
+use raftwerk_native::ui::takes;
+use raftwerk_net::etag::names_tag;
 use std::net::Ipv4Addr;
 
 /// Lines `name: value`; what is not a header is left out: an HTTP server would have refused it.

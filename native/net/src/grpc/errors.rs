@@ -1,8 +1,12 @@
 //! The errors of a node in the words of etcd, whose clients look the texts up in tables.
 
-use super::Code::{DataLoss, FailedPrecondition, InvalidArgument, ResourceExhausted, Unavailable};
+use super::Code::{
+    DataLoss, FailedPrecondition, InvalidArgument, PermissionDenied, ResourceExhausted,
+    Unauthenticated, Unavailable,
+};
 use super::Status;
 use crate::problem::{ApiError, ErrorKind};
+use raftwerk_wire::access::{AccessError, NAME_BYTES};
 use tokio::task::JoinError;
 
 /// A limit is reached.
@@ -42,5 +46,39 @@ impl From<ApiError> for Status {
 impl From<JoinError> for Status {
     fn from(_: JoinError) -> Status {
         STOPPED
+    }
+}
+
+impl From<AccessError> for Status {
+    fn from(error: AccessError) -> Status {
+        let (code, text) = match error {
+            AccessError::Busy => return BUSY,
+            AccessError::LongName => {
+                return InvalidArgument.because(format!("a name has at most {NAME_BYTES} bytes"));
+            }
+            AccessError::Anonymous | AccessError::EmptyUser => {
+                (InvalidArgument, "user name is empty")
+            }
+            AccessError::BadToken => (Unauthenticated, "invalid auth token"),
+            AccessError::BadPassword => (
+                InvalidArgument,
+                "authentication failed, invalid user ID or password",
+            ),
+            AccessError::Denied => (PermissionDenied, "permission denied"),
+            AccessError::NotEnabled => (FailedPrecondition, "authentication is not enabled"),
+            AccessError::EmptyRole => (InvalidArgument, "role name is empty"),
+            AccessError::UserExists => (FailedPrecondition, "user name already exists"),
+            AccessError::RoleExists => (FailedPrecondition, "role name already exists"),
+            AccessError::NoSuchUser => (FailedPrecondition, "user name not found"),
+            AccessError::NoSuchRole => (FailedPrecondition, "role name not found"),
+            AccessError::RoleNotGranted => (FailedPrecondition, "role is not granted to the user"),
+            AccessError::NotPermitted => {
+                (FailedPrecondition, "permission is not granted to the role")
+            }
+            AccessError::NoRootUser => (FailedPrecondition, "root user does not exist"),
+            AccessError::NoRootRole => (FailedPrecondition, "root user does not have root role"),
+            AccessError::RootIsNeeded => (InvalidArgument, "invalid auth management"),
+        };
+        code.because(format!("etcdserver: {text}"))
     }
 }

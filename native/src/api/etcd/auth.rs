@@ -7,9 +7,12 @@ pub use admit::admit;
 use super::proto::authpb::permission::Type;
 use super::proto::authpb::{self};
 use super::{Call, pb};
-use crate::access::{AccessError, Caller, Change, Password, Permission, Right, Secret};
+use crate::api::login::hash_password;
+use crate::api::login::secrets::random_secret;
 use crate::grpc::{Code, Status};
-use crate::settings::Settings;
+use raftwerk_node::access::{Caller, Change, Password, Permission};
+use raftwerk_node::settings::Settings;
+use raftwerk_wire::access::{AccessError, Right};
 use std::sync::Arc;
 
 /// Methods that make one change, and return only a header.
@@ -23,7 +26,7 @@ macro_rules! changes {
 }
 
 changes! {
-    enable(_: AuthEnableRequest) -> AuthEnableResponse = Change::Enable(Secret::random());
+    enable(_: AuthEnableRequest) -> AuthEnableResponse = Change::Enable(random_secret());
     disable(_: AuthDisableRequest) -> AuthDisableResponse = Change::Disable;
     add_user(new: AuthUserAddRequest) -> AuthUserAddResponse = match new.options {
         Some(options) if options.no_password => Change::AddUser(new.name, None),
@@ -144,7 +147,7 @@ async fn hashed(password: String, bcrypt: &str) -> Result<Password, Status> {
     if password.is_empty() && !bcrypt.is_empty() {
         return Err(Code::InvalidArgument.says("hashedPassword is not supported: send password"));
     }
-    Ok(Password::hashed(password).await?)
+    Ok(hash_password(password).await?)
 }
 
 fn permission(message: Option<authpb::Permission>) -> Result<Permission, Status> {

@@ -8,7 +8,7 @@ use crate::api::members::change_members;
 use crate::grpc::Code::{FailedPrecondition, InvalidArgument, NotFound, Unavailable, Unknown};
 use crate::grpc::Status;
 use crate::peer_url::PeerUrl;
-use crate::settings::{Member, Settings};
+use raftwerk_node::settings::{Member, Settings};
 use raftwerk_wire::client::{MemberChange, MemberStatus};
 use raftwerk_wire::problem::ErrorKind;
 

@@ -3,13 +3,14 @@
 use super::errors::{NO_LEADER, TIMED_OUT, WRONG_ANSWER};
 use super::methods::Requests;
 use super::{Call, pb};
-use crate::access::{Right, Rights};
 use crate::api::etcd::errors::refused;
 use crate::grpc::Status;
 use crate::limits::{ETCD_PATIENCE, RETRY_DELAY};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use raftwerk_kv::{Answer, Command, Store, StoreError};
+use raftwerk_node::access::Rights;
+use raftwerk_wire::access::Right;
 use tokio::time::{Instant, sleep};
 
 /// The shortest lease in seconds, as in etcd: it outlasts an election.

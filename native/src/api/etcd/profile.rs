@@ -3,12 +3,11 @@
 //! A node without a name or client URLs of its own needs no entry in the settings. So a cluster that
 //! uses none of these flags writes nothing.
 
+use crate::api::ApiOptions;
 use crate::api::group::Group;
 use crate::api::members::change_members;
-use crate::options::{ListenUrl, NodeOptions};
-use crate::peer_url::PeerUrl;
 use crate::problem::ApiError;
-use crate::settings::{Member, Settings};
+use raftwerk_node::settings::{Member, Settings};
 use raftwerk_wire::client::MemberChange;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -25,34 +24,11 @@ pub struct Profile {
 }
 
 impl Profile {
-    /// Clients replace their endpoints by these URLs. So a listener on loopback is listed only if the
-    /// whole node is on loopback.
-    pub fn new(options: &NodeOptions, own: &PeerUrl) -> Profile {
-        let reachable = |url: &ListenUrl| match (url.address.ip(), url.address.port()) {
-            (_, 0) => None,
-            (_, port)
-                if options
-                    .placement
-                    .etcd_range
-                    .iter()
-                    .any(|(at, _)| *at == port) =>
-            {
-                None
-            }
-            (ip, _) if ip.is_loopback() && !options.listen.ip().is_loopback() => None,
-            (ip, port) if ip.is_unspecified() => {
-                let scheme = if url.tls { "https" } else { "http" };
-                Some(format!("{scheme}://{}:{port}", own.host()))
-            }
-            _ => Some(url.to_string()),
-        };
+    pub fn new(options: &ApiOptions) -> Profile {
         let name = options.name.clone().filter(|name| !name.is_empty());
         Profile {
             name: name.unwrap_or_else(|| Member::plain(options.id).name),
-            client_urls: match &options.etcd_advertise[..] {
-                [] => options.etcd_listen.iter().filter_map(reachable).collect(),
-                urls => urls.to_vec(),
-            },
+            client_urls: options.client_urls.clone(),
         }
     }
 
@@ -123,25 +99,4 @@ async fn follow_up(main: &Group) -> Result<(), ApiError> {
         .await?;
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use raftwerk_core::ClusterId;
-
-    #[test]
-    fn only_urls_that_other_machines_reach_are_listed() {
-        let mut options = NodeOptions::new(1, "data".into(), ClusterId(1), Vec::new());
-        options.listen = "0.0.0.0:7001".parse().unwrap();
-        for address in ["127.0.0.1:1", "0.0.0.0:2", "192.0.2.1:3", "0.0.0.0:0"] {
-            let address = address.parse().unwrap();
-            options.etcd_listen.push(ListenUrl {
-                address,
-                tls: false,
-            });
-        }
-        let profile = Profile::new(&options, &PeerUrl::parse("http://one:7001").unwrap());
-        assert_eq!(profile.client_urls, ["http://one:2", "http://192.0.2.1:3"]);
-    }
 }

@@ -3,8 +3,8 @@
 use super::Call;
 use super::errors::TIMED_OUT;
 use super::methods::interruptible;
-use crate::access::Logins;
 use crate::api::group::CONNECT;
+use crate::api::login::Logins;
 use crate::client::channel::CallError;
 use crate::grpc::{Code, Messages, Status, deadline};
 use crate::problem::ApiError;

@@ -2,10 +2,10 @@
 
 use super::errors::NO_LEADER;
 use super::{Call, proxy};
-use crate::access::AccessError;
 use crate::grpc::{Messages, Status};
 use bytes::Bytes;
 use raftwerk_kv::Keys;
+use raftwerk_wire::access::AccessError;
 use raftwerk_wire::ranges::MAIN;
 
 /// Methods that are about the cluster, not about a store.

@@ -5,8 +5,8 @@
 
 use super::Group;
 use crate::problem::{ApiError, ErrorKind};
-use crate::settings::{Alarm, Settings};
 use raftwerk_kv::{Command, Operation, Request, Transaction};
+use raftwerk_node::settings::{Alarm, Settings};
 
 const FULL: &str = "the store has reached --quota-bytes. Nothing was done. Delete keys, then run \
                     `etcdctl compaction REVISION` and `etcdctl alarm disarm`";

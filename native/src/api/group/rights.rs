@@ -2,13 +2,14 @@
 
 use super::Group;
 use super::forward::ServedBy;
-use crate::access::{AccessError, Caller, Right, Rights};
 use crate::api::ApiCall;
 use crate::inbox::Query;
 use crate::inbox::answer::ReadResult;
 use crate::problem::ApiError;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, Store};
+use raftwerk_node::access::{Caller, Rights};
+use raftwerk_wire::access::{AccessError, Right};
 
 impl Group {
     /// The same for a check that depends on the keys of leases.

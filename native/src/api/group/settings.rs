@@ -3,8 +3,8 @@
 use super::Group;
 use crate::limits::REQUEST;
 use crate::problem::{ApiError, ErrorKind};
-use crate::settings::Settings;
 use raftwerk_kv::{Answer, Command};
+use raftwerk_node::settings::Settings;
 use tokio::time::Instant;
 
 impl Group {

@@ -4,7 +4,6 @@
 use super::Group;
 use super::forward::{CONNECT, meaning, unreachable};
 use super::retry::{Attempt, Rule, overtaken};
-use crate::access::Caller;
 use crate::client::{ClientError, Limits};
 use crate::forwarding::{self, ForwardedRequest, Reply};
 use crate::inbox::Query;
@@ -14,6 +13,7 @@ use crate::problem::{ApiError, ErrorKind};
 use bytes::Bytes;
 use raftwerk_core::{Payload, ReadPath};
 use raftwerk_kv::{Answer, Request};
+use raftwerk_node::access::Caller;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::{Instant, sleep_until};
 

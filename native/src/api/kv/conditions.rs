@@ -4,10 +4,10 @@
 //! tag of a value is the revision that wrote it.
 
 use crate::problem::{ApiError, ErrorKind};
-use crate::ui::names_tag;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 use axum::response::IntoResponse;
+use raftwerk_net::etag::names_tag;
 use raftwerk_wire::client::HEADER_REVISION;
 
 /// A revision that no key ever has: a comparison with it fails.

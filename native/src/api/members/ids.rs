@@ -5,11 +5,11 @@
 
 use crate::api::group::Group;
 use crate::api::{Answer, json};
-use crate::options::MAX_NODE_ID;
+use crate::limits::MAX_NODE_ID;
 use crate::problem::{ApiError, ErrorKind};
-use crate::settings::Settings;
 use axum::extract::State;
 use axum::http::StatusCode;
+use raftwerk_node::settings::Settings;
 use std::sync::Arc;
 
 /// Answers with the id.

@@ -1,8 +1,8 @@
 //! Changes that this node requests itself, for the etcd API and for placement.
 
-use crate::access::Logins;
 use crate::api::ApiCall;
 use crate::api::group::Group;
+use crate::api::login::Logins;
 use crate::budget::Part;
 use crate::problem::ApiError;
 use axum::http::header::AUTHORIZATION;

@@ -1,7 +1,6 @@
 //! A watch of this node's store, with the checks that end it: rights, ranges, and contact with the leader.
 
 use super::compacted;
-use crate::access::{Caller, Right};
 use crate::api::ApiCall;
 use crate::api::group::Group;
 use crate::api::groups::old_map;
@@ -10,6 +9,8 @@ use crate::limits::{LEADERLESS, WATCH_PROGRESS};
 use crate::problem::ApiError;
 use crate::watches::Watcher;
 use raftwerk_kv::Update;
+use raftwerk_node::access::Caller;
+use raftwerk_wire::access::Right;
 use std::sync::Arc;
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;

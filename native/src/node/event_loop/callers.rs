@@ -9,8 +9,8 @@ use crate::inbox::answer::{
 };
 use crate::inbox::{self, Query};
 use crate::limits::LIST_MAX;
-use crate::unapplied::Unapplied;
 use raftwerk_core::Time;
+use raftwerk_node::unapplied::Unapplied;
 use raftwerk_node::{ReadPermit, ReadRefusal, Reply, Request, Subject};
 use raftwerk_wire::lease::{LeaseList, LeaseTime};
 use tracing::error;

@@ -3,10 +3,10 @@
 use super::Parts;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
-use crate::settings::Settings;
 use crate::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
 use raftwerk_kv::{Answer, Store};
+use raftwerk_node::settings::Settings;
 use raftwerk_node::{Accepted, Host};
 use std::sync::Arc;
 

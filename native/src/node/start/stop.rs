@@ -27,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 impl Node {
     /// `--leave`: returns when this node has left the cluster, or cannot.
     pub async fn leave(&self) {
-        self.api.leave().instrument(self.span.clone()).await;
+        self.placer.leave().instrument(self.span.clone()).await;
     }
 
     /// Stops the node; see the module.

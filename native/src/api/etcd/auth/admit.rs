@@ -1,13 +1,12 @@
-//! Who may call which method while users are enabled, by the rules of `api::checks`, and etcd's words
-//! for a refusal. Whatever is not listed in [`need`] is for root.
+//! Who may call which method while users are enabled, by the rules of `api::checks`.
+//! Whatever is not listed in [`need`] is for root.
 
-use crate::access::{AccessError, Credentials, NAME_BYTES, Right};
 use crate::api::checks::Need;
 use crate::api::etcd::Call;
-use crate::api::etcd::errors::BUSY;
-use crate::grpc::Code::{FailedPrecondition, InvalidArgument, PermissionDenied, Unauthenticated};
+use crate::api::login::Credentials;
 use crate::grpc::Status;
 use raftwerk_kv::Keys;
+use raftwerk_wire::access::{AccessError, Right};
 
 /// Service and method of a call.
 fn names(call: &Call) -> (&str, &str) {
@@ -72,39 +71,5 @@ impl Call {
         self.group
             .node
             .authorize(&self.caller, |rights| rights.keys(Right::Read, keys))
-    }
-}
-
-impl From<AccessError> for Status {
-    fn from(error: AccessError) -> Status {
-        let (code, text) = match error {
-            AccessError::Busy => return BUSY,
-            AccessError::LongName => {
-                return InvalidArgument.because(format!("a name has at most {NAME_BYTES} bytes"));
-            }
-            AccessError::Anonymous | AccessError::EmptyUser => {
-                (InvalidArgument, "user name is empty")
-            }
-            AccessError::BadToken => (Unauthenticated, "invalid auth token"),
-            AccessError::BadPassword => (
-                InvalidArgument,
-                "authentication failed, invalid user ID or password",
-            ),
-            AccessError::Denied => (PermissionDenied, "permission denied"),
-            AccessError::NotEnabled => (FailedPrecondition, "authentication is not enabled"),
-            AccessError::EmptyRole => (InvalidArgument, "role name is empty"),
-            AccessError::UserExists => (FailedPrecondition, "user name already exists"),
-            AccessError::RoleExists => (FailedPrecondition, "role name already exists"),
-            AccessError::NoSuchUser => (FailedPrecondition, "user name not found"),
-            AccessError::NoSuchRole => (FailedPrecondition, "role name not found"),
-            AccessError::RoleNotGranted => (FailedPrecondition, "role is not granted to the user"),
-            AccessError::NotPermitted => {
-                (FailedPrecondition, "permission is not granted to the role")
-            }
-            AccessError::NoRootUser => (FailedPrecondition, "root user does not exist"),
-            AccessError::NoRootRole => (FailedPrecondition, "root user does not have root role"),
-            AccessError::RootIsNeeded => (InvalidArgument, "invalid auth management"),
-        };
-        code.because(format!("etcdserver: {text}"))
     }
 }

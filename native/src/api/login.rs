@@ -1,11 +1,17 @@
-//! Finds out who calls.
+//! Finds out who calls. What a caller may do is decided in `raftwerk_node::access`.
 //!
 //! A node remembers the credentials that it has accepted, for as long as they are in use. So a
 //! browser that sends its password with each request costs one hash, and use renews a token at that
 //! node, which etcd's clients rely on.
 
-use super::{Access, AccessError, Caller, Password, require};
+pub(crate) mod secrets;
+pub mod supervisor;
+#[cfg(test)]
+mod tests;
+
 use base64::prelude::{BASE64_STANDARD, Engine};
+use raftwerk_node::access::{Access, Caller, Password};
+use raftwerk_wire::access::AccessError;
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -25,7 +31,7 @@ const HASH_WAIT: Duration = Duration::from_secs(3);
 
 /// What a request shows.
 #[derive(Clone, Default)]
-pub enum Credentials {
+pub(crate) enum Credentials {
     /// Nothing.
     #[default]
     None,
@@ -59,7 +65,7 @@ impl Credentials {
 }
 
 /// The logins at one node.
-pub struct Logins {
+pub(crate) struct Logins {
     /// Life of a token.
     pub seconds: u64,
     /// By the signature of the credentials: their user, and when they are forgotten.
@@ -93,12 +99,15 @@ impl Logins {
                 Ok(Caller::User(name, user.since))
             }
             Credentials::Token(token) => {
-                let key = access.secret.sign(&format!("bearer {token}"));
+                let key = secrets::sign(&access.secret, &format!("bearer {token}"));
                 if let Some(caller) = self.recall(access, &key) {
                     return Ok(caller);
                 }
-                let (caller, end) = access.read_token(&token).ok_or(AccessError::BadToken)?;
-                require(now() < end, AccessError::BadToken)?;
+                let (caller, end) =
+                    secrets::read_token(access, &token).ok_or(AccessError::BadToken)?;
+                if now() >= end {
+                    return Err(AccessError::BadToken);
+                }
                 access.rights(&caller)?;
                 Ok(self.remember(key, caller))
             }
@@ -130,7 +139,7 @@ impl Logins {
         name: String,
         text: String,
     ) -> Result<Caller, AccessError> {
-        let key = access.secret.sign(&format!("password {name:?} {text}"));
+        let key = secrets::sign(&access.secret, &format!("password {name:?} {text}"));
         if let Some(caller) = self.recall(access, &key) {
             return Ok(caller);
         }
@@ -140,9 +149,11 @@ impl Logins {
             return Ok(caller);
         }
         let user = access.users.get(&name).cloned().unwrap_or_default();
-        let password = user.password.unwrap_or_else(Password::decoy);
-        let (matches, _turn) = hash(turn, move || password.matches(&text)).await?;
-        require(matches, AccessError::BadPassword)?;
+        let password = user.password.unwrap_or_else(secrets::decoy);
+        let (matches, _turn) = hash(turn, move || secrets::matches(&password, &text)).await?;
+        if !matches {
+            return Err(AccessError::BadPassword);
+        }
         Ok(self.remember(key, Caller::User(name, user.since)))
     }
 
@@ -174,19 +185,19 @@ impl Logins {
     }
 }
 
-impl Password {
-    /// Hashes a new password.
-    ///
-    /// # Errors
-    /// Too many others are waiting.
-    pub async fn hashed(text: String) -> Result<Password, AccessError> {
-        Ok(hash(turn().await?, move || Password::new(&text)).await?.0)
-    }
+/// Hashes a new password.
+///
+/// # Errors
+/// Too many others are waiting.
+pub(crate) async fn hash_password(text: String) -> Result<Password, AccessError> {
+    Ok(hash(turn().await?, move || secrets::new_password(&text))
+        .await?
+        .0)
 }
 
 fn token(access: &Access, caller: &Caller, end: u128) -> Result<String, AccessError> {
     match caller {
-        Caller::User(name, since) => Ok(access.token(name, *since, end)),
+        Caller::User(name, since) => Ok(secrets::token(access, name, *since, end)),
         Caller::Anonymous | Caller::Supervisor => Err(AccessError::NotEnabled),
     }
 }

@@ -1,8 +1,9 @@
 //! How `raftwerk play` keeps watching and breaking its nodes when users are enabled: it starts them
 //! with a random key in the environment, and shows that key in its own requests.
 
-use super::Secret;
+use super::secrets::{self, random_secret};
 use axum::http::{HeaderMap, HeaderValue};
+use raftwerk_node::access::Secret;
 use std::process::Command;
 use std::sync::LazyLock;
 
@@ -12,16 +13,16 @@ pub const VARIABLE: &str = "RAFTWERK_SUPERVISOR_KEY";
 pub const HEADER: &str = "raftwerk-supervisor";
 
 /// The secret of this process.
-static OWN: LazyLock<Secret> = LazyLock::new(Secret::random);
+static OWN: LazyLock<Secret> = LazyLock::new(random_secret);
 
 /// For the supervisor: gives a node the key.
 pub fn introduce(node: &mut Command) {
-    node.env(VARIABLE, OWN.sign(HEADER));
+    node.env(VARIABLE, secrets::sign(&OWN, HEADER));
 }
 
 /// For the supervisor: shows the key.
 pub fn sign(headers: &mut HeaderMap) {
-    let key = HeaderValue::try_from(OWN.sign(HEADER));
+    let key = HeaderValue::try_from(secrets::sign(&OWN, HEADER));
     headers.insert(HEADER, key.expect("base64 is plain text"));
 }
 
@@ -32,5 +33,6 @@ pub fn is_from_supervisor(headers: &HeaderMap) -> bool {
         return false;
     };
     // The time that it takes to compare signatures says nothing about the key.
-    std::env::var(VARIABLE).is_ok_and(|key| !key.is_empty() && OWN.sign(&key) == OWN.sign(shown))
+    std::env::var(VARIABLE)
+        .is_ok_and(|key| !key.is_empty() && secrets::sign(&OWN, &key) == secrets::sign(&OWN, shown))
 }

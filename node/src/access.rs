@@ -1,29 +1,21 @@
 //! Users and roles, as in etcd: a user has roles, a role may read or write intervals of keys, and the
 //! role `root` may do everything. One set serves all APIs. Nothing here knows a protocol.
 //!
-//! This file has the data and its changes. `rights` decides what a caller may do, `login` finds out
-//! who calls, and `secrets` has the cryptography.
+//! This file has the data and its changes, and `rights` decides what a caller may do. Finding out who
+//! calls needs cryptography and a clock, so that is left to the API.
 
-mod login;
 mod rights;
-mod secrets;
-pub mod supervisor;
-#[cfg(test)]
-mod tests;
 
-pub use login::{Credentials, Logins};
-pub use raftwerk_wire::access::Right;
 pub use rights::{Caller, Permission, Rights};
-pub use secrets::{Password, Secret};
 
+use raftwerk_wire::access::{AccessError, NAME_BYTES};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::num::NonZeroU32;
 
 /// The role that may do everything, and the user that always has it.
 pub const ROOT: &str = "root";
-
-/// Longest name of a user or role, in bytes: a token contains it, and has to fit into a header.
-pub const NAME_BYTES: usize = 256;
 
 /// Who may do what.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +30,7 @@ pub struct Access {
     /// The roles by name, each with its permissions in the order of their keys.
     pub roles: BTreeMap<String, Vec<Permission>>,
     /// Signs tokens. It is new each time that users are enabled.
-    secret: Secret,
+    pub secret: Secret,
 }
 
 /// A user.
@@ -47,9 +39,30 @@ pub struct User {
     /// The names of its roles.
     pub roles: BTreeSet<String>,
     /// Without one, only a certificate identifies the user.
-    password: Option<Password>,
+    pub password: Option<Password>,
     /// The revision at which it got this password. Logins from before are void.
-    since: u64,
+    pub since: u64,
+}
+
+/// Bytes that no log line shows.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Secret(pub [u8; 32]);
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(secret)")
+    }
+}
+
+/// The salted hash of a password.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Password {
+    /// Rounds of PBKDF2.
+    pub rounds: NonZeroU32,
+    /// Random bytes of this password alone.
+    pub salt: Secret,
+    /// The result.
+    pub hash: Secret,
 }
 
 /// A change of users and roles.
@@ -77,47 +90,6 @@ pub enum Change {
     Permit(String, Permission),
     /// Take from a role the permission with this key and end.
     Forbid(String, Vec<u8>, Vec<u8>),
-}
-
-/// Why a caller or a change is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AccessError {
-    /// The request names no user.
-    Anonymous,
-    /// The token is forged, has expired, or is older than the user's password.
-    BadToken,
-    /// The name or the password is wrong.
-    BadPassword,
-    /// The user lacks the right.
-    Denied,
-    /// Too many passwords are being hashed.
-    Busy,
-    /// There are no tokens while users are not enabled.
-    NotEnabled,
-    /// The name of a new user is empty.
-    EmptyUser,
-    /// The name of a new role is empty.
-    EmptyRole,
-    /// A name is longer than [`NAME_BYTES`].
-    LongName,
-    /// A user has this name.
-    UserExists,
-    /// A role has this name.
-    RoleExists,
-    /// No user has this name.
-    NoSuchUser,
-    /// No role has this name.
-    NoSuchRole,
-    /// The user does not have the role.
-    RoleNotGranted,
-    /// The role does not have the permission.
-    NotPermitted,
-    /// Users cannot be enabled without the user `root`.
-    NoRootUser,
-    /// Nor if that lacks the role `root`.
-    NoRootRole,
-    /// While users are enabled, `root` stays.
-    RootIsNeeded,
 }
 
 impl Access {

@@ -1,9 +1,9 @@
 //! What a caller may do. A [`Caller`] holds no rights: each check looks them up again, so a stream
 //! that is open for long loses them as soon as its user does.
 
-use super::{Access, AccessError, ROOT, require};
+use super::{Access, ROOT, require};
 use raftwerk_kv::{Command, Keys, Operation, Payload, Store, Transaction};
-use raftwerk_wire::access::Right;
+use raftwerk_wire::access::{AccessError, Right};
 use serde::{Deserialize, Serialize};
 
 /// Who has sent a request.
@@ -188,5 +188,33 @@ impl Rights<'_> {
             Operation::Delete { keys, previous } => self.keys(writing(*previous), keys),
             Operation::Transaction(inner) => self.transaction(inner, store),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn an_interval_is_allowed_if_each_of_its_keys_is(
+            mut granted in prop::collection::vec((1..6u8, prop::option::of(0..7u8), any::<bool>()), 0..6),
+            first in 1..6u8,
+            length in 1..4u8,
+        ) {
+            granted.sort_unstable();
+            let permissions: Vec<_> = granted.iter().map(|(key, end, reads)| Permission {
+                key: vec![*key],
+                end: Vec::from_iter(*end),
+                right: if *reads { Right::Read } else { Right::Write },
+            }).collect();
+            let covered = |byte| granted.iter().any(|(key, end, reads)| {
+                *reads && *key <= byte && end.is_some_and(|end| end == 0 || byte < end)
+            });
+            let keys = Keys::Between([first].into(), [first + length].into());
+            let allowed = Rights::Only(permissions.iter().collect()).keys(Right::Read, &keys);
+            prop_assert_eq!(allowed.is_ok(), (first..first + length).all(covered));
+        }
     }
 }

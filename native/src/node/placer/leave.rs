@@ -1,6 +1,6 @@
 //! `--leave`: a node that is stopped asks to be emptied and removed, and serves until then.
 
-use crate::api::ranges::Placer;
+use super::Placer;
 use crate::limits::{LEAVE, LEAVE_BLOCKED, RANGE_REPORTS};
 use raftwerk_wire::ranges::REPLICAS;
 use std::sync::atomic::Ordering::SeqCst;
@@ -12,7 +12,7 @@ impl Placer {
     pub async fn leave(&self) {
         self.leaving.store(true, SeqCst);
         let removed = async {
-            while self.node.peers.outside().is_none() {
+            while self.peers.outside().is_none() {
                 sleep(RANGE_REPORTS / 10).await;
             }
         };
@@ -29,9 +29,9 @@ impl Placer {
         let floor = self.floor().unwrap_or(REPLICAS);
         let (mut generation, mut progress, mut hopeful) = (0, Instant::now(), Instant::now());
         loop {
-            if let Ok(view) = self.ranges_view().await {
+            if let Ok(view) = self.ranges.view().await {
                 // Above the floor, a node that may not leave still serves until the others have left.
-                if view.nodes.len() <= floor && !view.map.label(self.node.id).leaving {
+                if view.nodes.len() <= floor && !view.map.label(self.id).leaving {
                     return "too few nodes would stay";
                 }
                 if std::mem::replace(&mut generation, view.map.generation) != generation {
@@ -40,9 +40,10 @@ impl Placer {
                 if view.leader.is_some() && view.map.labels.iter().any(|label| label.leaving) {
                     hopeful = Instant::now();
                 }
-                if !view.map.label(self.node.id).leaving
+                if !view.map.label(self.id).leaving
                     && let Ok(Some(_)) = self
-                        .change_map(|view| Ok(view.leave(self.node.id, floor)))
+                        .ranges
+                        .change_map(|view| Ok(view.leave(self.id, floor)))
                         .await
                 {
                     info!("leaves the cluster as soon as its replicas have moved");

@@ -2,101 +2,74 @@
 //! true, and steers the ranges that it leads; the leader of `main` also decides. Whatever fails is tried
 //! again in the next round.
 
-use crate::api::group::Group;
-use crate::api::local_node::LocalNode;
-use crate::api::members::{change_members, transfer_to};
-use crate::clock;
-use crate::inbox::{AdminRequest, Request};
+mod leave;
+
+use crate::api::Ranges;
+use crate::inbox::{AdminRequest, Inbox, Request};
+use crate::leadership::Leaderships;
 use crate::limits::{RANGE_REPORTS, TAKE_OVER};
+use crate::options::NodeOptions;
 use crate::options::placement::PlacementOptions;
-use crate::options::{NodeOptions, ValidOptions};
+use crate::peers::Peers;
 use crate::problem::{ApiError, ErrorKind};
-use raftwerk_wire::ranges::{
-    Action, Health, HealthTracker, NodeLabel, NodeState, REPLICAS, RangeChange, RangeMap,
-    RangesView, Step,
-};
+use raftwerk_wire::ranges::{Action, NodeLabel, RangeChange, RangeMap, Step};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-/// The flags and the memory of placement.
-pub(in crate::api) struct Placer {
-    pub(super) node: Arc<LocalNode>,
-    pub(super) main: Arc<Group>,
+/// See the module.
+pub struct Placer {
+    /// The id of this node.
+    id: u64,
     options: PlacementOptions,
+    ranges: Arc<Ranges>,
+    peers: Arc<Peers>,
+    /// The inbox of `main`.
+    inbox: Arc<Inbox>,
+    /// The leader of `main`.
+    leader: Leaderships,
     /// This node is about to leave.
-    pub(super) leaving: AtomicBool,
-    /// Its replicas have caught up since its start.
-    pub(super) caught_up: AtomicBool,
-    unseen: HealthTracker,
-    health: Mutex<BTreeMap<u64, HealthTracker>>,
+    leaving: AtomicBool,
 }
 
 impl Placer {
-    pub fn new(main: &Arc<Group>, options: &NodeOptions, checked: &ValidOptions) -> Placer {
-        let policy = options.policy(REPLICAS as u64, &checked.config.timing);
+    pub fn new(
+        options: &NodeOptions,
+        ranges: Arc<Ranges>,
+        peers: Arc<Peers>,
+        inbox: Arc<Inbox>,
+        leader: Leaderships,
+    ) -> Placer {
         Placer {
-            node: Arc::clone(&main.node),
-            main: Arc::clone(main),
+            id: options.id,
             options: options.placement.clone(),
+            ranges,
+            peers,
+            inbox,
+            leader,
             leaving: AtomicBool::new(false),
-            caught_up: AtomicBool::new(false),
-            unseen: HealthTracker::new(policy.stable_after, policy.dead_after),
-            health: Mutex::default(),
         }
     }
 
     /// The size below which the cluster does not shrink, if it scales by itself.
-    pub fn floor(&self) -> Option<usize> {
+    fn floor(&self) -> Option<usize> {
         self.options.expect.map(usize::from)
     }
 
-    fn health(&self) -> MutexGuard<'_, BTreeMap<u64, HealthTracker>> {
-        self.health.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The cluster as this node sees it. Each look also counts for the health of the nodes.
-    pub(super) async fn ranges_view(&self) -> Result<RangesView, ApiError> {
-        // The map first: a node in it that is not a member afterwards was really removed.
-        let map = self.node.settings().ranges.clone();
-        let status = self.main.status_with_members().await?;
-        let (mut trackers, now) = (self.health(), clock::now());
-        trackers.retain(|id, _| status.members.iter().any(|member| member.id == *id));
-        let nodes = status.members.iter().map(|member| NodeState {
-            id: member.id,
-            voter: member.kind == "voter",
-            health: trackers
-                .entry(member.id)
-                .or_insert(self.unseen)
-                .look(now, member.connected)
-                .max(if map.label(member.id).full {
-                    Health::Alive
-                } else {
-                    Health::Steady
-                }),
-        });
-        Ok(RangesView {
-            nodes: nodes.collect(),
-            map,
-            leader: status.leader,
-            reports: self.node.peers.reports(),
-        })
-    }
-
     /// Runs as long as the node does.
-    pub(in crate::api) async fn keep_placement(&self) {
+    pub async fn keep_placement(&self) {
         let options = &self.options;
         if options.expect.is_none() && options.zone.is_none() && options.ranges.is_empty() {
-            let mut changes = self.node.peers.settings.changes();
+            let mut changes = self.peers.settings.changes();
             let _ = changes
                 .wait_for(|settings| !settings.ranges.is_unused())
                 .await;
             // Looks from time to time say nothing about the time between them.
-            self.health().clear();
+            self.ranges.forget_health();
         }
         // Apart, since a change of members may wait for seconds.
         let steer = async {
@@ -110,7 +83,7 @@ impl Placer {
             let mut missing = options.ranges.clone();
             loop {
                 let _ = self.keep_label().await;
-                if self.main.leader.borrow().leader == Some(self.node.id) {
+                if self.leader.borrow().leader == Some(self.id) {
                     let _ = self.add_ranges(&mut missing).await;
                     let _ = self.decide().await;
                 }
@@ -123,11 +96,10 @@ impl Placer {
     /// Gives the ranges that this node leads their next steps. `waiting` says since when each has wanted to
     /// return to its preferred leader.
     async fn steer(&self, waiting: &mut BTreeMap<u32, Instant>) -> Result<(), ApiError> {
-        let (view, before) = (self.ranges_view().await?, std::mem::take(waiting));
+        let (view, before) = (self.ranges.view().await?, std::mem::take(waiting));
         let mut orders = Vec::new();
         for report in &view.reports {
             let own = self
-                .node
                 .peers
                 .group(report.group)
                 .replica()
@@ -159,9 +131,9 @@ impl Placer {
             ));
         }
         if !orders.is_empty() {
-            self.main.refresh_settings(true).await?;
+            self.ranges.refresh().await?;
         }
-        if self.node.settings().ranges.generation == view.map.generation {
+        if self.peers.settings.get().ranges.generation == view.map.generation {
             for (own, what) in orders {
                 // The next report shows the outcome.
                 let _ = own.inbox.request(Request::Admin {
@@ -175,13 +147,12 @@ impl Placer {
 
     async fn keep_label(&self) -> Result<(), ApiError> {
         let mut groups = self
-            .node
             .peers
             .replicas()
             .map(|own| own.inbox.progress().is_disk_full());
-        let full = self.main.local().inbox.progress().is_disk_full() || groups.any(|full| full);
+        let full = self.inbox.progress().is_disk_full() || groups.any(|full| full);
         let wanted = |map: &RangeMap| {
-            let old = map.label(self.node.id);
+            let old = map.label(self.id);
             let zone = self.options.zone.clone().unwrap_or_default();
             let new = NodeLabel {
                 zone,
@@ -191,18 +162,19 @@ impl Placer {
             };
             (new != old).then_some(new)
         };
-        if wanted(&self.node.settings().ranges).is_some() {
+        if wanted(&self.peers.settings.get().ranges).is_some() {
             let decision = |label: NodeLabel| raftwerk_wire::ranges::Decision {
                 reason: match label.zone.as_str() {
                     _ if full => {
-                        format!("Node {} gets no more load: its disk is full.", self.node.id)
+                        format!("Node {} gets no more load: its disk is full.", self.id)
                     }
-                    "" => format!("Node {} takes load again.", self.node.id),
-                    zone => format!("Node {} takes load in zone {zone}.", self.node.id),
+                    "" => format!("Node {} takes load again.", self.id),
+                    zone => format!("Node {} takes load in zone {zone}.", self.id),
                 },
                 action: Action::Label(label),
             };
-            self.change_map(|view| Ok(wanted(&view.map).map(decision)))
+            self.ranges
+                .change_map(|view| Ok(wanted(&view.map).map(decision)))
                 .await?;
         }
         Ok(())
@@ -211,7 +183,7 @@ impl Placer {
     /// Adds those of `--ranges`.
     async fn add_ranges(&self, missing: &mut Vec<RangeChange>) -> Result<(), ApiError> {
         while let Some(range) = missing.first() {
-            match self.change_ranges(range).await {
+            match self.ranges.change(range).await {
                 Err(why) if why.kind() == ErrorKind::NotPossible => {
                     warn!("--ranges: {}", why.problem().detail)
                 }
@@ -224,21 +196,21 @@ impl Placer {
 
     async fn decide(&self) -> Result<(), ApiError> {
         let floor = self.floor();
-        if self.ranges_view().await?.decide(floor).is_none() {
+        if self.ranges.view().await?.decide(floor).is_none() {
             return Ok(());
         }
-        self.main.refresh_settings(true).await?;
-        let Some(decision) = self.ranges_view().await?.decide(floor) else {
+        self.ranges.refresh().await?;
+        let Some(decision) = self.ranges.view().await?.decide(floor) else {
             return Ok(());
         };
         let done = match &decision.action {
             Action::Members(change) => {
-                Some(change_members(&self.main, change.clone()).await.is_ok())
+                Some(self.ranges.change_members(change.clone()).await.is_ok())
             }
-            Action::HandOver(to) => Some(transfer_to(&self.main, *to).await.is_ok()),
+            Action::HandOver(to) => Some(self.ranges.hand_over(*to).await.is_ok()),
             _ => None,
         };
-        let entered = self.change_map(|view| {
+        let entered = self.ranges.change_map(|view| {
             Ok(match done {
                 Some(true) => Some(decision.clone()),
                 // A change of `main` that keeps failing must not hold up the ranges.

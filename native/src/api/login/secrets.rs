@@ -1,0 +1,123 @@
+//! Hashes of passwords, signed tokens, and the numbers by which users know their sessions.
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
+use raftwerk_node::access::{Access, Caller, Password, Secret};
+use ring::{hmac, pbkdf2};
+use std::num::NonZeroU32;
+
+/// Rounds of PBKDF2 for a new password. A build without optimization would need seconds for as many.
+const ROUNDS: u32 = if cfg!(debug_assertions) {
+    6_000
+} else {
+    600_000
+};
+
+/// Bits in each half of a session's number, so that JavaScript can hold both.
+const HALF: u32 = 26;
+
+/// A new secret.
+///
+/// # Panics
+/// If the system has no random numbers, without which no node starts.
+#[must_use]
+pub fn random_secret() -> Secret {
+    let mut secret = Secret::default();
+    getrandom::fill(&mut secret.0).expect("random numbers");
+    secret
+}
+
+/// The signature of a text, whose first word has to say what it is for.
+#[must_use]
+pub fn sign(secret: &Secret, text: &str) -> String {
+    BASE64.encode(hmac::sign(&key(secret), text.as_bytes()))
+}
+
+fn key(secret: &Secret) -> hmac::Key {
+    hmac::Key::new(hmac::HMAC_SHA256, &secret.0)
+}
+
+/// A password that nothing matches, and whose check takes as long as any other.
+pub(super) fn decoy() -> Password {
+    let rounds = NonZeroU32::new(ROUNDS).expect("not zero");
+    Password {
+        rounds,
+        salt: random_secret(),
+        hash: Secret::default(),
+    }
+}
+
+/// Hashes a password, which blocks the thread.
+pub(super) fn new_password(text: &str) -> Password {
+    let mut new = decoy();
+    let (method, text) = (pbkdf2::PBKDF2_HMAC_SHA256, text.as_bytes());
+    pbkdf2::derive(method, new.rounds, &new.salt.0, text, &mut new.hash.0);
+    new
+}
+
+/// Checks a password, which blocks the thread.
+pub(super) fn matches(password: &Password, text: &str) -> bool {
+    let (method, text) = (pbkdf2::PBKDF2_HMAC_SHA256, text.as_bytes());
+    pbkdf2::verify(
+        method,
+        password.rounds,
+        &password.salt.0,
+        text,
+        &password.hash.0,
+    )
+    .is_ok()
+}
+
+/// A token that all nodes accept until `end`, in milliseconds since 1970.
+pub(super) fn token(access: &Access, name: &str, since: u64, end: u128) -> String {
+    let claim = format!("token.{}.{since}.{end}", BASE64.encode(name));
+    format!("{claim}.{}", sign(&access.secret, &claim))
+}
+
+/// The user and the end of a genuine token.
+pub(super) fn read_token(access: &Access, token: &str) -> Option<(Caller, u128)> {
+    let (claim, signature) = token.rsplit_once('.')?;
+    let signature = BASE64.decode(signature).ok()?;
+    hmac::verify(&key(&access.secret), claim.as_bytes(), &signature).ok()?;
+    let mut parts = claim.strip_prefix("token.")?.split('.');
+    let name = String::from_utf8(BASE64.decode(parts.next()?).ok()?).ok()?;
+    let caller = Caller::User(name, parts.next()?.parse().ok()?);
+    Some((caller, parts.next()?.parse().ok()?))
+}
+
+/// The number by which a caller knows a session of the store.
+///
+/// The store's ids are easy to guess, and whoever names a session can fetch its last answer or
+/// close it. So each user gets the ids encrypted with a key of its own.
+#[must_use]
+pub fn hide_session(access: &Access, caller: &Caller, id: u64) -> u64 {
+    feistel(access, caller, id, 0..8)
+}
+
+/// The reverse. For another user, the same number means another session, which does not exist.
+#[must_use]
+pub fn find_session(access: &Access, caller: &Caller, number: u64) -> u64 {
+    feistel(access, caller, number, (0..8).rev())
+}
+
+/// Each round changes one half by a signature of the other, so it undoes itself.
+fn feistel(
+    access: &Access,
+    caller: &Caller,
+    number: u64,
+    rounds: impl Iterator<Item = u32>,
+) -> u64 {
+    let Caller::User(name, _) = caller else {
+        return number;
+    };
+    let (key, mask) = (key(&access.secret), (1 << HALF) - 1);
+    rounds.fold(number, |number, round| {
+        let kept = round % 2 * HALF;
+        let text = format!("session {round} {} {name}", (number >> kept) & mask);
+        let signature = hmac::sign(&key, text.as_bytes());
+        let noise = signature
+            .as_ref()
+            .iter()
+            .fold(0, |all, byte| (all << 8) | u64::from(*byte));
+        number ^ ((noise & mask) << (HALF - kept))
+    })
+}

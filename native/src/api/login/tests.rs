@@ -1,0 +1,54 @@
+//! Tokens and sessions, without a cluster.
+
+use super::*;
+use proptest::prelude::*;
+use raftwerk_node::access::{Change, ROOT};
+
+fn enabled() -> Access {
+    let mut access = Access::default();
+    for change in [
+        Change::AddUser(ROOT.into(), None),
+        Change::GrantRole(ROOT.into(), ROOT.into()),
+        Change::Enable(secrets::random_secret()),
+    ] {
+        access.change(change).unwrap();
+    }
+    access
+}
+
+#[tokio::test]
+async fn a_token_ends_with_its_time_its_password_or_its_secret() {
+    let (mut access, logins) = (enabled(), Logins::new(None));
+    let shown = async |access: &Access, token: &str| {
+        logins
+            .identify(access, Credentials::Token(token.into()))
+            .await
+    };
+    let token = secrets::token(&access, ROOT, 1, u128::MAX);
+    assert_eq!(
+        shown(&access, &token).await,
+        Ok(Caller::User(ROOT.into(), 1))
+    );
+    let expired = secrets::token(&access, ROOT, 1, 7);
+    let prolonged = expired.replace(".7.", ".99999999999999.");
+    for bad in [&expired, &prolonged, "", "...."] {
+        assert_eq!(shown(&access, bad).await, Err(AccessError::BadToken));
+    }
+    assert_eq!(shown(&enabled(), &token).await, Err(AccessError::BadToken));
+    access
+        .change(Change::SetPassword(ROOT.into(), secrets::decoy()))
+        .unwrap();
+    assert_eq!(shown(&access, &token).await, Err(AccessError::BadToken));
+}
+
+proptest! {
+    #[test]
+    fn only_its_user_finds_a_session(id in 1..1u64 << 52) {
+        let access = enabled();
+        let [ada, bob] = ["ada", "bob"].map(|name| Caller::User(name.into(), 1));
+        let number = secrets::hide_session(&access, &ada, id);
+        prop_assert!(number < 1 << 52);
+        prop_assert_eq!(secrets::find_session(&access, &ada, number), id);
+        prop_assert_ne!(secrets::find_session(&access, &bob, number), id);
+    }
+}
