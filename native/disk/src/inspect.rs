@@ -10,7 +10,7 @@ mod ranges;
 pub use ranges::{Replica, Shared};
 
 use crate::identity::{Addresses, Identity, check_layout, read_small};
-use crate::older::{self, note::NOTE};
+use crate::older_versions::{self, note::NOTE};
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
@@ -247,9 +247,10 @@ impl Inspected {
     fn read_log(&mut self, path: &Path) -> Result<LogContent, String> {
         let failed =
             |folder: &str, error: WalError| format!("{}: {error}", path.join(folder).display());
-        if older::ranges::is_due(path) {
-            let folder = older::ranges::NESTED;
-            let nested = older::ranges::inspect(path).map_err(|error| failed(folder, error))?;
+        if older_versions::ranges::is_due(path) {
+            let folder = older_versions::ranges::NESTED;
+            let nested =
+                older_versions::ranges::inspect(path).map_err(|error| failed(folder, error))?;
             self.ending(folder, &nested.log.end, true);
             if let Some(why) = nested.lost {
                 self.damaged(folder, format!("{why}: the node refuses to start"));
@@ -330,7 +331,7 @@ impl Inspected {
     /// Verifies each snapshot. Returns the newest that a node could start from.
     fn snapshots(&mut self, path: &Path, log: &LogContent) -> Result<Option<SnapshotMeta>, String> {
         let failed = |error: io::Error| format!("{}: {error}", path.join("snapshots").display());
-        for part in ["log", "snapshots", older::ranges::NESTED] {
+        for part in ["log", "snapshots", older_versions::ranges::NESTED] {
             let names = ReadOnly(path.join(part)).names().map_err(failed)?;
             let kept = names.iter().filter(|name| name.starts_with("damaged-"));
             self.kept.extend(kept.map(|name| format!("{part}/{name}")));

@@ -13,7 +13,7 @@ pub mod switch;
 mod tests;
 
 use crate::identity::{Addresses, DataDir, FORMAT, Identity, new_id};
-use crate::older;
+use crate::older_versions;
 use crate::snapshots::boot;
 use crate::snapshots::folder::Folder;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
@@ -72,7 +72,7 @@ impl Survivor {
         let identity = dir.identity().map_err(|error| error.to_string())?;
         let identity = identity.ok_or("identity.json is gone")?;
         let files = ReadOnly(path.join("log"));
-        if older::ranges::is_due(path) {
+        if older_versions::ranges::is_due(path) {
             return Err(has_ranges(path));
         }
         let log = inspect_log(&files).map_err(|error| error.to_string())?;

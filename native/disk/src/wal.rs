@@ -53,7 +53,7 @@ pub use state::{Groups, MAIN, State};
 pub use watermark::WATERMARK;
 
 use crate::limits::{BLOCK_BYTES, EARLY_FILES, SEGMENT_BYTES, SEGMENT_GROWTH, SPARE_SEGMENTS};
-use crate::older::note::NOTE;
+use crate::older_versions::note::NOTE;
 use encoder::Encoder;
 use raftwerk_core::{Term, Write};
 use raftwerk_wire::newer::Newer;

@@ -191,12 +191,7 @@ where
         ServedBy::ThisNode(found) => found,
         // These routes have no 404 of their own.
         ServedBy::Leader(response) if response.status() == StatusCode::NOT_FOUND => {
-            let range = group.range.as_ref().map_or("main", |range| &range.name);
-            let why = format!(
-                "the leader of range {range} runs an older version, which has no folders, search \
-                 or versions: upgrade it, or list the keys with /v1/kv"
-            );
-            return Err(ApiError::new(ErrorKind::TooOld, why));
+            return Err(super::older_versions::cannot_browse(group));
         }
         ServedBy::Leader(response) => return Ok(ServedBy::Leader(response)),
     };

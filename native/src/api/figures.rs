@@ -7,12 +7,12 @@
 mod part;
 mod sampler;
 
-pub use part::part;
+pub use part::{Part, described, part};
 pub(super) use sampler::{Sampler, is_request_of_client, keep_copy};
 
 use super::checks::Need;
 use super::ranges::leaderless_ranges;
-use super::{Answer, ApiCall, json};
+use super::{Answer, ApiCall, json, older_versions};
 use crate::api::login::{Credentials, Logins};
 use crate::client::Limits;
 use crate::figures::{GroupSample, Sample, by_second, groups, seconds, total};
@@ -23,10 +23,8 @@ use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
 use futures_util::future::{join, join_all};
-use part::Part;
 use raftwerk_node::access::Caller;
 use raftwerk_node::settings::{Alarm, Settings};
-use raftwerk_wire::client::Status;
 use raftwerk_wire::figures::{Figures, LISTED, NodeFigures, RangeFigures, SECONDS};
 use raftwerk_wire::ranges::MAIN;
 use std::collections::BTreeMap;
@@ -163,7 +161,7 @@ impl Sampler {
             }
             // With users, an older version asks for one before it looks for the route.
             Some((StatusCode::NOT_FOUND | StatusCode::UNAUTHORIZED, _)) => {
-                self.part_of_older(id).await.unwrap_or_default()
+                older_versions::figures(self, id).await.unwrap_or_default()
             }
             _ => Part::default(),
         };
@@ -172,27 +170,8 @@ impl Sampler {
         part
     }
 
-    async fn part_of_older(&self, id: u64) -> Option<Part> {
-        let ask = |path| self.ask_member(id, Method::GET, path, HeaderMap::new(), "");
-        let (status, metrics) = join(ask("/v1/cluster"), ask("/metrics")).await;
-        let status: Status = serde_json::from_slice(&status?.1).ok()?;
-        let metrics = metrics?.1;
-        let mut lines = str::from_utf8(&metrics).ok()?.lines();
-        let watches = lines.find(|line| line.starts_with("raftwerk_watches{"));
-        let watches = watches.and_then(|line| line.rsplit(' ').next()?.parse().ok());
-        let node = NodeFigures {
-            older: true,
-            watches: watches.unwrap_or(0),
-            ..part::described(&status)
-        };
-        Some(Part {
-            node,
-            ..Part::default()
-        })
-    }
-
     /// Status and body of the answer of another node, if it comes soon.
-    async fn ask_member(
+    pub(super) async fn ask_member(
         &self,
         id: u64,
         method: Method,

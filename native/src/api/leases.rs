@@ -1,7 +1,7 @@
 //! `/v1/leases`: grant, show, keep alive and end leases. A key that is put under a lease is removed
 //! with it.
 
-use super::group::{AnswerSize, Group, ServedBy, error};
+use super::group::{AnswerSize, Group, ServedBy};
 use super::groups::Groups;
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::txn::refused;
@@ -13,7 +13,7 @@ use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
-use raftwerk_core::{ReadPath, Refusal};
+use raftwerk_core::ReadPath;
 use raftwerk_kv::{Answer as Stored, Command, Lease};
 use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
 use std::sync::Arc;
@@ -57,13 +57,7 @@ pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
     let group = groups.route(&call, Vec::new).await?;
     let id = id(&call)?;
     let response = ask_leader(&group, &call, Query::KeepAlive(id)).await?;
-    // A leader of an earlier version also answers 404 when it has just stepped down.
-    if response.status() == StatusCode::NOT_FOUND
-        && group.has_store()
-        && group.store(true).await?.lease(id).is_some()
-    {
-        return Err(error(Refusal::LeaderLost));
-    }
+    super::older_versions::check_end_of_lease(&group, id, response.status()).await?;
     Ok(response)
 }
 

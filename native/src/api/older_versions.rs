@@ -1,23 +1,32 @@
-//! What the API needs only while a node of the release 698b3da is in the cluster.
+//! What the API needs only while a node of an earlier release is in the cluster. Each piece names the
+//! last release that needs it.
 
 use super::ApiCall;
+use super::figures::{Part, Sampler, described};
+use super::group::{Group, error};
 use super::query;
 use crate::client::{Client, ClientError, Limits, Response};
-use axum::http::HeaderMap;
+use crate::problem::{ApiError, ErrorKind};
+use axum::http::{HeaderMap, Method, StatusCode};
+use futures_util::future::join;
+use raftwerk_core::Refusal;
+use raftwerk_wire::client::Status;
+use raftwerk_wire::figures::NodeFigures;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
-/// Whether a leader of this feature level serves `/v1/propose`. Others get the client's HTTP request.
+/// For 698b3da: whether a leader of this feature level serves `/v1/propose`. Others get the
+/// client's HTTP request.
 pub fn takes_typed_writes(level: Option<u8>) -> bool {
     level >= Some(5)
 }
 
-/// Names the key after which a list begins, instead of its cursor, which such a leader does not know.
+/// For 698b3da, which has no cursors: names the key after which a list begins.
 pub fn replace_cursor(call: &mut ApiCall, after: &[u8]) {
     call.target = query::with(&call.target, "after", &query::bytes::after(after), "next");
 }
 
-/// Forwards requests to a leader without `/v1/forward`, each on a connection of its own.
+/// For 698b3da, which has no `/v1/forward`: forwards requests to its leader, each on a connection of its own.
 pub struct SingleRequests {
     client: Client,
     connections: Semaphore,
@@ -53,11 +62,58 @@ impl SingleRequests {
     }
 }
 
+/// For e3c4c09, whose leader also answers a renewal with 404 when it has just stepped down.
+///
+/// # Errors
+/// The lease still exists, so the client has to ask again.
+pub async fn check_end_of_lease(
+    group: &Group,
+    id: i64,
+    answer: StatusCode,
+) -> Result<(), ApiError> {
+    if answer == StatusCode::NOT_FOUND
+        && group.has_store()
+        && group.store(true).await?.lease(id).is_some()
+    {
+        return Err(error(Refusal::LeaderLost));
+    }
+    Ok(())
+}
+
+/// For e3c4c09, whose leader has neither `/v1/browse` nor `/v1/versions`.
+pub fn cannot_browse(group: &Group) -> ApiError {
+    let range = group.range.as_ref().map_or("main", |range| &range.name);
+    let why = format!(
+        "the leader of range {range} runs an older version, which has no folders, search or \
+         versions: upgrade it, or list the keys with /v1/kv"
+    );
+    ApiError::new(ErrorKind::TooOld, why)
+}
+
+/// For e3c4c09, which has no figures: what the status and the metrics of such a node say.
+pub async fn figures(sampler: &Sampler, id: u64) -> Option<Part> {
+    let ask = |path| sampler.ask_member(id, Method::GET, path, HeaderMap::new(), "");
+    let (status, metrics) = join(ask("/v1/cluster"), ask("/metrics")).await;
+    let status: Status = serde_json::from_slice(&status?.1).ok()?;
+    let metrics = metrics?.1;
+    let mut lines = str::from_utf8(&metrics).ok()?.lines();
+    let watches = lines.find(|line| line.starts_with("raftwerk_watches{"));
+    let watches = watches.and_then(|line| line.rsplit(' ').next()?.parse().ok());
+    let node = NodeFigures {
+        older: true,
+        watches: watches.unwrap_or(0),
+        ..described(&status)
+    };
+    Some(Part {
+        node,
+        ..Part::default()
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::client::line::Line;
-    use axum::http::Method;
     use futures_util::future::join_all;
     use hyper_util::{rt::TokioIo, service::TowerToHyperService};
     use std::sync::Arc;

@@ -17,7 +17,7 @@ use begin::begin;
 use raftwerk_core::{Condition, HardState, NodeId};
 use raftwerk_disk::boot::Others;
 use raftwerk_disk::identity::{DataDir, Identity};
-use raftwerk_disk::older;
+use raftwerk_disk::older_versions;
 use raftwerk_disk::recover::switch;
 use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, State, TornTail, Wal, WalError, free_reserve};
 use raftwerk_wire::frame::{PeerHello, founders_sum};
@@ -150,12 +150,12 @@ fn open_log(
     let opening = Opening {
         format: found
             .as_ref()
-            .map_or(FORMAT, |found| older::log_format(dir, found)),
+            .map_or(FORMAT, |found| older_versions::log_format(dir, found)),
         cluster: options.cluster,
         node: NodeId(options.id),
     };
     let open = || -> Result<_, WalError> {
-        if found.is_some() && older::ranges::convert(&options.data, opening)? {
+        if found.is_some() && older_versions::ranges::convert(&options.data, opening)? {
             info!(
                 "has converted the log of its ranges; older versions no longer open this directory"
             );

@@ -4,7 +4,7 @@
 //! with corrected sums, as a malicious peer would send it.
 
 use crate::meter::bounded;
-use raftwerk_disk::older;
+use raftwerk_disk::older_versions;
 use raftwerk_kv::{Command, Request, Store};
 use raftwerk_wire::frame::{self, Incoming};
 use raftwerk_wire::record::{self, Change, HEADER_BYTES, Header, Kind, Record, Start};
@@ -86,8 +86,14 @@ where
 /// Whether the body alone looks like one of an older format.
 fn is_older(kind: Kind, body: &[u8]) -> bool {
     match kind {
-        Kind::Open => bounded(body, TIMES, |body| older::records::read_start(1, body)).is_some(),
-        _ => bounded(body, TIMES, |body| older::records::read_change(1, body)).is_some(),
+        Kind::Open => bounded(body, TIMES, |body| {
+            older_versions::records::read_start(1, body)
+        })
+        .is_some(),
+        _ => bounded(body, TIMES, |body| {
+            older_versions::records::read_change(1, body)
+        })
+        .is_some(),
     }
 }
 

@@ -8,7 +8,7 @@
 use crate::binary::mend_record;
 use crate::meter::bounded;
 use raftwerk_core::{ClusterId, LogId, NodeId};
-use raftwerk_disk::older::note::{NOTE, Note};
+use raftwerk_disk::older_versions::note::{NOTE, Note};
 use raftwerk_disk::wal::{Files, Groups, LogFile, Sizes, WATERMARK, Wal};
 use raftwerk_wire::record::{self, FORMAT, Header, Opening};
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@
 //! the first start. A directory with an identity always opens, wherever an earlier version made it.
 
 use super::{FORGOT, Identity, JOINING_FILE, RANGES, read_small};
-use crate::older;
+use crate::older_versions;
 use crate::recover::switch;
 use std::fs::{self, DirEntry};
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ pub enum Owner {
 #[rustfmt::skip]
 const AFTER_IDENTITY: [&str; 11] = [
     "addresses.json", "applied", FORGOT, "levels.json", "members.json", "peers.json", RANGES,
-    older::ranges::PROOF, "removed.json", "snapshots", "used.json",
+    older_versions::ranges::PROOF, "removed.json", "snapshots", "used.json",
 ];
 
 /// How the names begin that a node writes before its identity. `begin` examines the log.

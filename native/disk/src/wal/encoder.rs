@@ -2,7 +2,7 @@
 
 use super::MAIN;
 use super::content::Content;
-use crate::older;
+use crate::older_versions;
 use raftwerk_core::Entry;
 use raftwerk_wire::record::{self, Change, FORMAT, Head, Kind, Opening, Record, Start};
 use serde::Serialize;
@@ -59,7 +59,8 @@ impl Encoder {
             self.push(Kind::Open, start);
         } else {
             let main = start.heads[0];
-            let body: older::records::StartBody = (start.opening, main.hard_state, main.end);
+            let body: older_versions::records::StartBody =
+                (start.opening, main.hard_state, main.end);
             self.push(Kind::Open, &body);
         }
         assert!(
@@ -132,7 +133,7 @@ impl Encoder {
         };
         let follows = self.content.apply(self.next, record);
         let main = self.content.state(MAIN).expect("it is always there");
-        let change = older::records::complete(change, main.hard_state, main.end());
+        let change = older_versions::records::complete(change, main.hard_state, main.end());
         self.push(Kind::Change, &change);
         follows
     }

@@ -8,7 +8,7 @@ use super::segment::{Segment, create_file, keep_copy};
 use super::{
     Files, LogFile, Sizes, Wal, WalError, io_error, rewrite, sync_dir, sync_error, watermark,
 };
-use crate::older;
+use crate::older_versions;
 use raftwerk_wire::record::Opening;
 
 impl<F: Files> Wal<F> {
@@ -28,7 +28,7 @@ impl<F: Files> Wal<F> {
             }
             rewrite(&files, opening, sizes, &groups)?;
             if found.note.is_some() {
-                older::note::remove(&files)?;
+                older_versions::note::remove(&files)?;
             }
             found = read(&files, Some(opening))?;
         }

@@ -8,7 +8,7 @@
 use super::scan::{End, Rot, Scan, Stop, first_record};
 use super::segment::{Segment, read_segments};
 use super::{Files, Groups, MAIN, WalError, names, rot, watermark};
-use crate::older::note::NoteFile;
+use crate::older_versions::note::NoteFile;
 use raftwerk_core::{ClusterId, NodeId};
 use raftwerk_wire::record::{self, FORMAT, Opening, Start};
 

@@ -16,7 +16,7 @@
 use super::scan::{Rot, Scan, first_record, is_ours, promised, read_start};
 use super::segment::Segment;
 use super::{Groups, State};
-use crate::older;
+use crate::older_versions;
 use raftwerk_wire::record::{self, FORMAT, HEADER_BYTES, Head, Header, Kind, Record};
 use std::collections::BTreeMap;
 
@@ -142,8 +142,8 @@ impl Behind<'_> {
                 _ => return Some(()),
             },
             Kind::Change => {
-                let change = older::records::read_change(self.format, body)?;
-                let head = older::records::head_after(self.next, &change);
+                let change = older_versions::records::read_change(self.format, body)?;
+                let head = older_versions::records::head_after(self.next, &change);
                 (0, Vec::from_iter(head))
             }
         };

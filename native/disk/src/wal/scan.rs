@@ -4,7 +4,7 @@
 use super::content::Content;
 use super::segment::{Segment, segment_name};
 use super::{MAIN, WalError};
-use crate::older;
+use crate::older_versions;
 use raftwerk_wire::newer::Newer;
 use raftwerk_wire::record::{self, FORMAT, HEADER_BYTES, Header, Kind, Opening, Record, Start};
 
@@ -191,7 +191,7 @@ impl Scan {
             }
             (Kind::Record, 1.., FORMAT) => record::read_body(body),
             (Kind::Change, 1.., ..FORMAT) => {
-                let change = older::records::read_change(self.format, body);
+                let change = older_versions::records::read_change(self.format, body);
                 change.map(|change| Record::Change {
                     group: MAIN,
                     change,
@@ -245,7 +245,7 @@ pub(super) fn first_record(bytes: &[u8]) -> Option<&[u8]> {
 pub(super) fn read_start(number: u64, body: &[u8]) -> Option<Start> {
     match record::read_opening(body)?.format {
         FORMAT => record::read_body(body),
-        _ => older::records::read_start(number, body),
+        _ => older_versions::records::read_start(number, body),
     }
 }
 

@@ -384,7 +384,7 @@ mod holes;
 mod kill;
 mod newer;
 mod no_file;
-mod older;
+mod older_versions;
 mod rot;
 mod trim;
 

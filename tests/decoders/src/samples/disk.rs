@@ -4,7 +4,7 @@ use super::{Samples, command, entries, entry, joint, json, snapshot, store, url}
 use crate::log::{Memory, OPENING, SIZES};
 use raftwerk_core::*;
 use raftwerk_disk::identity::{Addresses, Identity, Levels};
-use raftwerk_disk::older::note::Note;
+use raftwerk_disk::older_versions::note::Note;
 use raftwerk_disk::wal::{MAIN, Wal};
 use raftwerk_native::records::UsedIds;
 use raftwerk_wire::record::{self, Change, Kind, Record, Replica, Start};

@@ -2,14 +2,14 @@
 //! any other.
 
 use super::*;
-use crate::older::note::{NOTE, Note};
+use crate::older_versions::note::{NOTE, Note};
 use crate::wal::inspect::{Ending, inspect_log};
 use crate::wal::segment_name;
 use raftwerk_core::Suspicion;
 use raftwerk_wire::record::{self, Header, Kind, Replica};
 
 const OLDER: Opening = Opening {
-    format: crate::older::records::FORMAT,
+    format: crate::older_versions::records::FORMAT,
     ..OPENING
 };
 

@@ -1,7 +1,7 @@
 //! The conversion of a nested log, interrupted anywhere.
 
 use super::*;
-use crate::older::records;
+use crate::older_versions::records;
 use crate::wal::LogFile;
 use crate::wal::faulty::{Crash, MemFiles};
 use raftwerk_core::{ClusterId, Entry, NodeId, Term, Write, WriteSeq};
