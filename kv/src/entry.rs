@@ -9,7 +9,7 @@
 //! for what the older ones cannot express. Entries of older versions keep their exact meaning,
 //! because old logs are replayed. A node that does not know a version stops there. A leader
 //! proposes it only when all members know it; for that, add a feature level in
-//! `native/src/peers/level.rs`.
+//! `native/peers/src/level.rs`.
 //!
 //! The node that accepts a request computes the checksum once, and it travels with the request into
 //! every log and every message. So a bit that flips in a memory on the way is detected before the

@@ -36,11 +36,11 @@ mod words;
 pub use node::{cluster_id, member};
 
 use crate::play::{self, DEFAULT_PORT, PlayFlags};
-use crate::tls::ClientTlsOptions;
 use clap::error::ErrorKind;
 use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use endpoints::Endpoints;
 use output::{Failure, Kind, Output};
+use raftwerk_net::tls::ClientTlsOptions;
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::newer::LEVEL;
 use std::env::VarError;
@@ -203,7 +203,7 @@ struct ClientFlags {
     #[arg(long = "user", value_name = "NAME:PASSWORD")]
     login: Option<String>,
     /// Use the store of this range, or `main`; needed for its leases, locks and backups [default: by key]
-    #[arg(long, value_name = "NAME", value_parser = crate::options::placement::name)]
+    #[arg(long, value_name = "NAME", value_parser = raftwerk_server::options::placement::name)]
     range: Option<String>,
     /// Print JSON.
     #[arg(long)]

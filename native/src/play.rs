@@ -27,17 +27,17 @@ mod server;
 mod watch;
 
 // The functions that read bytes from outside are public for `tests/decoders`.
-#[doc(hidden)]
-use crate::client::Client;
-use crate::open_files;
-use crate::shutdown::ShutdownPhase;
-use crate::signals::Signals;
 use board::Board;
 pub use flags::{DEFAULT_PORT, PlayFlags};
 use fleet::{Fleet, FleetError, Launch};
 use folder::Folder;
 pub use folder::{Cluster, DEFAULT_NODES, MAX_NODES};
+#[doc(hidden)]
+use raftwerk_net::client::Client;
 use raftwerk_net::listener::{self, ListenerPolicy};
+use raftwerk_net::open_files;
+use raftwerk_net::shutdown::ShutdownPhase;
+use raftwerk_server::signals::Signals;
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::net::{Ipv4Addr, TcpStream};

@@ -10,7 +10,6 @@
 //! Guarantees: the page can load nothing from other servers, and can connect only to the server
 //! that it came from; scripts run only from its own files and from the text of `index.html`.
 
-use crate::problem::{ApiError, ErrorKind};
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
@@ -19,6 +18,7 @@ use axum::routing::get;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use raftwerk_net::etag::names_tag;
+use raftwerk_net::problem::{ApiError, ErrorKind};
 use rust_embed::EmbeddedFile;
 use sha2::{Digest, Sha256};
 use std::borrow::Cow;

@@ -1,4 +1,4 @@
-"""A client for gRPC and the JSON gateway, made from native/proto, and the words that tests share."""
+"""A client for gRPC and the JSON gateway, made from native/api/proto, and the words that tests share."""
 
 import copy
 import http.client
@@ -30,7 +30,7 @@ LEASE_NOT_FOUND = "NOT_FOUND", "requested lease not found"
 
 def compile_protos():
     """The class of each message by its full name; path and description of each method."""
-    folder = ROOT / "native/proto"
+    folder = ROOT / "native/api/proto"
     with tempfile.NamedTemporaryFile() as output:
         sources = map(str, folder.glob("*.proto"))
         assert protoc.main(["protoc", f"-I{folder}", f"-o{output.name}", *sources]) == 0

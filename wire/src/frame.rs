@@ -14,7 +14,7 @@
 //! **To change the format** ([`PeerHello`], or `Message` and any type of the core inside it): postcard
 //! numbers variants and fields and knows no defaults, so nodes of two versions would not understand
 //! each other, and an upgrade node by node would be impossible. New information between nodes goes
-//! into headers of the request that opens the connection (`native/src/peers/cluster_flags.rs`, `level.rs`).
+//! into headers of the request that opens the connection (`native/peers/src/cluster_flags.rs`, `level.rs`).
 //! A new kind of message is a variant at the end, sent only to peers of a feature level that has
 //! it. A new [`PROTOCOL`] splits the cluster in two: it is the last resort.
 //!

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-/// What this version understands, as one number (`native/src/peers/level.rs`).
+/// What this version understands, as one number (`native/peers/src/level.rs`).
 pub const LEVEL: u8 = 6;
 
 /// Something that a newer version wrote.

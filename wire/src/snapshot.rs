@@ -7,7 +7,7 @@
 //! **To change the format** ([`Head`], or `SnapshotMeta` and `Members` of the core inside it): postcard
 //! numbers variants and fields and knows no defaults, so every change makes other bytes. Raise
 //! [`FORMAT`], which stays in front, keep the old types to read the old files, and write the new format
-//! only when all members read it (`native/src/peers/level.rs`): snapshots also go to other nodes. For
+//! only when all members read it (`native/peers/src/level.rs`): snapshots also go to other nodes. For
 //! the state inside, the same holds in `kv/src/snapshot.rs`.
 //!
 //! Numbers are little-endian. The head says what the state covers and how long it is, with a hash

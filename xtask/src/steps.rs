@@ -219,7 +219,7 @@ pub const STEPS: &[Step] = &[
     step(
         "schemathesis",
         When::Changed(&[
-            "native/src/api",
+            "native/api/",
             "wire/",
             "schemathesis",
             "tests/schemathesis/",

@@ -236,8 +236,9 @@ mod tests {
     fn every_test_that_is_named_is_there() {
         let mut text = String::new();
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let folders =
-            "core/tests core/src kv/tests kv/src node/src native/src sim/tests".split(' ');
+        let folders = "core/tests core/src kv/tests kv/src node/src sim/tests native/src \
+                       native/api/src native/channels/src native/peers/src native/server/src"
+            .split(' ');
         let mut folders: Vec<_> = folders.map(|folder| root.join(folder)).collect();
         while let Some(folder) = folders.pop() {
             for file in std::fs::read_dir(folder).unwrap() {

@@ -6,7 +6,6 @@ mod tally;
 use super::ClientFlags;
 use super::endpoints::Endpoints;
 use super::output::{Failure, Output};
-use crate::peer_url::PeerUrl;
 use bytes::Bytes;
 use clap::{Args, ValueEnum, value_parser};
 use connection::{Connection, Work};
@@ -14,6 +13,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raftwerk_core::rng::Rng;
 use raftwerk_kv::MAX_VALUE_BYTES;
+use raftwerk_wire::peer_url::PeerUrl;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 use tally::Tally;
@@ -90,7 +90,7 @@ struct Load<'a> {
 
 /// `bench`.
 pub async fn bench(to: &Endpoints, flags: &BenchFlags) -> Result<Output, Failure> {
-    crate::open_files::raise();
+    raftwerk_net::open_files::raise();
     let count = match (flags.connections, flags.api) {
         (Some(count), _) => count.into(),
         (None, Api::Etcd) => to.urls().len(),

@@ -10,12 +10,12 @@
 mod probe;
 
 use super::output::{Failure, complain};
-use crate::client::stream::{ResponseStream, begin};
-use crate::client::{Client, ClientError, Limits, Response};
-use crate::limits::LEADERLESS;
-use crate::tls::ClientTlsOptions;
 use hyper::body::Bytes;
 use hyper::http::{HeaderMap, Method, StatusCode};
+use raftwerk_api::limits::LEADERLESS;
+use raftwerk_net::client::stream::{ResponseStream, begin};
+use raftwerk_net::client::{Client, ClientError, Limits, Response};
+use raftwerk_net::tls::ClientTlsOptions;
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
 use serde::de::DeserializeOwned;
@@ -75,7 +75,7 @@ impl Endpoints {
             return Err(Failure::new("no_endpoint", why));
         }
         for url in &urls {
-            crate::client::check(url).map_err(|why| Failure::new("bad_endpoint", why))?;
+            raftwerk_net::client::check(url).map_err(|why| Failure::new("bad_endpoint", why))?;
         }
         let total = Duration::from_secs(u64::try_from(seconds).unwrap_or(1));
         let limits = Limits {

@@ -10,11 +10,11 @@ use super::endpoints::{Endpoints, encode, not_understood, read};
 use super::output::{Failure, Output};
 use super::words::{bytes, from_json, quoted, shown, unless_text};
 use super::{ClientFlags, read_mode};
-use crate::client::Response;
 use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_kv::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use raftwerk_net::client::Response;
 use raftwerk_wire::client::{
     HEADER_AGE, HEADER_NODE, HEADER_REVISION, HEADER_TERM, ReadMode, WriteResult,
 };

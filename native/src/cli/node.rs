@@ -4,19 +4,19 @@ mod listen;
 mod previous_run;
 
 use super::endpoints::{complete, url};
-use crate::error::NodeError;
-use crate::logging::{self, LogOptions};
-use crate::node::{Ending, set_aside_if_removed};
-use crate::options::names::NameOptions;
-use crate::options::{DEFAULT_LISTEN, NodeOptions};
-use crate::signals::Signals;
-use crate::tls::TlsOptions;
 use crate::ui;
 use clap::Args;
 use listen::Listen;
 use previous_run::PreviousRun;
+use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{JOINING_FILE, private};
+use raftwerk_net::tls::TlsOptions;
+use raftwerk_server::logging::{self, LogOptions};
+use raftwerk_server::options::names::NameOptions;
+use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions};
+use raftwerk_server::signals::Signals;
+use raftwerk_server::{Ending, set_aside_if_removed};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use tokio::task::spawn_blocking;
@@ -143,7 +143,7 @@ pub struct NodeFlags {
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
     token_seconds: Option<u64>,
     #[command(flatten)]
-    placement: crate::options::placement::PlacementOptions,
+    placement: raftwerk_server::options::placement::PlacementOptions,
     #[command(flatten)]
     tls: TlsOptions,
     #[command(flatten)]
@@ -313,7 +313,7 @@ pub async fn run(flags: NodeFlags) -> Result<(), String> {
         }
     };
     let ended = async {
-        crate::node::run(options?, signals)
+        raftwerk_server::run(options?, signals)
             .await
             .map_err(|why| why.to_string())
     };

@@ -3,10 +3,10 @@
 use super::ClientFlags;
 use super::endpoints::{Endpoints, PAUSE, read};
 use super::output::{Failure, Kind, Output};
-use crate::options::placement::{bounds, name};
 use axum::http::Method;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
+use raftwerk_server::options::placement::{bounds, name};
 use raftwerk_wire::ranges::{KeyRange, REPLICAS, RangeChange, RangesView};
 use serde_json::json;
 use std::process::ExitCode;

@@ -3,12 +3,12 @@
 use super::node::cluster_id;
 use super::output::{Failure, Output, complain};
 use super::words::quoted;
-use crate::options::DEFAULT_LISTEN;
 use clap::Args;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::new_id;
 use raftwerk_disk::recover::{Survivor, has_ranges, switch};
 use raftwerk_node::settings::Settings;
+use raftwerk_server::options::DEFAULT_LISTEN;
 use serde_json::json;
 use std::fmt::Write as _;
 use std::io::{IsTerminal, stdin};

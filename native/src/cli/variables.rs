@@ -4,7 +4,7 @@
 
 use super::config;
 use super::output::complain;
-use crate::api::login::supervisor;
+use raftwerk_api::login::supervisor;
 
 const PREFIX: &str = "RAFTWERK_";
 

@@ -6,17 +6,17 @@
 //! are kept here, too, since the node itself may have ended (`GET /v1/past`).
 
 use super::fleet::Fleet;
-use crate::api::past::{answer, encode};
-use crate::api::subscriber::Class;
-use crate::clock;
-use crate::leadership::{Leadership, Leaderships};
-use crate::past::{End, Past, in_order};
-use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::State;
 use axum::extract::ws::Utf8Bytes;
 use axum::http::Response;
+use raftwerk_api::past::{answer, encode};
+use raftwerk_api::subscriber::Class;
+use raftwerk_channels::clock;
+use raftwerk_channels::leadership::{Leadership, Leaderships};
+use raftwerk_channels::past::{End, Past, in_order};
 use raftwerk_core::trace::Role;
+use raftwerk_net::problem::{ApiError, ErrorKind};
 use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
 use raftwerk_wire::view::NodeCondition;
 use std::collections::BTreeMap;

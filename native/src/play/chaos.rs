@@ -8,14 +8,14 @@
 use super::cuts::{Cuts, Orders, PartitionError, partition};
 use super::fleet::{Fleet, FleetError};
 use super::say;
-use crate::client::{Client, Limits};
-use crate::limits::JSON_BODY_BYTES;
-use crate::problem::{ApiError, ErrorKind};
-use crate::request_body;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use raftwerk_api::limits::JSON_BODY_BYTES;
+use raftwerk_net::client::{Client, Limits};
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::request_body;
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::view::NodeCondition;
@@ -261,7 +261,7 @@ impl FaultHandler {
             .ok_or(FleetError::NoSuchNode(node))?;
         let form = HeaderValue::from_static("application/json");
         let mut headers = HeaderMap::from_iter([(header::CONTENT_TYPE, form)]);
-        crate::api::login::supervisor::sign(&mut headers);
+        raftwerk_api::login::supervisor::sign(&mut headers);
         let body = serde_json::to_vec(fault).expect("a fault has text keys only");
         let limits = Limits {
             connect: ORDER,

@@ -6,8 +6,8 @@
 
 use super::process::{Exit, Process};
 use super::say;
-use crate::client::{Client, Limits};
 use hyper::http::{HeaderMap, Method};
+use raftwerk_net::client::{Client, Limits};
 use raftwerk_wire::observe::ProcessView;
 use raftwerk_wire::view::NodeCondition;
 use rustix::process::Signal;
@@ -180,7 +180,7 @@ impl Fleet {
             .arg(&self.launch.data[&node])
             // Ctrl-C in the terminal is for the supervisor, which stops the nodes in order.
             .process_group(0);
-        crate::api::login::supervisor::introduce(&mut command);
+        raftwerk_api::login::supervisor::introduce(&mut command);
         command
     }
 

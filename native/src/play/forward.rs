@@ -8,18 +8,18 @@
 //! pieces are passed on as they arrive, and if it breaks off, so does the answer.
 
 use super::board::Board;
-use crate::api::{is_idempotent, unknown};
-use crate::client::stream::{ResponseStream, begin};
-use crate::client::{Client, ClientError, Limits};
-use crate::leadership;
-use crate::limits::GRACE;
-use crate::problem::{ApiError, ErrorKind};
-use crate::request_body;
 use axum::body::Bytes;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, header};
 use axum::response::{IntoResponse, Response};
+use raftwerk_api::limits::GRACE;
+use raftwerk_api::{is_idempotent, unknown};
+use raftwerk_channels::leadership;
+use raftwerk_net::client::stream::{ResponseStream, begin};
+use raftwerk_net::client::{Client, ClientError, Limits};
+use raftwerk_net::problem::{ApiError, ErrorKind};
 use raftwerk_net::proxy::{pass_back, passed, take_node};
+use raftwerk_net::request_body;
 
 use raftwerk_wire::view::NodeCondition;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Largest body that is forwarded; the node checks the exact limit.
-const BODY_BYTES: usize = crate::limits::TXN_BYTES + (64 << 10);
+const BODY_BYTES: usize = raftwerk_api::limits::TXN_BYTES + (64 << 10);
 /// How many nodes are tried for one request.
 const TRIES: usize = 3;
 /// Time limit for all tries together: a little more than a node takes to report a timeout.

@@ -7,12 +7,12 @@
 //! [`FromSupervisor`]: raftwerk_wire::observe::FromSupervisor
 
 use super::board::Board;
-use crate::api::subscriber::{End, Subscriber, reason};
-use crate::api::websocket::{self, TRY_AGAIN, Upgrade, hang_up};
-use crate::problem::{ApiError, ErrorKind};
 use axum::extract::State;
 use axum::extract::ws::WebSocket;
 use axum::response::{IntoResponse, Response};
+use raftwerk_api::subscriber::{End, Subscriber, reason};
+use raftwerk_api::websocket::{self, TRY_AGAIN, Upgrade, hang_up};
+use raftwerk_net::problem::{ApiError, ErrorKind};
 use std::sync::Arc;
 use tokio::sync::{Semaphore, broadcast::error::RecvError};
 use tokio::task::unconstrained;
@@ -72,7 +72,7 @@ async fn serve_range(board: &Board, query: &str, socket: &mut WebSocket) -> End 
     let Some(mut theirs) = super::relay::dial_range(board, query).await else {
         return reason(TRY_AGAIN, "that replica cannot be reached");
     };
-    crate::api::relay::pass_on(&mut theirs, socket).await
+    raftwerk_api::relay::pass_on(&mut theirs, socket).await
 }
 
 /// Sends items until the stream ends.

@@ -5,8 +5,8 @@
 //! and answer under any foreign name that leads to the proxy. A page of another server cannot set that
 //! header, since the supervisor grants no preflight request.
 
-use crate::guard::{from_browser, is_local};
 use axum::http::{HeaderMap, HeaderValue, header};
+use raftwerk_net::guard::{from_browser, is_local};
 
 /// Puts the name that the browser asked for back into `Host`.
 pub fn restore_host(headers: &mut HeaderMap) {
@@ -25,8 +25,8 @@ pub fn restore_host(headers: &mut HeaderMap) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::guard::Guard;
     use axum::http::Method;
+    use raftwerk_net::guard::Guard;
 
     fn passes(method: &Method, host: &str, forwarded: &[&str], origin: Option<&str>) -> bool {
         let mut headers = HeaderMap::new();

@@ -6,8 +6,8 @@
 
 use super::board::Board;
 use super::fleet::Fleet;
-use crate::limits::{OBSERVE_ITEM_BYTES, PEER_READ_BYTES};
 use futures_util::StreamExt;
+use raftwerk_api::limits::{OBSERVE_ITEM_BYTES, PEER_READ_BYTES};
 use raftwerk_wire::observe::Report;
 use raftwerk_wire::view::NodeCondition;
 use std::sync::Arc;
@@ -91,7 +91,7 @@ async fn dial(board: &Board, node: u64, query: &str) -> Option<Stream> {
     let port = board.fleet().port(node)?;
     let url = format!("ws://127.0.0.1:{port}/v1/observe{query}");
     let mut request = url.into_client_request().ok()?;
-    crate::api::login::supervisor::sign(request.headers_mut());
+    raftwerk_api::login::supervisor::sign(request.headers_mut());
     let config = WebSocketConfig::default()
         .read_buffer_size(PEER_READ_BYTES)
         .max_message_size(Some(OBSERVE_ITEM_BYTES))

@@ -8,22 +8,25 @@ use super::forward::{Forwarder, forward, forward_long};
 use super::pages::{Pages, observe};
 use super::proxy::restore_host;
 use super::watch::watch;
-use crate::api::{accepted, wrong_method};
-use crate::client::Client;
-use crate::guard::Guard;
-use crate::limits::PLAY_REQUESTS;
-use crate::problem::{ApiError, ErrorKind};
-use crate::{poll, ui};
+use crate::ui;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::Uri;
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{any, get, post};
+use raftwerk_api::poll;
+use raftwerk_api::{accepted, wrong_method};
+use raftwerk_net::client::Client;
+use raftwerk_net::guard::Guard;
+use raftwerk_net::problem::{ApiError, ErrorKind};
 use raftwerk_net::proxy::take_node;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
+
+/// Client requests in progress at the same time.
+const REQUESTS: usize = 256;
 
 /// Every route of the supervisor.
 pub fn routes(board: &Arc<Board>, client: &Client) -> Router {
@@ -96,7 +99,7 @@ fn for_poll() -> Router<Forwarder> {
 fn guarded(routes: Router, address: IpAddr) -> Router {
     let entrance = Entrance {
         guard: Guard::new(address, []),
-        places: Semaphore::new(PLAY_REQUESTS),
+        places: Semaphore::new(REQUESTS),
     };
     routes
         .method_not_allowed_fallback(wrong_method)
@@ -141,7 +144,7 @@ async fn enter(
 
 /// The page shows the map and the figures without a password, as it shows the nodes.
 async fn signed(to: State<Forwarder>, mut request: Request) -> Response {
-    crate::api::login::supervisor::sign(request.headers_mut());
+    raftwerk_api::login::supervisor::sign(request.headers_mut());
     forward(to, request).await
 }
 

@@ -2,12 +2,12 @@
 //! client resumes, and gets a running node.
 
 use super::forward::{Forwarder, forward_long};
-use crate::open_files::Shares;
-use crate::problem::{ApiError, ErrorKind};
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
+use raftwerk_net::open_files::Shares;
+use raftwerk_net::problem::{ApiError, ErrorKind};
 use raftwerk_wire::client::HEADER_NODE;
 use std::sync::LazyLock;
 use tokio::sync::Semaphore;

@@ -16,7 +16,7 @@ use super::rig::{Rig, number, problem};
 use axum::http::Method;
 use raftwerk_wire::client::{ListPage, SessionOpened, WriteResult};
 
-fn written(response: &raftwerk_native::client::Response) -> WriteResult {
+fn written(response: &raftwerk_net::client::Response) -> WriteResult {
     assert_eq!(response.status, 200, "{:?}", response.body);
     serde_json::from_slice(&response.body).expect("a result")
 }

@@ -2,8 +2,8 @@
 
 use super::damage::{folder, until};
 use super::rig::Rig;
-use raftwerk_native::client::{Client, Limits};
-use raftwerk_native::node::Node;
+use raftwerk_net::client::{Client, Limits};
+use raftwerk_server::Node;
 use raftwerk_wire::client::Status;
 use std::path::Path;
 use std::process::Command;

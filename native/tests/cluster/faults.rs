@@ -213,7 +213,7 @@ async fn a_data_directory_is_guarded() {
     let mut other = rig.options(1);
     other.listen = "127.0.0.1:0".parse().expect("good");
     let listener = std::net::TcpListener::bind(other.listen).expect("free");
-    let locked = raftwerk_native::node::Node::start(other, listener)
+    let locked = raftwerk_server::Node::start(other, listener)
         .err()
         .expect("locked");
     assert!(locked.to_string().contains("another process"), "{locked}");

@@ -5,7 +5,7 @@ use super::damage::{folder, joining, options, until};
 use super::faults::metric;
 use super::rig::{Rig, problem};
 use axum::http::Method;
-use raftwerk_native::options::ClusterInfo;
+use raftwerk_server::options::ClusterInfo;
 use std::time::{Duration, Instant};
 
 /// Waits until each of two nodes has asked the other for its vote several times. One answer would have

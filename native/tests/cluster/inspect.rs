@@ -8,7 +8,7 @@ use super::rig::Rig;
 use raftwerk_core::{HardState, Index, Suspicion, Term};
 use raftwerk_disk::inspect::{Damage, Inspected, inspect};
 use raftwerk_disk::older_versions::note::{NOTE, Note};
-use raftwerk_native::NodeOptions;
+use raftwerk_server::options::NodeOptions;
 use raftwerk_wire::record::{HEADER_BYTES, Header};
 use std::ops::RangeInclusive;
 

@@ -2,9 +2,9 @@
 
 use super::rig::Rig;
 use axum::http::Method;
-use raftwerk_native::NodeOptions;
-use raftwerk_native::client::Response;
-use raftwerk_native::options::ClusterInfo;
+use raftwerk_net::client::Response;
+use raftwerk_server::options::ClusterInfo;
+use raftwerk_server::options::NodeOptions;
 use raftwerk_wire::client::{Problem, Status};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -2,8 +2,8 @@
 
 use super::rig::Rig;
 use futures_util::StreamExt;
+use raftwerk_channels::limits::OBSERVE_SUBSCRIBERS;
 use raftwerk_core::trace::{Cause, Kind};
-use raftwerk_native::limits::OBSERVE_SUBSCRIBERS;
 use raftwerk_wire::observe::{Report, ReportKind};
 use std::cell::Cell;
 use std::time::Duration;

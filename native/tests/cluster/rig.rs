@@ -1,10 +1,11 @@
 //! Nodes of one cluster inside the test process, on real sockets and real directories.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method};
+use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
-use raftwerk_native::client::{Client, ClientError, Limits, Response};
-use raftwerk_native::node::Node;
-use raftwerk_native::{NodeError, NodeOptions};
+use raftwerk_net::client::{Client, ClientError, Limits, Response};
+use raftwerk_server::Node;
+use raftwerk_server::options::NodeOptions;
 use raftwerk_wire::client::{Problem, Status};
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -79,9 +80,9 @@ impl Rig {
         let at = options.id as usize - 1;
         let listener = match self.listeners[at].take() {
             Some(listener) => listener,
-            None => raftwerk_native::node::start::listen(options.listen)?,
+            None => raftwerk_server::start::listen(options.listen)?,
         };
-        raftwerk_native::logging::start(Default::default());
+        raftwerk_server::logging::start(Default::default());
         self.nodes[at] = Some(Node::start(options, listener)?);
         Ok(())
     }

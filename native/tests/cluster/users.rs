@@ -4,8 +4,8 @@ use crate::faults::metric;
 use crate::rig::{Rig, problem};
 use axum::http::{HeaderMap, header::AUTHORIZATION};
 use futures_util::StreamExt;
-use raftwerk_native::client::stream::begin;
-use raftwerk_native::client::{Limits, Response};
+use raftwerk_net::client::stream::begin;
+use raftwerk_net::client::{Limits, Response};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::time::Duration;
@@ -72,7 +72,7 @@ async fn every_route_is_guarded_at_every_node() {
     let (rig, [leader, follower, _]) = three().await;
     enable(&rig, follower).await;
     let open = ["/v1/cluster", "/v1/openapi.json", "/v1/peer", "/v1/tokens"];
-    for path in raftwerk_native::api::paths() {
+    for path in raftwerk_api::paths() {
         let status = ask(&rig, follower, "", &format!("GET {path}")).await.status;
         assert_eq!(
             status == 401,
@@ -182,7 +182,7 @@ async fn streams_end_with_the_right() {
     let headers = HeaderMap::from_iter([(AUTHORIZATION, ADA.parse().expect("text"))]);
     let url = format!("{}/v1/watch?key=b", rig.url(follower));
     let watch = begin(
-        &raftwerk_native::client::Client::default(),
+        &raftwerk_net::client::Client::default(),
         &url,
         headers.clone(),
         Limits::default(),

@@ -9,7 +9,7 @@
 use super::released::folder;
 use super::rig::{self, BOUND, Fleet};
 use hyper::http::{Method, StatusCode};
-use raftwerk_native::client::{Client, Response};
+use raftwerk_net::client::{Client, Response};
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

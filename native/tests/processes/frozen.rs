@@ -3,7 +3,7 @@
 
 use super::rig::{BOUND, Fleet, problem};
 use hyper::http::Method;
-use raftwerk_native::client::Response;
+use raftwerk_net::client::Response;
 use raftwerk_wire::client::{HEADER_NODE, HEADER_SEQUENCE, HEADER_SESSION, ListPage};
 use rustix::process::Signal;
 use std::time::{Duration, Instant};

@@ -3,7 +3,7 @@
 
 use super::rig::{BOUND, Fleet, problem};
 use hyper::http::Method;
-use raftwerk_native::client::Response;
+use raftwerk_net::client::Response;
 use raftwerk_wire::client::{MemberList, Transferred};
 use std::time::{Duration, Instant};
 

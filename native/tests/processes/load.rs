@@ -30,7 +30,7 @@ impl Writers {
         let load = Arc::new(Load::default());
         let door = Arc::new(Door {
             urls: fleet.ids().iter().map(|id| fleet.url(*id)).collect(),
-            client: raftwerk_native::client::Client::default(),
+            client: raftwerk_net::client::Client::default(),
         });
         let both = || (Arc::clone(&door), Arc::clone(&load));
         let plain = (1..=WRITERS).map(|writer| {
@@ -175,7 +175,7 @@ async fn write_once_each(to: Arc<Door>, load: Arc<Load>, writer: u64) -> u64 {
 /// Who sends requests while nodes come and go.
 struct Door {
     urls: Vec<String>,
-    client: raftwerk_native::client::Client,
+    client: raftwerk_net::client::Client,
 }
 
 impl Door {
@@ -186,7 +186,7 @@ impl Door {
         path: &str,
         headers: &[(&'static str, String)],
         body: &str,
-    ) -> Option<raftwerk_native::client::Response> {
+    ) -> Option<raftwerk_net::client::Response> {
         super::rig::ask(
             &self.client,
             &self.urls[node as usize - 1],

@@ -5,7 +5,7 @@
 use super::rig::{BOUND, Fleet, problem};
 use futures_util::future::join_all;
 use hyper::http::Method;
-use raftwerk_native::client::Client;
+use raftwerk_net::client::Client;
 use std::time::{Duration, Instant};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpSocket, TcpStream};

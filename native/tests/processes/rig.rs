@@ -1,7 +1,7 @@
 //! A cluster of `raftwerk node` processes on loopback, each with its own directory.
 
 use hyper::http::{HeaderMap, HeaderName, HeaderValue, Method};
-use raftwerk_native::client::{Client, ClientError, Limits, Response};
+use raftwerk_net::client::{Client, ClientError, Limits, Response};
 use raftwerk_wire::client::{Problem, Status};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;

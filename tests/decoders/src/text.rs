@@ -2,14 +2,13 @@
 //! and query strings.
 
 use crate::meter::bounded;
+use raftwerk_api::query::{self, Query};
 use raftwerk_core::Membership;
 use raftwerk_disk::identity::{Addresses, Identity, Levels};
-use raftwerk_native::api::query::{self, Query};
-use raftwerk_native::client::events::EventReader;
-use raftwerk_native::peer_url::PeerUrl;
 use raftwerk_native::play::Cluster;
-use raftwerk_native::records::UsedIds;
+use raftwerk_net::client::events::EventReader;
 use raftwerk_net::proxy::take_node;
+use raftwerk_peers::records::UsedIds;
 use raftwerk_sim::scenario::File;
 use raftwerk_sim::{Recording, World};
 use raftwerk_wire::client::{
@@ -18,6 +17,7 @@ use raftwerk_wire::client::{
 };
 use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
 use raftwerk_wire::observe::{Chaos, FromSupervisor, Report};
+use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::transaction::{Txn, TxnResult};
 use raftwerk_wire::watch::WatchUpdate;
 use serde::Serialize;

@@ -3,15 +3,15 @@
 
 use crate::layout::Layout;
 use crate::meter::bounded;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+use raftwerk_api::session;
 use raftwerk_disk::snapshots::folder::{parse, snap, staged};
 use raftwerk_disk::wal::{segment_name, segment_number};
-use raftwerk_native::api::session;
 use raftwerk_native::cli::{cluster_id, member};
-use raftwerk_native::client;
-use raftwerk_native::guard::{Guard, is_local, same_origin};
-use raftwerk_native::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use raftwerk_native::ui::takes;
+use raftwerk_net::client;
 use raftwerk_net::etag::names_tag;
+use raftwerk_net::guard::{Guard, is_local, same_origin};
 use std::net::Ipv4Addr;
 
 /// Lines `name: value`; what is not a header is left out: an HTTP server would have refused it.

@@ -1,14 +1,14 @@
 //! One connection of `raftwerk bench`. It is opened again after it broke.
 
 use super::Api;
-use crate::api::etcd::proto::etcdserverpb::{PutRequest, RangeRequest};
 use crate::cli::endpoints::Endpoints;
-use crate::client::channel::{Channel, ChannelOptions};
-use crate::client::{self, Limits};
-use crate::peer_url::PeerUrl;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
+use raftwerk_api::etcd::proto::etcdserverpb::{PutRequest, RangeRequest};
+use raftwerk_net::client::channel::{Channel, ChannelOptions};
+use raftwerk_net::client::{self, Limits};
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 
 use hyper::http::{Request, StatusCode, Uri, header, request::Builder};

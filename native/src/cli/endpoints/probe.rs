@@ -5,7 +5,7 @@
 //! changes nothing, so it can be repeated.
 
 use super::{Endpoints, PAUSE};
-use crate::client::Response;
+use raftwerk_net::client::Response;
 use raftwerk_wire::client::Status;
 use std::time::Duration;
 use tokio::task::JoinSet;

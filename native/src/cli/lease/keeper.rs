@@ -6,9 +6,9 @@
 use super::path;
 use crate::cli::endpoints::{Endpoints, PAUSE, read};
 use crate::cli::output::Failure;
-use crate::clock;
 use hyper::body::Bytes;
 use hyper::http::Method;
+use raftwerk_channels::clock;
 use raftwerk_core::Time;
 use raftwerk_wire::lease::LeaseTime;
 use raftwerk_wire::problem::ErrorKind;

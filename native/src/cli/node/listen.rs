@@ -1,6 +1,6 @@
 //! `--listen` and `--etcd-listen`: a URL, an address, a name or only a port.
 
-use crate::options::ListenUrl;
+use raftwerk_server::options::ListenUrl;
 use std::fmt::{self, Display, Formatter};
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::str::FromStr;

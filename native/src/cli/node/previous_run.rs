@@ -3,10 +3,10 @@
 //! A node without `--initial-cluster` and `--join` starts only if its data directory has an
 //! identity. So a wrong `--data` never creates a second cluster.
 
-use crate::options::ClusterInfo;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{Addresses, DataDir, Identity, read_small};
 use raftwerk_disk::recover::switch;
+use raftwerk_server::options::ClusterInfo;
 use std::net::SocketAddr;
 use std::path::Path;
 

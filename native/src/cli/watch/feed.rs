@@ -3,9 +3,9 @@
 
 use crate::cli::endpoints::{Endpoints, PAUSE, not_understood};
 use crate::cli::output::Failure;
-use crate::client::events::{EventReader, WatchEvent};
-use crate::client::stream::ResponseStream;
-use crate::limits::WATCH_SILENCE;
+use raftwerk_api::limits::WATCH_SILENCE;
+use raftwerk_net::client::events::{EventReader, WatchEvent};
+use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::client::HEADER_REVISION;
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT, WatchUpdate};
 use tokio::time::sleep;

@@ -2,7 +2,7 @@
 
 use crate::rig::{Rig, problem};
 use axum::http::Method;
-use raftwerk_native::api::query::{bytes::exact, encode};
+use raftwerk_api::query::{bytes::exact, encode};
 use raftwerk_wire::client::{Item, ListPage};
 
 const KEYS: [&[u8]; 9] = [

@@ -47,7 +47,7 @@ async fn every_route_is_documented() {
     let described = send(Method::GET, "/v1/openapi.json").await;
     let described: Value = serde_json::from_slice(&described.body).expect("JSON");
     let mut count = 0;
-    for path in raftwerk_native::api::paths() {
+    for path in raftwerk_api::paths() {
         let path = path.replace("{*", "{");
         if path == NO_ROUTE {
             continue;
@@ -71,7 +71,7 @@ async fn every_route_is_documented() {
             let operation = &described["paths"][&path][method.to_lowercase()];
             assert!(
                 operation.is_object(),
-                "native/src/api/openapi.rs lacks {method} {path}: add a line to OPERATIONS"
+                "native/api/src/openapi.rs lacks {method} {path}: add a line to OPERATIONS"
             );
             for parameter in operation["parameters"].as_array().expect("a list") {
                 let name = parameter["name"].as_str().expect("a name");
@@ -97,7 +97,7 @@ async fn every_route_is_documented() {
         .sum();
     assert_eq!(
         count, known,
-        "native/src/api/openapi.rs has a route that is gone"
+        "native/api/src/openapi.rs has a route that is gone"
     );
 }
 

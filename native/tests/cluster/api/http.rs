@@ -2,7 +2,7 @@
 
 use crate::rig::{Rig, problem};
 use axum::http::{HeaderMap, Method, StatusCode};
-use raftwerk_native::client::Response;
+use raftwerk_net::client::Response;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -2,7 +2,7 @@
 
 use crate::rig::{Rig, problem};
 use axum::http::Method;
-use raftwerk_native::client::Response;
+use raftwerk_net::client::Response;
 use raftwerk_wire::client::{ListPage, SessionOpened};
 use raftwerk_wire::transaction::{StepResult, TxnResult};
 

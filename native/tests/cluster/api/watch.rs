@@ -2,9 +2,9 @@
 
 use crate::rig::{Rig, problem};
 use axum::http::{HeaderMap, Method};
-use raftwerk_native::client::events::{EventReader, WatchEvent};
-use raftwerk_native::client::stream::{ResponseStream, begin};
-use raftwerk_native::client::{Limits, Response};
+use raftwerk_net::client::events::{EventReader, WatchEvent};
+use raftwerk_net::client::stream::{ResponseStream, begin};
+use raftwerk_net::client::{Limits, Response};
 use raftwerk_wire::watch::{WatchChange, WatchUpdate};
 use serde_json::{Value, json};
 use std::collections::VecDeque;

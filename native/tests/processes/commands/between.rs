@@ -8,7 +8,7 @@ use axum::Router;
 use axum::body::{Bytes, to_bytes};
 use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode};
-use raftwerk_native::client::{Limits, request};
+use raftwerk_net::client::{Limits, request};
 use serde_json::Value;
 use std::process::{Command, Output};
 

@@ -5,7 +5,7 @@ mod site;
 
 use crate::rig::BOUND;
 use authority::Authority;
-use raftwerk_native::tls::{ClientTlsOptions, NODE_PROTOCOL, client_config};
+use raftwerk_net::tls::{ClientTlsOptions, NODE_PROTOCOL, client_config};
 use site::Site;
 use std::fs::{copy, write};
 use std::io::{Read, Write};

@@ -4,7 +4,7 @@ use crate::commands::running::Running;
 use crate::commands::{code, command, run, said};
 use crate::rig::{BOUND, Fleet, problem};
 use hyper::http::{HeaderMap, Method};
-use raftwerk_native::client::{Limits, stream::begin};
+use raftwerk_net::client::{Limits, stream::begin};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::time::{Duration, Instant};

@@ -15,7 +15,7 @@ async fn every_route_of_a_node_is_there() {
     play.said(&["put", "1", "1"]);
     // Peers reach the nodes themselves, and each node has its own numbers.
     let own = |path: &&str| ["/v1/peer", "/metrics"].contains(path);
-    for path in raftwerk_native::api::paths() {
+    for path in raftwerk_api::paths() {
         let asked = path.replace("{*key}", "1").replace("{id}", "1");
         let answer = play.ask(Method::GET, &asked, &[], "").await;
         let said = String::from_utf8_lossy(&answer.body);

@@ -2,7 +2,7 @@
 
 use futures_util::StreamExt;
 use hyper::http::{HeaderMap, HeaderValue, Method};
-use raftwerk_native::client::{Limits, Response, request};
+use raftwerk_net::client::{Limits, Response, request};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::observe::{FromSupervisor, ProcessView, ReportKind};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};

@@ -3,7 +3,7 @@
 use super::rig::{BOUND, Play};
 use crate::locks::client::until;
 use hyper::http::{HeaderMap, Method};
-use raftwerk_native::client::{Limits, request, stream::begin};
+use raftwerk_net::client::{Limits, request, stream::begin};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watch_ends_when_its_node_is_frozen_and_can_be_resumed() {

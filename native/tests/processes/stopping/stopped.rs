@@ -2,7 +2,7 @@
 
 use crate::rig::{BOUND, Fleet, ask};
 use hyper::http::Method;
-use raftwerk_native::client::{Client, ClientError};
+use raftwerk_net::client::{Client, ClientError};
 use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -1,0 +1,102 @@
+//! Refuses the parts of a request that its route would ignore: a client that gets a success must be
+//! able to rely on every parameter, condition and body that it has sent.
+//!
+//! What a route takes is in the table of `openapi`. The probes are left alone, since a check of
+//! health must not fail for a parameter that is meant for another server. So are the parameters and
+//! bodies of etcd's gateway, which answers as etcd does.
+
+use super::openapi::Inputs;
+use super::query::Query;
+use crate::limits::JSON_BODY_BYTES;
+use crate::login::supervisor;
+use axum::body::{Body, HttpBody};
+use axum::http::Request;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::request_body;
+use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
+
+/// With these a cache asks for a shorter answer to a read. The whole answer is right, too.
+const OF_CACHES: [&str; 3] = ["if-none-match", "if-modified-since", "if-range"];
+
+/// The request, if its route uses all of it.
+///
+/// # Errors
+/// Names the part that would be ignored.
+pub async fn check(request: Request<Body>) -> Result<Request<Body>, ApiError> {
+    let path = request.uri().path();
+    if path.starts_with("/v3") || path.starts_with("/ranges/") {
+        check_headers(&request, |name| name == HEADER_RANGE)?;
+    } else if path == "/v1/observe" {
+        check_headers(&request, |_| false)?;
+    }
+    let inputs = Inputs::of(request.method(), path).filter(|_| path.starts_with("/v1/"));
+    let Some(inputs) = inputs else {
+        return Ok(request);
+    };
+    if let Some(query) = request.uri().query() {
+        Query::parse(query, &Vec::from_iter(inputs.names("query")))?;
+    }
+    check_headers(&request, |name| {
+        let mut names = inputs.names("header");
+        names.any(|known| known.eq_ignore_ascii_case(name))
+    })?;
+    if inputs.has_body() || request.body().is_end_stream() {
+        return Ok(request);
+    }
+    let (head, body) = request.into_parts();
+    match request_body::read_limited(body, JSON_BODY_BYTES)
+        .await?
+        .trim_ascii()
+    {
+        // Some libraries cannot post without a body.
+        b"" | b"{}" | b"null" => Ok(Request::from_parts(head, Body::empty())),
+        _ => {
+            let why =
+                "this route takes no body; its parameters belong in the URL. Nothing was done";
+            Err(ApiError::new(ErrorKind::BadParameter, why))
+        }
+    }
+}
+
+/// Checks the conditions, and the headers that begin with `Raftwerk-`.
+fn check_headers(request: &Request<Body>, takes: impl Fn(&str) -> bool) -> Result<(), ApiError> {
+    let headers = request.headers();
+    // The first node has checked it, and has added headers of its own.
+    if headers.contains_key(HEADER_FORWARDED) {
+        return Ok(());
+    }
+    for name in headers.keys().map(|name| name.as_str()) {
+        if name == "content-range" || name == "if" || name.starts_with("if-") {
+            let is_of_cache = request.method().is_safe() && OF_CACHES.contains(&name);
+            if !is_of_cache && !takes(name) {
+                let why = format!(
+                    "the header {name} is not supported here. Nothing was done. A write of a key \
+                     supports If-Match: \"REVISION\" and If-None-Match: *"
+                );
+                return Err(ApiError::new(ErrorKind::BadCondition, why));
+            }
+        } else if name.starts_with("raftwerk-") {
+            let wrong = match headers.get_all(name).iter().count() {
+                1 if takes(name) || is_implied(request, name) => continue,
+                1 => "has no effect on this route",
+                _ => "was sent twice",
+            };
+            let why = format!("the header {name} {wrong}. Nothing was done");
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
+        }
+    }
+    Ok(())
+}
+
+/// Whether a header that the route does not list asks for nothing else than what it does anyway.
+fn is_implied(request: &Request<Body>, name: &str) -> bool {
+    let path = request.uri().path();
+    match name {
+        supervisor::HEADER => true,
+        // Commands probe their endpoints here, with the headers of the request that follows.
+        HEADER_RANGE if path == "/v1/cluster" => true,
+        HEADER_RANGE => path.starts_with("/v1/cluster/") && request.headers()[name] == MAIN,
+        _ => false,
+    }
+}

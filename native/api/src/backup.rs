@@ -1,0 +1,186 @@
+//! `GET /v1/backup`: all keys and values of one revision, from the store of the node asked.
+//!
+//! Guarantees: the node keeps working meanwhile; at most [`BACKUPS`] are made at a time, since each
+//! holds on to overwritten values until it ends; a client that stops reading is disconnected.
+
+use super::group::{Group, ServedBy};
+use super::groups::Groups;
+use super::kv::own_path;
+use super::{Answer, ApiCall, stamped};
+use crate::limits::JSON_BODY_BYTES;
+use axum::body::{Body, Bytes};
+use axum::extract::State;
+use axum::http::{HeaderValue, Method, Request, Response, header};
+use raftwerk_channels::inbox;
+use raftwerk_channels::inbox::answer::QueryResult;
+use raftwerk_disk::backup::{Copy, Head};
+use raftwerk_kv::{Keys, Payload, Store};
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_node::unapplied::Unapplied;
+use raftwerk_wire::client::HEADER_OMITTED;
+use std::convert::Infallible;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
+use tokio::time::{Instant, timeout_at};
+
+/// Backups that a process makes at the same time.
+const BACKUPS: usize = 2;
+
+/// A client that reads nothing for this long is disconnected.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// So is one that has not read everything by then.
+const LONGEST: Duration = Duration::from_secs(3_600);
+
+/// Pieces that wait for the client, a quarter of a MiB each unless a value is longer.
+const PIECES: usize = 4;
+
+static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
+
+/// What a backup is made of.
+pub(super) struct Source {
+    store: Store,
+    unapplied: Unapplied,
+}
+
+impl Source {
+    /// The query for it. A read that is `fresh` proves that the log holds no further acknowledged write.
+    pub fn query(fresh: bool) -> inbox::Query {
+        if fresh {
+            inbox::Query::All
+        } else {
+            inbox::Query::AllWithLog
+        }
+    }
+
+    /// Takes it from the result of that query.
+    pub fn of(result: QueryResult) -> Result<Source, ApiError> {
+        let (store, unapplied) = match result {
+            QueryResult::All(store) => (*store, Unapplied::default()),
+            QueryResult::AllWithLog(Some((store, unapplied))) => (*store, unapplied),
+            QueryResult::AllWithLog(None) => {
+                let why = "this node is installing a snapshot; try again shortly";
+                return Err(ApiError::new(ErrorKind::Starting, why));
+            }
+            _ => return Err(ApiError::wrong_result()),
+        };
+        Ok(Source { store, unapplied })
+    }
+
+    /// Applies the rest of the log to this copy of the store.
+    async fn with_uncommitted(mut self, is_main: bool) -> Result<Source, ApiError> {
+        let applied = tokio::task::spawn_blocking(move || {
+            self.unapplied
+                .apply(&mut self.store, is_main)
+                .map(|()| self)
+        });
+        applied.await.map_err(|_| ApiError::stopping())?.map_err(|why| {
+            let why = format!(
+                "the end of the log cannot be applied: {why}. Ask another node, or take the backup \
+                 without uncommitted entries"
+            );
+            ApiError::new(ErrorKind::NotPossible, why)
+        })
+    }
+}
+
+/// `GET /v1/backup?read=&prefix=&uncommitted=`.
+pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let query = call.parameters()?;
+    let path = own_path(&query, "a backup")?;
+    let uncommitted = query.widens("uncommitted")?;
+    if uncommitted && path.is_some() {
+        let why = "uncommitted needs read=stale: every other backup has all acknowledged writes";
+        return Err(ApiError::new(ErrorKind::BadParameter, why));
+    }
+    let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
+    let group = groups.route(&call, || vec![Keys::prefix(&prefix)]).await?;
+    if !group.has_store() {
+        return group.forward_stream(&call).await;
+    }
+    let place = place()?;
+    let what = Source::query(path.is_some());
+    let found = match group.read_checked(&call, path, what).await? {
+        ServedBy::ThisNode(found) => found,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    let mut source = Source::of(found.result)?;
+    group.check_map(&call, || Some(Keys::prefix(&prefix)))?;
+    if uncommitted {
+        source = source.with_uncommitted(group.range.is_none()).await?;
+    }
+    let omitted = HeaderValue::from(source.unapplied.count());
+    let copy = copy(&group, source, prefix).await?;
+    let (length, revision) = (copy.length(), copy.revision());
+    let body = match call.method {
+        Method::HEAD => Body::empty(),
+        _ => Body::from_stream(stream(copy, place)),
+    };
+    let mut response = Response::new(body);
+    let form = HeaderValue::from_static("application/octet-stream");
+    response.headers_mut().insert(header::CONTENT_TYPE, form);
+    response.headers_mut().insert(HEADER_OMITTED, omitted);
+    let length = HeaderValue::from(length);
+    response
+        .headers_mut()
+        .insert(header::CONTENT_LENGTH, length);
+    Ok(stamped(response, group.node.id, found.term, revision))
+}
+
+/// The right to make a backup.
+pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
+    PERMITS.try_acquire().map_err(|_| {
+        let why = format!(
+            "this node is already making {BACKUPS} backups; try again later, or ask another"
+        );
+        ApiError::new(ErrorKind::Overloaded, why)
+    })
+}
+
+/// Prepares a backup of the keys with a prefix.
+pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Result<Copy, ApiError> {
+    let Source { store, unapplied } = source;
+    let head = Head {
+        cluster: group.node.cluster.clone(),
+        node: group.node.id,
+        version: env!("CARGO_PKG_VERSION").to_string(),
+        omitted_entries: unapplied.count(),
+        last_term: unapplied.last().map(|last| last.term.0),
+        last_index: unapplied.last().map(|last| last.index.0),
+        ..Head::default()
+    };
+    let copy = tokio::task::spawn_blocking(move || Copy::new(store, prefix, head)).await;
+    copy.map_err(|_| ApiError::stopping())
+}
+
+/// The pieces of a backup, made no faster than the client reads them.
+pub(super) fn stream(
+    copy: Copy,
+    place: SemaphorePermit<'static>,
+) -> impl futures_util::Stream<Item = Result<Bytes, Infallible>> {
+    let (give, pieces) = mpsc::channel(PIECES);
+    let runtime = Handle::current();
+    tokio::task::spawn_blocking(move || {
+        let end = Instant::now() + LONGEST;
+        copy.write(|piece| {
+            let piece = Bytes::from(piece);
+            let end = end.min(Instant::now() + PATIENCE);
+            let given = runtime.block_on(timeout_at(end, give.send(piece)));
+            match given {
+                Ok(Ok(())) => ControlFlow::Continue(()),
+                // The client is gone, or does not read. The body ends early, which a client can
+                // detect.
+                Ok(Err(_)) | Err(_) => ControlFlow::Break(()),
+            }
+        });
+        drop(place);
+    });
+    futures_util::stream::unfold(pieces, |mut pieces| async {
+        let piece = pieces.recv().await?;
+        Some((Ok(piece), pieces))
+    })
+}

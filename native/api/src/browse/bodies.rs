@@ -1,0 +1,168 @@
+//! The answers of `/v1/browse` and `/v1/versions` in JSON, and how the pages of ranges become one.
+
+use crate::query::bytes;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use raftwerk_kv::KeyValue;
+use raftwerk_wire::client::RangeRevision;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use utoipa::ToSchema;
+
+/// Bytes of a value that a list shows.
+pub const PREVIEW_BYTES: usize = 160;
+
+/// A folder, a key, or a version of a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Entry {
+    /// The whole key as text; for a folder, the prefix of its keys.
+    pub key: String,
+    /// The same in base64, if it is not the text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_base64: Option<String>,
+    /// Only for a folder: how many keys it holds, at any depth.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys: Option<u64>,
+    /// The value, or its beginning, if that is UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+    /// The same in base64, if it is not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_base64: Option<String>,
+    /// The length of the whole value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<u64>,
+    /// The revision that created the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub create_revision: Option<u64>,
+    /// The revision that wrote this value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mod_revision: Option<u64>,
+    /// Writes since the key was created.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<u64>,
+    /// The lease of the key, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease: Option<i64>,
+    /// The revision that deleted the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deleted: Option<u64>,
+}
+
+impl Entry {
+    /// An entry that has nothing but its name.
+    pub fn named(name: &[u8]) -> Entry {
+        let key = bytes::key_text(name);
+        Entry {
+            key_base64: bytes::unless_text(name, &key),
+            key: key.into_owned(),
+            ..Entry::default()
+        }
+    }
+
+    /// A key with at most so many bytes of its value. Text is not cut inside a character.
+    pub fn of(item: &KeyValue, most: usize) -> Entry {
+        let first = &item.value[..item.value.len().min(most)];
+        let text = match std::str::from_utf8(first) {
+            Err(cut) if cut.error_len().is_none() && first.len() < item.value.len() => {
+                std::str::from_utf8(&first[..cut.valid_up_to()]).ok()
+            }
+            text => text.ok(),
+        };
+        Entry {
+            value: text.map(str::to_string),
+            value_base64: text.is_none().then(|| STANDARD.encode(first)),
+            bytes: Some(item.value.len() as u64),
+            create_revision: Some(item.create_revision),
+            mod_revision: Some(item.mod_revision),
+            version: Some(item.version),
+            lease: (item.lease != 0).then_some(item.lease),
+            ..Entry::named(&item.key)
+        }
+    }
+
+    /// The bytes of its key.
+    pub fn name(&self) -> Vec<u8> {
+        bytes::exact(&self.key, self.key_base64.as_deref()).unwrap_or_default()
+    }
+}
+
+/// An upper bound for the JSON of these entries.
+pub fn json_bound(entries: &[Entry]) -> usize {
+    let length = |text: &Option<String>| text.as_ref().map_or(0, String::len);
+    // A byte becomes six when it is escaped, and numbers and names stand beside it.
+    let bound = |one: &Entry| {
+        let coded = length(&one.key_base64) + length(&one.value_base64);
+        256 + coded + 6 * (one.key.len() + length(&one.value))
+    };
+    entries.iter().map(bound).sum()
+}
+
+/// Answer of `GET /v1/browse`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct BrowsePage {
+    /// Folders and keys in order.
+    pub items: Vec<Entry>,
+    /// How many keys have the prefix, whatever is searched for; with `show=deleted`, how many are deleted.
+    pub keys: u64,
+    /// More may follow. A search that has done its share of work ends early, even without a result.
+    pub more: bool,
+    /// Where the next page begins, if more may follow: ask for it with `?next=`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+    /// The user may read only a part of the keys with the prefix. The others are left out, and not counted.
+    pub restricted: bool,
+    /// Revision of the store; 0 if the prefix spans several ranges.
+    pub revision: u64,
+    /// Then: the revision at which each range was read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub revisions: Vec<RangeRevision>,
+}
+
+impl BrowsePage {
+    /// Lets the page end with this name.
+    pub fn end_at(&mut self, last: Option<&[u8]>) {
+        (self.more, self.next) = (last.is_some(), last.map(bytes::cursor));
+    }
+
+    fn end(&self) -> Option<Vec<u8>> {
+        bytes::last_key(self.next.as_ref()?.as_bytes())
+    }
+
+    /// Adds the page of a range. A folder may have keys in both, and the whole ends where the first
+    /// of the two does: beyond that, names and counts would be incomplete.
+    pub fn join(&mut self, range: String, part: BrowsePage, limit: usize) {
+        let mut end = self.end().into_iter().chain(part.end()).min();
+        let mut all = BTreeMap::<Vec<u8>, Entry>::new();
+        for entry in self.items.drain(..).chain(part.items) {
+            let name = entry.name();
+            if let Some(known) = all.get_mut(&name) {
+                known.keys = known.keys.map(|keys| keys + entry.keys.unwrap_or(0));
+            } else if end.as_ref().is_none_or(|end| name <= *end) {
+                all.insert(name, entry);
+            }
+        }
+        if all.len() > limit {
+            end = all.keys().nth(limit - 1).cloned();
+        }
+        self.items = all.into_values().take(limit).collect();
+        self.end_at(end.as_deref());
+        self.keys += part.keys;
+        self.restricted |= part.restricted;
+        let revision = part.revision;
+        self.revisions.push(RangeRevision { range, revision });
+    }
+}
+
+/// Answer of `GET /v1/versions`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
+pub struct VersionPage {
+    /// The versions and deletions of the key, newest first.
+    pub items: Vec<Entry>,
+    /// Earlier ones follow: ask for them with a `revision` below that of the last.
+    pub more: bool,
+    /// What was replaced up to this revision is no longer kept; 0 while everything is.
+    pub compacted: u64,
+    /// Revision of the store.
+    pub revision: u64,
+}

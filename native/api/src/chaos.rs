@@ -1,0 +1,193 @@
+//! `POST /v1/chaos`: injects faults into this node, if it was started with `--enable-chaos`.
+//!
+//! A node can stop sending to peers, and fire its election timer. Only the supervisor of `raftwerk
+//! play` can crash or freeze processes. With `?everywhere=true` the node forwards a fault to the
+//! nodes concerned, so that the page of any node can break the whole cluster.
+
+use super::checks::proxy_headers;
+use super::console::Console;
+use super::group::Group;
+use super::{Answer, ApiCall, body};
+use crate::limits::{CHAOS_PASSED_ON, JSON_BODY_BYTES};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, Method, Request, Response, StatusCode};
+use hyper::body::Bytes;
+use raftwerk_channels::inbox::Urgent;
+use raftwerk_net::client::{Client, Limits};
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_wire::client::Problem;
+use raftwerk_wire::observe::Chaos;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+/// Injects one fault.
+pub async fn chaos(
+    State(main): State<Arc<Group>>,
+    State(console): State<Arc<Console>>,
+    request: Request<Body>,
+) -> Answer {
+    if !console.chaos {
+        let why = "fault injection is disabled; start the node with --enable-chaos to allow it";
+        return Err(ApiError::new(ErrorKind::ChaosDisabled, why));
+    }
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let fault: Chaos = body::read(&call.body).map_err(|error| ApiError::bad_fault(&error))?;
+    if call.parameters()?.widens("everywhere")? {
+        spread(&main, &fault, &call).await?;
+    } else {
+        carry_out(&main, &fault)?;
+    }
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    Ok(response)
+}
+
+fn carry_out(main: &Group, fault: &Chaos) -> Result<(), ApiError> {
+    let me = main.node.id;
+    match fault {
+        Chaos::Cut { from, to } => {
+            check_link(main, *from, *to)?;
+            main.node.peers.cut(|cuts| {
+                cuts.insert(*to);
+            });
+        }
+        Chaos::Restore { from, to } => {
+            check_link(main, *from, *to)?;
+            main.node.peers.cut(|cuts| {
+                cuts.remove(to);
+            });
+        }
+        Chaos::Partition { groups } => {
+            let named = groups.concat();
+            known(main, &named)?;
+            if named.is_empty() || BTreeSet::from_iter(&named).len() < named.len() {
+                let why = "a partition must name at least one node, and each only once. \
+                               Nothing was done";
+                return Err(ApiError::new(ErrorKind::BadFault, why));
+            }
+            let mine = |id: &u64| groups.iter().position(|group| group.contains(id));
+            let others: Vec<u64> = main
+                .node
+                .peers
+                .ids()
+                .filter(|id| mine(id) != mine(&me))
+                .collect();
+            main.node
+                .peers
+                .cut(|cuts| *cuts = others.into_iter().collect());
+        }
+        Chaos::Heal {} => main.node.peers.cut(BTreeSet::clear),
+        Chaos::TimeOut { node } => {
+            check_own(main, *node)?;
+            main.local().inbox.urgent(Urgent::TimeOut);
+        }
+        Chaos::Crash { .. } | Chaos::Restart { .. } | Chaos::Freeze { .. } | Chaos::Thaw { .. } => {
+            let why = "a node cannot do this to itself; only `raftwerk play` can, for its own \
+                           nodes";
+            return Err(ApiError::new(ErrorKind::NotHere, why));
+        }
+    }
+    Ok(())
+}
+
+/// Injects a fault into all nodes that it concerns.
+async fn spread(main: &Group, fault: &Chaos, call: &ApiCall) -> Result<(), ApiError> {
+    let only = match fault {
+        Chaos::Cut { from, to } | Chaos::Restore { from, to } => {
+            known(main, &[*from, *to])?;
+            Some(*from)
+        }
+        Chaos::TimeOut { node } => {
+            known(main, &[*node])?;
+            Some(*node)
+        }
+        _ => None,
+    };
+    let concerns = |id: u64| only.is_none_or(|only| only == id);
+    if concerns(main.node.id) {
+        // First: if this node refuses the fault, no other node is asked.
+        carry_out(main, fault)?;
+    }
+    let mut asked = JoinSet::new();
+    for (id, url) in main.node.known_nodes() {
+        if id != main.node.id && concerns(id) {
+            let (headers, body) = (proxy_headers(&call.headers), call.body.clone());
+            asked.spawn(pass_on(
+                main.node.peers.client.clone(),
+                id,
+                url,
+                headers,
+                body,
+            ));
+        }
+    }
+    let mut missing: Vec<String> = asked.join_all().await.into_iter().flatten().collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    missing.sort_unstable();
+    let why = format!(
+        "the fault was not injected everywhere: {}",
+        missing.join("; ")
+    );
+    Err(ApiError::new(ErrorKind::NotEverywhere, why))
+}
+
+/// Only the sender can cut a link.
+fn check_link(main: &Group, from: u64, to: u64) -> Result<(), ApiError> {
+    known(main, &[from, to])?;
+    if from == to {
+        let why = "a node has no link to itself. Nothing was done";
+        return Err(ApiError::new(ErrorKind::BadFault, why));
+    }
+    check_own(main, from)
+}
+
+fn check_own(main: &Group, node: u64) -> Result<(), ApiError> {
+    let me = main.node.id;
+    if node == me {
+        return Ok(());
+    }
+    let why = format!("this is node {me}, not node {node}; ask that node, or add ?everywhere=true");
+    Err(ApiError::new(ErrorKind::WrongNode, why))
+}
+
+fn known(main: &Group, ids: &[u64]) -> Result<(), ApiError> {
+    match ids.iter().find(|id| main.node.url(**id).is_none()) {
+        Some(id) => Err(ApiError::new(
+            ErrorKind::UnknownNode,
+            format!("there is no node {id}"),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Forwards a fault to another node. Returns why that failed, if it did.
+async fn pass_on(
+    client: Client,
+    node: u64,
+    url: String,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Option<String> {
+    let url = format!("{url}/v1/chaos");
+    let limits = Limits {
+        connect: CHAOS_PASSED_ON,
+        total: CHAOS_PASSED_ON,
+        ..Limits::default()
+    };
+    let answer = client
+        .request(Method::POST, &url, headers, body, limits)
+        .await;
+    match answer {
+        Ok(answer) if answer.status.is_success() => None,
+        Ok(answer) => {
+            let said = serde_json::from_slice::<Problem>(&answer.body);
+            let said = said.map_or_else(|_| answer.status.to_string(), |problem| problem.detail);
+            Some(format!("node {node}: {said}"))
+        }
+        Err(why) => Some(format!("node {node}: {why}")),
+    }
+}

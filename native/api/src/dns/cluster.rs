@@ -1,0 +1,49 @@
+//! The names of the cluster's own nodes. They follow the members, and are not stored.
+//!
+//! Node 3 is `3.nodes` in [`DOMAIN`]. The SRV records have the names that etcd and its clients ask for.
+
+use super::DOMAIN;
+use super::service::{Service, key_of};
+use raftwerk_wire::peer_url::PeerUrl;
+use std::net::IpAddr;
+
+/// Short, since nodes come and go.
+const TTL: u32 = 5;
+
+/// Where a member is reached.
+pub struct NodeUrls {
+    /// Its id.
+    pub id: u64,
+    /// By other nodes.
+    pub peer: PeerUrl,
+    /// By etcd's clients.
+    pub client: PeerUrl,
+}
+
+pub fn services(nodes: &[NodeUrls]) -> Vec<Service> {
+    let mut services = Vec::new();
+    for NodeUrls { id, peer, client } in nodes {
+        let node = format!("{id}.nodes.{DOMAIN}");
+        services.push(service(&node, peer));
+        for (role, url) in [("server", peer), ("client", client)] {
+            let ssl = if url.tls { "-ssl" } else { "" };
+            let mut srv = service(&format!("{id}._etcd-{role}{ssl}._tcp.{DOMAIN}"), url);
+            // Some resolvers refuse a target with an underscore.
+            if url.host() == peer.host() && srv.host.parse::<IpAddr>().is_ok() {
+                srv.host.clone_from(&node);
+            }
+            services.push(srv);
+        }
+    }
+    services
+}
+
+fn service(name: &str, url: &PeerUrl) -> Service {
+    Service {
+        key: key_of(name),
+        host: url.host().trim_matches(['[', ']']).to_string(),
+        port: url.port(),
+        ttl: TTL,
+        ..Service::default()
+    }
+}

@@ -1,0 +1,114 @@
+//! The UDP and TCP sockets of `--dns`.
+
+use super::Source;
+use super::reply::{Responder, Transport};
+use raftwerk_channels::error::NodeError;
+use raftwerk_net::dns::{UDP_BYTES, read_frame, write_frame};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tracing::info;
+
+/// Questions over UDP in progress. More wait in the socket's buffer.
+const QUESTIONS: usize = 128;
+
+/// Open TCP connections. More wait in the socket's backlog.
+const CONNECTIONS: usize = 32;
+
+/// Time limit for one question over TCP, from the last answer to this one.
+const EXCHANGE: Duration = Duration::from_secs(5);
+
+/// Questions on one connection, so that others get their turn.
+const EXCHANGES: usize = 128;
+
+/// Pause after an error such as "too many open files".
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Both sockets, on the same port.
+pub struct Sockets {
+    udp: Arc<UdpSocket>,
+    tcp: TcpListener,
+    address: SocketAddr,
+}
+
+impl Sockets {
+    /// Opens them; must be called inside a tokio runtime.
+    ///
+    /// # Errors
+    /// The address is in use, or not allowed.
+    pub fn bind(address: SocketAddr) -> Result<Sockets, NodeError> {
+        let bind = || {
+            let tcp = std::net::TcpListener::bind(address)?;
+            let address = tcp.local_addr()?;
+            let udp = std::net::UdpSocket::bind(address)?;
+            tcp.set_nonblocking(true)?;
+            udp.set_nonblocking(true)?;
+            let (udp, tcp) = (
+                Arc::new(UdpSocket::from_std(udp)?),
+                TcpListener::from_std(tcp)?,
+            );
+            Ok(Sockets { udp, tcp, address })
+        };
+        bind().map_err(|why: io::Error| {
+            NodeError::Listen(format!(
+                "cannot listen on {address}: {why}. Choose another address with --dns"
+            ))
+        })
+    }
+
+    /// Answers until it is dropped.
+    pub(crate) async fn serve(self, source: Arc<impl Source>) {
+        info!("answers DNS on {}, to anyone who reaches it", self.address);
+        let responder = Arc::new(Responder::new(source));
+        tokio::join!(self.serve_udp(&responder), self.serve_tcp(&responder));
+    }
+
+    async fn serve_udp(&self, responder: &Arc<Responder<impl Source>>) {
+        let mut tasks = JoinSet::new();
+        loop {
+            if tasks.len() >= QUESTIONS {
+                tasks.join_next().await;
+            }
+            let mut question = vec![0; UDP_BYTES.into()];
+            let Ok((length, from)) = self.udp.recv_from(&mut question).await else {
+                sleep(PAUSE).await;
+                continue;
+            };
+            let (responder, socket) = (Arc::clone(responder), Arc::clone(&self.udp));
+            tasks.spawn(async move {
+                let reply = responder.reply(&question[..length], Transport::Udp).await?;
+                socket.send_to(&reply, from).await.ok()
+            });
+        }
+    }
+
+    async fn serve_tcp(&self, responder: &Arc<Responder<impl Source>>) {
+        let mut tasks = JoinSet::new();
+        loop {
+            if tasks.len() >= CONNECTIONS {
+                tasks.join_next().await;
+            }
+            match self.tcp.accept().await {
+                Ok((stream, _)) => drop(tasks.spawn(converse(stream, Arc::clone(responder)))),
+                Err(_) => sleep(PAUSE).await,
+            }
+        }
+    }
+}
+
+async fn converse(mut stream: TcpStream, responder: Arc<Responder<impl Source>>) -> Option<()> {
+    stream.set_nodelay(true).ok()?;
+    for _ in 0..EXCHANGES {
+        let exchange = async {
+            let question = read_frame(&mut stream).await.ok()?;
+            let reply = responder.reply(&question, Transport::Tcp).await?;
+            write_frame(&mut stream, &reply).await.ok()
+        };
+        timeout(EXCHANGE, exchange).await.ok()??;
+    }
+    Some(())
+}

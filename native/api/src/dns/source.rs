@@ -1,0 +1,61 @@
+//! Gives DNS what it needs from a node.
+
+use super::{NodeUrls, Sockets, Source};
+use crate::group::Group;
+use crate::limits::HEALTH;
+use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome};
+use raftwerk_channels::inbox::{Query, Request};
+use raftwerk_kv::Store;
+use raftwerk_wire::peer_url::PeerUrl;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+/// Runs as long as the node does.
+pub(crate) async fn serve(main: &Arc<Group>, sockets: Option<Sockets>) {
+    match sockets {
+        Some(sockets) => sockets.serve(Arc::clone(main)).await,
+        None => std::future::pending().await,
+    }
+}
+
+impl Source for Group {
+    /// Unlike [`Group::store`], this never waits for a leader.
+    async fn local_store(&self) -> Option<Store> {
+        self.node.takes_part(false).ok()?;
+        let (reply, answer) = oneshot::channel();
+        self.enqueue(Request::Read {
+            path: None,
+            what: Query::All,
+            reply,
+        })
+        .ok()?;
+        let ReadOutcome::Served(found) = timeout(HEALTH, answer).await.ok()?.ok()? else {
+            return None;
+        };
+        match found.result {
+            QueryResult::All(store) => Some(*store),
+            _ => None,
+        }
+    }
+
+    async fn node_urls(&self) -> Option<Vec<NodeUrls>> {
+        let (members, settings) = (self.status().await.ok()?.members, self.node.settings());
+        let nodes = members.iter().filter_map(|member| {
+            let (id, peer) = (member.id, PeerUrl::parse(&member.url).ok()?);
+            let listed = settings
+                .members
+                .get(&id)
+                .and_then(|listed| listed.client_urls.first());
+            let client = PeerUrl::parse(listed.unwrap_or(&member.url)).unwrap_or(peer.clone());
+            Some(NodeUrls { id, peer, client })
+        });
+        Some(nodes.collect())
+    }
+
+    async fn seconds_left(&self, lease: i64) -> Option<u64> {
+        self.leader.borrow().leader?;
+        let (_, seconds) = self.lease_time(lease, false).await.ok()?;
+        Some(seconds.unwrap_or(0))
+    }
+}

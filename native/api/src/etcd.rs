@@ -1,0 +1,270 @@
+//! The etcd v3 API, over gRPC and as JSON (`gateway`). It has no state of its own, and any node
+//! serves any request.
+//!
+//! `methods` lists what is served; the messages are made from `native/api/proto`. Every method reaches
+//! the store through [`Call`].
+
+mod auth;
+mod cluster;
+mod errors;
+pub(super) mod gateway;
+mod kv;
+mod lease;
+mod lock;
+mod maintenance;
+mod methods;
+pub(super) mod probes;
+mod profile;
+mod proxy;
+mod range;
+mod requests;
+mod responses;
+mod watch;
+
+/// The messages of the etcd API.
+#[allow(clippy::all, dead_code, missing_docs, reason = "generated code")]
+pub mod proto {
+    include!(concat!(env!("OUT_DIR"), "/proto.rs"));
+}
+
+pub(super) use profile::{Profile, keep_member_list};
+
+use super::ApiOptions;
+use super::checks::Users;
+use super::group::Group;
+use super::groups::Groups;
+use crate::limits::{LEADERLESS, LIST_MAX};
+use proto::etcdserverpb as pb;
+use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::answer::QueryResult;
+use raftwerk_channels::watches::{WatchRefusal, Watcher};
+use raftwerk_kv::{
+    Answer, Command, Compacted, Detail, Keys, Range, RangeResult, Request, Store, Transaction,
+    Watch,
+};
+use raftwerk_net::grpc::{Head, Messages, Status};
+use raftwerk_net::limits::GRPC_STREAMS;
+use raftwerk_net::problem::ApiError;
+use raftwerk_net::tls::Remote;
+use raftwerk_node::access::Caller;
+use raftwerk_wire::ranges::keys_of;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+/// The default of `--etcd-version`. Kubernetes asks for the progress of watches from 3.5.13 on.
+const VERSION: &str = "3.5.21";
+
+/// What the calls of the etcd API share.
+pub(super) struct Etcd {
+    groups: Arc<Groups>,
+    users: Arc<Users>,
+    /// The id of the cluster in the 64 bits of this API.
+    cluster_id: u64,
+    /// The version that is reported to clients.
+    pub version: String,
+    /// The ports of `--etcd-range`, with their ranges.
+    range_ports: Vec<(u16, String)>,
+    /// The cluster chooses its learners by itself.
+    scales: bool,
+    /// Calls in progress on a gRPC connection. As in etcd, the gateway counts as one connection.
+    pub most_streams: usize,
+    gateway_streams: Arc<Semaphore>,
+    /// Has a receiver for each key of a lock that a call may still have to remove.
+    lock_cleanups: tokio::sync::watch::Sender<()>,
+}
+
+impl Etcd {
+    pub fn new(groups: Arc<Groups>, users: Arc<Users>, options: &ApiOptions) -> Etcd {
+        let most_streams = options
+            .max_concurrent_streams
+            .map_or(GRPC_STREAMS, |most| GRPC_STREAMS.min(most as usize));
+        Etcd {
+            groups,
+            users,
+            cluster_id: (options.cluster.0 ^ (options.cluster.0 >> 64)) as u64,
+            version: options.etcd_version.clone().unwrap_or(VERSION.into()),
+            range_ports: options.range_ports.clone(),
+            scales: options.scales,
+            most_streams,
+            gateway_streams: Arc::new(Semaphore::new(most_streams)),
+            lock_cleanups: tokio::sync::watch::Sender::default(),
+        }
+    }
+
+    /// Gives the calls that a stopping node has ended a moment to remove their keys.
+    pub(crate) async fn finish_lock_cleanups(&self) {
+        let _ = timeout(LEADERLESS, self.lock_cleanups.closed()).await;
+    }
+}
+
+/// The responses to a call over gRPC.
+pub(super) fn call(
+    etcd: Arc<Etcd>,
+    head: Head,
+    remote: &Arc<Remote>,
+    requests: Messages,
+) -> Messages {
+    let call = Call::new(etcd, head, Some(Arc::clone(remote)));
+    methods::run(call.at_port(remote.port), requests)
+}
+
+/// One call of a method.
+#[derive(Clone)]
+struct Call {
+    etcd: Arc<Etcd>,
+    /// The group that it sees as the whole store.
+    group: Arc<Group>,
+    head: Head,
+    /// Its certificate may name a user. `None` in the gateway, where etcd ignores that name, too.
+    remote: Option<Arc<Remote>>,
+    caller: Caller,
+    /// The port of the listener, if that has chosen the range.
+    range_port: Option<u16>,
+}
+
+impl Call {
+    fn new(etcd: Arc<Etcd>, head: Head, remote: Option<Arc<Remote>>) -> Call {
+        Call {
+            group: Arc::clone(&etcd.groups.main),
+            etcd,
+            head,
+            remote,
+            caller: Caller::Anonymous,
+            range_port: None,
+        }
+    }
+
+    /// The header of a response.
+    fn header(&self, revision: u64) -> Option<pb::ResponseHeader> {
+        Some(pb::ResponseHeader {
+            cluster_id: self.etcd.cluster_id,
+            member_id: self.group.node.id,
+            revision: revision.cast_signed(),
+            raft_term: self.group.leader.borrow().term,
+        })
+    }
+
+    /// The revision of this node's store after the last turn of its loop.
+    fn revision(&self) -> u64 {
+        self.group.local().inbox.progress().revision()
+    }
+
+    fn has_leader(&self) -> bool {
+        self.group.leader.borrow().leader.is_some()
+    }
+
+    /// Whether this node is a learner, and not just on its way to becoming a voter. Where the cluster
+    /// chooses its learners by itself, clients cannot avoid them, so they serve everything.
+    fn at_learner(&self) -> bool {
+        self.group.local().inbox.progress().is_learner()
+            && !self.names_range()
+            && !self.etcd.scales
+            && !self
+                .group
+                .node
+                .settings()
+                .members
+                .get(&self.group.node.id)
+                .is_some_and(|own| own.promote)
+    }
+
+    /// Executes a command. What the store refuses is an error.
+    async fn write(&self, command: Command) -> Result<Answer, Status> {
+        command.validate().map_err(errors::invalid)?;
+        self.group.check_claims(|| keys_of(&command))?;
+        self.group
+            .check_command::<Status>(&self.caller, &command)
+            .await?;
+        let request: raftwerk_core::Payload =
+            Request::from(command).encode_with(Detail::Revisions).into();
+        self.group.check_alarms(&request).await?;
+        let anonymous = self.caller.is_anonymous();
+        let applied = self.retry_during_election(|| self.group.submit(request.clone(), anonymous));
+        match applied.await?.answer {
+            Answer::Refused(error) => Err(errors::refused(error)),
+            answer => Ok(answer),
+        }
+    }
+
+    /// A copy of the store; if `fresh`, it has every write that ended before this call.
+    async fn store(&self, fresh: bool) -> Result<Store, Status> {
+        let store = self
+            .retry_during_election(|| self.group.store(fresh))
+            .await?;
+        self.check_again()?;
+        Ok(store)
+    }
+
+    /// Reads keys. Returns them behind the revision of the store.
+    async fn range(&self, range: Range, fresh: bool) -> Result<(u64, RangeResult), Status> {
+        let store = self.store(fresh).await?;
+        self.may_read(&range.keys)?;
+        self.check_range(&range.keys)?;
+        let revision = store.revision();
+        let count = || {
+            let count_only = true;
+            store.read(&Range {
+                count_only,
+                ..Range::of(range.keys.clone())
+            })
+        };
+        let found = if matches!(range.keys, Keys::One(_))
+            || (range.revision == 0 && count().map_err(errors::refused)?.count <= LIST_MAX as u64)
+        {
+            store.read(&range)
+        } else {
+            spawn_blocking(move || store.read(&range)).await?
+        };
+        Ok((revision, found.map_err(errors::refused)?))
+    }
+
+    /// Executes a transaction; one that only reads needs no entry in the log.
+    async fn transact(&self, transaction: Transaction, fresh: bool) -> Result<Answer, Status> {
+        if !transaction.only_reads() {
+            return self.write(Command::Transaction(transaction)).await;
+        }
+        transaction.validate().map_err(errors::invalid)?;
+        let store = self.store(fresh).await?;
+        self.group.node.authorize(&self.caller, |rights| {
+            rights.transaction(&transaction, &store)
+        })?;
+        for keys in keys_of(&Command::Transaction(transaction.clone())) {
+            self.check_range(&keys)?;
+        }
+        spawn_blocking(move || store.look(transaction))
+            .await?
+            .map_err(errors::refused)
+    }
+
+    /// Opens a watch. Returns it behind the revision of the store.
+    async fn watch(
+        &self,
+        watch: Watch,
+        from_now: bool,
+    ) -> Result<(u64, Result<Watcher, Compacted>), Status> {
+        self.may_read(&watch.keys)?;
+        self.check_range(&watch.keys)?;
+        let query = Query::Watch { watch, from_now };
+        let found = self
+            .retry_during_election(|| self.group.read_here(false, query.clone()))
+            .await?;
+        let watcher = match found.result {
+            QueryResult::Watcher(Ok(watcher)) => Ok(watcher),
+            QueryResult::Watcher(Err(WatchRefusal::Compacted(compacted))) => Err(compacted),
+            QueryResult::Watcher(Err(WatchRefusal::TooMany(_))) => return Err(errors::BUSY),
+            _ => return Err(errors::WRONG_ANSWER),
+        };
+        Ok((found.revision, watcher))
+    }
+
+    /// See [`Group::during_election`].
+    async fn retry_during_election<T, F: Future<Output = Result<T, ApiError>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, Status> {
+        let done = self.group.during_election(self.head.needs_leader, attempt);
+        done.await?.ok_or(errors::NO_LEADER)
+    }
+}

@@ -1,0 +1,75 @@
+//! Who may call which method while users are enabled, by the rules of `api::checks`.
+//! Whatever is not listed in [`need`] is for root.
+
+use crate::checks::Need;
+use crate::etcd::Call;
+use crate::login::Credentials;
+use raftwerk_kv::Keys;
+use raftwerk_net::grpc::Status;
+use raftwerk_wire::access::{AccessError, Right};
+
+/// Service and method of a call.
+fn names(call: &Call) -> (&str, &str) {
+    let path = str::from_utf8(&call.head.path).unwrap_or_default();
+    let names = path.rsplit('.').next().unwrap_or_default();
+    names.split_once('/').unwrap_or_default()
+}
+
+fn need(call: &Call) -> Need {
+    match names(call) {
+        // Clients ask for these before they log in.
+        ("Health", _) | (_, "Authenticate" | "AuthStatus" | "MemberList" | "Status") => {
+            Need::Anybody
+        }
+        (_, "LeaseLeases") => Need::Root,
+        ("KV" | "Watch" | "Lease" | "Lock" | "Election", _) | (_, "UserGet" | "RoleGet") => {
+            Need::User
+        }
+        _ => Need::Root,
+    }
+}
+
+/// Checks a call, and sets its caller.
+pub async fn admit(mut call: Call) -> Result<Call, Status> {
+    let need = need(&call);
+    if need == Need::Anybody {
+        return Ok(call);
+    }
+    let name = call
+        .remote
+        .as_ref()
+        .and_then(|remote| remote.common_name.as_deref());
+    let (group, shown) = (&call.group, Credentials::new(Some(&call.head.token), name));
+    // A range may be serializable, and is checked when its store is there.
+    if names(&call).1 == "Range"
+        && !call.names_range()
+        && !group.node.peers.settings.is_behind()
+        && let Ok(caller) = call.etcd.users.identify(shown.clone(), need).await
+    {
+        return Ok(Call { caller, ..call });
+    }
+    call.retry_during_election(|| group.refresh_settings(true))
+        .await?;
+    match call.etcd.users.identify(shown, need).await {
+        Ok(caller) => call.caller = caller,
+        // Clients expect the refusal of each watch, not of the stream.
+        Err(_) if names(&call).0 == "Watch" => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(call)
+}
+
+impl Call {
+    /// Checks the caller again: the node may have learnt only now that users are enabled.
+    pub(in crate::etcd) fn check_again(&self) -> Result<(), AccessError> {
+        let checked = self.group.node.authorize(&self.caller, |_| Ok(()));
+        checked.or_else(|error| (need(self) == Need::Anybody).then_some(()).ok_or(error))
+    }
+
+    /// Checks that the caller may read these keys now.
+    pub(in crate::etcd) fn may_read(&self, keys: &Keys) -> Result<(), AccessError> {
+        self.group
+            .node
+            .authorize(&self.caller, |rights| rights.keys(Right::Read, keys))
+    }
+}

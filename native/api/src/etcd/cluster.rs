@@ -1,0 +1,215 @@
+//! The service `Cluster`. Raft decides who is a member; names and URLs are in the settings.
+//!
+//! Every new member begins as a learner, so adding one never costs the majority. One that was added
+//! as a voter is listed as such, and is promoted when it runs (`profile`).
+
+use super::{Call, pb};
+use crate::members::change_members;
+use raftwerk_net::grpc::Code::{
+    FailedPrecondition, InvalidArgument, NotFound, Unavailable, Unknown,
+};
+use raftwerk_net::grpc::Status;
+use raftwerk_node::settings::{Member, Settings};
+use raftwerk_wire::client::{MemberChange, MemberStatus};
+use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::problem::ErrorKind;
+
+const NOT_FOUND: Status = NotFound.says("etcdserver: member not found");
+
+/// Peer URLs of one member. Only the first is dialled.
+const MAX_URLS: usize = 8;
+
+pub async fn list(
+    call: Call,
+    request: pb::MemberListRequest,
+) -> Result<pb::MemberListResponse, Status> {
+    let members = members(&call, request.linearizable).await?;
+    Ok(pb::MemberListResponse {
+        header: call.header(0),
+        members,
+    })
+}
+
+pub async fn add(
+    call: Call,
+    request: pb::MemberAddRequest,
+) -> Result<pb::MemberAddResponse, Status> {
+    let before = members(&call, true).await?;
+    let peer_urls = unused_urls(&request.peer_ur_ls, &before, None)?;
+    if request.is_learner && before.iter().any(|member| member.is_learner) {
+        return Err(FailedPrecondition.says("etcdserver: too many learner members in cluster"));
+    }
+    // A member that was never met counts as an old version, and would hold back the first settings.
+    // So some are written before it is added.
+    let begin = |settings: &mut Settings| {
+        if settings.revision == 0 {
+            let own = call.group.node.id;
+            settings.members.insert(own, Member::plain(own));
+        }
+        Ok::<_, Status>(())
+    };
+    call.group.change_settings(begin).await?;
+    let used = call.group.node.peers.used();
+    let free = |id: &u64| !used.contains(*id) && call.group.node.url(*id).is_none();
+    let (id, url) = ((1..).find(free).unwrap_or_default(), peer_urls[0].clone());
+    change(&call, MemberChange::Add { id, url }).await?;
+    let record = |settings: &mut Settings| {
+        let member = settings.members.entry(id).or_default();
+        // Another call has chosen the same id at the same time.
+        if !member.peer_urls.is_empty() && member.peer_urls != peer_urls {
+            return Err(FailedPrecondition.says("etcdserver: member ID already exist"));
+        }
+        member.peer_urls.clone_from(&peer_urls);
+        member.promote = !request.is_learner;
+        Ok(())
+    };
+    call.group.change_settings(record).await?;
+    let members = members(&call, true).await?;
+    let member = Some(find(&members, id)?.clone());
+    Ok(pb::MemberAddResponse {
+        header: call.header(0),
+        member,
+        members,
+    })
+}
+
+pub async fn remove(
+    call: Call,
+    request: pb::MemberRemoveRequest,
+) -> Result<pb::MemberRemoveResponse, Status> {
+    let id = find(&members(&call, true).await?, request.id)?.id;
+    let members = change(&call, MemberChange::Remove { id }).await?;
+    Ok(pb::MemberRemoveResponse {
+        header: call.header(0),
+        members,
+    })
+}
+
+/// Changes the list. The nodes learn a new address from the member itself, when it starts there.
+pub async fn update(
+    call: Call,
+    request: pb::MemberUpdateRequest,
+) -> Result<pb::MemberUpdateResponse, Status> {
+    let before = members(&call, true).await?;
+    let id = find(&before, request.id)?.id;
+    let peer_urls = unused_urls(&request.peer_ur_ls, &before, Some(id))?;
+    let record = |settings: &mut Settings| {
+        let member = settings
+            .members
+            .entry(id)
+            .or_insert_with(|| Member::plain(id));
+        member.peer_urls.clone_from(&peer_urls);
+        Ok::<_, Status>(())
+    };
+    call.group.change_settings(record).await?;
+    let members = members(&call, true).await?;
+    Ok(pb::MemberUpdateResponse {
+        header: call.header(0),
+        members,
+    })
+}
+
+pub async fn promote(
+    call: Call,
+    request: pb::MemberPromoteRequest,
+) -> Result<pb::MemberPromoteResponse, Status> {
+    if !find(&members(&call, true).await?, request.id)?.is_learner {
+        return Err(FailedPrecondition.says("etcdserver: can only promote a learner member"));
+    }
+    let members = change(&call, MemberChange::Promote { id: request.id }).await?;
+    Ok(pb::MemberPromoteResponse {
+        header: call.header(0),
+        members,
+    })
+}
+
+/// The members as this node knows them; if `fresh`, with every change that ended before this call.
+async fn members(call: &Call, fresh: bool) -> Result<Vec<pb::Member>, Status> {
+    if fresh {
+        call.store(true).await?;
+    }
+    Ok(described(
+        call,
+        call.group.status_with_members().await?.members,
+    ))
+}
+
+fn described(call: &Call, members: Vec<MemberStatus>) -> Vec<pb::Member> {
+    let settings = call.group.node.settings();
+    let describe = |MemberStatus { id, kind, url, .. }| {
+        let member = settings
+            .members
+            .get(&id)
+            .cloned()
+            .unwrap_or_else(|| Member::plain(id));
+        // The port of a node serves peers and clients alike.
+        let or_own = |urls: Vec<String>| {
+            if urls.is_empty() && !url.is_empty() {
+                vec![url.clone()]
+            } else {
+                urls
+            }
+        };
+        pb::Member {
+            id,
+            is_learner: kind == "learner" && !member.promote,
+            client_ur_ls: if member.has_started() {
+                or_own(member.client_urls)
+                    .into_iter()
+                    .map(|url| call.client_url(url))
+                    .collect()
+            } else {
+                Vec::new()
+            },
+            peer_ur_ls: or_own(member.peer_urls),
+            name: member.name,
+        }
+    };
+    members.into_iter().map(describe).collect()
+}
+
+fn find(members: &[pb::Member], id: u64) -> Result<&pb::Member, Status> {
+    members
+        .iter()
+        .find(|member| member.id == id)
+        .ok_or(NOT_FOUND)
+}
+
+/// The URLs in their usual spelling, if they are valid and belong to no member but `owner`.
+fn unused_urls(
+    urls: &[String],
+    members: &[pb::Member],
+    owner: Option<u64>,
+) -> Result<Vec<String>, Status> {
+    let parsed = urls
+        .iter()
+        .map(|url| Some(PeerUrl::parse(url).ok()?.to_string()));
+    let urls = parsed
+        .collect::<Option<Vec<_>>>()
+        .filter(|urls| (1..=MAX_URLS).contains(&urls.len()))
+        .ok_or(InvalidArgument.says("etcdserver: given member URLs are invalid"))?;
+    let others = members.iter().filter(|member| Some(member.id) != owner);
+    if others
+        .flat_map(|member| &member.peer_ur_ls)
+        .any(|url| urls.contains(url))
+    {
+        return Err(FailedPrecondition.says("etcdserver: Peer URLs already exists"));
+    }
+    Ok(urls)
+}
+
+/// Makes a change. Returns the members after it, as the leader knows them.
+async fn change(call: &Call, change: MemberChange) -> Result<Vec<pb::Member>, Status> {
+    let changed = change_members(&call.group, change).await;
+    let list = changed.map_err(|error| match error.kind() {
+        ErrorKind::UnknownMember => NOT_FOUND,
+        ErrorKind::SilentMember | ErrorKind::NotCaughtUp => FailedPrecondition
+            .says("etcdserver: can only promote a learner member which is in sync with leader"),
+        ErrorKind::NotPossible | ErrorKind::Inapplicable => {
+            Unknown.says("etcdserver: re-configuration failed due to not enough started members")
+        }
+        ErrorKind::NoLivingMajority => Unavailable.says("etcdserver: unhealthy cluster"),
+        _ => error.into(),
+    })?;
+    Ok(described(call, list.members))
+}

@@ -1,0 +1,44 @@
+//! The errors of etcd, word by word: its clients look the texts up in tables. They try another
+//! member only after `Unavailable`.
+
+use raftwerk_kv::{CommandError, StoreError};
+use raftwerk_net::grpc::Code::{
+    FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange, Unavailable,
+};
+use raftwerk_net::grpc::Status;
+pub use raftwerk_net::grpc::errors::{BUSY, STOPPED, TIMED_OUT, TOO_LARGE};
+
+pub const COMPACTED: Status =
+    OutOfRange.says("etcdserver: mvcc: required revision has been compacted");
+pub const LEARNER: Status = FailedPrecondition.says("etcdserver: rpc not supported for learner");
+pub const NO_LEADER: Status = Unavailable.says("etcdserver: no leader");
+pub const WRONG_ANSWER: Status = Internal.says("a bug: the answer does not fit the request");
+
+/// A command that breaks a limit.
+pub fn invalid(error: CommandError) -> Status {
+    match error {
+        CommandError::EmptyKey => InvalidArgument.says("etcdserver: key is not provided"),
+        CommandError::KeyTooLong { .. } => InvalidArgument.because(error),
+        CommandError::ValueTooLong { .. } | CommandError::TransactionTooLong { .. } => TOO_LARGE,
+        CommandError::TooManyOperations => {
+            InvalidArgument.says("etcdserver: too many operations in txn request")
+        }
+        CommandError::KeyChangedTwice => {
+            InvalidArgument.says("etcdserver: duplicate key given in txn request")
+        }
+        CommandError::BadLeaseTime => OutOfRange.says("etcdserver: too large lease TTL"),
+    }
+}
+
+/// A refusal of the store.
+pub fn refused(error: StoreError) -> Status {
+    match error {
+        StoreError::Compacted { .. } => COMPACTED,
+        StoreError::Future { .. } => {
+            OutOfRange.says("etcdserver: mvcc: required revision is a future revision")
+        }
+        StoreError::NoSuchKey => InvalidArgument.says("etcdserver: key not found"),
+        StoreError::NoSuchLease => NotFound.says("etcdserver: requested lease not found"),
+        StoreError::LeaseExists => FailedPrecondition.says("etcdserver: lease already exists"),
+    }
+}

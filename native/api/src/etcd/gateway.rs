@@ -1,0 +1,337 @@
+//! etcd's JSON gateway under `/v3/`: translates JSON into the messages of gRPC and back, by their
+//! descriptions. A stream is a line of JSON for each message, or a WebSocket.
+
+use super::Call;
+use super::errors::TIMED_OUT;
+use super::methods::{self, METHODS};
+use crate::etcd::Etcd;
+use crate::limits::GATEWAY_BODY_BYTES;
+use crate::websocket::{Upgrade, hang_up};
+use axum::body::{Body, Bytes};
+use axum::extract::State;
+use axum::extract::ws::{Message, WebSocket};
+use axum::http::{HeaderMap, Method, Request, Response, StatusCode, header};
+use axum::response::IntoResponse;
+use futures_util::{FutureExt, SinkExt, Stream, StreamExt, stream};
+use prost::Message as _;
+use prost_reflect::{
+    DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor, SerializeOptions,
+};
+use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::grpc::{Code, Head, Messages, Status, deadline};
+use raftwerk_net::limits::BUDGET_SMALL;
+use raftwerk_net::listener::{Endless, Hangup};
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+use std::convert::Infallible;
+use std::sync::{Arc, LazyLock};
+use tokio::task::spawn_blocking;
+
+static DESCRIPTIONS: LazyLock<DescriptorPool> = LazyLock::new(|| {
+    let bytes = include_bytes!(concat!(env!("OUT_DIR"), "/proto.bin"));
+    DescriptorPool::decode(&bytes[..]).expect("the build has made them")
+});
+
+const FORM: [(&str, &str); 2] = [
+    ("content-type", "application/json"),
+    ("grpc-metadata-content-type", "application/grpc"),
+];
+
+/// The calls that end when the client hangs up: they may wait for ever, or act on a lock that
+/// the client no longer expects them to. All others answer a client that has only finished sending.
+const ENDED_BY_HANGUP: [&str; 6] = [
+    ".Lock/",
+    "/Campaign",
+    "/Proclaim",
+    "/Resign",
+    "/Observe",
+    ".Watch/",
+];
+
+const CANCELED: Status = Code::Canceled.says("context canceled");
+
+/// `POST /v3/...` and `/v3beta/...`.
+pub async fn serve(
+    State(etcd): State<Arc<Etcd>>,
+    upgrade: Upgrade,
+    request: Request<Body>,
+) -> Response<Body> {
+    let whole = request.uri().path();
+    let (range, rest) = super::range::split(whole).unwrap_or(("", whole));
+    let Some((path, method)) = find(rest) else {
+        return (StatusCode::NOT_FOUND, "Not Found\n").into_response();
+    };
+    let mut head = head(path, request.headers());
+    if !range.is_empty() {
+        head.range = range.to_string().into();
+    }
+    let remote = request.extensions().get::<Arc<raftwerk_net::tls::Remote>>();
+    let call = Call::new(etcd, head, None).at_port(remote.map_or(0, |remote| remote.port));
+    if let Ok(upgrade) = upgrade {
+        let upgrade = upgrade
+            .protocols(["Bearer"])
+            .max_message_size(GATEWAY_BODY_BYTES);
+        return upgrade.on_upgrade(|socket| converse(call, method, socket));
+    }
+    let allow = [(header::ALLOW, "POST")];
+    match *request.method() {
+        Method::POST => {}
+        Method::OPTIONS => return allow.into_response(),
+        _ => {
+            return (
+                StatusCode::METHOD_NOT_ALLOWED,
+                allow,
+                "Method Not Allowed\n",
+            )
+                .into_response();
+        }
+    }
+    let hangup = request.extensions().get::<Hangup>().cloned();
+    let hangup = hangup.filter(|_| ENDED_BY_HANGUP.iter().any(|part| path.contains(part)));
+    let body =
+        raftwerk_net::request_body::read_limited(request.into_body(), GATEWAY_BODY_BYTES).await;
+    let requests = match body {
+        Ok(body) => requests(&method, body),
+        Err(error) => stream::iter([Err(error.into())]).boxed(),
+    };
+    let mut requests = Box::pin(requests.peekable());
+    // No stream has begun yet.
+    if let Some(Err(status)) = requests.as_mut().peek().await {
+        let (status, body) = error(status, false, has_details(&call));
+        return (status, FORM, body).into_response();
+    }
+    let streams = method.is_server_streaming();
+    let mut lines = responses(call, method, requests, hangup).boxed();
+    let (status, first) = lines.next().await.unwrap_or_default();
+    if !streams || !status.is_success() {
+        // Its end counts the call.
+        lines.next().await;
+        return (status, FORM, first).into_response();
+    }
+    let lines = stream::iter([first]).chain(lines.map(|(_, line)| line));
+    let mut response = (FORM, Body::from_stream(lines.map(Ok::<_, Infallible>))).into_response();
+    // The mark brings `Connection: close`. Patroni renews its lease again on the same connection,
+    // and it cannot interrupt a watch that has this header. Without the mark a quiet watch counts
+    // as idle, so a crowded node also gets rid of those whose clients vanished without hanging up.
+    if !path.ends_with("KeepAlive") && !path.ends_with("Watch") {
+        response.extensions_mut().insert(Endless);
+    }
+    response
+}
+
+/// The gRPC path and the description of a method.
+fn find(path: &str) -> Option<(&'static str, MethodDescriptor)> {
+    let name = path.splitn(3, '/').nth(2).filter(|name| !name.is_empty())?;
+    let old = name
+        .strip_prefix("kv/")
+        .filter(|rest| rest.starts_with("lease/"));
+    let path = METHODS
+        .iter()
+        .find(|method| method.gateway == old.unwrap_or(name))?
+        .path;
+    let (service, method) = path[1..].split_once('/')?;
+    let service = DESCRIPTIONS.get_service_by_name(service)?;
+    let method = service.methods().find(|one| one.name() == method)?;
+    Some((path, method))
+}
+
+fn head(path: &'static str, headers: &HeaderMap) -> Head {
+    let get = |name| headers.get(name).map(|value| value.as_bytes());
+    // A browser can set no other header of a WebSocket.
+    let of_socket = || get("sec-websocket-protocol")?.strip_prefix(b"Bearer,");
+    let token = get("authorization").or_else(of_socket).unwrap_or_default();
+    Head {
+        path: path.into(),
+        range: Bytes::copy_from_slice(get(raftwerk_wire::ranges::HEADER_RANGE).unwrap_or_default()),
+        deadline: get(deadline::HEADER).and_then(deadline::parse),
+        token: Bytes::copy_from_slice(token.trim_ascii()),
+        needs_leader: get("grpc-metadata-hasleader") == Some(b"true"),
+        ..Head::default()
+    }
+}
+
+/// Serves a call on a WebSocket.
+async fn converse(call: Call, method: MethodDescriptor, mut socket: WebSocket) {
+    let (mut sink, mut source) = (&mut socket).split();
+    let (give, mut given) = tokio::sync::mpsc::channel(1);
+    let texts = stream::poll_fn(move |context| given.poll_recv(context));
+    let mut lines = responses(call, method.clone(), texts.flatten().boxed(), None).boxed();
+    let read = async {
+        // Messages that the call never takes must not keep this from seeing the end of the socket.
+        let mut is_wanted = true;
+        while let Some(Ok(message)) = source.next().await {
+            if is_wanted && let Message::Text(_) | Message::Binary(_) = message {
+                is_wanted = method.is_client_streaming();
+                let _ = give.send(requests(&method, message.into_data())).await;
+            }
+        }
+    };
+    let write = async {
+        while let Some((_, line)) = lines.next().await
+            && let Ok(text) = line.slice_ref(line.trim_ascii_end()).try_into()
+            && sink.send(Message::Text(text)).await.is_ok()
+        {}
+    };
+    tokio::select! {
+        biased;
+        () = read => {}
+        () = write => {}
+    }
+    drop((lines, sink, source));
+    hang_up(&mut socket, Some((1_000, ""))).await;
+}
+
+/// The messages in a text of JSON objects.
+fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
+    let (input, streams) = (method.input(), method.is_client_streaming());
+    let code = if streams {
+        Code::Unknown
+    } else {
+        Code::InvalidArgument
+    };
+    if text.trim_ascii().is_empty() && !streams {
+        text = Bytes::from_static(b"{}");
+    }
+    let next = move || {
+        let mut objects = serde_json::Deserializer::from_slice(&text).into_iter::<IgnoredAny>();
+        let length = objects
+            .next()?
+            .map_or(text.len(), |_| objects.byte_offset());
+        let object = text.split_to(length);
+        let mut json = serde_json::Deserializer::from_slice(&object);
+        // etcd ignores an unknown field but refuses an unknown name of an enum; the library has one
+        // switch for both. A comparison whose `result` is ignored would test something else.
+        let message = match DynamicMessage::deserialize(input.clone(), &mut json) {
+            Err(error) if error.to_string().starts_with("unrecognized field") => {
+                serde_json::from_slice(&object).and_then(|mut json| {
+                    drop_unknown_fields(&mut json, &input);
+                    DynamicMessage::deserialize(input.clone(), json)
+                })
+            }
+            message => message,
+        };
+        Some(
+            message
+                .map(|message| message.encode_to_vec().into())
+                .map_err(|error| code.because(error)),
+        )
+    };
+    stream::iter(std::iter::from_fn(next)).boxed()
+}
+
+/// Removes the fields that a message does not have, at any depth.
+fn drop_unknown_fields(json: &mut Value, message: &MessageDescriptor) {
+    match json {
+        Value::Array(all) => all
+            .iter_mut()
+            .for_each(|one| drop_unknown_fields(one, message)),
+        Value::Object(fields) => fields.retain(|name, value| {
+            let field = message.get_field_by_json_name(name);
+            let field = field.or_else(|| message.get_field_by_name(name));
+            if let Some(Kind::Message(inner)) = field.as_ref().map(|field| field.kind()) {
+                drop_unknown_fields(value, &inner);
+            }
+            field.is_some()
+        }),
+        _ => {}
+    }
+}
+
+/// Runs a call. Each response comes with the HTTP status that it has if it is the first.
+fn responses(
+    call: Call,
+    method: MethodDescriptor,
+    requests: Messages,
+    hangup: Option<Hangup>,
+) -> impl Stream<Item = (StatusCode, Bytes)> {
+    let details = has_details(&call);
+    let messages = stream::once(async move {
+        // After the deadline, the call only reports that.
+        let permit = Arc::clone(&call.etcd.gateway_streams).acquire_owned();
+        let permit = deadline::before(call.head.deadline, permit).await;
+        methods::run(call, requests).inspect(move |_| {
+            let _held = &permit;
+        })
+    });
+    let mut messages = messages.flatten().boxed();
+    if let Some(hangup) = hangup {
+        messages = methods::until(hangup.wait().map(|()| CANCELED), messages);
+    }
+    let start = Some((messages, method));
+    let lines = stream::unfold(start, move |state| async move {
+        let (mut messages, method) = state?;
+        let streams = method.is_server_streaming();
+        Some(
+            match line(messages.next().await?, method.output(), streams).await {
+                Ok(line) => ((StatusCode::OK, line), Some((messages, method))),
+                Err(status) => (error(&status, streams, details), None),
+            },
+        )
+    });
+    lines.fuse()
+}
+
+async fn line(
+    message: Result<Bytes, Status>,
+    output: MessageDescriptor,
+    streams: bool,
+) -> Result<Bytes, Status> {
+    let message = message?;
+    if message.len() <= BUDGET_SMALL {
+        return Ok(to_json(message, output, streams).into());
+    }
+    let text = spawn_blocking(move || to_json(message, output, streams)).await?;
+    Ok(ANSWERS.take(text.len()).await.ok_or(TIMED_OUT)?.hold(text))
+}
+
+/// Default values are left out: Patroni takes any `TTL` for a lease that is alive.
+fn to_json(message: Bytes, output: MessageDescriptor, streams: bool) -> Vec<u8> {
+    let (before, after) = if streams {
+        ("{\"result\":", "}\n")
+    } else {
+        ("", "")
+    };
+    let message = DynamicMessage::decode(output, message).expect("this node has encoded it");
+    let mut text = Vec::from(before);
+    let options = SerializeOptions::new().use_proto_field_name(true);
+    let written =
+        message.serialize_with_options(&mut serde_json::Serializer::new(&mut text), &options);
+    written.expect("every message has a form in JSON");
+    text.extend_from_slice(after.as_bytes());
+    text
+}
+
+/// Scripts for etcd 3.4 compare the whole text of an error, which has no `details` there.
+fn has_details(call: &Call) -> bool {
+    !call.etcd.version.starts_with("3.4.")
+}
+
+/// An error with the fields of etcd 3.5, in their order, and those of later versions.
+fn error(status: &Status, streams: bool, details: bool) -> (StatusCode, Bytes) {
+    let http = match status.code {
+        Code::InvalidArgument | Code::OutOfRange | Code::FailedPrecondition => {
+            StatusCode::BAD_REQUEST
+        }
+        Code::Canceled => StatusCode::REQUEST_TIMEOUT,
+        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unknown | Code::Internal | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    let (code, text) = (status.code as u8, json!(status.message));
+    let body = if streams {
+        let error = json!({
+            "grpc_code": code, "http_code": http.as_u16(), "http_status": http.canonical_reason(),
+            "code": code, "message": text, "details": [],
+        });
+        format!("{{\"error\":{error}}}\n")
+    } else {
+        let details = if details { r#","details":[]"# } else { "" };
+        format!(r#"{{"error":{text},"message":{text},"code":{code}{details}}}"#)
+    };
+    (http, body.into())
+}

@@ -1,0 +1,117 @@
+//! The service `KV`.
+
+use super::errors::{COMPACTED, LEARNER, WRONG_ANSWER};
+use super::pb::{self, request_op::Request, response_op::Response};
+use super::{Call, requests, responses};
+use crate::etcd::errors::refused;
+use crate::limits::LIST_MAX;
+use raftwerk_kv::{Answer, Command, Operation, Put, StoreError, Transaction};
+use raftwerk_net::grpc::Status;
+use tokio::task::spawn_blocking;
+
+pub async fn range(call: Call, request: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
+    if !request.serializable && call.at_learner() {
+        return Err(LEARNER);
+    }
+    let range = requests::range(&request)?;
+    let (revision, found) = call.range(range, !request.serializable).await?;
+    let header = call.header(revision);
+    if found.items.len() > LIST_MAX {
+        // The event loop runs on this thread, too.
+        return Ok(spawn_blocking(move || responses::range(header, found)).await?);
+    }
+    Ok(responses::range(header, found))
+}
+
+pub async fn put(call: Call, request: pb::PutRequest) -> Result<pb::PutResponse, Status> {
+    let command = match requests::put(&request)? {
+        // The usual put has a shorter entry.
+        Operation::Put(Put {
+            key,
+            value: Some(value),
+            lease: Some(0),
+            previous: false,
+        }) => Command::Put { key, value },
+        operation => alone(operation),
+    };
+    let written = call.write(command).await;
+    // If both are missing, etcd reports the key in a transaction, but the lease here.
+    if request.lease != 0
+        && written.as_ref().err() == Some(&refused(StoreError::NoSuchKey))
+        && call.store(true).await?.lease(request.lease).is_none()
+    {
+        return Err(refused(StoreError::NoSuchLease));
+    }
+    let (header, prev_kv) = match written? {
+        Answer::Put { revision, .. } => (call.header(revision), None),
+        answer => match only(&call, answer)? {
+            (header, Response::ResponsePut(put)) => (header, put.prev_kv),
+            _ => return Err(WRONG_ANSWER),
+        },
+    };
+    Ok(pb::PutResponse { header, prev_kv })
+}
+
+pub async fn delete(
+    call: Call,
+    request: pb::DeleteRangeRequest,
+) -> Result<pb::DeleteRangeResponse, Status> {
+    let answer = call.write(alone(requests::delete(&request)?)).await?;
+    let (header, Response::ResponseDeleteRange(deleted)) = only(&call, answer)? else {
+        return Err(WRONG_ANSWER);
+    };
+    Ok(pb::DeleteRangeResponse { header, ..deleted })
+}
+
+pub async fn txn(call: Call, request: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
+    let transaction = requests::transaction(&request)?;
+    let operations = request.success.iter().chain(&request.failure);
+    let may_be_stale = operations.map(|operation| {
+        matches!(&operation.request, Some(Request::RequestRange(range)) if range.serializable)
+    });
+    // Comparisons alone have not asked for a stale answer.
+    let fresh = may_be_stale.min() != Some(true);
+    txn_response(&call, call.transact(transaction, fresh).await?)
+}
+
+pub async fn compact(
+    call: Call,
+    request: pb::CompactionRequest,
+) -> Result<pb::CompactionResponse, Status> {
+    let revision = request.revision.try_into().or(Err(COMPACTED))?;
+    let Answer::Compacted { revision } = call.write(Command::Compact { revision }).await? else {
+        return Err(WRONG_ANSWER);
+    };
+    let header = call.header(revision);
+    Ok(pb::CompactionResponse { header })
+}
+
+fn alone(operation: Operation) -> Command {
+    Command::Transaction(Transaction {
+        success: vec![operation],
+        ..Transaction::default()
+    })
+}
+
+/// The response to an operation that was executed [`alone`].
+fn only(call: &Call, answer: Answer) -> Result<(Option<pb::ResponseHeader>, Response), Status> {
+    let mut whole = txn_response(call, answer)?;
+    let response = whole.responses.pop().and_then(|only| only.response);
+    Ok((whole.header, response.ok_or(WRONG_ANSWER)?))
+}
+
+pub fn txn_response(call: &Call, answer: Answer) -> Result<pb::TxnResponse, Status> {
+    let Answer::Transaction {
+        succeeded,
+        revision,
+        answers,
+    } = answer
+    else {
+        return Err(WRONG_ANSWER);
+    };
+    Ok(responses::transaction(
+        call.header(revision),
+        succeeded,
+        answers,
+    ))
+}

@@ -1,0 +1,131 @@
+//! The service `Lease`. Only the leader counts the time of leases (`crate::leases`).
+
+use super::errors::{NO_LEADER, TIMED_OUT, WRONG_ANSWER};
+use super::methods::Requests;
+use super::{Call, pb};
+use crate::etcd::errors::refused;
+use crate::limits::{ETCD_PATIENCE, RETRY_DELAY};
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt};
+use raftwerk_kv::{Answer, Command, Store, StoreError};
+use raftwerk_net::grpc::Status;
+use raftwerk_node::access::Rights;
+use raftwerk_wire::access::Right;
+use tokio::time::{Instant, sleep};
+
+/// The shortest lease in seconds, as in etcd: it outlasts an election.
+const SHORTEST: i64 = 2;
+
+/// Requests of one stream that are in progress together, and so share a round to the followers.
+const TOGETHER: usize = 64;
+
+pub async fn grant(
+    call: Call,
+    request: pb::LeaseGrantRequest,
+) -> Result<pb::LeaseGrantResponse, Status> {
+    let ttl = request.ttl.max(SHORTEST);
+    // The store would choose a small number, which another client may want to choose itself.
+    let drawn = || getrandom::u64().map_or(0, |bits| (bits >> 11).cast_signed());
+    let command = Command::GrantLease {
+        lease: if request.id == 0 { drawn() } else { request.id },
+        seconds: ttl.cast_unsigned(),
+    };
+    let Answer::LeaseGranted { lease, revision } = call.write(command).await? else {
+        return Err(WRONG_ANSWER);
+    };
+    Ok(pb::LeaseGrantResponse {
+        header: call.header(revision),
+        id: lease,
+        ttl,
+        error: String::new(),
+    })
+}
+
+pub async fn revoke(
+    call: Call,
+    request: pb::LeaseRevokeRequest,
+) -> Result<pb::LeaseRevokeResponse, Status> {
+    let leases = vec![request.id];
+    match call.write(Command::RevokeLeases { leases }).await? {
+        Answer::LeasesRevoked { count: 0, .. } => Err(refused(StoreError::NoSuchLease)),
+        Answer::LeasesRevoked { revision, .. } => Ok(pb::LeaseRevokeResponse {
+            header: call.header(revision),
+        }),
+        _ => Err(WRONG_ANSWER),
+    }
+}
+
+pub fn keep_alive(
+    call: Call,
+    requests: Requests<pb::LeaseKeepAliveRequest>,
+) -> impl Stream<Item = Result<pb::LeaseKeepAliveResponse, Status>> {
+    let renew = move |request| renew(call.clone(), request);
+    requests.map(renew).buffered(TOGETHER)
+}
+
+async fn renew(
+    call: Call,
+    request: Result<pb::LeaseKeepAliveRequest, Status>,
+) -> Result<pb::LeaseKeepAliveResponse, Status> {
+    let (id, began) = (request?.id, Instant::now());
+    let may = |rights: Rights, store: &Store| rights.lease(Right::Write, id, store);
+    call.group
+        .check_with_store::<Status>(&call.caller, may)
+        .await?;
+    loop {
+        let (revision, seconds) = seconds(&call, id, true).await?;
+        // A client that learns of the end of its lease must not find its keys afterwards. And a
+        // leader of an earlier version also reports the end when it has just stepped down.
+        if seconds.is_some() || call.store(true).await?.lease(id).is_none() {
+            let (header, ttl) = (call.header(revision), seconds.unwrap_or(0).cast_signed());
+            return Ok(pb::LeaseKeepAliveResponse { header, id, ttl });
+        }
+        if began.elapsed() >= ETCD_PATIENCE {
+            return Err(TIMED_OUT);
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+pub async fn time_to_live(
+    call: Call,
+    request: pb::LeaseTimeToLiveRequest,
+) -> Result<pb::LeaseTimeToLiveResponse, Status> {
+    let id = request.id;
+    let (_, left) = seconds(&call, id, false).await?;
+    let store = call.store(true).await?;
+    if request.keys {
+        call.group
+            .node
+            .authorize(&call.caller, |rights| rights.lease(Right::Read, id, &store))?;
+    }
+    let lease = store.lease(id).zip(left);
+    let keys = store.keys_of_lease(id).take_while(|_| request.keys);
+    Ok(pb::LeaseTimeToLiveResponse {
+        header: call.header(store.revision()),
+        id,
+        ttl: lease.map_or(-1, |(_, left)| left.cast_signed()),
+        granted_ttl: lease.map_or(0, |(lease, _)| lease.seconds.cast_signed()),
+        keys: keys.cloned().map(Bytes::from_owner).collect(),
+    })
+}
+
+pub async fn list(
+    call: Call,
+    _: pb::LeaseLeasesRequest,
+) -> Result<pb::LeaseLeasesResponse, Status> {
+    let store = call.store(true).await?;
+    let leases = store.leases().map(|lease| pb::LeaseStatus { id: lease.id });
+    Ok(pb::LeaseLeasesResponse {
+        header: call.header(store.revision()),
+        leases: leases.collect(),
+    })
+}
+
+/// The revision of the leader, and the time that it still gives a lease.
+async fn seconds(call: &Call, id: i64, renew: bool) -> Result<(u64, Option<u64>), Status> {
+    let answer = call
+        .retry_during_election(|| call.group.lease_time(id, renew))
+        .await;
+    answer.map_err(|status| if call.has_leader() { status } else { NO_LEADER })
+}

@@ -1,0 +1,247 @@
+//! The service `Maintenance`. Except for alarms, each method is about the node that is asked.
+
+use super::errors::{COMPACTED, NO_LEADER, TIMED_OUT};
+use super::pb::alarm_request::AlarmAction;
+use super::pb::{self};
+use super::proto::mvccpb::KeyValue;
+use super::{Call, responses};
+use crate::backup;
+use crate::etcd::errors::refused;
+use crate::members::transfer_to;
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
+use prost::Message;
+use raftwerk_kv::{Change, Store, StoreError};
+use raftwerk_net::grpc::Code::{FailedPrecondition, InvalidArgument};
+use raftwerk_net::grpc::Status;
+use raftwerk_node::settings::{Alarm, Settings};
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+
+/// The length of the SHA-256 at the end of a snapshot.
+const CHECKSUM: u64 = 32;
+
+/// A hash reads the whole store, so a node makes one at a time.
+static HASHING: Semaphore = Semaphore::const_new(1);
+
+pub async fn status(call: Call, _: pb::StatusRequest) -> Result<pb::StatusResponse, Status> {
+    let (status, settings) = (call.group.status().await?, call.group.node.settings());
+    let no_leader = status
+        .leader
+        .is_none()
+        .then(|| NO_LEADER.message.into_owned());
+    let alarms = settings
+        .alarms
+        .iter()
+        .map(|&(id, alarm)| format!("memberID:{id} alarm:{} ", alarm_type(alarm).as_str_name()));
+    // Never 0, since clients divide by it.
+    let size = call
+        .group
+        .local()
+        .inbox
+        .progress()
+        .bytes()
+        .max(1)
+        .cast_signed();
+    Ok(pb::StatusResponse {
+        header: call.header(status.revision),
+        version: call.etcd.version.clone(),
+        db_size: size,
+        db_size_in_use: size,
+        leader: status.leader.map_or(0, |id| {
+            call.group
+                .node
+                .peers
+                .node_of(call.group.number(), raftwerk_core::NodeId(id))
+        }),
+        raft_index: status.commit,
+        raft_term: status.term,
+        raft_applied_index: status.applied,
+        errors: no_leader.into_iter().chain(alarms).collect(),
+        is_learner: call.at_learner(),
+    })
+}
+
+pub fn alarm_type(alarm: Alarm) -> pb::AlarmType {
+    match alarm {
+        Alarm::NoSpace => pb::AlarmType::Nospace,
+        Alarm::Corrupt => pb::AlarmType::Corrupt,
+    }
+}
+
+pub async fn alarm(call: Call, request: pb::AlarmRequest) -> Result<pb::AlarmResponse, Status> {
+    let unknown = |error| InvalidArgument.because(error);
+    let action = AlarmAction::try_from(request.action).map_err(unknown)?;
+    let named = match pb::AlarmType::try_from(request.alarm).map_err(unknown)? {
+        pb::AlarmType::None => None,
+        pb::AlarmType::Nospace => Some(Alarm::NoSpace),
+        pb::AlarmType::Corrupt => Some(Alarm::Corrupt),
+    };
+    let entry = named.map(|alarm| (request.member_id, alarm));
+    let act = |Settings { alarms, .. }: &mut Settings| {
+        Ok::<_, Status>(match action {
+            AlarmAction::Get => {
+                let wanted = |(_, alarm): &(u64, Alarm)| named.is_none_or(|named| named == *alarm);
+                alarms.iter().copied().filter(wanted).collect()
+            }
+            AlarmAction::Activate => {
+                alarms.extend(entry);
+                Vec::from_iter(entry)
+            }
+            AlarmAction::Deactivate => Vec::from_iter(entry.filter(|entry| alarms.remove(entry))),
+        })
+    };
+    let alarms = call.group.change_settings(act).await?.into_iter();
+    let alarms = alarms.map(|(member_id, alarm)| pb::AlarmMember {
+        member_id,
+        alarm: alarm_type(alarm).into(),
+    });
+    Ok(pb::AlarmResponse {
+        header: call.header(call.revision()),
+        alarms: alarms.collect(),
+    })
+}
+
+/// There is nothing to do: a compaction frees memory at once, and each snapshot is a new file.
+pub async fn defragment(
+    _: Call,
+    _: pb::DefragmentRequest,
+) -> Result<pb::DefragmentResponse, Status> {
+    Ok(pb::DefragmentResponse::default())
+}
+
+/// A hash of the whole state, which is equal at nodes that have applied the same entries.
+pub async fn hash(call: Call, _: pb::HashRequest) -> Result<pb::HashResponse, Status> {
+    let header = call.header(call.revision());
+    let digest = hashing(&call, Store::state_digest).await?;
+    Ok(pb::HashResponse {
+        header,
+        hash: crc32c::crc32c(&digest.to_le_bytes()),
+    })
+}
+
+pub async fn hash_kv(call: Call, request: pb::HashKvRequest) -> Result<pb::HashKvResponse, Status> {
+    hashing(&call.clone(), move |store| {
+        let newest = store.revision();
+        let unused = newest == 1 && !store.keeps_versions();
+        let compacted = Some(store.oldest_revision()).filter(|oldest| *oldest > 0 && !unused);
+        let revision = match u64::try_from(request.revision) {
+            Ok(0) => newest,
+            Ok(asked) if asked > newest => {
+                return Err(refused(StoreError::Future { revision: newest }));
+            }
+            Ok(asked) if Some(asked) > compacted => asked,
+            _ => return Err(COMPACTED),
+        };
+        Ok(pb::HashKvResponse {
+            header: call.header(newest),
+            hash: store
+                .records(revision)
+                .fold(crc32c::crc32c(b"key"), |hash, (position, change)| {
+                    add_record(hash, position, change)
+                }),
+            compact_revision: compacted.map_or(-1, u64::cast_signed),
+        })
+    })
+    .await?
+}
+
+async fn hashing<T: Send + 'static>(
+    call: &Call,
+    work: impl FnOnce(&Store) -> T + Send + 'static,
+) -> Result<T, Status> {
+    let turn = HASHING.acquire().await;
+    let store = call.store(false).await?;
+    let done = spawn_blocking(move || {
+        let _turn = turn;
+        work(&store)
+    });
+    Ok(done.await?)
+}
+
+/// Continues a hash with the bytes that etcd stores for a change.
+fn add_record(hash: u32, position: u64, change: Change) -> u32 {
+    let (revision, position) = (change.revision().to_be_bytes(), position.to_be_bytes());
+    let (tombstone, item) = match change {
+        Change::Put(item) => ("", responses::key_value(item)),
+        Change::Deleted { key, .. } => (
+            "t",
+            KeyValue {
+                key: Bytes::from_owner(key),
+                ..KeyValue::default()
+            },
+        ),
+    };
+    let item = item.encode_to_vec();
+    let parts = [&revision[..], b"_", &position, tombstone.as_bytes(), &item];
+    parts.into_iter().fold(hash, crc32c::crc32c_append)
+}
+
+/// A backup for `raftwerk restore`. Like a snapshot of etcd, it needs no leader, and its last piece
+/// is its SHA-256.
+pub fn snapshot(
+    call: Call,
+    _: pb::SnapshotRequest,
+) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
+    let begun = async move {
+        let place = backup::place()?;
+        let fresh = call.has_leader();
+        let read = || async {
+            let found = call.group.read_here(fresh, backup::Source::query(fresh));
+            backup::Source::of(found.await?.result)
+        };
+        let source = call.retry_during_election(read).await?;
+        call.check_again()?;
+        call.check_range(&raftwerk_kv::Keys::all())?;
+        let copy = backup::copy(&call.group, source, Arc::default())
+            .await?
+            .padded();
+        let length = copy.length();
+        let pieces = backup::stream(copy, place).boxed();
+        Ok::<_, Status>(stream::try_unfold(
+            (pieces, length),
+            |(mut pieces, left)| async move {
+                if left == 0 {
+                    return Ok(None);
+                }
+                // The pieces end early if the client reads too slowly.
+                let Ok(blob) = pieces.next().await.ok_or(TIMED_OUT)?;
+                let left = left - blob.len() as u64;
+                let remaining_bytes = left.saturating_sub(CHECKSUM);
+                let response = pb::SnapshotResponse {
+                    header: None,
+                    remaining_bytes,
+                    blob,
+                };
+                Ok::<_, Status>(Some((response, (pieces, left))))
+            },
+        ))
+    };
+    stream::once(begun).try_flatten()
+}
+
+pub async fn move_leader(
+    call: Call,
+    request: pb::MoveLeaderRequest,
+) -> Result<pb::MoveLeaderResponse, Status> {
+    // Its client has seen the leader of the range, but this would move that of `main`.
+    if call.names_range() {
+        return Err(FailedPrecondition.says("the leaders of ranges are placed by the cluster"));
+    }
+    let (status, target) = (call.group.status().await?, request.target_id);
+    if status.leader != Some(status.node) {
+        return Err(FailedPrecondition.says("etcdserver: not leader"));
+    }
+    if !status
+        .members
+        .iter()
+        .any(|member| member.id == target && member.kind == "voter")
+    {
+        return Err(FailedPrecondition.says("etcdserver: bad leader transferee"));
+    }
+    if target != status.node {
+        transfer_to(&call.group, target).await?;
+    }
+    Ok(pb::MoveLeaderResponse::default())
+}

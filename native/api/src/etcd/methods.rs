@@ -1,0 +1,331 @@
+//! All methods, with their paths in gRPC and in the gateway, and what holds for each call.
+
+use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TIMED_OUT, TOO_LARGE};
+use super::proto::grpc::health::v1::health_check_response::ServingStatus;
+use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
+use super::{Call, auth, cluster, kv, lease, lock, maintenance, watch};
+use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS, ETCD_REQUEST_BYTES};
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt, TryStreamExt};
+use prost::Message;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::grpc::{Code, Messages, Status, deadline};
+use raftwerk_net::limits::BUDGET_SMALL;
+use std::sync::Arc;
+use std::task::{Poll, ready};
+use std::time::Instant;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+/// A method of the API.
+pub struct Method {
+    /// Its path in gRPC.
+    pub path: &'static str,
+    /// Its path in the gateway, below `/v3/`; empty if it has none.
+    pub gateway: &'static str,
+    run: fn(Call, Messages) -> Messages,
+}
+
+/// The decoded messages of a client's stream.
+pub type Requests<Q> = BoxStream<'static, Result<Q, Status>>;
+
+macro_rules! methods {
+    ($($path:literal, $gateway:literal, $form:ident($handler:path);)*) => {
+        /// All methods; the frequent ones come first.
+        pub const METHODS: &[Method] = &[$(Method {
+            path: $path,
+            gateway: $gateway,
+            run: |call, requests| $form(call, requests, $handler),
+        }),*];
+    };
+}
+
+methods! {
+    "/etcdserverpb.KV/Range", "kv/range", unary(kv::range);
+    "/etcdserverpb.KV/Put", "kv/put", unary(kv::put);
+    "/etcdserverpb.KV/Txn", "kv/txn", unary(kv::txn);
+    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", unary(kv::delete);
+    "/etcdserverpb.KV/Compact", "kv/compaction", unary(kv::compact);
+    "/etcdserverpb.Watch/Watch", "watch", streaming(watch::watch);
+    "/etcdserverpb.Lease/LeaseGrant", "lease/grant", unary(lease::grant);
+    "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", unary(lease::revoke);
+    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", streaming(lease::keep_alive);
+    "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", unary(lease::time_to_live);
+    "/etcdserverpb.Lease/LeaseLeases", "lease/leases", unary(lease::list);
+    "/etcdserverpb.Cluster/MemberList", "cluster/member/list", unary(cluster::list);
+    "/etcdserverpb.Cluster/MemberAdd", "cluster/member/add", unary(cluster::add);
+    "/etcdserverpb.Cluster/MemberRemove", "cluster/member/remove", unary(cluster::remove);
+    "/etcdserverpb.Cluster/MemberUpdate", "cluster/member/update", unary(cluster::update);
+    "/etcdserverpb.Cluster/MemberPromote", "cluster/member/promote", unary(cluster::promote);
+    "/etcdserverpb.Maintenance/Status", "maintenance/status", unary(maintenance::status);
+    "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm", unary(maintenance::alarm);
+    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment", unary(maintenance::defragment);
+    "/etcdserverpb.Maintenance/Hash", "maintenance/hash", unary(maintenance::hash);
+    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv", unary(maintenance::hash_kv);
+    "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", feed(maintenance::snapshot);
+    "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", unary(maintenance::move_leader);
+    "/etcdserverpb.Auth/Authenticate", "auth/authenticate", unary(auth::authenticate);
+    "/etcdserverpb.Auth/AuthEnable", "auth/enable", unary(auth::enable);
+    "/etcdserverpb.Auth/AuthDisable", "auth/disable", unary(auth::disable);
+    "/etcdserverpb.Auth/AuthStatus", "auth/status", unary(auth::status);
+    "/etcdserverpb.Auth/UserAdd", "auth/user/add", unary(auth::add_user);
+    "/etcdserverpb.Auth/UserGet", "auth/user/get", unary(auth::user);
+    "/etcdserverpb.Auth/UserList", "auth/user/list", unary(auth::users);
+    "/etcdserverpb.Auth/UserDelete", "auth/user/delete", unary(auth::delete_user);
+    "/etcdserverpb.Auth/UserChangePassword", "auth/user/changepw", unary(auth::set_password);
+    "/etcdserverpb.Auth/UserGrantRole", "auth/user/grant", unary(auth::grant_role);
+    "/etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke", unary(auth::revoke_role);
+    "/etcdserverpb.Auth/RoleAdd", "auth/role/add", unary(auth::add_role);
+    "/etcdserverpb.Auth/RoleGet", "auth/role/get", unary(auth::role);
+    "/etcdserverpb.Auth/RoleList", "auth/role/list", unary(auth::roles);
+    "/etcdserverpb.Auth/RoleDelete", "auth/role/delete", unary(auth::delete_role);
+    "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant", unary(auth::permit);
+    "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke", unary(auth::forbid);
+    "/v3lockpb.Lock/Lock", "lock/lock", waiting(lock::lock);
+    "/v3lockpb.Lock/Unlock", "lock/unlock", unary(lock::unlock);
+    "/v3electionpb.Election/Campaign", "election/campaign", waiting(lock::campaign);
+    "/v3electionpb.Election/Proclaim", "election/proclaim", unary(lock::proclaim);
+    "/v3electionpb.Election/Leader", "election/leader", unary(lock::leader);
+    "/v3electionpb.Election/Observe", "election/observe", feed(lock::observe);
+    "/v3electionpb.Election/Resign", "election/resign", unary(lock::resign);
+    "/grpc.health.v1.Health/Check", "", unary(health);
+    "/grpc.health.v1.Health/Watch", "", feed(watch_health);
+}
+
+/// What a learner serves; of ranges only the serializable ones.
+const AT_LEARNERS: [&str; 5] = ["/Range", "/Status", "/Snapshot", "/Authenticate", "/Check"];
+
+/// The codes for which the cluster is to blame.
+const FAILURES: [Code; 5] = [
+    Code::DataLoss,
+    Code::DeadlineExceeded,
+    Code::Internal,
+    Code::ResourceExhausted,
+    Code::Unavailable,
+];
+
+static CALLS: Semaphore = Semaphore::const_new(ETCD_CALLS);
+
+/// Counts a call when it is dropped, since a call that its client cancels never reaches its end.
+struct RunningCall {
+    metrics: Arc<Metrics>,
+    path: &'static str,
+    code: Option<Code>,
+    /// When it began, if it counts in the curves of a console.
+    began: Option<Instant>,
+    _permit: Option<SemaphorePermit<'static>>,
+}
+
+impl Drop for RunningCall {
+    fn drop(&mut self) {
+        self.metrics.calls.count(self.path, self.code);
+        if let Some(began) = self.began {
+            let failed = self.code.is_some_and(|code| FAILURES.contains(&code));
+            self.metrics.served(began.elapsed(), failed);
+        }
+    }
+}
+
+/// The responses of a call.
+pub fn run(call: Call, requests: Messages) -> Messages {
+    let refuse = |status| stream::iter([Err(status)]).boxed();
+    let Some(method) = METHODS.iter().find(|method| call.head.path == method.path) else {
+        let path = call.head.path.escape_ascii();
+        return refuse(Code::Unimplemented.because(format!("unknown method {path}")));
+    };
+    let (metrics, permit) = (Arc::clone(&call.group.local().metrics), CALLS.try_acquire());
+    let deadline = call.head.deadline;
+    let is_timed = method.gateway.starts_with("kv/")
+        || method.gateway.starts_with("lease/") && method.gateway != "lease/keepalive";
+    let began = (is_timed && !call.head.forwarded).then(Instant::now);
+    let responses = if permit.is_err() {
+        refuse(BUSY)
+    } else if call.at_learner() && !AT_LEARNERS.iter().any(|name| method.path.ends_with(name)) {
+        refuse(LEARNER)
+    } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
+        refuse(NO_LEADER)
+    } else if call.group.node.peers.settings.may_need_users() || call.names_range() {
+        let admitted = async move {
+            let has_users = call.group.node.peers.settings.may_need_users();
+            let call = if has_users {
+                auth::admit(call).await?
+            } else {
+                call
+            };
+            call.in_range(method.path, method.run, requests).await
+        };
+        stream::once(admitted).try_flatten().boxed()
+    } else {
+        (method.run)(call, requests)
+    };
+    let mut responses = deadline::limit(deadline, responses);
+    let mut running = Some(RunningCall {
+        metrics,
+        path: method.path,
+        code: Some(Code::Canceled),
+        began,
+        _permit: permit.ok(),
+    });
+    let counted = stream::poll_fn(move |context| {
+        let Some(call) = &mut running else {
+            return Poll::Ready(None);
+        };
+        let response = ready!(responses.poll_next_unpin(context));
+        call.code = match &response {
+            Some(Ok(_)) => return Poll::Ready(response),
+            Some(Err(status)) => Some(status.code),
+            None => None,
+        };
+        running = None;
+        Poll::Ready(response)
+    });
+    counted.boxed()
+}
+
+/// One request, and soon one response.
+fn unary<Q, R, F>(call: Call, mut requests: Messages, handler: fn(Call, Q) -> F) -> Messages
+where
+    Q: Message + Default + 'static,
+    R: Message + 'static,
+    F: Future<Output = Result<R, Status>> + Send + 'static,
+{
+    let response = async move {
+        // It keeps its part of the budget until it is answered.
+        let request = only(&mut requests).await?;
+        let response = handler(call, decode(request.clone())?).await?;
+        encode(response).await
+    };
+    stream::once(response).boxed()
+}
+
+/// One request, and one response that may take any time.
+fn waiting<Q, R, F>(call: Call, requests: Messages, handler: fn(Call, Q) -> F) -> Messages
+where
+    Q: Message + Default + 'static,
+    R: Message + 'static,
+    F: Future<Output = Result<R, Status>> + Send + 'static,
+{
+    interruptible(call.clone(), unary(call, requests, handler))
+}
+
+/// One request, and a stream of responses.
+fn feed<Q, R, S>(call: Call, mut requests: Messages, handler: fn(Call, Q) -> S) -> Messages
+where
+    Q: Message + Default + 'static,
+    R: Message + 'static,
+    S: Stream<Item = Result<R, Status>> + Send + 'static,
+{
+    let own = call.clone();
+    let begun = async move { decode(only(&mut requests).await?).map(|one| handler(own, one)) };
+    let responses = stream::once(begun).try_flatten();
+    interruptible(call, responses.and_then(encode).boxed())
+}
+
+/// A stream in both directions.
+fn streaming<Q, R, S>(
+    call: Call,
+    requests: Messages,
+    handler: fn(Call, Requests<Q>) -> S,
+) -> Messages
+where
+    Q: Message + Default + 'static,
+    R: Message + 'static,
+    S: Stream<Item = Result<R, Status>> + Send + 'static,
+{
+    let requests = requests.map(|request| decode(request?)).fuse().boxed();
+    let responses = handler(call.clone(), requests);
+    interruptible(call, responses.and_then(encode).boxed())
+}
+
+/// Ends a long call when its client should go to another node.
+pub fn interruptible(call: Call, responses: Messages) -> Messages {
+    let end = async move {
+        tokio::select! {
+            () = call.group.closed() => STOPPED,
+            () = leaderless(&call), if call.head.needs_leader => NO_LEADER,
+        }
+    };
+    until(end, responses)
+}
+
+/// The responses until `end` returns an error, which has precedence.
+pub fn until(
+    end: impl Future<Output = Status> + Send + 'static,
+    mut responses: Messages,
+) -> Messages {
+    let mut end = Box::pin(end);
+    let responses = stream::poll_fn(move |context| match end.as_mut().poll(context) {
+        Poll::Ready(status) => Poll::Ready(Some(Err(status))),
+        Poll::Pending => responses.poll_next_unpin(context),
+    });
+    responses.boxed()
+}
+
+/// Returns when this node has been without a leader for longer than an election takes.
+async fn leaderless(call: &Call) {
+    let mut news = call.group.leader.clone();
+    while news.wait_for(|now| now.leader.is_none()).await.is_ok() {
+        if timeout(
+            ETCD_LEADERLESS,
+            raftwerk_channels::leadership::any(&mut news),
+        )
+        .await
+        .is_err()
+        {
+            return;
+        }
+    }
+}
+
+async fn only(requests: &mut Messages) -> Result<Bytes, Status> {
+    let missing = Code::Internal.says("the call has no request");
+    requests.next().await.ok_or(missing)?
+}
+
+fn decode<Q: Message + Default>(request: Bytes) -> Result<Q, Status> {
+    if request.len() > ETCD_REQUEST_BYTES {
+        return Err(TOO_LARGE);
+    }
+    Q::decode(request).map_err(|error| Code::InvalidArgument.because(error))
+}
+
+async fn encode<R: Message + 'static>(response: R) -> Result<Bytes, Status> {
+    match response.encoded_len() {
+        ..=BUDGET_SMALL => Ok(response.encode_to_vec().into()),
+        length => encode_large(length, Box::new(move || response.encode_to_vec())).await,
+    }
+}
+
+async fn encode_large(
+    length: usize,
+    encode: Box<dyn FnOnce() -> Vec<u8> + Send>,
+) -> Result<Bytes, Status> {
+    if i32::try_from(length).is_err() {
+        return Err(Code::ResourceExhausted.says("the response is longer than 2 GiB; set a limit"));
+    }
+    // Not "too many requests": a write has been executed by now.
+    let part = ANSWERS.take(length).await.ok_or(TIMED_OUT)?;
+    Ok(part.hold(spawn_blocking(encode).await?))
+}
+
+async fn health(_: Call, request: HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
+    if !request.service.is_empty() {
+        return Err(Code::NotFound.says("unknown service"));
+    }
+    let status = ServingStatus::Serving.into();
+    Ok(HealthCheckResponse { status })
+}
+
+fn watch_health(
+    call: Call,
+    request: HealthCheckRequest,
+) -> impl Stream<Item = Result<HealthCheckResponse, Status>> {
+    let status = ServingStatus::ServiceUnknown.into();
+    let first = stream::once(health(call, request));
+    first
+        .map(move |known| known.or(Ok(HealthCheckResponse { status })))
+        .chain(stream::pending())
+}

@@ -1,0 +1,53 @@
+//! `/version` and `/health`, as etcd answers them.
+
+use super::maintenance::alarm_type;
+use crate::etcd::Etcd;
+use crate::group::Group;
+use crate::json;
+use crate::limits::READY;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Response, StatusCode, Uri};
+use serde_json::json;
+use std::sync::Arc;
+use tokio::time::timeout;
+
+/// `GET /version`.
+pub async fn version(State(etcd): State<Arc<Etcd>>) -> Response<Body> {
+    let version = &etcd.version;
+    let (line, _patch) = version.rsplit_once('.').unwrap_or_default();
+    let body = json!({"etcdserver": version, "etcdcluster": format!("{line}.0")});
+    json(StatusCode::OK, &body)
+}
+
+/// `GET /health?exclude=NOSPACE&serializable=true`.
+pub async fn health(State(etcd): State<Arc<Etcd>>, uri: Uri) -> Response<Body> {
+    let reason = ailment(&etcd.groups.main, uri.query().unwrap_or_default()).await;
+    let (status, mut body) = match reason {
+        None => (StatusCode::OK, json!({"health": "true"})),
+        Some(_) => (StatusCode::SERVICE_UNAVAILABLE, json!({"health": "false"})),
+    };
+    // Probes compare the whole text, and etcd 3.4 gives no reason.
+    if !etcd.version.starts_with("3.4.") {
+        body["reason"] = reason.unwrap_or_default().into();
+    }
+    json(status, &body)
+}
+
+async fn ailment(main: &Group, query: &str) -> Option<String> {
+    let asked = |parameter: &str| query.split('&').any(|given| given == parameter);
+    for &(_, alarm) in &main.node.settings().alarms {
+        let name = alarm_type(alarm).as_str_name();
+        if !asked(&format!("exclude={name}")) {
+            return Some(format!("ALARM {name}"));
+        }
+    }
+    let fresh = !asked("serializable=true");
+    if fresh && main.leader.borrow().leader.is_none() {
+        return Some("RAFT NO LEADER".to_string());
+    }
+    match timeout(READY, main.store(fresh)).await {
+        Ok(Ok(_)) => None,
+        _ => Some("RANGE ERROR:etcdserver: request timed out".to_string()),
+    }
+}

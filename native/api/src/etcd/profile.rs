@@ -1,0 +1,102 @@
+//! How a node presents itself to etcd's clients, and the task that keeps the member list true.
+//!
+//! A node without a name or client URLs of its own needs no entry in the settings. So a cluster that
+//! uses none of these flags writes nothing.
+
+use crate::ApiOptions;
+use crate::group::Group;
+use crate::members::change_members;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::settings::{Member, Settings};
+use raftwerk_wire::client::MemberChange;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use tracing::info;
+
+/// Pause between two looks at the list.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The name and the client URLs of this node.
+pub struct Profile {
+    name: String,
+    /// Empty: the URL of the node.
+    client_urls: Vec<String>,
+}
+
+impl Profile {
+    pub fn new(options: &ApiOptions) -> Profile {
+        let name = options.name.clone().filter(|name| !name.is_empty());
+        Profile {
+            name: name.unwrap_or_else(|| Member::plain(options.id).name),
+            client_urls: options.client_urls.clone(),
+        }
+    }
+
+    fn matches(&self, member: &Member) -> bool {
+        member.name == self.name && member.client_urls == self.client_urls
+    }
+}
+
+/// Runs as long as the node does. Whatever fails is tried again in the next round.
+pub(crate) async fn keep_member_list(main: &Group, profile: &Profile) {
+    let mut news = main.leader.clone();
+    let mut logged = false;
+    loop {
+        let leader = news.borrow_and_update().leader;
+        if leader.is_some() && matches!(publish(main, profile).await, Ok(true)) && !logged {
+            logged = true;
+            info!("is in etcd's member list as {:?}", profile.name);
+        }
+        if leader == Some(main.node.id) {
+            let _ = follow_up(main).await;
+        }
+        if let Ok(Err(_ended)) = timeout(PAUSE, news.changed()).await {
+            sleep(PAUSE).await;
+        }
+    }
+}
+
+/// Enters this node's profile into the settings. Returns whether it has an entry there.
+async fn publish(main: &Group, profile: &Profile) -> Result<bool, ApiError> {
+    let (settings, plain) = (main.node.settings(), Member::plain(main.node.id));
+    let listed = settings.members.get(&main.node.id).unwrap_or(&plain);
+    if profile.matches(listed) {
+        return Ok(settings.members.contains_key(&main.node.id));
+    }
+    main.change_settings(|settings: &mut Settings| {
+        let member = settings.members.entry(main.node.id).or_default();
+        member.name.clone_from(&profile.name);
+        member.client_urls.clone_from(&profile.client_urls);
+        Ok(true)
+    })
+    .await
+}
+
+/// At the leader: forgets removed members, and promotes those that were added as voters.
+async fn follow_up(main: &Group) -> Result<(), ApiError> {
+    // Read first: a member is added before its entry is, so a new entry never looks left over.
+    let listed = main.node.settings();
+    if listed.members.is_empty() {
+        return Ok(());
+    }
+    let members = main.status().await?.members;
+    for (&id, entry) in &listed.members {
+        let member = members.iter().find(|member| member.id == id);
+        match member {
+            Some(member) if entry.promote && entry.has_started() && member.connected => {
+                change_members(main, MemberChange::Promote { id }).await?;
+            }
+            Some(_) => continue,
+            None => {}
+        }
+        main.change_settings(|settings: &mut Settings| {
+            match settings.members.get_mut(&id) {
+                Some(entry) if member.is_some() => entry.promote = false,
+                _ => drop(settings.members.remove(&id)),
+            }
+            Ok::<_, ApiError>(())
+        })
+        .await?;
+    }
+    Ok(())
+}

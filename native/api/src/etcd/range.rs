@@ -1,0 +1,91 @@
+//! Chooses the range that a call sees as its whole store: by path, else by header, else by listener.
+
+use super::errors::NO_LEADER;
+use super::{Call, proxy};
+use bytes::Bytes;
+use raftwerk_kv::Keys;
+use raftwerk_net::grpc::{Messages, Status};
+use raftwerk_wire::access::AccessError;
+use raftwerk_wire::ranges::MAIN;
+
+/// Methods that are about the cluster, not about a store.
+const OF_MAIN: [&str; 5] = [".Cluster/", ".Auth/", ".Health/", "/Alarm", "/MoveLeader"];
+
+/// Divides `/ranges/NAME/rest` into the name and `/rest`.
+pub fn split(path: &str) -> Option<(&str, &str)> {
+    let rest = path.strip_prefix("/ranges/")?;
+    Some(rest.split_at(rest.find('/')?))
+}
+
+impl Call {
+    /// Enters the range into the head of a call that came in at this port.
+    pub(super) fn at_port(mut self, port: u16) -> Call {
+        let path = self.head.path.clone();
+        if let Some((name, rest)) = str::from_utf8(&path).ok().and_then(split) {
+            self.head.range = path.slice_ref(name.as_bytes());
+            self.head.path = path.slice_ref(rest.as_bytes());
+        }
+        let mut listeners = self.etcd.range_ports.iter();
+        if self.head.range.is_empty()
+            && let Some((_, name)) = listeners.find(|(at, _)| *at == port)
+        {
+            (self.head.range, self.range_port) = (Bytes::from(name.clone()), Some(port));
+        }
+        self
+    }
+
+    /// Whether it is for another store than that of `main`.
+    pub(super) fn names_range(&self) -> bool {
+        !self.head.range.is_empty() && self.head.range != MAIN
+    }
+
+    /// A client that has not chosen a store would take the silence of `main` for the absence of these keys.
+    pub(super) fn check_range(&self, keys: &Keys) -> Result<(), Status> {
+        if !self.head.range.is_empty() {
+            return Ok(());
+        }
+        match self.group.check_claims(|| vec![keys.clone()]) {
+            // The probe counts this one refusal as healthy. An empty answer would hide a real key.
+            Err(_) if self.is_probe(keys) => Err(AccessError::Denied.into()),
+            checked => Ok(checked?),
+        }
+    }
+
+    /// Whether it is the read of `etcdctl endpoint health`.
+    fn is_probe(&self, keys: &Keys) -> bool {
+        self.head.path.ends_with(b"KV/Range")
+            && matches!(keys, Keys::One(key) if **key == *b"health")
+    }
+
+    /// Runs an admitted call in its range, on this node or another.
+    pub(super) async fn in_range(
+        mut self,
+        path: &str,
+        run: fn(Call, Messages) -> Messages,
+        requests: Messages,
+    ) -> Result<Messages, Status> {
+        if self.names_range() && !OF_MAIN.iter().any(|part| path.contains(part)) {
+            self.group = self
+                .etcd
+                .groups
+                .named(&self.head.range, self.head.forwarded)
+                .await?;
+            if !self.group.has_store() {
+                return Box::pin(proxy::forward(self, path, requests)).await;
+            }
+            if self.head.needs_leader && !self.has_leader() {
+                return Err(NO_LEADER);
+            }
+        }
+        Ok(run(self, requests))
+    }
+
+    /// Clients replace their endpoints by the URLs of the members, and must stay in their range. So the
+    /// listener of a range names its own port.
+    pub(super) fn client_url(&self, url: String) -> String {
+        match (self.range_port, url.rsplit_once(':')) {
+            (Some(port), Some((host, _))) => format!("{host}:{port}"),
+            _ => url,
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! The requests of etcd as operations of the store.
+
+use super::pb::compare::{CompareResult, CompareTarget, TargetUnion};
+use super::pb::range_request::{SortOrder, SortTarget};
+use super::pb::{self, request_op::Request};
+use raftwerk_kv::{CommandError, Compare, Keys, Operation, Order, Payload, Put, Range};
+use raftwerk_kv::{Relation, StoreError, Target, Transaction};
+use raftwerk_net::grpc::{Code::InvalidArgument, Status};
+use std::ops::RangeInclusive;
+
+const BAD_SORT: Status = InvalidArgument.says("etcdserver: invalid sort option");
+const BAD_COMPARE: Status = InvalidArgument.says("unknown result or target in a comparison");
+
+/// The keys that `key` and `range_end` name.
+pub fn keys(key: &[u8], end: &[u8]) -> Result<Keys, Status> {
+    Ok(match end {
+        _ if key.is_empty() => return Err(super::errors::invalid(CommandError::EmptyKey)),
+        [] => Keys::One(key.into()),
+        [0] => Keys::From(key.into()),
+        _ => Keys::Between(key.into(), end.into()),
+    })
+}
+
+/// A limit or a revision: a negative one means the same as none.
+pub fn unsigned(number: i64) -> u64 {
+    number.try_into().unwrap_or(0)
+}
+
+pub fn range(request: &pb::RangeRequest) -> Result<Range, Status> {
+    Ok(Range {
+        keys: keys(&request.key, &request.range_end)?,
+        revision: unsigned(request.revision),
+        limit: unsigned(request.limit),
+        modified: between(request.min_mod_revision, request.max_mod_revision),
+        created: between(request.min_create_revision, request.max_create_revision),
+        order: match request.sort_target.try_into().or(Err(BAD_SORT))? {
+            SortTarget::Key => Order::Key,
+            SortTarget::Version => Order::Version,
+            SortTarget::Create => Order::CreateRevision,
+            SortTarget::Mod => Order::ModRevision,
+            SortTarget::Value => Order::Value,
+        },
+        descending: SortOrder::Descend == request.sort_order.try_into().or(Err(BAD_SORT))?,
+        keys_only: request.keys_only,
+        count_only: request.count_only,
+    })
+}
+
+fn between(least: i64, most: i64) -> RangeInclusive<u64> {
+    unsigned(least)..=if most == 0 { u64::MAX } else { unsigned(most) }
+}
+
+pub fn put(request: &pb::PutRequest) -> Result<Operation, Status> {
+    if request.key.is_empty() {
+        return Err(super::errors::invalid(CommandError::EmptyKey));
+    }
+    if request.ignore_value && !request.value.is_empty() {
+        return Err(InvalidArgument.says("etcdserver: value is provided"));
+    }
+    if request.ignore_lease && request.lease != 0 {
+        return Err(InvalidArgument.says("etcdserver: lease is provided"));
+    }
+    Ok(Operation::Put(Put {
+        key: request.key[..].into(),
+        value: (!request.ignore_value).then(|| request.value[..].into()),
+        lease: (!request.ignore_lease).then_some(request.lease),
+        previous: request.prev_kv,
+    }))
+}
+
+pub fn delete(request: &pb::DeleteRangeRequest) -> Result<Operation, Status> {
+    Ok(Operation::Delete {
+        keys: keys(&request.key, &request.range_end)?,
+        previous: request.prev_kv,
+    })
+}
+
+/// The decoder has limited the depth.
+pub fn transaction(request: &pb::TxnRequest) -> Result<Transaction, Status> {
+    let branch = |all: &[pb::RequestOp]| all.iter().map(operation).collect::<Result<_, _>>();
+    Ok(Transaction {
+        compares: request
+            .compare
+            .iter()
+            .map(compare)
+            .collect::<Result<_, _>>()?,
+        success: branch(&request.success)?,
+        failure: branch(&request.failure)?,
+    })
+}
+
+fn operation(operation: &pb::RequestOp) -> Result<Operation, Status> {
+    match operation
+        .request
+        .as_ref()
+        .ok_or(StoreError::NoSuchKey)
+        .map_err(super::errors::refused)?
+    {
+        Request::RequestRange(request) => range(request).map(Operation::Range),
+        Request::RequestPut(request) => put(request),
+        Request::RequestDeleteRange(request) => delete(request),
+        Request::RequestTxn(request) => transaction(request).map(Operation::Transaction),
+    }
+}
+
+fn compare(request: &pb::Compare) -> Result<Compare, Status> {
+    use {CompareTarget as Of, TargetUnion as With};
+    let target = request.target.try_into().or(Err(BAD_COMPARE))?;
+    // A value of another kind than the target counts as none.
+    let number = match (target, &request.target_union) {
+        (Of::Version, Some(With::Version(number)))
+        | (Of::Create, Some(With::CreateRevision(number)))
+        | (Of::Mod, Some(With::ModRevision(number)))
+        | (Of::Lease, Some(With::Lease(number))) => *number,
+        _ => 0,
+    };
+    Ok(Compare {
+        keys: keys(&request.key, &request.range_end)?,
+        relation: match request.result.try_into().or(Err(BAD_COMPARE))? {
+            CompareResult::Equal => Relation::Equal,
+            CompareResult::Greater => Relation::Greater,
+            CompareResult::Less => Relation::Less,
+            CompareResult::NotEqual => Relation::NotEqual,
+        },
+        target: match (target, &request.target_union) {
+            (Of::Version, _) => Target::Version(number),
+            (Of::Create, _) => Target::CreateRevision(number),
+            (Of::Mod, _) => Target::ModRevision(number),
+            (Of::Lease, _) => Target::Lease(number),
+            (Of::Value, Some(With::Value(value))) => Target::Value(value[..].into()),
+            (Of::Value, _) => Target::Value(Payload::default()),
+        },
+    })
+}

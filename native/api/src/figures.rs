@@ -1,0 +1,236 @@
+//! `GET /v1/figures`: curves, nodes, ranges, leases, watchers, users and alarms, for a console.
+//!
+//! The node asked collects the part of every member (`part`) and adds them up. Every node takes a
+//! sample each second (`sampler`). Names of keys and users are only for a caller with the role `root`:
+//! `raftwerk play` asks for a page that may have no user, and its own key does not count for them.
+
+mod part;
+mod sampler;
+
+pub use part::{Part, described, part};
+pub(super) use sampler::{Sampler, is_request_of_client, keep_copy};
+
+use super::checks::Need;
+use super::ranges::leaderless_ranges;
+use super::{Answer, ApiCall, json, older_versions};
+use crate::limits::{FIGURES_ANSWERS, FIGURES_BYTES, FIGURES_WAIT, JSON_BODY_BYTES};
+use crate::login::{Credentials, Logins};
+use axum::body::{Body, Bytes};
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
+use futures_util::future::{join, join_all};
+use raftwerk_channels::figures::{GroupSample, Sample, by_second, groups, seconds, total};
+use raftwerk_channels::past::End;
+use raftwerk_net::client::Limits;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_node::access::Caller;
+use raftwerk_node::settings::{Alarm, Settings};
+use raftwerk_wire::figures::{Figures, LISTED, NodeFigures, RangeFigures, SECONDS};
+use raftwerk_wire::ranges::MAIN;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::spawn_blocking;
+
+/// The route on which nodes exchange their parts.
+pub const BETWEEN_NODES: &str = "/v1/cluster/figures";
+
+/// The rate of a range is the mean of so many seconds.
+const RATE_SECONDS: usize = 3;
+/// A second is left out until all nodes have had this long to record it (milliseconds).
+const SETTLE: u64 = 300;
+
+/// Answers under way that hold the parts of all nodes.
+static PERMITS: Semaphore = Semaphore::const_new(FIGURES_ANSWERS);
+
+/// `GET /v1/figures?seconds=`.
+pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let _permit = permit(&PERMITS)?;
+    let (wanted, viewer) = (wanted_seconds(&call)?, sampler.viewer(&call).await);
+    let asked = wanted.max(RATE_SECONDS as u64) + 2;
+    // Before the parts are taken: the wait for a silent node must not move it.
+    let end = End::now().date.saturating_sub(SETTLE) / 1_000;
+    let status = sampler.groups.main.status().await?;
+    let settings = sampler.node.settings();
+    let token = viewer.as_ref();
+    let token = token.and_then(|viewer| Logins::proxy_token(&settings.access, viewer).ok());
+    let token = token.and_then(|token| HeaderValue::try_from(token).ok());
+    let headers = HeaderMap::from_iter(token.map(|token| (header::AUTHORIZATION, token)));
+    let others = status
+        .members
+        .iter()
+        .filter(|one| one.id != sampler.node.id);
+    let others = others.map(|one| sampler.part_of(one.id, asked, headers.clone()));
+    let (own, mut parts) = join(sampler.part(asked, viewer.is_some()), join_all(others)).await;
+    let mut own = own?;
+    // Every node has `main`, whose leader may be gone or of an older version.
+    if viewer.is_some() {
+        part::add_leases(&sampler.groups.main, &mut own).await;
+    }
+    parts.push(own);
+    parts.sort_by_key(|part| part.node.id);
+
+    let mut figures = Figures {
+        taken: End::now().date,
+        hidden: viewer.is_none(),
+        ..from_settings(&settings, viewer.is_some())
+    };
+    let mut samples = Vec::new();
+    for part in parts {
+        add_lists(&mut figures, &part);
+        samples.extend(part.samples);
+        let url = sampler.node.url(part.node.id).unwrap_or_default();
+        figures.nodes.push(NodeFigures { url, ..part.node });
+    }
+    samples.retain(|sample| sample.at < end);
+    let mut samples = by_second(samples);
+    figures.ranges = sampler.range_figures(&settings, &samples);
+    let samples = samples.split_off(&end.saturating_sub(wanted));
+    figures.seconds = seconds(&samples, figures.nodes.iter().any(|node| node.older));
+    Ok(json(StatusCode::OK, &figures))
+}
+
+fn permit(permits: &Semaphore) -> Result<SemaphorePermit<'_>, ApiError> {
+    let why = "this node is already collecting figures for others; try again shortly";
+    let taken = permits.try_acquire();
+    taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))
+}
+
+fn wanted_seconds(call: &ApiCall) -> Result<u64, ApiError> {
+    let wanted = call.parameters()?.number("seconds")?;
+    Ok(wanted.map_or(SECONDS, |wanted| wanted.min(SECONDS)))
+}
+
+/// Alarms and users, which every node knows.
+fn from_settings(settings: &Settings, is_root: bool) -> Figures {
+    let raised = |kind| settings.alarms.iter().any(|(_, alarm)| *alarm == kind);
+    let alarms = [(Alarm::NoSpace, "NOSPACE"), (Alarm::Corrupt, "CORRUPT")];
+    let alarms = alarms.into_iter().filter(|(kind, _)| raised(*kind));
+    let users = settings.access.users.iter().filter(|_| is_root);
+    let listed = users.clone().take(LISTED).map(|(name, user)| {
+        let roles: Vec<&str> = user.roles.iter().map(String::as_str).collect();
+        (name.clone(), roles.join(", "))
+    });
+    Figures {
+        alarms: alarms.map(|(_, name)| name.to_string()).collect(),
+        users_enabled: settings.access.enabled,
+        users: listed.collect(),
+        user_count: users.count() as u64,
+        ..Figures::default()
+    }
+}
+
+/// Adds the leases and watchers of one node.
+fn add_lists(figures: &mut Figures, part: &Part) {
+    figures.lease_count = figures.lease_count.saturating_add(part.lease_count);
+    let room = LISTED - figures.leases.len();
+    figures
+        .leases
+        .extend(part.leases.iter().take(room).cloned());
+    for (keys, count) in &part.watched {
+        let has_room = figures.watched.len() < LISTED;
+        match figures.watched.iter_mut().find(|(known, _)| known == keys) {
+            Some((_, known)) => *known = known.saturating_add(*count),
+            None if has_room => figures.watched.push((keys.clone(), *count)),
+            None => {}
+        }
+    }
+}
+
+impl Sampler {
+    /// The caller, if it may see the names of keys and users.
+    async fn viewer(&self, call: &ApiCall) -> Option<Caller> {
+        if !self.node.peers.settings.may_need_users() {
+            return Some(Caller::Anonymous);
+        }
+        self.groups.main.refresh_settings(false).await.ok()?;
+        let shown = call.headers.get(header::AUTHORIZATION);
+        let shown = Credentials::new(shown.map(HeaderValue::as_bytes), None);
+        self.users.identify(shown, Need::Root).await.ok()
+    }
+
+    /// The part of another node: only its id if it does not answer, and what its status and its metrics
+    /// say if its version has no figures.
+    async fn part_of(&self, id: u64, seconds: u64, headers: HeaderMap) -> Part {
+        let path = format!("{BETWEEN_NODES}?seconds={seconds}");
+        let mut part = match self.ask_member(id, Method::GET, &path, headers, "").await {
+            Some((StatusCode::OK, body)) => {
+                let read = spawn_blocking(move || serde_json::from_slice::<Part>(&body).ok());
+                read.await.ok().flatten().unwrap_or_default()
+            }
+            // With users, an older version asks for one before it looks for the route.
+            Some((StatusCode::NOT_FOUND | StatusCode::UNAUTHORIZED, _)) => {
+                older_versions::figures(self, id).await.unwrap_or_default()
+            }
+            _ => Part::default(),
+        };
+        part.node.id = id;
+        part.set_to_own_clock();
+        part
+    }
+
+    /// Status and body of the answer of another node, if it comes soon.
+    pub(super) async fn ask_member(
+        &self,
+        id: u64,
+        method: Method,
+        path: &str,
+        headers: HeaderMap,
+        body: impl Into<Bytes>,
+    ) -> Option<(StatusCode, Bytes)> {
+        let limits = Limits {
+            connect: FIGURES_WAIT,
+            total: FIGURES_WAIT,
+            body: FIGURES_BYTES,
+        };
+        let url = self.node.url(id)? + path;
+        let answer = self
+            .node
+            .peers
+            .client
+            .request(method, &url, headers, body.into(), limits);
+        answer.await.ok().map(|answer| (answer.status, answer.body))
+    }
+
+    fn range_figures(
+        &self,
+        settings: &Settings,
+        samples: &BTreeMap<u64, Vec<Sample>>,
+    ) -> Vec<RangeFigures> {
+        let recent = samples.values().rev().take(RATE_SECONDS);
+        let recent: Vec<GroupSample> = recent.flat_map(|second| groups(second)).collect();
+        let measured = |group: u32| {
+            let own = || recent.iter().filter(|one| one.group == group);
+            let mean = |of: fn(&GroupSample) -> u64| {
+                total(own().map(of)).div_ceil(own().count().max(1) as u64)
+            };
+            let newest = own().next().copied().unwrap_or_default();
+            RangeFigures {
+                keys: newest.keys,
+                bytes: newest.bytes,
+                writes: mean(|one| one.writes),
+                reads: mean(|one| one.reads),
+                ..RangeFigures::default()
+            }
+        };
+        let main = RangeFigures {
+            name: MAIN.to_string(),
+            leader: self.groups.main.leader.borrow().leader.unwrap_or(0),
+            ..measured(0)
+        };
+        let silent = leaderless_ranges(&self.node);
+        let ranges = settings.ranges.ranges.iter().map(|range| {
+            let leader = self.node.peers.group(range.group).leader.borrow().leader;
+            RangeFigures {
+                name: range.name.clone(),
+                interval: (range.from.clone(), range.to.clone()),
+                leader: leader
+                    .filter(|_| !silent.contains(&range.name))
+                    .unwrap_or(0),
+                ..measured(range.group)
+            }
+        });
+        [main].into_iter().chain(ranges).collect()
+    }
+}

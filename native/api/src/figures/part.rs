@@ -1,0 +1,200 @@
+//! What one node contributes to the figures of its cluster. The work has limits that do not depend on
+//! the data.
+
+use super::{permit, wanted_seconds};
+use crate::figures::Sampler;
+use crate::group::Group;
+use crate::limits::{FIGURES_PARTS, FIGURES_WAIT, JSON_BODY_BYTES};
+use crate::query::bytes::key_text;
+use crate::{Answer, ApiCall, json};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_channels::figures::Sample;
+use raftwerk_channels::past::End;
+use raftwerk_kv::{Keys, Store};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::Status;
+use raftwerk_wire::figures::{COUNTED, LEASE_KEYS, LISTED, LeaseFigures, NodeFigures};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+/// A smaller difference between two clocks may be the time that a message took (milliseconds).
+const SAME_TIME: u64 = 2_000;
+/// So many watchers of each store are looked at.
+const WATCHERS: usize = 1_000;
+
+/// Parts under way. They have permits of their own: two nodes that collect must not refuse each other.
+static PERMITS: Semaphore = Semaphore::const_new(FIGURES_PARTS);
+
+/// What a node sends to another.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Part {
+    /// When it was sent, in milliseconds since 1970 by the clock of the sender.
+    pub sent: u64,
+    /// Its own samples, and the copies that it keeps.
+    pub samples: Vec<Sample>,
+    pub node: NodeFigures,
+    /// The leases of the ranges that it leads.
+    pub lease_count: u64,
+    pub leases: Vec<LeaseFigures>,
+    pub watched: BTreeMap<String, u64>,
+}
+
+impl Part {
+    fn add_leases(&mut self, store: &Store, range: Option<&str>) {
+        self.lease_count += store.leases().take(COUNTED).count() as u64;
+        let range = range.map_or_else(String::new, |name| format!("{name}:"));
+        for lease in store.leases().take(LISTED - self.leases.len()) {
+            let keys = || store.keys_of_lease(lease.id);
+            self.leases.push(LeaseFigures {
+                name: format!("{range}{}", lease.id),
+                seconds: lease.seconds,
+                count: keys().take(COUNTED).count() as u64,
+                keys: Vec::from_iter(keys().take(LEASE_KEYS).map(|key| key_text(key).into())),
+            });
+        }
+    }
+
+    /// Dates the samples by the clock of this node, if that of the sender is set differently.
+    pub fn set_to_own_clock(&mut self) {
+        let now = End::now().date;
+        if now.abs_diff(self.sent) > SAME_TIME {
+            let ahead = (i128::from(now) - i128::from(self.sent) + 500).div_euclid(1_000) as i64;
+            for sample in &mut self.samples {
+                sample.at = sample.at.saturating_add_signed(ahead);
+            }
+        }
+    }
+}
+
+/// `GET /v1/cluster/figures?seconds=`, which only nodes send.
+pub async fn part(State(sampler): State<Arc<Sampler>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let _permit = permit(&PERMITS)?;
+    let with_names = sampler.viewer(&call).await.is_some();
+    let part = sampler.part(wanted_seconds(&call)?, with_names).await?;
+    Ok(json(StatusCode::OK, &part))
+}
+
+/// What the status of a node says about it.
+pub fn described(status: &Status) -> NodeFigures {
+    let name = format!("S{}", status.node);
+    let (error, remedy) = if status.disk_gone {
+        (
+            format!("The data directory of {name} was removed or renamed."),
+            "Put it back before the node restarts, or replace the node.",
+        )
+    } else if status.disk_full {
+        (
+            format!("The disk of {name} is full."),
+            "Free some space on it: as leader, the node refuses writes.",
+        )
+    } else {
+        Default::default()
+    };
+    NodeFigures {
+        id: status.node,
+        version: status.version.clone(),
+        trouble: error,
+        remedy: remedy.to_string(),
+        ..NodeFigures::default()
+    }
+}
+
+impl Sampler {
+    /// The part of this node, with the samples of so many seconds.
+    pub(super) async fn part(&self, seconds: u64, with_names: bool) -> Result<Part, ApiError> {
+        let status = Status {
+            disk_full: self.groups.main.local().inbox.progress().is_disk_full(),
+            ..self.groups.main.status().await?
+        };
+        let usage = self.usage();
+        let mut part = Part {
+            node: NodeFigures {
+                disk_used: usage.disk_used,
+                disk_free: usage.disk_free,
+                memory: usage.memory,
+                quota: self.node.quota_bytes.unwrap_or(0),
+                ..described(&status)
+            },
+            ..Part::default()
+        };
+        let settings = self.node.settings();
+        let ranges = settings.ranges.ranges.iter();
+        let replicas = Vec::from_iter(ranges.filter_map(|one| self.groups.with_replica(one.group)));
+        for group in [&self.groups.main].into_iter().chain(&replicas) {
+            part.node.watches += group.local().metrics.watches.get();
+            if with_names {
+                add_watched(group, &mut part);
+            }
+            let leads = group.leader.borrow().leader == Some(self.node.id);
+            if with_names && leads && group.range.is_some() {
+                add_leases(group, &mut part).await;
+            }
+        }
+        part.sent = End::now().date;
+        let first = (part.sent / 1_000).saturating_sub(seconds);
+        part.samples = self.history().since(first);
+        Ok(part)
+    }
+}
+
+/// Adds what is watched in this store.
+fn add_watched(group: &Group, part: &mut Part) {
+    for keys in group.local().inbox.progress().watches().keys(WATCHERS) {
+        let label = label(&keys);
+        if part.watched.len() < LISTED || part.watched.contains_key(&label) {
+            *part.watched.entry(label).or_default() += 1;
+        }
+    }
+}
+
+/// Adds the leases of this store.
+pub async fn add_leases(group: &Group, part: &mut Part) {
+    group.local().metrics.console_reads.inc();
+    if let Ok(Ok(store)) = timeout(FIGURES_WAIT / 2, group.store(false)).await {
+        part.add_leases(
+            &store,
+            group.range.as_ref().map(|range| range.name.as_str()),
+        );
+    }
+}
+
+fn label(keys: &Keys) -> String {
+    match keys {
+        Keys::One(key) => key_text(key).into(),
+        Keys::Between(from, _) | Keys::From(from) if *keys == Keys::prefix(from) => {
+            format!("{}*", key_text(from))
+        }
+        // This is how etcd's clients ask for all keys.
+        Keys::From(from) if **from == [0] => "*".to_string(),
+        Keys::From(from) => format!("{} ..", key_text(from)),
+        Keys::Between(from, to) => format!("{} .. {}", key_text(from), key_text(to)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn samples_of_a_node_with_another_clock_are_dated_by_this_one() {
+        for (ahead, expected) in [(0, 5_000), (3_600_000, 1_400), (-60_000, 5_060)] {
+            let mut part = Part {
+                sent: End::now().date.saturating_add_signed(ahead),
+                ..Part::default()
+            };
+            part.samples.push(Sample {
+                at: 5_000,
+                ..Sample::default()
+            });
+            part.set_to_own_clock();
+            assert!(part.samples[0].at.abs_diff(expected) <= 1, "{part:?}");
+        }
+    }
+}

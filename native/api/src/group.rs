@@ -1,0 +1,156 @@
+//! The handle through which handlers use one Raft group, wherever its leader and its replicas are.
+//!
+//! A handler says what it wants: [`Group::write`], [`Group::read_checked`] (which also opens watches),
+//! [`Group::admin`], [`Group::store`] or [`Group::status`]. Finding the leader, forwarding and retries happen
+//! behind these, for HTTP and etcd alike.
+//!
+//! | file                 | is                                                        |
+//! |----------------------|-----------------------------------------------------------|
+//! | `writes`, `reads`, `status`, `settings` | what a handler can ask for             |
+//! | `rights`, `keys`, `alarms` | what is checked on the way                          |
+//! | `retry`              | where an attempt is made, and when another one follows    |
+//! | `local`, `refusal`   | an attempt at the replica on this node                    |
+//! | `typed`, `forward`   | an attempt at another node                                |
+
+mod alarms;
+mod forward;
+mod keys;
+mod local;
+mod reads;
+mod refusal;
+mod retry;
+mod rights;
+mod settings;
+mod status;
+mod typed;
+mod writes;
+
+pub use forward::{CONNECT, ServedBy, is_idempotent, unknown};
+pub use local::ordered;
+pub use refusal::error;
+pub use retry::Attempt;
+pub use status::silent;
+pub use writes::AnswerSize;
+
+use super::local_node::LocalNode;
+use raftwerk_channels::inbox::Inbox;
+use raftwerk_channels::leadership::Leaderships;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::observe::Observer;
+use raftwerk_kv::Keys;
+use raftwerk_net::shutdown::{ShutdownPhase, reached};
+use raftwerk_peers::groups::LocalReplica;
+use raftwerk_wire::ranges::KeyRange;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use tokio::sync::watch;
+
+/// See the module.
+pub(super) struct Group {
+    pub node: Arc<LocalNode>,
+    /// The range that it holds; `None`: it is `main`.
+    pub range: Option<RangeScope>,
+    /// Its leader, as far as this node knows.
+    pub leader: Leaderships,
+    /// Without one, every request is forwarded.
+    replica: Option<Replica>,
+    /// The last entry that this node has acknowledged on the leader's word.
+    acknowledged: AtomicU64,
+}
+
+/// The range of a group.
+pub struct RangeScope {
+    pub name: String,
+    keys: Keys,
+    number: u32,
+    main: Arc<Group>,
+}
+
+/// The event loop of a group on this node.
+pub struct Replica {
+    /// Its id in the group.
+    pub id: u64,
+    pub inbox: Arc<Inbox>,
+    pub observer: Arc<Observer>,
+    pub metrics: Arc<Metrics>,
+    /// Is closed when it leaves this node. That of `main` stays as long as the node.
+    pub ended: Option<watch::Receiver<()>>,
+}
+
+impl Group {
+    /// The group `main`.
+    pub fn of_main(node: Arc<LocalNode>, leader: Leaderships, replica: Replica) -> Group {
+        Group {
+            node,
+            range: None,
+            leader,
+            replica: Some(replica),
+            acknowledged: AtomicU64::new(0),
+        }
+    }
+
+    /// The group of a range.
+    pub fn of_range(main: &Arc<Group>, range: &KeyRange, replica: Option<&LocalReplica>) -> Group {
+        Group {
+            node: Arc::clone(&main.node),
+            range: Some(RangeScope {
+                name: range.name.clone(),
+                keys: range.keys(),
+                number: range.group,
+                main: Arc::clone(main),
+            }),
+            leader: main.node.peers.group(range.group).leader.subscribe(),
+            replica: replica.map(|own| Replica {
+                id: own.id,
+                inbox: Arc::clone(&own.inbox),
+                observer: Arc::clone(&own.observer),
+                metrics: Arc::clone(&own.metrics),
+                ended: Some(own.ended.clone()),
+            }),
+            acknowledged: AtomicU64::new(0),
+        }
+    }
+
+    /// Its number; that of `main` is 0.
+    pub fn number(&self) -> u32 {
+        self.range.as_ref().map_or(0, |range| range.number)
+    }
+
+    /// Whether it has an event loop on this node.
+    pub fn has_store(&self) -> bool {
+        self.replica.is_some()
+    }
+
+    /// Its event loop on this node.
+    ///
+    /// # Panics
+    /// Unless it [has one](Group::has_store), as `main` always does.
+    pub fn local(&self) -> &Replica {
+        self.replica
+            .as_ref()
+            .expect("a group without a replica forwards its requests")
+    }
+
+    /// Returns when the connections of clients have to close, or the replica that serves them has ended.
+    pub async fn closed(&self) {
+        let closing = reached(self.node.phases.clone(), ShutdownPhase::Closing);
+        let Some(mut ended) = self.replica.as_ref().and_then(|own| own.ended.clone()) else {
+            return closing.await;
+        };
+        tokio::select! {
+            () = closing => {}
+            _ = ended.changed() => {}
+        }
+    }
+
+    /// The group that has the settings.
+    fn main(&self) -> &Group {
+        self.range.as_ref().map_or(self, |range| &range.main)
+    }
+
+    fn count_forwarded(&self) {
+        if let Some(own) = &self.replica {
+            own.metrics.forwarded.inc();
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! The settings of the cluster, which the group `main` holds.
+
+use super::Group;
+use crate::limits::REQUEST;
+use raftwerk_kv::{Answer, Command};
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_node::settings::Settings;
+use tokio::time::Instant;
+
+impl Group {
+    /// Makes sure that the settings are current: `always`, or if they are known not to be.
+    pub async fn refresh_settings(&self, always: bool) -> Result<(), ApiError> {
+        if always || self.node.peers.settings.is_behind() {
+            // After a 504, a client would not know that its write was never begun.
+            self.store(true).await.map_err(|error| match error.kind() {
+                ErrorKind::Timeout => ApiError::no_leader(),
+                _ => error,
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Changes the newest settings, and starts again if another change came between. Nothing is
+    /// written if they stay the same.
+    ///
+    /// # Errors
+    /// That of `change`, or of the cluster.
+    pub async fn change_settings<T, E: From<ApiError>>(
+        &self,
+        change: impl Fn(&mut Settings) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let until = Instant::now() + REQUEST;
+        while Instant::now() < until {
+            self.store(true).await?;
+            let before = self.node.settings();
+            let mut after = Settings::clone(&before);
+            let result = change(&mut after)?;
+            if after == *before {
+                return Ok(result);
+            }
+            let value = serde_json::to_vec(&after).expect("all keys are texts or numbers");
+            let command = Command::SetSettings {
+                expect: before.revision,
+                value: value.into(),
+            };
+            if command.validate().is_err() {
+                let why = "users, roles and other settings would exceed 1.5 MiB. Nothing was changed; \
+                           delete some";
+                return Err(ApiError::new(ErrorKind::TooLarge, why).into());
+            }
+            if let Answer::Compared {
+                succeeded: true, ..
+            } = self.execute(command).await?
+            {
+                return Ok(result);
+            }
+        }
+        let why = "others keep changing the settings. Nothing was changed; try again shortly";
+        Err(ApiError::new(ErrorKind::Overloaded, why).into())
+    }
+}

@@ -1,0 +1,41 @@
+//! The status of a group, as its replica on this node knows it.
+
+use super::Group;
+use raftwerk_channels::inbox::Urgent;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_wire::client::Status;
+
+impl Group {
+    /// The status of this node, as its event loop knows it, with the connections to the members.
+    ///
+    /// # Errors
+    /// The event loop does not answer.
+    pub async fn status(&self) -> Result<Status, ApiError> {
+        let mut status = self.ask(Urgent::Status).await.ok_or_else(silent)?;
+        self.node.fill_in(&mut status.members);
+        Ok(*status)
+    }
+
+    /// The status of this node, if it knows the members of its cluster.
+    pub async fn status_with_members(&self) -> Result<Status, ApiError> {
+        let status = self.status().await?;
+        if let Some(why) = self.node.peers.outside()
+            && self.node.peers.has_forgotten()
+        {
+            // It would list the members of a new cluster.
+            return Err(why.error());
+        }
+        if status.members.is_empty() {
+            let why =
+                "this node does not know the members yet; try again shortly, or ask another node";
+            return Err(ApiError::new(ErrorKind::Starting, why));
+        }
+        Ok(status)
+    }
+}
+
+/// The error if the event loop does not answer.
+pub fn silent() -> ApiError {
+    let why = "the node does not answer: it is overloaded, its disk hangs, or it has stopped";
+    ApiError::new(ErrorKind::Unhealthy, why)
+}

@@ -1,0 +1,229 @@
+//! Finds the group of a request: the one that it names, or else the one that has its keys.
+//!
+//! A node whose map lacks a new range sends the request to `main`, which answers `old_map`. The node then
+//! catches up with the map, and routes once more.
+
+use super::group::Group;
+use super::local_node::LocalNode;
+use crate::ApiCall;
+use axum::http::{HeaderMap, HeaderValue};
+use raftwerk_kv::{Command, Keys, Operation, Transaction};
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_wire::client::HEADER_SESSION;
+use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, keys_of};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// A node has named the range, not the client. A client that names one gets its whole store, where it may
+/// have put keys outside the bounds; all others must not see those.
+pub const HEADER_ROUTED: &str = "raftwerk-routed";
+
+/// Names the range that a node has found for a request.
+pub fn address(headers: &mut HeaderMap, range: &str) {
+    headers.insert(
+        HEADER_RANGE,
+        HeaderValue::from_str(range).expect("names are plain text"),
+    );
+    headers.insert(HEADER_ROUTED, HeaderValue::from(1));
+}
+
+/// 503: the request was routed by a map that is no longer true.
+pub fn old_map() -> ApiError {
+    ApiError::new(
+        ErrorKind::OldMap,
+        "the ranges have changed meanwhile. Nothing was done; try again",
+    )
+}
+
+/// 409: a request that needs one revision touches two ranges.
+pub fn across(one: &str, other: &str) -> ApiError {
+    let why = format!(
+        "this spans the ranges {one} and {other}, which have no revision in common. Nothing was done; ask \
+         for one range at a time, by its keys or with --range (the header Raftwerk-Range)"
+    );
+    ApiError::new(ErrorKind::AcrossRanges, why)
+}
+
+impl ApiCall {
+    /// Whether it names its range.
+    pub fn names_range(&self) -> bool {
+        self.headers.contains_key(HEADER_RANGE)
+    }
+
+    /// The same request for the part that one range has.
+    pub fn part(&self, range: &str) -> ApiCall {
+        let mut part = self.clone();
+        address(&mut part.headers, range);
+        part
+    }
+}
+
+/// All groups, as this node reaches them.
+pub(super) struct Groups {
+    pub node: Arc<LocalNode>,
+    pub main: Arc<Group>,
+    /// By number, and by whether they use a replica on this node.
+    ranges: Mutex<BTreeMap<(u32, bool), Arc<Group>>>,
+}
+
+impl Groups {
+    pub fn new(main: Arc<Group>) -> Groups {
+        Groups {
+            node: Arc::clone(&main.node),
+            main,
+            ranges: Mutex::default(),
+        }
+    }
+
+    /// The group of a range. A replica that is arriving or leaving may lag for long, so it gets only the
+    /// requests that other nodes have chosen it for.
+    pub fn of_range(&self, range: &KeyRange, forwarded: bool) -> Arc<Group> {
+        let stays = range
+            .on(self.node.id)
+            .is_some_and(|own| !own.arriving && !own.leaving);
+        let replica = self
+            .node
+            .peers
+            .group(range.group)
+            .replica()
+            .filter(|_| stays || forwarded);
+        let key = (range.group, replica.is_some());
+        let mut all = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = all.get(&key)
+            && replica
+                .as_ref()
+                .is_none_or(|own| own.id == known.local().id)
+        {
+            return Arc::clone(known);
+        }
+        let new = Arc::new(Group::of_range(&self.main, range, replica.as_deref()));
+        all.insert(key, Arc::clone(&new));
+        new
+    }
+
+    /// The group of a range, if it has a replica on this node.
+    pub fn with_replica(&self, number: u32) -> Option<Arc<Group>> {
+        let group = self.of_range(self.node.settings().ranges.group(number)?, true);
+        group.has_store().then_some(group)
+    }
+
+    /// The group with this name.
+    pub async fn named(&self, name: &[u8], forwarded: bool) -> Result<Arc<Group>, ApiError> {
+        let name = String::from_utf8_lossy(name);
+        if name == MAIN {
+            return Ok(Arc::clone(&self.main));
+        }
+        if self.node.settings().ranges.named(&name).is_none() {
+            Box::pin(self.main.refresh_settings(true)).await?;
+        }
+        let group = self
+            .node
+            .settings()
+            .ranges
+            .named(&name)
+            .map(|range| self.of_range(range, forwarded));
+        group.ok_or_else(|| {
+            let why = format!("there is no range {name:?}; `raftwerk range list` shows them");
+            ApiError::new(ErrorKind::NoSuchRange, why)
+        })
+    }
+
+    /// The group for a request that has to stay in one group.
+    pub async fn route(
+        &self,
+        call: &ApiCall,
+        keys: impl FnOnce() -> Vec<Keys>,
+    ) -> Result<Arc<Group>, ApiError> {
+        if let Some(name) = call.headers.get(HEADER_RANGE) {
+            return self.named(name.as_bytes(), call.forwarded()).await;
+        }
+        let settings = self.node.settings();
+        let map = &settings.ranges;
+        let keys = if map.ranges.is_empty() {
+            Vec::new()
+        } else {
+            keys()
+        };
+        let mut owners = keys.iter().flat_map(|keys| map.owners(keys));
+        let first = owners.next().unwrap_or(MAIN);
+        match (map.named(first), owners.find(|other| *other != first)) {
+            (None, None) => Ok(Arc::clone(&self.main)),
+            _ if call.forwarded() => Err(old_map()),
+            (Some(range), None) => Ok(self.of_range(range, false)),
+            (_, Some(other)) => Err(across(first, other)),
+        }
+    }
+
+    /// The group for a write. Each group numbers its own sessions and leases, so a client that uses one has
+    /// to name the range: the same number from another group would be somebody else's.
+    pub async fn route_write(
+        &self,
+        call: &ApiCall,
+        command: &Command,
+    ) -> Result<Arc<Group>, ApiError> {
+        let group = self.route(call, || keys_of(command)).await?;
+        let is_numbered = || {
+            call.headers.contains_key(HEADER_SESSION)
+                || matches!(command, Command::Transaction(all) if has_lease(all))
+        };
+        match &group.range {
+            None if call.names_range() => group.check_claims(|| keys_of(command))?,
+            Some(range) if !call.names_range() && is_numbered() => {
+                return Err(wrong_range(&range.name));
+            }
+            _ => {}
+        }
+        Ok(group)
+    }
+
+    /// Whether a request failed by an old map, and this node now has the newest.
+    pub async fn has_newer_map(&self, call: &ApiCall, error: Option<&ApiError>) -> bool {
+        error.is_some_and(|error| error.kind() == ErrorKind::OldMap)
+            && !call.forwarded()
+            && Box::pin(self.main.refresh_settings(true)).await.is_ok()
+    }
+
+    /// The groups whose answers make that of a list or a watch; none if this node need not merge any.
+    pub async fn parts(
+        &self,
+        call: &ApiCall,
+        keys: &Keys,
+        fresh: bool,
+    ) -> Result<Vec<String>, ApiError> {
+        let owners = || -> Vec<String> {
+            self.node
+                .settings()
+                .ranges
+                .owners(keys)
+                .into_iter()
+                .map(str::to_string)
+                .collect()
+        };
+        if call.names_range() || call.forwarded() || owners() == [MAIN] {
+            return Ok(Vec::new());
+        }
+        // A new range may have taken a part of what belongs to `main` here.
+        if fresh && owners()[0] == MAIN {
+            self.main.refresh_settings(true).await?;
+        }
+        Ok(owners())
+    }
+}
+
+/// 409: a request has to name this range.
+pub fn wrong_range(range: &str) -> ApiError {
+    let why = format!(
+        "these keys are in range {range}, which has its own revisions, sessions and leases. Nothing was \
+         done; name it with --range {range}, the header Raftwerk-Range, or a port of --etcd-range"
+    );
+    ApiError::new(ErrorKind::WrongRange, why)
+}
+
+fn has_lease(transaction: &Transaction) -> bool {
+    let mut all = transaction.success.iter().chain(&transaction.failure);
+    all.any(|operation| match operation {
+        Operation::Put(put) => put.lease.is_some_and(|lease| lease != 0),
+        Operation::Transaction(inner) => has_lease(inner),
+        Operation::Range(_) | Operation::Delete { .. } => false,
+    })
+}

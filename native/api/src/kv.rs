@@ -1,0 +1,504 @@
+//! `/v1/kv`: keys and values over HTTP. Keys are percent-decoded paths, values raw bodies.
+
+mod conditions;
+mod leased;
+mod list;
+mod merged;
+
+pub use list::list;
+
+use super::group::{AnswerSize, Group, ServedBy};
+use super::groups::Groups;
+use super::query::{self, Query, bytes};
+use super::sessions::session_of;
+use super::txn::refused;
+use super::{Answer, ApiCall, json_in, room, stamped};
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_DEFAULT, LIST_MAX};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
+use raftwerk_channels::inbox;
+use raftwerk_channels::inbox::answer::{AppliedWrite, QueryResult, ReadResult};
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{
+    Answer as Stored, Command, CommandError, Detail, Expect, KeyValue, Keys, MAX_LONG_VALUE_BYTES,
+    MAX_VALUE_BYTES, Payload, Put, Range, SessionTag,
+};
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_wire::access::Right;
+use raftwerk_wire::client::{
+    HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ReadMode, WriteResult,
+};
+use std::sync::Arc;
+
+/// `GET /v1/kv/{key}`.
+pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let key = checked_key(&call)?;
+    loop {
+        let group = groups.route(&call, || vec![Keys::One(key.clone())]).await?;
+        let answer = read(&group, &call, key.clone()).await;
+        if !groups.has_newer_map(&call, answer.as_ref().err()).await {
+            return group.with_range(answer);
+        }
+    }
+}
+
+async fn read(group: &Group, call: &ApiCall, key: Payload) -> Answer {
+    let query = call.parameters()?;
+    let path = path_of(&query)?;
+    let what = match query.number("revision")? {
+        None => inbox::Query::Get(key),
+        Some(revision) => inbox::Query::Range(Range {
+            revision,
+            ..Range::of(Keys::One(key))
+        }),
+    };
+    let found = match group.read_checked(call, path, what).await? {
+        ServedBy::ThisNode(found) => found,
+        ServedBy::Leader(response) => return Ok(conditions::tagged(&call.headers, response)),
+    };
+    let age = found.age_ms.filter(|_| path.is_none());
+    let item = match found.result {
+        QueryResult::Item(item) => item,
+        QueryResult::Range(past) => past.map_err(refused)?.items.pop(),
+        _ => return Err(ApiError::wrong_result()),
+    };
+    let Some(item) = item else {
+        let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
+        return Ok(aged(
+            stamp(group.node.id, error.at_revision(found.revision), found.term),
+            age,
+        ));
+    };
+    let value = room(item.value.len()).await?.hold(item.value.clone());
+    let mut response = Response::new(Body::from(value));
+    let form = HeaderValue::from_static("application/octet-stream");
+    response.headers_mut().insert(header::CONTENT_TYPE, form);
+    let response = stamped(response, group.node.id, found.term, item.mod_revision);
+    Ok(conditions::tagged(&call.headers, aged(response, age)))
+}
+
+/// `/v1/kv/`: a key is missing.
+pub async fn no_key() -> ApiError {
+    let list = "to list keys, use /v1/kv without the last slash";
+    ApiError::new(
+        ErrorKind::BadKey,
+        format!("{}; {list}", CommandError::EmptyKey),
+    )
+}
+
+/// `PUT /v1/kv/{key}`.
+pub async fn put(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let mut call = ApiCall::read(request, MAX_VALUE_BYTES).await?;
+    let (key, query) = (checked_key(&call)?, write_query(&mut call)?);
+    let value: Payload = Payload::from(&call.body[..]);
+    let command = match (query.lease, query.expect) {
+        (Some(lease), expect) => {
+            let (value, previous) = (Some(value), query.prev);
+            leased::command(
+                Put {
+                    key,
+                    value,
+                    lease,
+                    previous,
+                },
+                expect,
+            )
+        }
+        (None, None) => Command::Put { key, value },
+        (None, Some(expect)) => Command::CompareAndSet {
+            key,
+            expect,
+            value: Some(value),
+        },
+    };
+    change(&groups, call, command, query.prev).await
+}
+
+/// `DELETE /v1/kv/{key}`.
+pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let mut call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let (key, query) = (checked_key(&call)?, write_query(&mut call)?);
+    let command = match query.expect {
+        None => Command::Delete { key },
+        Some(expect) => Command::CompareAndSet {
+            key,
+            expect,
+            value: None,
+        },
+    };
+    change(&groups, call, command, query.prev).await
+}
+
+async fn change(groups: &Groups, mut call: ApiCall, command: Command, prev: bool) -> Answer {
+    command.validate().map_err(|error| limit(&error))?;
+    loop {
+        let group = groups.route_write(&call, &command).await?;
+        let answer = write(&group, &mut call, command.clone(), prev).await;
+        if !groups.has_newer_map(&call, answer.as_ref().err()).await {
+            return group.with_range(answer);
+        }
+    }
+}
+
+async fn write(group: &Group, call: &mut ApiCall, command: Command, prev: bool) -> Answer {
+    // Whether a comparison that succeeds removes a key.
+    let removed = match &command {
+        Command::CompareAndSet {
+            expect,
+            value: None,
+            ..
+        } => Some(!matches!(expect, Expect::Revision(0) | Expect::Absent)),
+        _ => None,
+    };
+    group
+        .check_command::<ApiError>(&call.caller, &command)
+        .await?;
+    if prev {
+        let key = checked_key(call)?;
+        group
+            .node
+            .authorize(&call.caller, |rights| rights.key(Right::Read, &key))?;
+    }
+    let session = session_of(&group.node, call)?;
+    // Sessions keep answers and leaders pass them on, so they hold no more than the client gets.
+    let detail = match session {
+        _ if !prev => Detail::Revisions,
+        Some(_) => Detail::Value,
+        None => Detail::Unbounded,
+    };
+    // Before the write: afterwards it would be too late to refuse for lack of memory.
+    call.room = room(if prev { MAX_LONG_VALUE_BYTES } else { 0 }).await?;
+    let request = raftwerk_kv::Request { session, command }.encode_with(detail);
+    let AppliedWrite {
+        answer,
+        term,
+        leader,
+        ..
+    } = match group.write(call, request.into(), AnswerSize::Short).await? {
+        ServedBy::ThisNode(answered) => answered,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    let (revision, previous, deleted) = match leased::plain(answer) {
+        Stored::Put { revision, previous } => (revision, previous, None),
+        Stored::Deleted { revision, previous } => {
+            let deleted = Some(previous.is_some());
+            (revision, previous, deleted)
+        }
+        Stored::Compared {
+            succeeded: true,
+            revision,
+            ..
+        } => (revision, None, removed),
+        Stored::Compared {
+            succeeded: false,
+            revision,
+            current,
+        } => {
+            let error = not_as_expected(current.as_ref()).at_revision(revision);
+            return Ok(stamp(leader, error, term));
+        }
+        Stored::StaleSequence { last } if session.is_some_and(|tag| tag.sequence == last) => {
+            let why = "this write was already executed, but its answer is no longer kept: too many \
+                       later answers held large values";
+            return Err(ApiError::new(ErrorKind::StaleSequence, why));
+        }
+        Stored::Refused(error) => return Err(refused(error)),
+        other => return Err(of_session(&other)),
+    };
+    let previous = previous.filter(|_| prev).as_ref().map(item);
+    let written = WriteResult {
+        revision,
+        previous,
+        deleted,
+    };
+    Ok(stamped(
+        json_in(std::mem::take(&mut call.room), StatusCode::OK, &written),
+        leader,
+        term,
+        revision,
+    ))
+}
+
+fn not_as_expected(current: Option<&KeyValue>) -> ApiError {
+    let (detail, revision) = match current {
+        None => (
+            "the condition does not hold: the key does not exist. Nothing was changed".to_string(),
+            0,
+        ),
+        Some(kv) => {
+            let revision = kv.mod_revision;
+            (
+                format!(
+                    "the condition does not hold: the key has revision {revision}. Nothing was \
+                     changed"
+                ),
+                revision,
+            )
+        }
+    };
+    ApiError::precondition(detail, revision)
+}
+
+/// The error for an answer that only sessions give.
+pub(super) fn of_session(answer: &Stored) -> ApiError {
+    match answer {
+        Stored::UnknownSession => ApiError::new(
+            ErrorKind::UnknownSession,
+            "there is no such session: it was never opened, was closed, or was replaced by newer \
+             ones. Nothing was done now, but an earlier attempt of this write may have been \
+             executed. Open a new session with POST /v1/sessions",
+        ),
+        Stored::StaleSequence { last } => ApiError::new(
+            ErrorKind::StaleSequence,
+            format!(
+                "the session is already at sequence {last}. Nothing was done now, but an earlier \
+                 attempt of this write may have been executed"
+            ),
+        ),
+        _ => ApiError::new(
+            ErrorKind::Internal,
+            "a bug: the store returned an answer that does not fit the request",
+        ),
+    }
+}
+
+/// The session of a request: both headers or none.
+///
+/// # Errors
+/// One of them is missing, or is not a number from 1.
+pub fn session(headers: &HeaderMap) -> Result<Option<SessionTag>, ApiError> {
+    let number = |name: &str| -> Result<Option<u64>, ApiError> {
+        let Some(value) = headers.get(name) else {
+            return Ok(None);
+        };
+        let number = value
+            .to_str()
+            .ok()
+            .and_then(|text| text.parse().ok())
+            .filter(|n| *n > 0);
+        number.map(Some).ok_or_else(|| {
+            ApiError::new(
+                ErrorKind::BadSession,
+                format!("the header {name} must be a number from 1"),
+            )
+        })
+    };
+    match (number(HEADER_SESSION)?, number(HEADER_SEQUENCE)?) {
+        (None, None) => Ok(None),
+        (Some(session), Some(sequence)) => Ok(Some(SessionTag { session, sequence })),
+        _ => Err(ApiError::new(
+            ErrorKind::BadSession,
+            format!("set both {HEADER_SESSION} and {HEADER_SEQUENCE}, or neither"),
+        )),
+    }
+}
+
+struct WriteQuery {
+    expect: Option<Expect>,
+    prev: bool,
+    /// The lease as [`Put`] takes it, if the parameter is there.
+    lease: Option<Option<i64>>,
+}
+
+fn write_query(call: &mut ApiCall) -> Result<WriteQuery, ApiError> {
+    let query = call.parameters()?;
+    let bad = |why| Err(ApiError::new(ErrorKind::BadParameter, why));
+    let lease = query.text("lease")?.map(leased::parameter).transpose()?;
+    let prev = query.flag("prev")?;
+    let mut expect = match (query.number("if_revision")?, query.bytes("if_value")) {
+        (Some(_), Some(_)) => return bad("use either if_revision or if_value, not both"),
+        (Some(revision), None) => Some(Expect::Revision(revision)),
+        (None, Some(value)) => Some(Expect::Value(value.into())),
+        (None, None) => None,
+    };
+    if let Some(revision) = conditions::revision(&call.headers)? {
+        if expect.is_some() {
+            return bad("give the condition as a header or as a parameter, not both");
+        }
+        expect = Some(Expect::Revision(revision));
+        // The leader gets only the parameters if this request is forwarded.
+        let name = "if_revision";
+        call.target = query::with(&call.target, name, revision.to_string().as_bytes(), name);
+    }
+    if prev && expect.is_some() {
+        return bad("prev cannot be combined with a condition");
+    }
+    Ok(WriteQuery {
+        expect,
+        prev,
+        lease,
+    })
+}
+
+/// The parameter `read` of a request that is never forwarded; `what` names the request.
+pub fn own_path(query: &Query, what: &str) -> Result<Option<ReadPath>, ApiError> {
+    Ok(match query.text("read")? {
+        None | Some("follower") => Some(ReadPath::Follower),
+        Some("quorum") => Some(ReadPath::Quorum),
+        Some("stale") => None,
+        Some(other) => {
+            let why = format!(
+                "read must be follower, quorum or stale for {what}, not {other:?}: the node that \
+                 gets the request reads its own store"
+            );
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
+        }
+    })
+}
+
+fn path_of(query: &Query) -> Result<Option<ReadPath>, ApiError> {
+    match query.text("read")? {
+        None => Ok(Some(ReadPath::Leader)),
+        Some(name) => match ReadMode::parse(name) {
+            Some(mode) => Ok(mode.path()),
+            None => {
+                let why = format!("read must be {}, not {name:?}", ReadMode::NAMES);
+                Err(ApiError::new(ErrorKind::BadParameter, why))
+            }
+        },
+    }
+}
+
+/// The parameter `limit` of a list.
+pub(super) fn limit_of(query: &Query) -> Result<usize, ApiError> {
+    match query.number("limit")? {
+        None => Ok(LIST_DEFAULT),
+        Some(0) => Err(ApiError::new(
+            ErrorKind::BadParameter,
+            "limit must be at least 1",
+        )),
+        Some(limit) => Ok(usize::try_from(limit).unwrap_or(LIST_MAX).min(LIST_MAX)),
+    }
+}
+
+fn checked_key(call: &ApiCall) -> Result<Payload, ApiError> {
+    let key = query::key(call.path())?;
+    // Deleting has no other limits than those of the key.
+    Command::delete(&key)
+        .validate()
+        .map_err(|error| limit(&error))?;
+    Ok(key.into())
+}
+
+/// The error for a command that breaks a limit.
+pub(super) fn limit(error: &CommandError) -> ApiError {
+    match error {
+        CommandError::EmptyKey | CommandError::KeyTooLong { .. } => {
+            ApiError::new(ErrorKind::BadKey, error.to_string())
+        }
+        CommandError::ValueTooLong { .. } | CommandError::TransactionTooLong { .. } => {
+            ApiError::new(ErrorKind::TooLarge, error.to_string())
+        }
+        CommandError::TooManyOperations | CommandError::KeyChangedTwice => {
+            ApiError::new(ErrorKind::BadTxn, format!("{error}. Nothing was done"))
+        }
+        CommandError::BadLeaseTime => ApiError::new(ErrorKind::BadLease, error.to_string()),
+    }
+}
+
+/// A key and its value for JSON.
+pub(super) fn item(kv: &KeyValue) -> Item {
+    let (key, value) = (bytes::key_text(&kv.key), String::from_utf8_lossy(&kv.value));
+    let key_base64 = bytes::unless_text(&kv.key, &key);
+    let value_base64 = bytes::unless_text(&kv.value, &value);
+    Item {
+        lossy: key_base64.is_some() || value_base64.is_some(),
+        key: key.into_owned(),
+        key_base64,
+        value: value.into_owned(),
+        value_base64,
+        create_revision: kv.create_revision,
+        mod_revision: kv.mod_revision,
+        version: kv.version,
+        lease: (kv.lease != 0).then_some(kv.lease),
+    }
+}
+
+/// The first keys and values that fit into what is `left` of [`LIST_BYTES`] of JSON, but at least one
+/// if nothing is used yet: a follower could not return a larger answer of the leader.
+pub(super) fn fitting(found: &[KeyValue], left: &mut usize) -> Vec<Item> {
+    let mut items = Vec::new();
+    for item in found.iter().map(item) {
+        let bytes = json_length(&item);
+        if bytes > *left && *left < LIST_BYTES {
+            break;
+        }
+        *left = left.saturating_sub(bytes);
+        items.push(item);
+    }
+    items
+}
+
+/// An upper bound for the JSON of these keys and values.
+pub(super) fn json_bound(found: &[KeyValue]) -> usize {
+    // A byte becomes six when it is escaped, and numbers and names stand beside it.
+    let bytes = found
+        .iter()
+        .map(|kv| 256 + 6 * (kv.key.len() + kv.value.len()));
+    bytes.sum::<usize>().min(LIST_BYTES)
+}
+
+/// Bytes of the item in a list, its comma included.
+fn json_length(item: &Item) -> usize {
+    struct Count(usize);
+    impl std::io::Write for Count {
+        fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+            self.0 += bytes.len();
+            Ok(bytes.len())
+        }
+        fn flush(&mut self) -> std::io::Result<()> {
+            Ok(())
+        }
+    }
+    let mut count = Count(1);
+    // Counting does not fail.
+    let _ = serde_json::to_writer(&mut count, item);
+    count.0
+}
+
+/// An error, with node and term in its headers.
+fn stamp(node: u64, error: ApiError, term: u64) -> Response<Body> {
+    use axum::response::IntoResponse;
+    let mut response = error.into_response();
+    for (name, value) in [
+        (raftwerk_wire::client::HEADER_NODE, node),
+        (raftwerk_wire::client::HEADER_TERM, term),
+    ] {
+        response
+            .headers_mut()
+            .insert(HeaderName::from_static(name), HeaderValue::from(value));
+    }
+    response
+}
+
+/// When a read was made, for the headers of its answer.
+pub(super) struct ReadStamp {
+    term: u64,
+    revision: u64,
+    age: Option<u64>,
+}
+
+impl ReadStamp {
+    pub fn of(found: &ReadResult, path: Option<ReadPath>) -> ReadStamp {
+        ReadStamp {
+            term: found.term,
+            revision: found.revision,
+            age: found.age_ms.filter(|_| path.is_none()),
+        }
+    }
+
+    pub fn add_to(self, response: Response<Body>, node: u64) -> Response<Body> {
+        aged(stamped(response, node, self.term, self.revision), self.age)
+    }
+}
+
+/// Adds the age of a stale read. A node that has just started may not know it.
+fn aged(mut response: Response<Body>, age: Option<u64>) -> Response<Body> {
+    if let Some(age) = age {
+        let name = HeaderName::from_static(HEADER_AGE);
+        response.headers_mut().insert(name, HeaderValue::from(age));
+    }
+    response
+}

@@ -1,0 +1,138 @@
+//! The headers of HTTP that make a request conditional (RFC 9110, section 13).
+//!
+//! Such a header protects a value, so a write honours it or is refused; it is never ignored. The
+//! tag of a value is the revision that wrote it.
+
+use axum::body::Body;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, header};
+use axum::response::IntoResponse;
+use raftwerk_net::etag::names_tag;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_wire::client::HEADER_REVISION;
+
+/// A revision that no key ever has: a comparison with it fails.
+const NEVER: u64 = u64::MAX;
+
+/// The revision that a key must have for this write; 0: it must not exist.
+///
+/// # Errors
+/// The condition cannot be checked.
+pub fn revision(headers: &HeaderMap) -> Result<Option<u64>, ApiError> {
+    let both = (
+        only(headers, &header::IF_MATCH)?,
+        only(headers, &header::IF_NONE_MATCH)?,
+    );
+    match both {
+        (None, None) => Ok(None),
+        (None, Some("*")) => Ok(Some(0)),
+        (Some(tag), None) => match tag.strip_prefix('"').and_then(|tag| tag.strip_suffix('"')) {
+            // A tag that no value has is a condition that does not hold.
+            Some(tag) if !tag.contains('"') => {
+                let number = tag
+                    .parse()
+                    .ok()
+                    .filter(|n: &u64| *n > 0 && n.to_string() == tag);
+                Ok(Some(number.unwrap_or(NEVER)))
+            }
+            _ => Err(bad(
+                "If-Match must be one tag: the revision of the key in double quotes, as in the \
+                 header ETag of a read. Nothing was done",
+            )),
+        },
+        (None, Some(_)) => Err(bad(
+            "a write supports only If-None-Match: *, which means that the key must not exist. \
+             Nothing was done",
+        )),
+        (Some(_), Some(_)) => Err(bad(
+            "a write takes either If-Match or If-None-Match, not both. Nothing was done",
+        )),
+    }
+}
+
+/// Adds the tag to a value that was read, and drops the value if the client already has it.
+pub fn tagged(asked: &HeaderMap, mut response: Response<Body>) -> Response<Body> {
+    let revision = response.headers().get(HEADER_REVISION);
+    let revision = revision.and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+    let (true, Some(revision)) = (response.status().is_success(), revision) else {
+        return response;
+    };
+    let tag = format!("\"{revision}\"");
+    let names = |name: HeaderName, strong: bool| {
+        let mut lists = asked.get_all(name).iter().peekable();
+        lists.peek()?;
+        Some(lists.any(|list| {
+            let list = list.to_str().unwrap_or("");
+            names_tag(list, &tag) && !(strong && list.contains("W/"))
+        }))
+    };
+    if names(header::IF_MATCH, true) == Some(false) {
+        let why = format!("the condition does not hold: the key has revision {revision}");
+        return ApiError::precondition(why, revision).into_response();
+    }
+    if names(header::IF_NONE_MATCH, false) == Some(true) {
+        *response.status_mut() = axum::http::StatusCode::NOT_MODIFIED;
+        *response.body_mut() = Body::empty();
+        response.headers_mut().remove(header::CONTENT_TYPE);
+    }
+    if let Ok(tag) = HeaderValue::try_from(tag) {
+        response.headers_mut().insert(header::ETAG, tag);
+    }
+    response
+}
+
+/// The value of a header that must not be repeated.
+fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, ApiError> {
+    let mut values = headers.get_all(name).iter();
+    match (values.next(), values.next()) {
+        (None, _) => Ok(None),
+        (Some(value), None) => Ok(Some(value.to_str().unwrap_or("").trim())),
+        _ => Err(bad(format!(
+            "the header {name} was sent twice. Nothing was done"
+        ))),
+    }
+}
+
+fn bad(detail: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorKind::BadCondition, detail)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
+        let pairs = pairs.iter().map(|(name, value)| {
+            (
+                HeaderName::from_static(name),
+                HeaderValue::from_static(value),
+            )
+        });
+        pairs.collect()
+    }
+
+    #[test]
+    fn a_condition_of_a_write_is_a_revision_or_refused() {
+        for (name, value, means) in [
+            ("if-match", "\"7\"", Some(7)),
+            ("if-none-match", "*", Some(0)),
+            ("if-match", "\"0\"", Some(NEVER)),
+            ("if-match", "\"+7\"", Some(NEVER)),
+            ("if-match", "\"other\"", Some(NEVER)),
+            ("if-match", "*", None),
+            ("if-match", "7", None),
+            ("if-match", "W/\"7\"", None),
+            ("if-match", "\"7\", \"8\"", None),
+            ("if-match", "\"", None),
+            ("if-match", "", None),
+            ("if-none-match", "\"7\"", None),
+        ] {
+            let found = revision(&headers(&[(name, value)])).ok();
+            assert_eq!(found, means.map(Some), "{name}: {value}");
+        }
+        assert_eq!(revision(&HeaderMap::new()).ok(), Some(None));
+        assert!(revision(&headers(&[("if-match", "\"7\""), ("if-none-match", "*")])).is_err());
+        let mut twice = headers(&[("if-match", "\"7\"")]);
+        twice.append(header::IF_MATCH, HeaderValue::from_static("\"8\""));
+        assert!(revision(&twice).is_err());
+    }
+}

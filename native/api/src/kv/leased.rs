@@ -1,0 +1,57 @@
+//! `PUT /v1/kv/{key}?lease=`. Only a transaction can put a key under a lease, so the write becomes
+//! one, and its answer becomes that of a plain write.
+
+use crate::leases;
+use raftwerk_kv::{
+    Answer, Command, Compare, Expect, Keys, Operation, OperationAnswer, Put, Range, Relation,
+    Target, Transaction,
+};
+use raftwerk_net::problem::ApiError;
+
+/// Reads the parameter: the id of a lease, or `keep` for the one that the key has (`None`).
+pub fn parameter(text: &str) -> Result<Option<i64>, ApiError> {
+    (text != "keep").then(|| leases::parse(text)).transpose()
+}
+
+/// The transaction for a put and its condition.
+pub fn command(put: Put, expect: Option<Expect>) -> Command {
+    let keys = Keys::One(put.key.clone());
+    let compare = expect.map(|expect| Compare {
+        keys: keys.clone(),
+        relation: Relation::Equal,
+        target: match expect {
+            Expect::Absent => Target::ModRevision(0),
+            // No key has a revision that large, nor a negative one.
+            Expect::Revision(revision) => Target::ModRevision(revision.try_into().unwrap_or(-1)),
+            Expect::Value(value) => Target::Value(value),
+        },
+    });
+    let current = Range {
+        keys_only: true,
+        ..Range::of(keys)
+    };
+    Command::Transaction(Transaction {
+        compares: compare.into_iter().collect(),
+        success: vec![Operation::Put(put)],
+        failure: vec![Operation::Range(current)],
+    })
+}
+
+/// The answer of such a transaction as that of a plain write. Other answers stay as they are.
+pub fn plain(answer: Answer) -> Answer {
+    let Answer::Transaction { answers, .. } = &answer else {
+        return answer;
+    };
+    match &answers[..] {
+        [OperationAnswer::Put { revision, previous }] => Answer::Put {
+            revision: *revision,
+            previous: previous.clone(),
+        },
+        [OperationAnswer::Range { revision, found }] => Answer::Compared {
+            succeeded: false,
+            revision: *revision,
+            current: found.items.first().cloned(),
+        },
+        _ => answer,
+    }
+}

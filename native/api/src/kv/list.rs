@@ -1,0 +1,168 @@
+//! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
+
+use super::{ReadStamp, fitting, json_bound, limit_of, merged, path_of};
+use crate::group::{Group, ServedBy};
+use crate::groups::{Groups, across};
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
+use crate::query::{Query, bytes};
+use crate::txn::refused;
+use crate::{Answer, ApiCall, json_in, older_versions, room};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_channels::inbox;
+use raftwerk_channels::inbox::answer::QueryResult;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Keys, Page, Payload, Range};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::ListPage;
+use std::sync::Arc;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+
+/// Encoding a page of this many bytes takes a moment, so it must not block a thread of the runtime.
+const LARGE: usize = 256 << 10;
+
+/// How many large pages are encoded at a time: each takes twice its memory until it is done.
+static WRITERS: Semaphore = Semaphore::const_new(2);
+
+/// The parameters of a list.
+#[derive(Clone)]
+pub struct Listing {
+    path: Option<ReadPath>,
+    prefix: Payload,
+    after: Option<Payload>,
+    past: Option<u64>,
+    pub limit: usize,
+}
+
+impl Listing {
+    /// The keys that are left for this page and those after it.
+    pub fn keys(&self) -> Keys {
+        Keys::prefix(&self.prefix).after(self.after.as_deref())
+    }
+}
+
+/// `GET /v1/kv?prefix=&limit=&next=&revision=`.
+pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let mut call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let query = call.parameters()?;
+    let path = path_of(&query)?;
+    let limit = limit_of(&query)?;
+    let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
+    let after = after(&query)?;
+    if let Some(after) = query.bytes("next").and(after.as_ref()) {
+        older_versions::replace_cursor(&mut call, after);
+    }
+    let past = query.number("revision")?.filter(|revision| *revision > 0);
+    let listing = Listing {
+        path,
+        prefix,
+        after,
+        past,
+        limit,
+    };
+    let answer = routed(&groups, &call, &listing).await;
+    if groups.has_newer_map(&call, answer.as_ref().err()).await {
+        return routed(&groups, &call, &listing).await;
+    }
+    answer
+}
+
+async fn routed(groups: &Groups, call: &ApiCall, listing: &Listing) -> Answer {
+    let keys = Keys::prefix(&listing.prefix);
+    match &groups.parts(call, &keys, listing.path.is_some()).await?[..] {
+        [one, other, ..] if listing.past.is_some() => Err(across(one, other)),
+        parts @ [_, _, ..] => merged::page(groups, call, listing, parts).await,
+        _ => {
+            let group = groups.route(call, || vec![keys]).await?;
+            group.with_range(page(&group, call, listing).await)
+        }
+    }
+}
+
+/// The page of one group, and when it was read.
+pub async fn read(
+    group: &Group,
+    call: &ApiCall,
+    listing: &Listing,
+) -> Result<ServedBy<(Page, ReadStamp)>, ApiError> {
+    let Listing {
+        path,
+        prefix,
+        after,
+        past,
+        limit,
+    } = listing.clone();
+    let what = match past {
+        None if group.range.is_none() => inbox::Query::List {
+            prefix,
+            after,
+            limit,
+        },
+        _ => inbox::Query::Range(Range {
+            revision: past.unwrap_or(0),
+            limit: limit as u64,
+            ..Range::of(group.visible(call, listing.keys()))
+        }),
+    };
+    let found = match group.read_checked(call, path, what).await? {
+        ServedBy::ThisNode(found) => found,
+        ServedBy::Leader(response) => return Ok(ServedBy::Leader(response)),
+    };
+    let mut stamp = ReadStamp::of(&found, path);
+    let page = match found.result {
+        QueryResult::Page(page) => page,
+        QueryResult::Range(read) => {
+            let read = read.map_err(refused)?;
+            Page {
+                items: read.items,
+                more: read.more,
+                revision: past.unwrap_or(found.revision),
+            }
+        }
+        _ => return Err(ApiError::wrong_result()),
+    };
+    stamp.revision = page.revision;
+    Ok(ServedBy::ThisNode((page, stamp)))
+}
+
+async fn page(group: &Group, call: &ApiCall, listing: &Listing) -> Answer {
+    let (page, stamp) = match read(group, call, listing).await? {
+        ServedBy::ThisNode(found) => found,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    let bytes = json_bound(&page.items);
+    let encode = move |part| json_in(part, StatusCode::OK, &shown(&page));
+    let part = room(bytes).await?;
+    let response = if bytes < LARGE {
+        encode(part)
+    } else {
+        let _writer = WRITERS.acquire().await;
+        let written = spawn_blocking(move || encode(part)).await;
+        written.map_err(|_| ApiError::stopping())?
+    };
+    Ok(stamp.add_to(response, group.node.id))
+}
+
+/// As much of a page as fits into an answer.
+pub fn shown(page: &Page) -> ListPage {
+    let items = fitting(&page.items, &mut { LIST_BYTES });
+    let more = page.more || items.len() < page.items.len();
+    let last = items.len().checked_sub(1).map(|last| &page.items[last]);
+    ListPage {
+        next: last.filter(|_| more).map(|last| bytes::cursor(&last.key)),
+        items,
+        more,
+        revision: page.revision,
+        revisions: Vec::new(),
+    }
+}
+
+/// The key after which a page begins. If both parameters name one, the later key counts.
+fn after(query: &Query) -> Result<Option<Payload>, ApiError> {
+    let named = query
+        .bytes("after")
+        .map(|text| bytes::key_of(text).into_owned());
+    Ok(named.max(bytes::next(query)?).map(Payload::from))
+}

@@ -1,0 +1,80 @@
+//! One page of keys from several groups. The ranges follow each other, and the keys of `main` lie between
+//! them. Each group is read at a revision of its own.
+
+use super::json_length;
+use super::list::{self, Listing};
+use crate::groups::Groups;
+use crate::limits::LIST_BYTES;
+use crate::query::bytes;
+use crate::{Answer, ApiCall, json_in, room};
+use axum::http::StatusCode;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::{Item, ListPage, RangeRevision};
+use std::collections::BTreeMap;
+
+/// The keys so far.
+#[derive(Default)]
+struct Merger {
+    items: BTreeMap<Vec<u8>, Item>,
+    bytes: usize,
+    /// There are more keys after this one, which were not read or do not fit. So the page ends there.
+    end: Option<Vec<u8>>,
+}
+
+impl Merger {
+    fn add(&mut self, page: ListPage, limit: usize) {
+        let key =
+            |item: &Item| bytes::exact(&item.key, item.key_base64.as_deref()).unwrap_or_default();
+        let last = page.items.last().filter(|_| page.more).map(key);
+        self.end = self.end.take().into_iter().chain(last).min();
+        for item in page.items {
+            self.bytes += json_length(&item);
+            self.items.entry(key(&item)).or_insert(item);
+        }
+        while let Some((last, item)) = self.items.last_key_value()
+            && self.items.len() > 1
+            && (self.items.len() > limit || self.bytes > LIST_BYTES || self.is_beyond(last))
+        {
+            self.bytes -= json_length(item);
+            self.items.pop_last();
+            let last = self.items.keys().next_back().cloned();
+            self.end = self.end.take().into_iter().chain(last).min();
+        }
+    }
+
+    fn is_beyond(&self, key: &[u8]) -> bool {
+        self.end.as_deref().is_some_and(|end| key > end)
+    }
+}
+
+/// Reads only those groups that can still reach into the page.
+pub async fn page(groups: &Groups, call: &ApiCall, listing: &Listing, parts: &[String]) -> Answer {
+    let (mut merger, mut revisions, settings) =
+        (Merger::default(), Vec::new(), groups.node.settings());
+    for name in parts {
+        if let Some(range) = settings.ranges.named(name)
+            && (merger.is_beyond(range.from.as_bytes())
+                || range.keys().overlap(&listing.keys()).is_none())
+        {
+            continue;
+        }
+        let group = groups.named(name.as_bytes(), false).await?;
+        let found = list::read(&group, &call.part(name), listing).await?;
+        let page = found
+            .value(|(page, _)| list::shown(&page), ApiError::wrong_result)
+            .await?;
+        revisions.push(RangeRevision {
+            range: name.clone(),
+            revision: page.revision,
+        });
+        merger.add(page, listing.limit);
+    }
+    let page = ListPage {
+        more: merger.end.is_some(),
+        next: merger.end.as_deref().map(bytes::cursor),
+        items: merger.items.into_values().collect(),
+        revision: 0,
+        revisions,
+    };
+    Ok(json_in(room(merger.bytes).await?, StatusCode::OK, &page))
+}

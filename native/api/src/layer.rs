@@ -1,0 +1,144 @@
+//! The one layer around all routes: checks every request, limits how many are in progress, and adds
+//! the headers that every answer has.
+
+use super::checks::Users;
+use super::group::Group;
+use super::local_node::LocalNode;
+use super::{ApiOptions, PageFn};
+use super::{accepted, chosen, cors, figures};
+use crate::limits::HTTP_REQUESTS;
+use crate::login::supervisor;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::IntoResponse;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_net::guard::Guard;
+use raftwerk_net::limits::FORWARDED_REQUESTS;
+use raftwerk_net::listener::is_reserved_for;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_wire::client::HEADER_NODE;
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::sync::Semaphore;
+
+/// Makes a browser ask for a password.
+const BASIC: &str = r#"Basic realm="Raftwerk", charset="UTF-8""#;
+
+/// What every HTTP request passes, and what is served outside the store.
+pub(super) struct Front {
+    node: Arc<LocalNode>,
+    users: Arc<Users>,
+    metrics: Arc<Metrics>,
+    guard: Guard,
+    /// Permits for requests of clients.
+    requests: Semaphore,
+    /// Permits for requests of other nodes, probes and operators.
+    reserved_requests: Semaphore,
+    pub page: Option<PageFn>,
+    /// `--lease-reads`, for the description of the API.
+    pub lease_reads: bool,
+}
+
+/// See the module.
+pub async fn layer(
+    State(front): State<Arc<Front>>,
+    mut request: Request<Body>,
+    next: Next,
+) -> Response<Body> {
+    let api = request.uri().path().starts_with("/v1/");
+    let began = figures::is_request_of_client(&front.node, &request).then(Instant::now);
+    let sibling = cors::take_sibling_origin(&front.node, &mut request);
+    // A program in a page that brings a token does not want the browser to ask for a password.
+    let shown = request.headers().get(header::AUTHORIZATION);
+    let has_token = shown.is_some_and(|shown| shown.as_bytes().starts_with(b"Bearer"));
+    let checked = front.guard.check(request.method(), request.headers());
+    let mut response = match checked {
+        Err(error) => error.into_response(),
+        Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => Response::default(),
+        Ok(()) => match front.turnstile(&request).try_acquire() {
+            Ok(_permit)
+                if front.node.peers.settings.may_need_users()
+                    || supervisor::is_from_supervisor(request.headers()) =>
+            {
+                match Box::pin(front.users.admit(request)).await {
+                    Ok(request) => route(&front.node, request, next).await,
+                    Err(error) => error.into_response(),
+                }
+            }
+            Ok(_permit) => route(&front.node, request, next).await,
+            Err(_) => {
+                let why = "this node has too many requests in progress. Nothing was done; try \
+                           again shortly";
+                ApiError::new(ErrorKind::Overloaded, why).into_response()
+            }
+        },
+    };
+    if response.status() == StatusCode::UNAUTHORIZED {
+        let scheme = HeaderValue::from_static(if has_token { "Bearer" } else { BASIC });
+        response
+            .headers_mut()
+            .insert(header::WWW_AUTHENTICATE, scheme);
+    }
+    let headers = response.headers_mut();
+    if let Some(origin) = sibling {
+        cors::allow(origin, headers);
+    }
+    // An answer of the leader already names the leader.
+    headers
+        .entry(HeaderName::from_static(HEADER_NODE))
+        .or_insert_with(|| HeaderValue::from(front.node.id));
+    if api {
+        headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        headers.insert(
+            header::X_CONTENT_TYPE_OPTIONS,
+            HeaderValue::from_static("nosniff"),
+        );
+    }
+    front.metrics.answered(response.status().as_u16());
+    if let Some(began) = began {
+        let failed = response.status().is_server_error();
+        front.metrics.served(began.elapsed(), failed);
+    }
+    response
+}
+
+/// Gives a request to its route, if that uses all of it.
+async fn route(node: &LocalNode, request: Request<Body>, next: Next) -> Response<Body> {
+    let request = match accepted::check(request).await {
+        Ok(request) => request,
+        Err(error) => return error.into_response(),
+    };
+    match chosen::other_node(node, &request) {
+        Ok(None) => next.run(request).await,
+        Ok(Some(url)) => Box::pin(chosen::ask(node, url, request))
+            .await
+            .into_response(),
+        Err(error) => error.into_response(),
+    }
+}
+
+impl Front {
+    pub fn new(main: &Group, users: Arc<Users>, options: ApiOptions) -> Front {
+        Front {
+            node: Arc::clone(&main.node),
+            users,
+            metrics: Arc::clone(&main.local().metrics),
+            guard: options.guard,
+            requests: Semaphore::new(HTTP_REQUESTS),
+            reserved_requests: Semaphore::new(FORWARDED_REQUESTS as usize),
+            page: options.page,
+            lease_reads: options.lease_reads,
+        }
+    }
+
+    /// Busy clients must not keep peers, probes and operators waiting.
+    fn turnstile(&self, request: &Request<Body>) -> &Semaphore {
+        if is_reserved_for(request) {
+            &self.reserved_requests
+        } else {
+            &self.requests
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! `/v1/leases`: grant, show, keep alive and end leases. A key that is put under a lease is removed
+//! with it.
+
+use super::group::{AnswerSize, Group, ServedBy};
+use super::groups::Groups;
+use super::kv::{fitting, json_bound, limit, of_session};
+use super::txn::refused;
+use super::{Answer, ApiCall, json, json_in, no_content, room, stamped};
+use crate::limits::{JSON_BODY_BYTES, LIST_BYTES, LIST_MAX};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::answer::QueryResult;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Answer as Stored, Command, Lease};
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
+use std::sync::Arc;
+
+/// `POST /v1/leases`.
+pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let group = groups.route(&call, Vec::new).await?;
+    let NewLease { seconds, id } = super::body::object(&call.body).map_err(|error| {
+        let why = format!("this is not a lease: {error}. Example: {{\"seconds\":30}}");
+        ApiError::new(ErrorKind::BadLease, why)
+    })?;
+    if id.is_some_and(|id| id < 1) {
+        let why = "the id of a lease is 1 or more; without one, the store chooses it";
+        return Err(ApiError::new(ErrorKind::BadLease, why));
+    }
+    let lease = id.unwrap_or(0);
+    let command = Command::GrantLease { lease, seconds };
+    command.validate().map_err(|error| limit(&error))?;
+    let command = raftwerk_kv::Request::from(command).encode();
+    let applied = match group
+        .write(&call, command.into(), AnswerSize::Short)
+        .await?
+    {
+        ServedBy::ThisNode(applied) => applied,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    match applied.answer {
+        Stored::LeaseGranted { lease, revision } => {
+            let response = json(StatusCode::CREATED, &LeaseTime { lease, seconds });
+            Ok(stamped(response, applied.leader, applied.term, revision))
+        }
+        Stored::Refused(error) => Err(refused(error)),
+        other => Err(of_session(&other)),
+    }
+}
+
+/// `POST /v1/leases/{id}`: keeps it alive.
+pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let group = groups.route(&call, Vec::new).await?;
+    let id = id(&call)?;
+    let response = ask_leader(&group, &call, Query::KeepAlive(id)).await?;
+    super::older_versions::check_end_of_lease(&group, id, response.status()).await?;
+    Ok(response)
+}
+
+/// `GET /v1/leases/{id}`.
+pub async fn show(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let group = groups.route(&call, Vec::new).await?;
+    ask_leader(&group, &call, Query::Lease(id(&call)?)).await
+}
+
+/// `GET /v1/leases?after=`.
+pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let group = groups.route(&call, Vec::new).await?;
+    let query = call.parameters()?;
+    let after = query.text("after")?.map(parse).transpose()?;
+    ask_leader(&group, &call, Query::LeasesAfter(after)).await
+}
+
+/// Only the leader counts the time of leases.
+async fn ask_leader(group: &Group, call: &ApiCall, what: Query) -> Answer {
+    let found = match group
+        .read_checked(call, Some(ReadPath::Leader), what)
+        .await?
+    {
+        ServedBy::Leader(response) => return Ok(response),
+        ServedBy::ThisNode(found) => found,
+    };
+    let response = match found.result {
+        QueryResult::Kept(None) | QueryResult::Lease(None) => return Err(unknown()),
+        QueryResult::Kept(Some(Lease { id: lease, seconds })) => {
+            json(StatusCode::OK, &LeaseTime { lease, seconds })
+        }
+        QueryResult::Leases(list) => json(StatusCode::OK, &list),
+        QueryResult::Lease(Some(state)) => {
+            let first = &state.items[..state.items.len().min(LIST_MAX)];
+            let part = room(json_bound(first)).await?;
+            let items = fitting(first, &mut { LIST_BYTES });
+            let details = LeaseDetails {
+                lease: state.lease.id,
+                seconds: state.seconds_left,
+                granted_seconds: state.lease.seconds,
+                more: items.len() < state.items.len(),
+                items,
+            };
+            json_in(part, StatusCode::OK, &details)
+        }
+        _ => return Err(ApiError::wrong_result()),
+    };
+    Ok(stamped(response, group.node.id, found.term, found.revision))
+}
+
+/// `DELETE /v1/leases/{id}`.
+pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let group = groups.route(&call, Vec::new).await?;
+    let leases = vec![id(&call)?];
+    let command = Command::RevokeLeases { leases };
+    group
+        .check_command::<ApiError>(&call.caller, &command)
+        .await?;
+    let command = raftwerk_kv::Request::from(command).encode();
+    let applied = match group
+        .write(&call, command.into(), AnswerSize::Short)
+        .await?
+    {
+        ServedBy::ThisNode(applied) => applied,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    match applied.answer {
+        Stored::LeasesRevoked { count: 1, .. } => Ok(no_content(applied.leader)),
+        Stored::LeasesRevoked { .. } => Err(unknown()),
+        other => Err(of_session(&other)),
+    }
+}
+
+fn id(call: &ApiCall) -> Result<i64, ApiError> {
+    parse(call.path().rsplit('/').next().unwrap_or_default())
+}
+
+/// The id of a lease.
+pub(super) fn parse(text: &str) -> Result<i64, ApiError> {
+    let id = text.parse();
+    id.map_err(|_| ApiError::new(ErrorKind::BadLease, "the id of a lease must be a number"))
+}
+
+fn unknown() -> ApiError {
+    let why = "there is no such lease: it has ended, and its keys are removed";
+    ApiError::new(ErrorKind::UnknownLease, why)
+}

@@ -1,0 +1,506 @@
+//! How clients talk to a node: HTTP, the etcd API and DNS. This file has the routes, and what holds
+//! for all of them.
+//!
+//! | route                               | file       |
+//! |-------------------------------------|------------|
+//! | `/v1/kv`, `/v1/kv/{key}`            | `kv`       |
+//! | `/v1/browse`, `/v1/versions`        | `browse`   |
+//! | `/v1/txn`                           | `txn`      |
+//! | `/v1/leases`, `/v1/leases/{id}`     | `leases`   |
+//! | `/v1/watch`                         | `watch`    |
+//! | `/v1/backup`                        | `backup`   |
+//! | `/v1/sessions`, `/v1/sessions/{id}` | `sessions` |
+//! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `status` |
+//! | `/v1/cluster/members`, `/v1/cluster/members/{id}`, `/v1/cluster/transfer` | `members` |
+//! | `/v1/ranges`                        | `ranges`   |
+//! | `/v1/tokens`, `/v1/access`          | `users`    |
+//! | `/poll`                             | `poll`     |
+//! | `/v1/observe`                       | `observe`  |
+//! | `/v1/past`                          | `past`     |
+//! | `/v1/figures`                       | `figures`  |
+//! | `/v1/chaos`                         | `chaos`    |
+//! | `/v1/peer`                          | here, then `raftwerk_peers::accept` |
+//! | `/v1/openapi.json`                  | `openapi`  |
+//! | gRPC, `/v3/`                        | `etcd`     |
+//! | anything outside `/v1/`             | the embedded page |
+//!
+//! Handlers translate. They find the group of a request in `groups`, and use it through `group`.
+//!
+//! Guarantees: every error is `application/problem+json`; every wait and every body has a limit;
+//! whatever needs the leader follows one rule (`group`); pages of other servers are refused
+//! (`raftwerk_net::guard`); a new route under `/v1/` is for root only (`checks`); a parameter, header or
+//! body that `openapi` does not list for a route is refused (`accepted`).
+
+pub mod accepted;
+mod backup;
+mod body;
+mod browse;
+mod chaos;
+mod checks;
+mod chosen;
+mod console;
+mod cors;
+pub mod dns;
+pub mod etcd;
+mod figures;
+mod forwarded;
+mod group;
+mod groups;
+mod kv;
+mod layer;
+mod leases;
+pub mod limits;
+mod local_node;
+pub mod login;
+mod members;
+mod observe;
+mod older_versions;
+mod openapi;
+mod options;
+pub mod past;
+pub mod poll;
+pub mod query;
+mod ranges;
+pub mod relay;
+mod sessions;
+mod status;
+pub mod subscriber;
+mod txn;
+mod uplinks;
+mod users;
+mod watch;
+pub mod websocket;
+
+// What reads text from outside is public for `tests/decoders`.
+#[doc(hidden)]
+pub use kv::session;
+
+pub use options::{ApiOptions, PageFn};
+pub use ranges::Ranges;
+
+pub use group::{is_idempotent, unknown};
+
+use crate::limits::PEER_READ_BYTES;
+use axum::Router;
+use axum::body::{Body, Bytes};
+use axum::extract::{FromRef, State};
+use axum::http::{
+    HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header,
+};
+use axum::response::IntoResponse;
+use axum::routing::{MethodRouter, any, delete, get, post};
+use checks::Users;
+use console::Console;
+use etcd::Etcd;
+use figures::Sampler;
+use futures_util::future::BoxFuture;
+use group::{Group, Replica};
+use groups::Groups;
+use hyper::upgrade::OnUpgrade;
+use layer::Front;
+use local_node::LocalNode;
+use raftwerk_channels::inbox::Inbox;
+use raftwerk_channels::leadership::Leaderships;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::observe::Observer;
+use raftwerk_net::budget::{ANSWERS, Part};
+use raftwerk_net::grpc::{Head, Messages};
+use raftwerk_net::listener;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::shutdown::{ShutdownPhase, Stages, reached};
+use raftwerk_net::tls::Remote;
+use raftwerk_node::access::Caller;
+use raftwerk_peers::Peers;
+use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_NODE, HEADER_REVISION, HEADER_TERM};
+use raftwerk_wire::frame::MAX_FRAME_BYTES;
+use std::sync::Arc;
+use websocket::Upgrade;
+
+/// What the routes share with the rest of the node.
+pub struct Shared {
+    /// The input of the event loop.
+    pub inbox: Arc<Inbox>,
+    /// The other nodes.
+    pub peers: Arc<Peers>,
+    /// The observe stream.
+    pub observer: Arc<Observer>,
+    /// Numbers.
+    pub metrics: Arc<Metrics>,
+    /// The leader, as the event loop reports it.
+    pub leader: Leaderships,
+    /// How far the shutdown has come.
+    pub phases: Stages,
+}
+
+/// The parts that serve the clients of one node. A handler names those that it needs as its `State`.
+pub struct Api {
+    groups: Arc<Groups>,
+    users: Arc<Users>,
+    front: Arc<Front>,
+    etcd: Arc<Etcd>,
+    console: Arc<Console>,
+    ranges: Arc<Ranges>,
+    sampler: Arc<Sampler>,
+    profile: etcd::Profile,
+}
+
+/// The state of the router.
+#[derive(Clone)]
+struct Parts(Arc<Api>);
+
+macro_rules! parts {
+    ($($part:ty = $($field:ident).+;)*) => {$(
+        impl FromRef<Parts> for Arc<$part> {
+            fn from_ref(parts: &Parts) -> Arc<$part> {
+                Arc::clone(&parts.0.$($field).+)
+            }
+        }
+    )*};
+}
+
+parts! {
+    Groups = groups;
+    Group = groups.main;
+    Users = users;
+    Front = front;
+    Etcd = etcd;
+    Console = console;
+    Ranges = ranges;
+    Sampler = sampler;
+}
+
+type Answer = Result<Response<Body>, ApiError>;
+
+/// All routes. A new one also belongs in `openapi` and docs/http-api.md; a test compares them.
+fn table() -> Vec<(&'static str, MethodRouter<Parts>)> {
+    let key = get(kv::get).put(kv::put).delete(kv::delete);
+    let lease = get(leases::show).post(leases::keep).delete(leases::revoke);
+    let members = get(members::list).post(members::change);
+    vec![
+        ("/v1/kv", get(kv::list)),
+        ("/v1/kv/{*key}", key),
+        ("/v1/kv/", any(kv::no_key)),
+        ("/v1/browse", get(browse::browse)),
+        ("/v1/versions", get(browse::versions)),
+        ("/v1/txn", post(txn::txn)),
+        ("/v1/leases", get(leases::list).post(leases::grant)),
+        ("/v1/leases/{id}", lease),
+        ("/v1/watch", get(watch::watch)),
+        ("/v1/backup", get(backup::backup)),
+        ("/v1/sessions", post(sessions::open)),
+        ("/v1/sessions/{id}", delete(sessions::close)),
+        ("/v1/tokens", post(users::token)),
+        ("/v1/access", get(users::list).post(users::change)),
+        ("/v1/cluster", get(status::cluster)),
+        ("/v1/cluster/members", members),
+        ("/v1/cluster/members/{id}", delete(members::remove)),
+        ("/v1/cluster/transfer", post(members::transfer)),
+        ("/v1/ranges", get(ranges::list).post(ranges::change)),
+        ("/v1/observe", get(observe::observe)),
+        ("/v1/past", get(past::past)),
+        ("/v1/figures", get(figures::figures)),
+        ("/v1/chaos", post(chaos::chaos)),
+        ("/v1/peer", get(peer)),
+        ("/v1/openapi.json", get(openapi::get)),
+        ("/metrics", get(status::metrics)),
+        ("/healthz", get(status::healthz)),
+        ("/readyz", get(status::readyz)),
+    ]
+}
+
+/// The paths of all routes, for the test that compares them with what is documented.
+#[doc(hidden)]
+#[must_use]
+pub fn paths() -> Vec<&'static str> {
+    table().into_iter().map(|(path, _)| path).collect()
+}
+
+impl Api {
+    /// Prepares the routes.
+    #[must_use]
+    pub fn new(options: ApiOptions, shared: Shared) -> Api {
+        let Shared {
+            inbox,
+            peers,
+            observer,
+            metrics,
+            leader,
+            phases,
+        } = shared;
+        let profile = etcd::Profile::new(&options);
+        let node = Arc::new(LocalNode::new(&options, peers, phases));
+        let replica = Replica {
+            id: node.id,
+            inbox,
+            observer,
+            metrics,
+            ended: None,
+        };
+        let main = Arc::new(Group::of_main(node, leader, replica));
+        let groups = Arc::new(Groups::new(Arc::clone(&main)));
+        let users = Arc::new(Users::new(&main, options.token_seconds));
+        Api {
+            etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), &options)),
+            console: Arc::new(Console::new(&options)),
+            ranges: Arc::new(Ranges::new(&main, options.unseen)),
+            sampler: Arc::new(Sampler::new(
+                groups.clone(),
+                users.clone(),
+                options.data.clone(),
+            )),
+            front: Arc::new(Front::new(&main, users.clone(), options)),
+            groups,
+            users,
+            profile,
+        }
+    }
+
+    /// Serves until the node stops, then finishes the requests in progress.
+    pub async fn serve(
+        self: Arc<Self>,
+        listeners: Vec<listener::Listener>,
+        dns: Option<dns::Sockets>,
+    ) {
+        let (main, routes) = (&self.groups.main, Api::routes(Arc::clone(&self)));
+        let phases = main.node.phases.clone();
+        tokio::select! {
+            () = listener::serve(listeners, routes, Some(self.clone()), phases) => {}
+            () = etcd::keep_member_list(main, &self.profile) => {}
+            () = self.sampler.keep_figures() => {}
+            () = dns::serve(main, dns) => {}
+        }
+    }
+
+    /// After [`Api::serve`]: gives the calls that it has ended a moment to release their locks.
+    pub async fn finish(&self) {
+        self.etcd.finish_lock_cleanups().await;
+    }
+
+    /// The handle for the map of ranges.
+    #[must_use]
+    pub fn ranges(&self) -> Arc<Ranges> {
+        Arc::clone(&self.ranges)
+    }
+
+    fn routes(server: Arc<Api>) -> Router {
+        let mut routes = poll::routes();
+        for (path, route) in table() {
+            routes = routes.route(path, route);
+        }
+        routes
+            .route("/v1/cluster/ids", post(members::ids::reserve))
+            .route(
+                figures::BETWEEN_NODES,
+                get(figures::part).post(figures::keep_copy),
+            )
+            .route("/v3/{*method}", any(etcd::gateway::serve))
+            .route("/v3beta/{*method}", any(etcd::gateway::serve))
+            .route("/ranges/{range}/v3/{*method}", any(etcd::gateway::serve))
+            .route("/ranges/{range}/version", get(etcd::probes::version))
+            .route("/version", get(etcd::probes::version))
+            .route("/health", get(etcd::probes::health))
+            .route("/livez", get(status::healthz))
+            .fallback(elsewhere)
+            .method_not_allowed_fallback(wrong_method)
+            .layer(axum::middleware::from_fn_with_state(
+                Arc::clone(&server.front),
+                layer::layer,
+            ))
+            .with_state(Parts(server))
+    }
+}
+
+impl listener::Protocols for Api {
+    fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Messages {
+        etcd::call(Arc::clone(&self.etcd), head, remote, requests)
+    }
+
+    fn most_calls(&self) -> usize {
+        self.etcd.most_streams
+    }
+
+    fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            forwarded::serve(&self.groups, upgrade)
+                .await
+                .unwrap_or_default()
+        })
+    }
+}
+
+/// A request with its body, ready to be answered here or forwarded.
+#[derive(Clone)]
+struct ApiCall {
+    caller: Caller,
+    method: Method,
+    /// Path and query as they came.
+    target: String,
+    headers: HeaderMap,
+    body: Bytes,
+    /// Memory for a large answer, if it has to be reserved before the request is executed.
+    room: Part,
+}
+
+impl ApiCall {
+    /// Reads the whole body.
+    async fn read(request: Request<Body>, limit: usize) -> Result<ApiCall, ApiError> {
+        let (parts, body) = request.into_parts();
+        let body = raftwerk_net::request_body::read_limited(body, limit).await?;
+        let target = parts
+            .uri
+            .path_and_query()
+            .map_or("/", |target| target.as_str())
+            .to_string();
+        Ok(ApiCall {
+            caller: parts.extensions.get().cloned().unwrap_or_default(),
+            method: parts.method,
+            target,
+            headers: parts.headers,
+            body,
+            room: Part::default(),
+        })
+    }
+
+    /// Turns a `HEAD` into a `GET`, so that a node to which it is forwarded sends the body, which
+    /// shows its length or the error. The body is dropped before the client gets the answer.
+    fn with_body(mut self) -> ApiCall {
+        if self.method == Method::HEAD {
+            self.method = Method::GET;
+        }
+        self
+    }
+
+    fn query(&self) -> &str {
+        self.target.split_once('?').map_or("", |(_, query)| query)
+    }
+
+    /// Its parameters. `accepted` has refused those that its route does not have.
+    fn parameters(&self) -> Result<query::Query, ApiError> {
+        query::Query::read(self.query())
+    }
+
+    fn path(&self) -> &str {
+        self.target
+            .split_once('?')
+            .map_or(&self.target, |(path, _)| path)
+    }
+
+    /// The number at the end of the path.
+    fn id(&self) -> Option<u64> {
+        let last = self.path().rsplit('/').next()?;
+        last.parse().ok()
+    }
+
+    fn forwarded(&self) -> bool {
+        self.headers.contains_key(HEADER_FORWARDED)
+    }
+
+    fn reads(&self) -> bool {
+        matches!(self.method, Method::GET | Method::HEAD)
+    }
+
+    fn is_idempotent(&self) -> bool {
+        is_idempotent(&self.method, self.path(), &self.headers)
+    }
+}
+
+/// Opens the connection of a peer.
+async fn peer(State(main): State<Arc<Group>>, headers: HeaderMap, upgrade: Upgrade) -> Answer {
+    if headers.contains_key(header::ORIGIN) {
+        let why = "this route is for other nodes, not for browsers";
+        return Err(ApiError::new(ErrorKind::ForeignOrigin, why));
+    }
+    let upgrade = websocket::open(upgrade)?;
+    let upgrade = upgrade
+        .read_buffer_size(PEER_READ_BYTES)
+        .max_message_size(MAX_FRAME_BYTES)
+        .max_frame_size(MAX_FRAME_BYTES);
+    let peers = Arc::clone(&main.node.peers);
+    let mut response = upgrade.on_upgrade(async move |socket| {
+        tokio::select! {
+            () = raftwerk_peers::accept::serve(&main.node.peers, headers, socket) => {}
+            () = reached(main.node.phases.clone(), ShutdownPhase::Over) => {}
+        }
+    });
+    peers.add_level(response.headers_mut());
+    Ok(response)
+}
+
+/// The page, or 404.
+async fn elsewhere(State(front): State<Arc<Front>>, request: Request<Body>) -> Answer {
+    let path = request.uri().path();
+    let page = match front.page {
+        Some(page) if !path.starts_with("/v1/") => page(path, request.headers()),
+        _ => None,
+    };
+    let Some(page) = page else {
+        let detail = format!("there is nothing at {path}; the API begins with /v1/");
+        return Err(ApiError::new(ErrorKind::NoSuchPath, detail));
+    };
+    if matches!(*request.method(), Method::GET | Method::HEAD) {
+        return Ok(page);
+    }
+    let mut refused = wrong_method(request).await.into_response();
+    let reads = HeaderValue::from_static("GET,HEAD");
+    refused.headers_mut().insert(header::ALLOW, reads);
+    Ok(refused)
+}
+
+/// 405, in the form of all errors.
+pub async fn wrong_method(request: Request<Body>) -> ApiError {
+    let (method, path) = (request.method(), request.uri().path());
+    let detail = format!("{path} does not support {method}; the header Allow lists what it does");
+    ApiError::new(ErrorKind::WrongMethod, detail)
+}
+
+/// Reserves memory for an answer of at most this length.
+async fn room(bytes: usize) -> Result<Part, ApiError> {
+    let part = ANSWERS.take(bytes).await;
+    part.ok_or_else(|| {
+        let why = "too many large answers are still being sent to clients. Nothing was done; try \
+                   again shortly";
+        ApiError::new(ErrorKind::Overloaded, why)
+    })
+}
+
+/// A short JSON answer.
+fn json<T: serde::Serialize>(status: StatusCode, value: &T) -> Response<Body> {
+    json_in(Part::default(), status, value)
+}
+
+/// A JSON answer that takes memory.
+fn json_in<T: serde::Serialize>(part: Part, status: StatusCode, value: &T) -> Response<Body> {
+    match serde_json::to_vec(value) {
+        Ok(text) => {
+            let mut response = Response::new(Body::from(part.hold(text)));
+            *response.status_mut() = status;
+            let form = HeaderValue::from_static("application/json");
+            response.headers_mut().insert(header::CONTENT_TYPE, form);
+            response
+        }
+        Err(error) => ApiError::new(ErrorKind::Internal, error.to_string()).into_response(),
+    }
+}
+
+/// 204, for a write that this node has executed.
+fn no_content(leader: u64) -> Response<Body> {
+    (
+        StatusCode::NO_CONTENT,
+        [(HEADER_NODE, HeaderValue::from(leader))],
+    )
+        .into_response()
+}
+
+/// Adds node, term and revision to an answer.
+fn stamped(mut response: Response<Body>, node: u64, term: u64, revision: u64) -> Response<Body> {
+    for (name, value) in [
+        (HEADER_NODE, node),
+        (HEADER_TERM, term),
+        (HEADER_REVISION, revision),
+    ] {
+        response
+            .headers_mut()
+            .insert(HeaderName::from_static(name), HeaderValue::from(value));
+    }
+    response
+}

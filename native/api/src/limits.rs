@@ -1,0 +1,123 @@
+//! The bounds of requests and their answers, with their units.
+
+use std::time::Duration;
+
+/// Bytes that are read from a peer at a time. The library fills them with zeros before each read.
+pub const PEER_READ_BYTES: usize = 16 << 10;
+
+/// A subscriber that does not take a batch within this time is dropped.
+pub(crate) const OBSERVE_WRITE: Duration = Duration::from_secs(5);
+
+/// Time between two batches for a subscriber that asks for them (microseconds).
+pub(crate) const OBSERVE_BATCH_PAUSE: u64 = 200_000;
+
+/// Batches hold one routine item of each sort in this time (microseconds).
+pub(crate) const OBSERVE_PULSE: u64 = 1_000_000;
+
+/// And this many of each sort of event that is neither routine nor a landmark, such as a vote.
+pub(crate) const OBSERVE_DETAILS: usize = 8;
+
+/// While this many items wait for a batch, no routine is added; at four times as many, only
+/// landmarks and states are.
+pub(crate) const OBSERVE_WAITING: usize = 512;
+
+/// A subscriber for which more bytes wait is dropped.
+pub(crate) const OBSERVE_BATCH_BYTES: usize = 4 << 20;
+
+/// Answers with the past of all nodes that a node collects at the same time.
+pub(crate) const PASTS: usize = 4;
+
+/// Another node sends its past within this time, or it is left out.
+pub(crate) const PAST_WAIT: Duration = Duration::from_secs(2);
+
+/// Longest frame accepted from a subscriber; subscribers have nothing to send.
+pub(crate) const OBSERVE_INCOMING_BYTES: usize = 4_096;
+
+/// Time limit for a fault that is forwarded to another node.
+pub(crate) const CHAOS_PASSED_ON: Duration = Duration::from_secs(2);
+
+/// Longest item taken from another node's stream.
+pub const OBSERVE_ITEM_BYTES: usize = 4 << 20;
+
+/// A client request is answered within this time.
+pub const REQUEST: Duration = Duration::from_secs(5);
+
+/// Time limit for a request that needs the leader, with all its attempts: a little less, so that
+/// this node still answers in time.
+pub(crate) const FORWARD: Duration = Duration::from_millis(4_500);
+
+/// Pause before a request that a leader refused is sent to the same leader again.
+pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// A request that needs a leader waits this long if none is known when it arrives: one may be about
+/// to be elected, or to be heard again.
+pub const LEADERLESS: Duration = Duration::from_secs(1);
+
+/// How long to wait for the answer of a leader that was replaced.
+pub const GRACE: Duration = Duration::from_millis(100);
+
+/// Another node sends its figures within this time, or it is left out.
+pub(crate) const FIGURES_WAIT: Duration = Duration::from_secs(1);
+
+/// Answers with the figures of all nodes that a node collects at the same time.
+pub(crate) const FIGURES_ANSWERS: usize = 16;
+
+/// Answers with its own figures that a node makes for other nodes at the same time.
+pub(crate) const FIGURES_PARTS: usize = 64;
+
+/// Longest answer with the figures of one node.
+pub(crate) const FIGURES_BYTES: usize = 16 << 20;
+
+/// `/healthz` waits this long for the loop.
+pub(crate) const HEALTH: Duration = Duration::from_secs(1);
+
+/// `/readyz` waits this long for its read: less than the second after which many probes give up.
+pub(crate) const READY: Duration = Duration::from_millis(800);
+
+/// Client requests in progress at the same time.
+pub(crate) const HTTP_REQUESTS: usize = 1_024;
+
+/// Calls of the etcd API in progress at the same time, streams included.
+pub(crate) const ETCD_CALLS: usize = 65_536;
+
+/// Longest request of the etcd API, as in etcd.
+pub(crate) const ETCD_REQUEST_BYTES: usize = 3 << 19;
+
+/// Longest body of a request to its JSON gateway.
+pub(crate) const GATEWAY_BODY_BYTES: usize = 4 << 20;
+
+/// No further attempt of a call that needs a leader begins after this time.
+pub(crate) const ETCD_PATIENCE: Duration = Duration::from_millis(6_500);
+
+/// A stream that asks for a leader ends after this time without one.
+pub(crate) const ETCD_LEADERLESS: Duration = Duration::from_secs(3);
+
+/// A response of a watch takes no further revision when its events have this many bytes.
+pub(crate) const ETCD_WATCH_BYTES: usize = 512 << 10;
+
+/// A watch that asks for it reports its progress after at most this time without an event.
+pub(crate) const ETCD_WATCH_PROGRESS: Duration = Duration::from_secs(10);
+
+/// Longest JSON body of a request.
+pub const JSON_BODY_BYTES: usize = 64 << 10;
+
+/// Longest transaction in JSON: the longest value fits in base64.
+pub const TXN_BYTES: usize = 3 << 20;
+
+/// Keys in one page of a list, unless asked for fewer.
+pub(crate) const LIST_DEFAULT: usize = 100;
+
+/// Most keys in one page of a list.
+pub const LIST_MAX: usize = 1_000;
+
+/// Bytes of keys and values in one page of a list; a page ends early rather than grow larger.
+pub(crate) const LIST_BYTES: usize = 4 << 20;
+
+/// A watch without events reports its progress this often, which also finds clients that are gone.
+pub(crate) const WATCH_PROGRESS: Duration = Duration::from_secs(3);
+
+/// The command line leaves a node whose watch is silent for this long.
+pub const WATCH_SILENCE: Duration = Duration::from_secs(7);
+
+/// The largest id of a node: numbers in JSON are exact up to here.
+pub const MAX_NODE_ID: u64 = (1 << 53) - 1;

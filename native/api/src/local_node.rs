@@ -1,0 +1,127 @@
+//! This node among the others: what all of its groups share.
+
+use super::ApiOptions;
+use super::uplinks::{Uplink, Uplinks};
+use raftwerk_net::problem::ApiError;
+use raftwerk_net::shutdown::Stages;
+use raftwerk_node::access::{Caller, Rights};
+use raftwerk_node::settings::Settings;
+use raftwerk_peers::Peers;
+use raftwerk_wire::access::AccessError;
+use raftwerk_wire::client::MemberStatus;
+use raftwerk_wire::peer_url::PeerUrl;
+use std::sync::Arc;
+
+/// See the module.
+pub struct LocalNode {
+    pub id: u64,
+    /// The id of the cluster.
+    pub cluster: String,
+    pub own_url: PeerUrl,
+    pub peers: Arc<Peers>,
+    pub phases: Stages,
+    pub quota_bytes: Option<u64>,
+    /// The warning of a node that is open to other machines: without users, and with them.
+    unguarded: [Option<String>; 2],
+    uplinks: Uplinks,
+}
+
+impl LocalNode {
+    pub fn new(options: &ApiOptions, peers: Arc<Peers>, phases: Stages) -> LocalNode {
+        LocalNode {
+            id: options.id,
+            cluster: options.cluster.to_string(),
+            quota_bytes: options.quota_bytes,
+            unguarded: options.unguarded.clone(),
+            uplinks: Uplinks::new(peers.client.clone()),
+            own_url: options.own_url.clone(),
+            peers,
+            phases,
+        }
+    }
+
+    /// The address of any node.
+    pub fn address(&self, node: u64) -> Option<raftwerk_wire::peer_url::PeerUrl> {
+        if node == self.id {
+            Some(self.own_url.clone())
+        } else {
+            self.peers.url(node)
+        }
+    }
+
+    /// The URL of a node.
+    pub fn url(&self, id: u64) -> Option<String> {
+        self.address(id).map(|url| url.to_string())
+    }
+
+    /// Every known node, with its URL.
+    pub fn known_nodes(&self) -> Vec<(u64, String)> {
+        let mut ids: Vec<u64> = self.peers.ids().chain([self.id]).collect();
+        ids.sort_unstable();
+        let known = ids.into_iter().filter_map(|id| Some((id, self.url(id)?)));
+        known.collect()
+    }
+
+    /// The connections over which requests are forwarded to a node.
+    pub fn uplink(&self, node: u64) -> Arc<Uplink> {
+        self.uplinks.to(node, |other| self.address(other).is_some())
+    }
+
+    /// Adds the URLs of the members, and whether they are connected.
+    pub fn fill_in(&self, members: &mut [MemberStatus]) {
+        for member in members {
+            member.url = self.url(member.id).unwrap_or_default();
+            member.level = self.peers.level(member.id).unwrap_or_default();
+            let (connected, error) = if member.id == self.id {
+                (true, None)
+            } else {
+                self.peers.state(member.id)
+            };
+            member.connected = connected;
+            member.trouble = member.trouble.take().or(error);
+        }
+    }
+
+    /// A warning if other machines can reach this node and it lacks TLS or users.
+    pub fn unguarded(&self) -> Option<String> {
+        self.unguarded[usize::from(self.settings().access.enabled)].clone()
+    }
+
+    /// Checks whether this node takes part in the cluster.
+    ///
+    /// # Errors
+    /// Why it does not. A node that took this one for the leader gets 421, and looks for another.
+    pub fn takes_part(&self, forwarded: bool) -> Result<(), ApiError> {
+        match self.peers.outside() {
+            None => Ok(()),
+            Some(_) if forwarded => Err(ApiError::not_leader()),
+            Some(why) => Err(why.error()),
+        }
+    }
+
+    /// The settings as they are applied on this node.
+    #[must_use]
+    pub fn settings(&self) -> Arc<Settings> {
+        self.peers.settings.get()
+    }
+
+    /// Checks the rights that a caller has now.
+    pub fn authorize(
+        &self,
+        caller: &Caller,
+        check: impl FnOnce(Rights) -> Result<(), AccessError>,
+    ) -> Result<(), AccessError> {
+        if !self.peers.settings.may_need_users() {
+            return Ok(());
+        }
+        check(self.settings().access.rights(caller)?)
+    }
+
+    /// Returns when a caller has lost the role `root`.
+    pub async fn no_longer_root(&self, caller: &Caller) {
+        let mut changes = self.peers.settings.changes();
+        while self.authorize(caller, |rights| rights.root()).is_ok()
+            && changes.changed().await.is_ok()
+        {}
+    }
+}

@@ -1,0 +1,297 @@
+//! `/v1/cluster/members` and `/v1/cluster/transfer`: the members and their leader.
+//!
+//! Changes go to the leader by the rule of `group::retry`. The leader refuses a change that would stop
+//! the cluster (`outlook`), unless it is forced. A new node joins as a learner. A repeated request
+//! changes nothing, and gets the same answer as the first.
+
+pub mod ids;
+mod outlook;
+mod own;
+mod words;
+
+pub use own::{change_members, transfer_to};
+pub use words::objection;
+
+use super::group::{Attempt, Group, ServedBy, ordered};
+use super::ranges::check_removal;
+use super::{Answer, ApiCall, body, json, stamped};
+use crate::limits::MAX_NODE_ID;
+use crate::limits::{HEALTH, JSON_BODY_BYTES, REQUEST};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_channels::inbox::answer::{AdminEnd, AdminOutcome};
+use raftwerk_channels::inbox::{AdminRequest, Urgent};
+use raftwerk_core::trace::Role;
+use raftwerk_core::{Members, Outcome, Refusal};
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_node::members::Objection;
+use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberList, TransferTo, Transferred};
+use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::view::NodeView;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Pause before a change that was refused is examined again.
+const LOOK_AGAIN: Duration = Duration::from_millis(20);
+
+/// A change waits this long for an earlier one to end, and for a learner that was just started. The
+/// rest of the time of a request is for the change itself.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// `GET /v1/cluster/members`: the members as this node knows them.
+pub async fn list(State(main): State<Arc<Group>>) -> Answer {
+    let status = main.status_with_members().await?;
+    let list = MemberList {
+        leader: status.leader,
+        members: status.members,
+    };
+    let response = json(StatusCode::OK, &list);
+    Ok(stamped(
+        response,
+        main.node.id,
+        status.term,
+        status.revision,
+    ))
+}
+
+/// `POST /v1/cluster/members`.
+pub async fn change(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let wish = body::read(&call.body).map_err(|error| {
+        let like = r#"{"do":"add","id":4,"url":"http://host:port"}, {"do":"promote","id":4}, {"do":"demote","id":4}, {"do":"remove","id":4} or {"do":"replace","id":2,"by":4}"#;
+        ApiError::new(ErrorKind::BadChange,
+            format!("this is not a membership change: {error}. Examples: {like}"),
+        )
+    })?;
+    changed(&main, &call, wish).await
+}
+
+/// `DELETE /v1/cluster/members/{id}`, also with `?force=true`.
+pub async fn remove(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let Some(id) = call.id() else {
+        return Err(ApiError::new(
+            ErrorKind::BadNode,
+            "a node id must be a number",
+        ));
+    };
+    let force = call.parameters()?.widens("force")?;
+    let change = MemberChange::Remove { id };
+    changed(&main, &call, ChangeRequest { change, force }).await
+}
+
+async fn changed(main: &Group, call: &ApiCall, wish: ChangeRequest) -> Answer {
+    Ok(match make_change(main, call, wish).await? {
+        ServedBy::Leader(response) => response,
+        ServedBy::ThisNode((list, term)) => {
+            stamped(json(StatusCode::OK, &list), main.node.id, term, 0)
+        }
+    })
+}
+
+/// `POST /v1/cluster/transfer`: with `{"to":2}`, or with `{}` to let the leader choose.
+pub async fn transfer(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let text: &[u8] = if call.body.is_empty() {
+        b"{}"
+    } else {
+        &call.body
+    };
+    let TransferTo { to } = body::read(text).map_err(|error| {
+        let detail = format!(r#"this is not a transfer: {error}. Example: {{"to":2}}"#);
+        ApiError::new(ErrorKind::BadTransfer, detail)
+    })?;
+    Ok(match hand_over(&main, &call, to).await? {
+        ServedBy::Leader(response) => response,
+        ServedBy::ThisNode((done, term)) => {
+            stamped(json(StatusCode::OK, &done), main.node.id, term, 0)
+        }
+    })
+}
+
+/// Returns the new leader, with the term in which the old one was asked.
+async fn hand_over(
+    main: &Group,
+    call: &ApiCall,
+    to: Option<u64>,
+) -> Result<ServedBy<(Transferred, u64)>, ApiError> {
+    check_transfer(main, to).await?;
+    match main.admin(call, AdminRequest::Transfer(to)).await? {
+        ServedBy::Leader(response) => Ok(ServedBy::Leader(response)),
+        ServedBy::ThisNode(ended) => match ended.outcome {
+            Outcome::HandedOver(leader) => {
+                let done = Transferred { leader: leader.0 };
+                Ok(ServedBy::ThisNode((done, ended.term)))
+            }
+            outcome => Err(words::not_transferred(outcome)),
+        },
+    }
+}
+
+/// Returns the members after the change, with its term.
+async fn make_change(
+    main: &Group,
+    call: &ApiCall,
+    wish: ChangeRequest,
+) -> Result<ServedBy<(MemberList, u64)>, ApiError> {
+    check(main, &wish.change)?;
+    check_removal(&main.node, &wish)?;
+    let until = Instant::now() + REQUEST;
+    let done = main
+        .at_leader(call, || try_change(main, &wish, until))
+        .await?;
+    if let MemberChange::Add { id, url } = &wish.change
+        && let Ok(url) = member_url(main, url)
+        && !matches!(&done, ServedBy::Leader(response) if !response.status().is_success())
+    {
+        // The change is done even if there is no room for the address: the new node announces
+        // it, too.
+        let _ = main.node.peers.learn(*id, &url);
+    }
+    match done {
+        ServedBy::Leader(response) => Ok(ServedBy::Leader(response)),
+        ServedBy::ThisNode(ended) => match ended.outcome {
+            Outcome::Committed(_) => {
+                let list = member_list(main, &ended.members);
+                Ok(ServedBy::ThisNode((list, ended.term)))
+            }
+            outcome => Err(words::not_changed(outcome)),
+        },
+    }
+}
+
+/// An attempt at this node's core, which refuses the change if this node does not lead.
+async fn try_change(main: &Group, wish: &ChangeRequest, until: Instant) -> Attempt<AdminEnd> {
+    let asked = Instant::now();
+    loop {
+        if let Err(why) = examine(main, wish, asked).await {
+            return Attempt::Answered(Err(words::objection(why)));
+        }
+        let what = AdminRequest::Change(wish.change.clone());
+        let outcome = match main.administer(what, until).await {
+            Ok(outcome) => outcome,
+            Err(ended) => return ended,
+        };
+        // Another change came first, or this leader has only just been elected.
+        let passes = matches!(
+            outcome,
+            AdminOutcome::Refused(Refusal::ChangePending | Refusal::NotReady)
+        );
+        if !passes || asked.elapsed() >= PATIENCE {
+            return ordered(outcome);
+        }
+        sleep(LOOK_AGAIN).await;
+    }
+}
+
+/// At the leader: whether the change is possible, and the cluster keeps working after it. An
+/// objection may pass, so this waits for a while: for silent voters one election timeout, since
+/// every live voter answers a leader within that time.
+async fn examine(main: &Group, wish: &ChangeRequest, asked: Instant) -> Result<(), Objection> {
+    let Some(mut leader) = leading(main).await else {
+        return Ok(());
+    };
+    let since = leader.clock;
+    let timer = leader.check_quorum.unwrap_or_default();
+    let election = Duration::from_micros(timer.due.saturating_sub(timer.set)).min(HEALTH);
+    loop {
+        let Err(why) = outlook::examine(&leader, &wish.change, &main.node.peers.used(), since)
+        else {
+            return Ok(());
+        };
+        let patience = match why {
+            Objection::SilentVoter(_) | Objection::NoMajority { .. } if wish.force => {
+                return Ok(());
+            }
+            Objection::NoMajority { .. } => election,
+            Objection::SilentVoter(_) | Objection::Pending(_) => PATIENCE,
+            _ => return Err(why),
+        };
+        if asked.elapsed() >= patience {
+            return Err(why);
+        }
+        sleep(LOOK_AGAIN).await;
+        match leading(main).await {
+            Some(now) => leader = now,
+            None => return Ok(()),
+        }
+    }
+}
+
+/// At the leader: whether the node `to` can lead, or any other node if none is named.
+async fn check_transfer(main: &Group, to: Option<u64>) -> Result<(), ApiError> {
+    let Some(leader) = leading(main).await else {
+        return Ok(());
+    };
+    let (kind, why) = match to {
+        None if leader.voters.len() > 1 => return Ok(()),
+        None => (
+            ErrorKind::NotPossible,
+            "there is no other voter".to_string(),
+        ),
+        Some(id) if leader.voters.contains(&id) => return Ok(()),
+        Some(id) if leader.learners.contains(&id) => (
+            ErrorKind::NotVoter,
+            format!("node {id} is a learner, and only a voter can lead; promote it first"),
+        ),
+        Some(id) => (ErrorKind::Inapplicable, format!("there is no member {id}")),
+    };
+    Err(ApiError::new(
+        kind,
+        format!("{why}. The leader has not changed"),
+    ))
+}
+
+/// The state of this node, if it leads.
+async fn leading(main: &Group) -> Option<Box<NodeView>> {
+    let view = main.ask(Urgent::View).await?;
+    (view.role == Role::Leader).then_some(view)
+}
+
+/// The URL of a new member. With TLS it is `https://`, however it was written.
+fn member_url(main: &Group, text: &str) -> Result<PeerUrl, String> {
+    let mut url = PeerUrl::parse(text)?;
+    url.tls |= main.node.own_url.tls;
+    Ok(url)
+}
+
+/// The checks that do not depend on the current members.
+fn check(main: &Group, change: &MemberChange) -> Result<(), ApiError> {
+    let ids = match change {
+        MemberChange::Add { id, .. }
+        | MemberChange::Promote { id }
+        | MemberChange::Demote { id }
+        | MemberChange::Remove { id } => vec![*id],
+        MemberChange::Replace { id, by } => vec![*id, *by],
+    };
+    if ids.iter().any(|id| !(1..=MAX_NODE_ID).contains(id)) {
+        let why = format!("a node id must be a number from 1 to {MAX_NODE_ID}");
+        return Err(ApiError::new(ErrorKind::BadNode, why));
+    }
+    let MemberChange::Add { id, url } = change else {
+        return Ok(());
+    };
+    let url = member_url(main, url).map_err(|why| ApiError::new(ErrorKind::BadUrl, why))?;
+    if let Some(known) = main.node.url(*id).filter(|known| *known != url.to_string()) {
+        let why = format!(
+            "there already is a node {id}, at {known}; a new node needs an id that was never \
+                 used. Nothing was changed"
+        );
+        return Err(ApiError::new(ErrorKind::IdInUse, why));
+    }
+    let room = main.node.peers.has_room_for(*id);
+    room.map_err(|why| ApiError::new(ErrorKind::Overloaded, why))
+}
+
+/// The members as the API returns them.
+fn member_list(main: &Group, members: &Members) -> MemberList {
+    let mut list = raftwerk_channels::members::list(members);
+    main.node.fill_in(&mut list);
+    let leader = main.leader.borrow().leader;
+    MemberList {
+        leader,
+        members: list,
+    }
+}

@@ -1,0 +1,33 @@
+//! `POST /v1/cluster/ids`: reserves an id for a node that joins without one.
+//!
+//! The counter is replicated, so no id is given twice. A node that dies before it has stored its id
+//! leaves only a gap: it becomes a member by a second request.
+
+use crate::group::Group;
+use crate::limits::MAX_NODE_ID;
+use crate::{Answer, json};
+use axum::extract::State;
+use axum::http::StatusCode;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_node::settings::Settings;
+use std::sync::Arc;
+
+/// Answers with the id.
+pub async fn reserve(State(main): State<Arc<Group>>) -> Answer {
+    let members = main.status_with_members().await?.members;
+    let next = |settings: &mut Settings| {
+        // People may have chosen ids, too.
+        let mut used = main.node.peers.used();
+        let known = members
+            .iter()
+            .map(|member| member.id)
+            .chain(main.node.peers.ids());
+        used.add(known.map(|id| [id, id]).chain([[0, settings.last_id]]));
+        let free = used.0.first().map(|[_, last]| last.saturating_add(1));
+        settings.last_id = free
+            .filter(|id| *id <= MAX_NODE_ID)
+            .ok_or_else(|| ApiError::new(ErrorKind::NotPossible, "all ids were used"))?;
+        Ok::<_, ApiError>(settings.last_id)
+    };
+    Ok(json(StatusCode::OK, &main.change_settings(next).await?))
+}

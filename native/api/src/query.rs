@@ -1,0 +1,231 @@
+//! Query strings and keys in paths: percent-decoding to bytes, and parameters by name.
+//!
+//! Keys are bytes, so a path is decoded here and not by the router, which wants text. Unknown
+//! parameters are refused: a misspelt `if_revision` must not become an unconditional write.
+
+pub mod bytes;
+
+use raftwerk_net::percent::decode;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+
+/// Most parameters of one request.
+const MAX_PARAMETERS: usize = 16;
+
+/// Parameters of one request.
+#[derive(Debug)]
+pub struct Query {
+    parameters: Vec<(String, Vec<u8>)>,
+    /// The names with nothing after their `=`.
+    blank: Vec<String>,
+}
+
+impl Query {
+    /// Reads a query string in which only these names may occur. `node` is always allowed: it
+    /// chooses the node that is asked (`accepted`).
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn parse(query: &str, names: &[&str]) -> Result<Query, ApiError> {
+        let query = Query::read(query)?;
+        let mut given = query.parameters.iter().map(|(name, _)| name.as_str());
+        let Some(name) = given.find(|name| *name != "node" && !names.contains(name)) else {
+            return Ok(query);
+        };
+        let known = match names {
+            [] => "none".to_string(),
+            _ => names.join(", "),
+        };
+        let why = format!("unknown parameter {name:?}; this route has {known}. Nothing was done");
+        Err(ApiError::new(ErrorKind::BadParameter, why))
+    }
+
+    /// Reads a query string whose names were checked before.
+    pub(super) fn read(query: &str) -> Result<Query, ApiError> {
+        let mut parameters: Vec<(String, Vec<u8>)> = Vec::new();
+        let mut blank = Vec::new();
+        for part in query.split('&').filter(|part| !part.is_empty()) {
+            let (name, value) = part.split_once('=').unwrap_or((part, ""));
+            let bad = |why: String| ApiError::new(ErrorKind::BadParameter, why);
+            if parameters.iter().any(|(seen, _)| seen == name) {
+                return Err(bad(format!("the parameter {name:?} is given twice")));
+            }
+            if parameters.len() >= MAX_PARAMETERS {
+                return Err(bad(format!(
+                    "too many parameters: {MAX_PARAMETERS} at most"
+                )));
+            }
+            let value = decode(&value.replace('+', " "))
+                .ok_or_else(|| bad(format!("the value of {name:?} has an invalid %-sequence")))?;
+            if value.is_empty() && part.ends_with('=') {
+                blank.push(name.to_string());
+            }
+            parameters.push((name.to_string(), value));
+        }
+        Ok(Query { parameters, blank })
+    }
+
+    /// The bytes of a parameter.
+    #[must_use]
+    pub fn bytes(&self, name: &str) -> Option<&[u8]> {
+        self.parameters
+            .iter()
+            .find(|(n, _)| n == name)
+            .map(|(_, value)| value.as_slice())
+    }
+
+    /// The text of a parameter.
+    ///
+    /// # Errors
+    /// It is not valid UTF-8.
+    pub fn text(&self, name: &str) -> Result<Option<&str>, ApiError> {
+        let text = self.bytes(name).map(std::str::from_utf8).transpose();
+        text.map_err(|_| {
+            ApiError::new(
+                ErrorKind::BadParameter,
+                format!("{name} is not valid UTF-8"),
+            )
+        })
+    }
+
+    /// A parameter as a number.
+    ///
+    /// # Errors
+    /// It is not a number.
+    pub fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
+        let Some(text) = self.text(name)? else {
+            return Ok(None);
+        };
+        text.parse().map(Some).map_err(|_| {
+            ApiError::new(
+                ErrorKind::BadParameter,
+                format!(
+                    "{name} must be a whole number up to {}, not {text:?}",
+                    u64::MAX
+                ),
+            )
+        })
+    }
+
+    /// A parameter that is true or false: `?prev` is the same as `?prev=true`.
+    ///
+    /// # Errors
+    /// It has another value.
+    pub fn flag(&self, name: &str) -> Result<bool, ApiError> {
+        match self.text(name)? {
+            None | Some("false" | "0") => Ok(false),
+            Some("" | "true" | "1") => Ok(true),
+            Some(other) => Err(ApiError::new(
+                ErrorKind::BadParameter,
+                format!("{name} must be true or false, not {other:?}"),
+            )),
+        }
+    }
+
+    /// A flag that lets a request do more. It is not set by `?force=`, which is what a script sends
+    /// if its variable is empty.
+    ///
+    /// # Errors
+    /// It is neither true nor false.
+    pub(crate) fn widens(&self, name: &str) -> Result<bool, ApiError> {
+        if self.blank.iter().any(|blank| blank == name) {
+            let why = format!("{name} must be true or false. Nothing was done");
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
+        }
+        self.flag(name)
+    }
+}
+
+/// The key in `/v1/kv/{key}`: everything after the prefix, slashes included, as bytes.
+///
+/// # Errors
+/// It has an invalid percent sequence.
+pub fn key(path: &str) -> Result<Vec<u8>, ApiError> {
+    let encoded = path.strip_prefix("/v1/kv/").unwrap_or_default();
+    decode(encoded).ok_or_else(|| {
+        ApiError::new(
+            ErrorKind::BadKey,
+            "the key has an invalid %-sequence; write % itself as %25",
+        )
+    })
+}
+
+/// The same path and query with one parameter set, and without another.
+#[must_use]
+pub fn with(target: &str, name: &str, value: &[u8], without: &str) -> String {
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let mut target = format!("{path}?{name}={}", encode(value));
+    for part in query.split('&') {
+        let other = part.split('=').next().unwrap_or("");
+        if ![name, without, ""].contains(&other) {
+            target.push('&');
+            target.push_str(part);
+        }
+    }
+    target
+}
+
+/// Percent-encoding, for any place in a URL.
+#[must_use]
+pub fn encode(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len());
+    for &byte in bytes {
+        if byte.is_ascii_alphanumeric() || b"-_~".contains(&byte) {
+            text.push(char::from(byte));
+        } else {
+            text.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    #[test]
+    fn keys_are_bytes() {
+        let key = |path| super::key(path).ok();
+        assert_eq!(key("/v1/kv/a/b%2Fc%00%ff"), Some(b"a/b/c\0\xff".to_vec()));
+        assert_eq!(key("/v1/kv/a+b"), Some(b"a+b".to_vec()));
+        assert_eq!(key("/v1/kv/%e2%82%ac"), Some("€".as_bytes().to_vec()));
+        assert_eq!(key("/v1/kv/%4"), None);
+        assert_eq!(key("/v1/kv/%zz"), None);
+    }
+
+    #[test]
+    fn parameters_are_checked() {
+        let query = Query::parse("a=1&b&c=x+y%21&node=3", &["a", "b", "c"]).expect("good");
+        assert_eq!(query.number("a").ok(), Some(Some(1)));
+        assert_eq!(query.flag("b").ok(), Some(true));
+        assert_eq!(query.bytes("c"), Some(b"x y!".as_slice()));
+        assert_eq!(query.number("d").ok(), Some(None));
+        assert!(query.number("c").is_err() && query.flag("c").is_err());
+        for bad in ["z=1", "a=1&a=2", "a=%f"] {
+            assert!(Query::parse(bad, &["a"]).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_parameter_takes_the_place_of_another() {
+        let with = |target| with(target, "after", b"a \xff", "next");
+        assert_eq!(with("/v1/kv"), "/v1/kv?after=a%20%FF");
+        assert_eq!(
+            with("/v1/kv?limit=1&next=YQ&after&nextone"),
+            "/v1/kv?after=a%20%FF&limit=1&nextone"
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn what_is_encoded_is_decoded(bytes: Vec<u8>) {
+            prop_assert_eq!(decode(&encode(&bytes)), Some(bytes));
+        }
+
+        #[test]
+        fn nothing_panics(text in "\\PC{0,40}") {
+            let _ = Query::parse(&text, &["a"]);
+            let _ = key(&format!("/v1/kv/{text}"));
+        }
+    }
+}

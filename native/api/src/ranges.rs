@@ -1,0 +1,100 @@
+//! `/v1/ranges`: shows and changes the map. The rules are in `raftwerk_wire::ranges`.
+
+mod handle;
+
+pub use handle::Ranges;
+
+use super::local_node::LocalNode;
+use super::{Answer, ApiCall, body, json};
+use crate::limits::{JSON_BODY_BYTES, REQUEST};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_wire::client::{ChangeRequest, MemberChange};
+use raftwerk_wire::ranges::RangeChange;
+use std::sync::Arc;
+
+/// `GET /v1/ranges`.
+pub async fn list(State(ranges): State<Arc<Ranges>>) -> Answer {
+    Ok(json(StatusCode::OK, &ranges.view().await?))
+}
+
+/// `POST /v1/ranges`.
+pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let change = body::read(&call.body).map_err(|error| {
+        let like = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
+        ApiError::new(
+            ErrorKind::BadChange,
+            format!("this is not a change of ranges: {error}. Example: {like}"),
+        )
+    })?;
+    if let RangeChange::Move { from, .. } = change
+        && !(1..=crate::limits::MAX_NODE_ID).contains(&from)
+    {
+        return Err(ApiError::new(
+            ErrorKind::BadNode,
+            "from is not the id of a node",
+        ));
+    }
+    ranges.change(&change).await?;
+    // The client may want to write to it next.
+    if let RangeChange::Add { name, .. } = &change
+        && let Some(range) = ranges.node.settings().ranges.named(name)
+    {
+        let mut news = ranges.node.peers.group(range.group).leader.subscribe();
+        let _ =
+            tokio::time::timeout(REQUEST / 2, raftwerk_channels::leadership::any(&mut news)).await;
+    }
+    list(State(ranges)).await
+}
+
+/// A removed node takes its replicas with it for good, so two removals could destroy a majority.
+pub fn check_removal(node: &LocalNode, wish: &ChangeRequest) -> Result<(), ApiError> {
+    let (MemberChange::Remove { id } | MemberChange::Replace { id, .. }) = wish.change else {
+        return Ok(());
+    };
+    if wish.force || node.settings().ranges.held_by(id).next().is_none() {
+        return Ok(());
+    }
+    let why = format!(
+        "node {id} holds replicas of ranges. Nothing was changed; run `raftwerk drain {id}` first"
+    );
+    Err(ApiError::new(ErrorKind::NotPossible, why))
+}
+
+/// The names of the ranges whose leader was not heard lately.
+pub fn leaderless_ranges(node: &LocalNode) -> Vec<String> {
+    let (settings, reports) = (node.settings(), node.peers.reports());
+    let ranges = settings.ranges.ranges.iter();
+    let silent = ranges.filter(|range| reports.iter().all(|report| report.group != range.group));
+    silent.map(|range| range.name.clone()).collect()
+}
+
+/// The gauges about ranges, if there are any.
+pub fn range_gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)> {
+    let settings = node.settings();
+    let ranges = &settings.ranges.ranges;
+    if ranges.is_empty() {
+        return Vec::new();
+    }
+    vec![
+        ("ranges", "Ranges of the cluster", ranges.len()),
+        (
+            "ranges_led",
+            "Ranges whose leader was heard lately",
+            node.peers.reports().len(),
+        ),
+        (
+            "ranges_moving",
+            "Ranges that are moving",
+            ranges.iter().filter(|range| range.moving > 0).count(),
+        ),
+        (
+            "replicas",
+            "Replicas of ranges on this node",
+            node.peers.replicas().count(),
+        ),
+    ]
+}

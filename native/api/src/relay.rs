@@ -1,0 +1,187 @@
+//! `GET /v1/observe?node=N`: the stream of another node, relayed unchanged.
+//!
+//! A browser often reaches only one node: the others are in a container's network, or the browser
+//! does not let a page of this server connect to them. So the node that serves the page fetches
+//! their streams, too.
+//!
+//! Guarantees: this node connects only to nodes that it knows, and sends them nothing but the
+//! user and the position. What they send is limited in size and relayed word for word, including
+//! the reason of a close. A page that does not keep up is disconnected, and so is the other node then.
+//! Batches are made here, so they also work with nodes of a version that knows none.
+
+use super::Answer;
+use super::console::Console;
+use super::group::Group;
+use super::subscriber::{Class, End, Subscriber, reason};
+use super::websocket::{GOING, hang_up};
+use crate::limits::{HEALTH, OBSERVE_INCOMING_BYTES, OBSERVE_ITEM_BYTES, PEER_READ_BYTES, REQUEST};
+use axum::extract::ws::{WebSocket, WebSocketUpgrade};
+use axum::http::HeaderMap;
+use futures_util::{FutureExt, StreamExt};
+use raftwerk_channels::clock;
+use raftwerk_net::client::Stream;
+use raftwerk_net::client::connect::Patience;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_peers::limits::PEER_CONNECT;
+use raftwerk_wire::observe::Report;
+use std::pin::pin;
+use std::sync::Arc;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
+use tokio_tungstenite::{WebSocketStream, client_async_with_config};
+
+type Theirs = WebSocketStream<Stream>;
+
+/// Where a stream continues: a run of the process, and the number of its last item that is known.
+#[derive(Clone, Copy, Debug)]
+pub struct Position(pub Option<(u64, u64)>);
+
+/// Opens the stream of another node, and passes it on.
+pub(super) async fn relay(
+    group: Arc<Group>,
+    console: &Console,
+    node: u64,
+    position: Position,
+    headers: &HeaderMap,
+    upgrade: WebSocketUpgrade,
+) -> Answer {
+    let Ok(permit) = Arc::clone(&console.relays).try_acquire_owned() else {
+        let why = "this node is relaying too many streams of other nodes; try again shortly";
+        return Err(ApiError::new(ErrorKind::Overloaded, why));
+    };
+    let mut theirs = dial(&group, node, position, headers).await?;
+    let upgrade = upgrade
+        .read_buffer_size(OBSERVE_INCOMING_BYTES)
+        .max_message_size(OBSERVE_INCOMING_BYTES)
+        .max_frame_size(OBSERVE_INCOMING_BYTES);
+    Ok(upgrade.on_upgrade(async move |mut socket| {
+        let _permit = permit;
+        let end = tokio::select! {
+            end = pass_on(&mut theirs, &mut socket) => end,
+            () = group.closed() => reason(GOING, "the node is stopping"),
+        };
+        let _ = timeout(HEALTH, theirs.close(None)).await;
+        hang_up(&mut socket, end).await;
+    }))
+}
+
+async fn dial(
+    group: &Group,
+    node: u64,
+    position: Position,
+    headers: &HeaderMap,
+) -> Result<Theirs, ApiError> {
+    let Some(url) = group.node.peers.url(node) else {
+        let known: Vec<String> = group
+            .node
+            .known_nodes()
+            .iter()
+            .map(|at| at.0.to_string())
+            .collect();
+        let why = format!(
+            "there is no node {node}; the known nodes are {}",
+            known.join(", ")
+        );
+        return Err(ApiError::new(ErrorKind::NoSuchNode, why));
+    };
+    let mut query = Vec::from_iter(
+        position
+            .0
+            .map(|(boot, after)| format!("boot={boot}&after={after}")),
+    );
+    if let Some(range) = group.node.settings().ranges.group(group.number()) {
+        let replica = range.on(node).map_or(0, |replica| replica.id);
+        query.push(format!("range={}&node={replica}", range.name));
+    }
+    let address = format!("ws://{}/v1/observe?{}", url.authority, query.join("&"));
+    let config = WebSocketConfig::default()
+        .read_buffer_size(PEER_READ_BYTES)
+        .max_message_size(Some(OBSERVE_ITEM_BYTES))
+        .max_frame_size(Some(OBSERVE_ITEM_BYTES));
+    let patience = Patience {
+        name: REQUEST,
+        connect: PEER_CONNECT,
+    };
+    let why = match group.node.peers.client.dial(&url, patience).await {
+        Err(why) => why,
+        Ok(stream) => {
+            let dialling = async {
+                let mut request = address.into_client_request()?;
+                request
+                    .headers_mut()
+                    .extend(super::checks::proxy_headers(headers));
+                client_async_with_config(request, stream, Some(config)).await
+            };
+            match timeout(PEER_CONNECT, dialling).await {
+                Ok(Ok((theirs, _))) => return Ok(theirs),
+                Ok(Err(why)) => why.to_string(),
+                Err(_) => "no answer in time".to_string(),
+            }
+        }
+    };
+    let why = format!("cannot reach node {node} at {url}: {why}");
+    Err(ApiError::new(ErrorKind::RelayFailed, why))
+}
+
+/// Relays everything until one of the two is gone. The reason is the other node's if it gave one.
+pub async fn pass_on(
+    theirs: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
+    socket: &mut WebSocket,
+) -> End {
+    copy(theirs, Subscriber::new(socket)).await.err().flatten()
+}
+
+async fn copy(
+    theirs: &mut WebSocketStream<impl AsyncRead + AsyncWrite + Unpin>,
+    mut to: Subscriber<'_>,
+) -> Result<(), End> {
+    let mut theirs = pin!(theirs.peekable());
+    let mut clocks = Clocks::default();
+    loop {
+        tokio::select! {
+            item = theirs.next() => match item {
+                Some(Ok(Message::Text(text))) => {
+                    to.feed(|| clocks.label(&text), || text.as_str().into()).await?;
+                    // What has arrived together leaves together.
+                    let next = theirs.as_mut().peek().now_or_never();
+                    if matches!(next, Some(Some(Ok(Message::Text(_))))) {
+                        continue;
+                    }
+                }
+                // Pings are answered underneath.
+                Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
+                Some(Ok(Message::Close(Some(close)))) => {
+                    return Err(Some((close.code.into(), close.reason.as_str().into())));
+                }
+                _ => return Err(reason(GOING, "the other node's stream ended")),
+            },
+            said = to.listen() => said?,
+        }
+        to.flush().await?;
+    }
+}
+
+/// How far this clock is ahead of the other node's, at the least, and when that was found.
+#[derive(Default)]
+struct Clocks(Option<(i128, u64)>);
+
+impl Clocks {
+    /// The class of an item, and when it was made by this clock.
+    fn label(&mut self, text: &str) -> (Class, u64) {
+        let now = clock::now().0;
+        let Ok(report) = serde_json::from_str::<Report>(text) else {
+            // It is of a newer version. The page gets a sample, and says so.
+            return (Class::Routine(0), now);
+        };
+        let seen = i128::from(now) - i128::from(report.clock);
+        // Clocks drift by far less than a hundredth. More than that is delay.
+        let drifted = |(ahead, then): (i128, u64)| ahead + i128::from((now - then) / 100);
+        let ahead = self.0.map_or(seen, drifted).min(seen);
+        self.0 = Some((ahead, now));
+        let made = u64::try_from(i128::from(report.clock) + ahead);
+        (Class::of(&report), made.unwrap_or(0))
+    }
+}

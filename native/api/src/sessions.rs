@@ -1,0 +1,76 @@
+//! `/v1/sessions`: open and close sessions for exactly-once writes (thesis 6.3).
+
+use super::group::{AnswerSize, ServedBy};
+use super::groups::Groups;
+use super::kv::{of_session, session};
+use super::local_node::LocalNode;
+use super::login::secrets::{find_session, hide_session};
+use super::{Answer, ApiCall, json, no_content, stamped};
+use crate::limits::JSON_BODY_BYTES;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_kv::{Answer as Stored, Command, SessionTag};
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_wire::client::SessionOpened;
+use std::sync::Arc;
+
+/// `POST /v1/sessions`.
+pub async fn open(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let group = groups.route(&call, Vec::new).await?;
+    let command = raftwerk_kv::Request::from(Command::OpenSession).encode();
+    let applied = match group
+        .write(&call, command.into(), AnswerSize::Short)
+        .await?
+    {
+        ServedBy::ThisNode(applied) => applied,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    match applied.answer {
+        Stored::SessionOpened { session: id } => {
+            let session = hide_session(&group.node.settings().access, &call.caller, id);
+            let response = json(StatusCode::CREATED, &SessionOpened { session });
+            Ok(stamped(response, applied.leader, applied.term, id))
+        }
+        other => Err(of_session(&other)),
+    }
+}
+
+/// `DELETE /v1/sessions/{id}`.
+pub async fn close(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let group = groups.route(&call, Vec::new).await?;
+    let Some(session) = call.id() else {
+        return Err(ApiError::new(
+            ErrorKind::BadSession,
+            "a session id must be a number",
+        ));
+    };
+    let session = find_session(&group.node.settings().access, &call.caller, session);
+    let command = raftwerk_kv::Request::from(Command::CloseSession { session }).encode();
+    let applied = match group
+        .write(&call, command.into(), AnswerSize::Short)
+        .await?
+    {
+        ServedBy::ThisNode(applied) => applied,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    match applied.answer {
+        Stored::SessionClosed => Ok(no_content(applied.leader)),
+        Stored::UnknownSession => {
+            let why = "there is no such session; it may have been closed before";
+            Err(ApiError::new(ErrorKind::NoSuchSession, why))
+        }
+        other => Err(of_session(&other)),
+    }
+}
+
+/// The session of a request, as the store knows it.
+pub(super) fn session_of(node: &LocalNode, call: &ApiCall) -> Result<Option<SessionTag>, ApiError> {
+    let find = |number| find_session(&node.settings().access, &call.caller, number);
+    Ok(session(&call.headers)?.map(|tag| SessionTag {
+        session: find(tag.session),
+        ..tag
+    }))
+}

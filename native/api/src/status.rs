@@ -1,0 +1,86 @@
+//! `/v1/cluster`, `/healthz`, `/readyz`, `/metrics`: the status of a node, for people and probes.
+
+use super::etcd::Etcd;
+use super::group::{Group, silent};
+use super::ranges::{Ranges, leaderless_ranges, range_gauges};
+use super::{Answer, ApiCall, json};
+use crate::limits::{JSON_BODY_BYTES, READY};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderValue, Request, Response, StatusCode, header};
+use raftwerk_channels::inbox::{Query, Urgent};
+use raftwerk_channels::metrics::Scrape;
+use raftwerk_core::ReadPath;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::shutdown::ShutdownPhase;
+use raftwerk_wire::newer::LEVEL;
+use std::sync::Arc;
+use tokio::time::timeout;
+
+/// `GET /v1/cluster`.
+pub async fn cluster(State(main): State<Arc<Group>>) -> Answer {
+    let mut status = main.status().await?;
+    status.outside = main.node.peers.outside().map(|why| why.to_string());
+    status.disk_full = main.local().inbox.progress().is_disk_full();
+    status.unguarded = main.node.unguarded();
+    status.leaderless_ranges = leaderless_ranges(&main.node);
+    status.used_ids = main.node.peers.used().0;
+    let levels = status.members.iter().map(|member| member.level);
+    let known = levels.filter(|level| *level > 0);
+    status.level = known.min().unwrap_or(LEVEL);
+    Ok(json(StatusCode::OK, &status))
+}
+
+/// `GET /healthz`: 200 when the loop answers and the node has not stopped for good.
+pub async fn healthz(State(main): State<Arc<Group>>) -> Answer {
+    main.ask(Urgent::Ping).await.ok_or_else(silent)?;
+    Ok(text("ok\n".to_string()))
+}
+
+/// `GET /readyz`: 200 when this node can serve a linearizable read from its own store. So it has a
+/// leader that a majority follows, and it has caught up.
+pub async fn readyz(
+    State(main): State<Arc<Group>>,
+    State(ranges): State<Arc<Ranges>>,
+    request: Request<Body>,
+) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    if *main.node.phases.borrow() > ShutdownPhase::Serving {
+        return Err(ApiError::stopping());
+    }
+    let read = main.read(&call, Some(ReadPath::Follower), Query::Get(Arc::default()));
+    let why = "this node has no leader with a majority, or has not caught up; ask another node";
+    timeout(READY, read)
+        .await
+        .map_err(|_| ApiError::new(ErrorKind::NotReady, why))??;
+    if !ranges.replicas_have_caught_up() {
+        return Err(ApiError::new(ErrorKind::NotReady, why));
+    }
+    Ok(text("ok\n".to_string()))
+}
+
+/// `GET /metrics`.
+pub async fn metrics(
+    State(main): State<Arc<Group>>,
+    State(etcd): State<Arc<Etcd>>,
+) -> Response<Body> {
+    let (mut gauges, alarms) = (range_gauges(&main.node), main.node.settings().alarms.len());
+    gauges.push((
+        "alarms",
+        "Alarms of the cluster that are not disarmed",
+        alarms,
+    ));
+    text(main.local().metrics.render(&Scrape {
+        node: main.node.id,
+        etcd_version: &etcd.version,
+        quota: main.node.quota_bytes,
+        gauges,
+    }))
+}
+
+fn text(text: String) -> Response<Body> {
+    let mut response = Response::new(Body::from(text));
+    let form = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
+    response.headers_mut().insert(header::CONTENT_TYPE, form);
+    response
+}

@@ -1,0 +1,263 @@
+//! `POST /v1/txn`: several keys at one revision, if conditions hold.
+//!
+//! Reads in a transaction have the limits of a list, since a follower must be able to pass the answer
+//! on: after [`LIST_BYTES`], further keys are left out, and `more` is true. The same happens when there
+//! is no memory for the answer, since then it is too late to refuse the transaction.
+
+use super::group::{AnswerSize, Group, ServedBy};
+use super::groups::Groups;
+use super::kv::{fitting, json_bound, limit, of_session};
+use super::query::bytes;
+use super::sessions::session_of;
+use super::{Answer, ApiCall, body, json_in, stamped};
+use crate::limits::{LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use raftwerk_kv::{
+    Answer as Stored, Command, Compare, Detail, Keys, Operation, OperationAnswer, Payload, Put,
+    Range, Relation, StoreError, Target, Transaction,
+};
+use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_wire::transaction::{self as wire, Condition, Step, StepResult, Txn, TxnResult};
+use std::sync::Arc;
+
+/// `POST /v1/txn`.
+pub async fn txn(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, TXN_BYTES).await?;
+    let txn: Txn = body::object(&call.body).map_err(|error| {
+        let like =
+            r#"{"if":[{"key":"a","value":"1"}],"then":[{"do":"put","key":"a","value":"2"}]}"#;
+        ApiError::new(
+            ErrorKind::BadTxn,
+            format!("this is not a transaction: {error}. Example: {like}"),
+        )
+    })?;
+    let command = Command::Transaction(transaction(txn)?);
+    command.validate().map_err(|error| limit(&error))?;
+    loop {
+        let group = groups.route_write(&call, &command).await?;
+        let answer = execute(&group, &call, command.clone()).await;
+        if !groups.has_newer_map(&call, answer.as_ref().err()).await {
+            return group.with_range(answer);
+        }
+    }
+}
+
+async fn execute(group: &Group, call: &ApiCall, command: Command) -> Answer {
+    group
+        .check_command::<ApiError>(&call.caller, &command)
+        .await?;
+    let session = session_of(&group.node, call)?;
+    let size = match &command {
+        Command::Transaction(all) if reads(all) => AnswerSize::MayBeLong,
+        _ => AnswerSize::Short,
+    };
+    let request = raftwerk_kv::Request { session, command }.encode_with(Detail::Value);
+    let applied = match group.write(call, request.into(), size).await? {
+        ServedBy::ThisNode(answered) => answered,
+        ServedBy::Leader(response) => return Ok(response),
+    };
+    match applied.answer {
+        Stored::Transaction {
+            succeeded,
+            revision,
+            answers,
+        } => {
+            let part = ANSWERS.take(bound(&answers).min(LIST_BYTES)).await;
+            let mut left = part.as_ref().map_or(0, |_| LIST_BYTES);
+            let results = results(&answers, &mut left);
+            let result = TxnResult {
+                succeeded,
+                revision,
+                results,
+            };
+            let response = json_in(part.unwrap_or_default(), StatusCode::OK, &result);
+            Ok(stamped(response, applied.leader, applied.term, revision))
+        }
+        Stored::Refused(error) => Err(refused(error)),
+        other => Err(of_session(&other)),
+    }
+}
+
+fn reads(transaction: &Transaction) -> bool {
+    let mut all = transaction.success.iter().chain(&transaction.failure);
+    all.any(|operation| match operation {
+        Operation::Range(_) => true,
+        Operation::Transaction(inner) => reads(inner),
+        Operation::Put(_) | Operation::Delete { .. } => false,
+    })
+}
+
+/// The API error for a refusal of the store.
+pub(super) fn refused(error: StoreError) -> ApiError {
+    let why = error.to_string();
+    match error {
+        StoreError::Compacted { .. } => ApiError::new(ErrorKind::Compacted, why),
+        StoreError::Future { .. } => ApiError::new(ErrorKind::FutureRevision, why),
+        StoreError::NoSuchKey | StoreError::NoSuchLease | StoreError::LeaseExists => {
+            ApiError::new(ErrorKind::NotPossible, why)
+        }
+    }
+}
+
+fn transaction(txn: Txn) -> Result<Transaction, ApiError> {
+    let steps = |steps: Vec<Step>| steps.into_iter().map(operation).collect::<Result<_, _>>();
+    Ok(Transaction {
+        compares: txn
+            .conditions
+            .iter()
+            .map(compare)
+            .collect::<Result<_, _>>()?,
+        success: steps(txn.then)?,
+        failure: steps(txn.otherwise)?,
+    })
+}
+
+/// The bytes of a field and of the one in base64 beside it.
+fn exact(text: &str, base64: Option<&str>) -> Result<Payload, ApiError> {
+    // The base64 counts, so an empty one would turn a prefix into all keys.
+    if base64 == Some("") && !text.is_empty() {
+        let why = "a field in base64 is empty, but the text beside it is not. Nothing was done; \
+                   leave one of them out";
+        return Err(ApiError::new(ErrorKind::BadTxn, why));
+    }
+    let bytes = bytes::exact(text, base64).map(Payload::from);
+    bytes.ok_or_else(|| {
+        ApiError::new(
+            ErrorKind::BadTxn,
+            "a field in base64 is broken. Nothing was done",
+        )
+    })
+}
+
+fn compare(condition: &Condition) -> Result<Compare, ApiError> {
+    let Condition {
+        key,
+        key_base64,
+        is,
+        value,
+        value_base64,
+        create_revision,
+        mod_revision,
+        version,
+    } = condition;
+    let value = match (value, value_base64) {
+        (None, None) => None,
+        (text, base64) => Some(exact(
+            text.as_deref().unwrap_or_default(),
+            base64.as_deref(),
+        )?),
+    };
+    let parts = [
+        value.map(Target::Value),
+        create_revision.map(Target::CreateRevision),
+        mod_revision.map(Target::ModRevision),
+        version.map(Target::Version),
+    ];
+    let mut parts = parts.into_iter().flatten();
+    let (Some(target), None) = (parts.next(), parts.next()) else {
+        let why = "a condition needs exactly one of value, create_revision, mod_revision and \
+                   version. Nothing was done";
+        return Err(ApiError::new(ErrorKind::BadTxn, why));
+    };
+    Ok(Compare {
+        keys: Keys::One(exact(key, key_base64.as_deref())?),
+        relation: match is {
+            wire::Relation::Equal => Relation::Equal,
+            wire::Relation::NotEqual => Relation::NotEqual,
+            wire::Relation::Greater => Relation::Greater,
+            wire::Relation::Less => Relation::Less,
+        },
+        target,
+    })
+}
+
+fn operation(step: Step) -> Result<Operation, ApiError> {
+    let delete = |keys| Operation::Delete {
+        keys,
+        previous: false,
+    };
+    Ok(match step {
+        Step::Put {
+            key,
+            key_base64,
+            value,
+            value_base64,
+            lease,
+        } => Operation::Put(Put {
+            key: exact(&key, key_base64.as_deref())?,
+            value: Some(exact(&value, value_base64.as_deref())?),
+            lease: Some(lease.unwrap_or(0)),
+            previous: false,
+        }),
+        Step::Delete { key, key_base64 } => delete(Keys::One(exact(&key, key_base64.as_deref())?)),
+        Step::DeletePrefix {
+            prefix: None,
+            prefix_base64: None,
+        } => {
+            let why =
+                "delete_prefix needs a prefix; an empty one deletes every key. Nothing was done";
+            return Err(ApiError::new(ErrorKind::BadTxn, why));
+        }
+        Step::DeletePrefix {
+            prefix,
+            prefix_base64,
+        } => {
+            let prefix = exact(&prefix.unwrap_or_default(), prefix_base64.as_deref())?;
+            delete(Keys::prefix(&prefix))
+        }
+        Step::Get { key, key_base64 } => {
+            let key = exact(&key, key_base64.as_deref())?;
+            Operation::Range(Range::of(Keys::One(key)))
+        }
+        Step::List { limit: Some(0), .. } => {
+            let why = "the limit of a list must be at least 1. Nothing was done";
+            return Err(ApiError::new(ErrorKind::BadTxn, why));
+        }
+        Step::List {
+            prefix,
+            prefix_base64,
+            limit,
+        } => {
+            let prefix = exact(&prefix, prefix_base64.as_deref())?;
+            let limit = limit.unwrap_or(LIST_DEFAULT as u64);
+            Operation::Range(Range {
+                limit: limit.min(LIST_MAX as u64),
+                ..Range::of(Keys::prefix(&prefix))
+            })
+        }
+        Step::Txn(inner) => Operation::Transaction(transaction(inner)?),
+    })
+}
+
+/// An upper bound for the keys and values in JSON.
+fn bound(answers: &[OperationAnswer]) -> usize {
+    let bound = |answer: &OperationAnswer| match answer {
+        OperationAnswer::Range { found, .. } => json_bound(&found.items),
+        OperationAnswer::Transaction { answers, .. } => bound(answers),
+        OperationAnswer::Put { .. } | OperationAnswer::Deleted { .. } => 0,
+    };
+    answers.iter().map(bound).sum()
+}
+
+/// The results in JSON. `left` is how many bytes of keys and values still fit into the answer.
+fn results(answers: &[OperationAnswer], left: &mut usize) -> Vec<StepResult> {
+    let result = |answer: &OperationAnswer| match answer {
+        OperationAnswer::Put { .. } => StepResult::Put,
+        OperationAnswer::Deleted { count, .. } => StepResult::Delete { deleted: *count },
+        OperationAnswer::Range { found, .. } => {
+            let items = fitting(&found.items, left);
+            StepResult::Read {
+                more: found.more || items.len() < found.items.len(),
+                items,
+            }
+        }
+        OperationAnswer::Transaction { succeeded, answers } => StepResult::Txn {
+            succeeded: *succeeded,
+            results: results(answers, left),
+        },
+    };
+    answers.iter().map(result).collect()
+}

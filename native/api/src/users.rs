@@ -1,0 +1,132 @@
+//! `/v1/tokens` and `/v1/access`: log in, and manage users and roles.
+
+use super::checks::Users;
+use super::group::Group;
+use super::groups::Groups;
+use super::query::bytes::key_text;
+use super::{Answer, ApiCall, json};
+use crate::limits::JSON_BODY_BYTES;
+use crate::login::hash_password;
+use crate::login::secrets::random_secret;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{Request, StatusCode};
+use axum::response::IntoResponse;
+use raftwerk_kv::Keys;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_node::access::{Change, Permission};
+use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission, Login, Token};
+use serde::de::DeserializeOwned;
+use std::sync::Arc;
+
+/// `POST /v1/tokens`.
+pub async fn token(
+    State(users): State<Arc<Users>>,
+    State(groups): State<Arc<Groups>>,
+    request: Request<Body>,
+) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let Login { user, password } = parse(&call, r#"{"user":"ada","password":"secret"}"#)?;
+    groups.main.refresh_settings(true).await?;
+    let (token, seconds) = (users.log_in(user, password).await?, users.logins.seconds);
+    // A token is valid in every range, so a client of one may name it here, too.
+    groups.route(&call, Vec::new).await?;
+    Ok(json(StatusCode::OK, &Token { token, seconds }))
+}
+
+/// `GET /v1/access`.
+pub async fn list(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    main.refresh_settings(true).await?;
+    let access = &main.node.settings().access;
+    access.rights(&call.caller)?.root()?;
+    let shown = |one: &Permission| KeyPermission {
+        right: one.right,
+        key: key_text(&one.key).into(),
+        end: key_text(&one.end).into(),
+    };
+    let (users, roles) = (access.users.iter(), access.roles.iter());
+    let users = users.map(|(name, user)| (name.clone(), Vec::from_iter(user.roles.clone())));
+    let roles = roles.map(|(name, all)| (name.clone(), all.iter().map(shown).collect()));
+    let list = AccessList {
+        enabled: access.enabled,
+        users: users.collect(),
+        roles: roles.collect(),
+    };
+    Ok(json(StatusCode::OK, &list))
+}
+
+/// `POST /v1/access`.
+pub async fn change(State(users): State<Arc<Users>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let change = match parse(&call, r#"{"do":"grant","user":"ada","role":"staff"}"#)? {
+        // Both are what a script sends if its variable is not set.
+        AccessChange::AddUser {
+            password: Some(password),
+            ..
+        }
+        | AccessChange::SetPassword { password, .. }
+            if password.is_empty() =>
+        {
+            let why = "the password is empty, so anybody could log in. Nothing was changed";
+            return Err(ApiError::new(ErrorKind::BadChange, why));
+        }
+        AccessChange::Permit {
+            key, prefix: false, ..
+        } if key.is_empty() => {
+            let why = "the key is empty, so this would permit nothing. Nothing was changed";
+            return Err(ApiError::new(ErrorKind::BadChange, why));
+        }
+        AccessChange::Enable {} => Change::Enable(random_secret()),
+        AccessChange::Disable {} => Change::Disable,
+        AccessChange::AddUser { user, password } => match password {
+            Some(text) => Change::AddUser(user, Some(hash_password(text).await?)),
+            None => Change::AddUser(user, None),
+        },
+        AccessChange::SetPassword { user, password } => {
+            Change::SetPassword(user, hash_password(password).await?)
+        }
+        AccessChange::DeleteUser { user } => Change::DeleteUser(user),
+        AccessChange::AddRole { role } => Change::AddRole(role),
+        AccessChange::DeleteRole { role } => Change::DeleteRole(role),
+        AccessChange::Grant { user, role } => Change::GrantRole(user, role),
+        AccessChange::Revoke { user, role } => Change::RevokeRole(user, role),
+        AccessChange::Permit {
+            role,
+            right,
+            key,
+            prefix,
+            ..
+        } => {
+            let (key, end) = interval(key, prefix);
+            Change::Permit(role, Permission { key, end, right })
+        }
+        AccessChange::Forbid { role, key, prefix } => {
+            let (key, end) = interval(key, prefix);
+            Change::Forbid(role, key, end)
+        }
+    };
+    users
+        .change_access::<ApiError>(&call.caller, change)
+        .await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+/// Key and end of a permission, as `etcdctl` would send them.
+fn interval(key: String, prefix: bool) -> (Vec<u8>, Vec<u8>) {
+    match Keys::prefix(key.as_bytes()) {
+        _ if !prefix => (key.into(), Vec::new()),
+        Keys::Between(_, end) => (key.into(), end.to_vec()),
+        // Of all texts, only the empty one has no end.
+        _ => (vec![0], vec![0]),
+    }
+}
+
+fn parse<T: DeserializeOwned>(call: &ApiCall, example: &str) -> Result<T, ApiError> {
+    super::body::object(&call.body).map_err(|error| {
+        ApiError::new(
+            ErrorKind::BadChange,
+            format!("cannot read the body: {error}. Example: {example}"),
+        )
+    })
+}

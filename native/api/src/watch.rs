@@ -1,0 +1,174 @@
+//! `GET /v1/watch`: opens a watch of the store of the node asked. `stream` sends its events.
+//!
+//! It begins with a linearizable read, so a watch without a start gets no write that was finished
+//! before the request, and every write that begins after the answer.
+
+mod feed;
+mod merged;
+mod stream;
+
+use super::group::ServedBy;
+use super::groups::Groups;
+use super::kv::{limit, own_path};
+use super::query::Query;
+use super::{Answer, ApiCall, stamped};
+use crate::limits::JSON_BODY_BYTES;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::{HeaderValue, Request, Response, header};
+use feed::{Feed, Until};
+use futures_util::StreamExt;
+use raftwerk_channels::inbox;
+use raftwerk_channels::inbox::answer::QueryResult;
+use raftwerk_channels::watches::WatchRefusal;
+use raftwerk_kv::{Command, Compacted, Keys, Watch};
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
+use std::sync::Arc;
+
+/// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
+pub async fn watch(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let query = call.parameters()?;
+    let (keys, fresh) = (
+        requested(&query, 0)?.keys,
+        own_path(&query, "a watch")?.is_some(),
+    );
+    loop {
+        let parts = groups.parts(&call, &keys, fresh).await?;
+        if !parts.is_empty() {
+            return merged::open(groups, call, keys, parts).await;
+        }
+        // Its id may come from a node that already knows of a range.
+        let id = call.headers.get(HEADER_LAST_EVENT);
+        if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
+            groups.main.refresh_settings(true).await?;
+        }
+        let opened = open(&groups, &call).await;
+        if !groups.has_newer_map(&call, opened.as_ref().err()).await {
+            return Ok(match opened? {
+                Opened::Elsewhere(response) => response,
+                Opened::Here {
+                    feed,
+                    term,
+                    revision,
+                } => {
+                    let mut response = Response::new(stream::body(*feed));
+                    let form = HeaderValue::from_static(EVENT_STREAM);
+                    response.headers_mut().insert(header::CONTENT_TYPE, form);
+                    stamped(response, groups.node.id, term, revision)
+                }
+            });
+        }
+    }
+}
+
+/// The watch of one group.
+enum Opened {
+    Here {
+        feed: Box<Feed>,
+        term: u64,
+        revision: u64,
+    },
+    /// The events of a node that has a replica.
+    Elsewhere(Response<Body>),
+}
+
+/// Opens the watch of the range that the request names, or else of `main`.
+async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
+    let group = groups.route(call, Vec::new).await?;
+    if !group.has_store() {
+        let response = group.forward_stream(call).await?;
+        let closing = async move { group.closed().await };
+        let until_closed =
+            |body: Body| Body::from_stream(body.into_data_stream().take_until(closing));
+        return Ok(Opened::Elsewhere(response.map(until_closed)));
+    }
+    let query = call.parameters()?;
+    let keys = requested(&query, 0)?.keys;
+    group.check_map(call, || Some(keys.clone()))?;
+    let (path, after) = (own_path(&query, "a watch")?, after(call, &query)?);
+    let (follow, mut watch) = (follows(&query)?, requested(&query, after.unwrap_or(0))?);
+    watch.keys = group.visible(call, keys);
+    let what = inbox::Query::Watch {
+        watch,
+        from_now: after.is_none(),
+    };
+    let found = match group.read_checked(call, path, what).await? {
+        ServedBy::ThisNode(found) => found,
+        ServedBy::Leader(response) => return Ok(Opened::Elsewhere(response)),
+    };
+    let QueryResult::Watcher(watcher) = found.result else {
+        return Err(ApiError::wrong_result());
+    };
+    let until = match path {
+        _ if !follow => Until::Revision(found.revision),
+        Some(_) => Until::LeaderIsLost,
+        None => Until::NodeStops,
+    };
+    Ok(Opened::Here {
+        feed: Box::new(Feed::new(group, watcher.map_err(refused)?, until, call)),
+        term: found.term,
+        revision: found.revision,
+    })
+}
+
+/// The revision after which the watch begins; `None`: the current one.
+fn after(call: &ApiCall, query: &Query) -> Result<Option<u64>, ApiError> {
+    let after = query.number("from")?.and_then(|from| from.checked_sub(1));
+    // The header wins, since a browser that reconnects adds it to the same URL.
+    let Some(last) = call.headers.get(HEADER_LAST_EVENT) else {
+        return Ok(after);
+    };
+    let last = last.to_str().ok().and_then(|text| text.parse().ok());
+    let why = "the header Last-Event-ID must be the id of an event, which is a revision";
+    last.map(Some)
+        .ok_or_else(|| ApiError::new(ErrorKind::BadParameter, why))
+}
+
+fn follows(query: &Query) -> Result<bool, ApiError> {
+    Ok(query.bytes("follow").is_none() || query.flag("follow")?)
+}
+
+fn requested(query: &Query, after: u64) -> Result<Watch, ApiError> {
+    let check = |key| Command::delete(key).validate().map_err(|why| limit(&why));
+    let keys = match (query.bytes("key"), query.bytes("prefix")) {
+        (Some(key), None) => check(key).map(|()| Keys::One(key.into()))?,
+        (None, Some([])) => Keys::all(),
+        (None, Some(prefix)) => check(prefix).map(|()| Keys::prefix(prefix))?,
+        _ => {
+            let why = "a watch needs either key or prefix; an empty prefix matches every key";
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
+        }
+    };
+    let mut watch = Watch::new(keys, after);
+    watch.previous = query.flag("prev")?;
+    match query.text("only")? {
+        None => {}
+        Some("put") => watch.deletes = false,
+        Some("delete") => watch.puts = false,
+        Some(other) => {
+            let why = format!("only must be put or delete, not {other:?}");
+            return Err(ApiError::new(ErrorKind::BadParameter, why));
+        }
+    }
+    Ok(watch)
+}
+
+fn refused(refusal: WatchRefusal) -> ApiError {
+    match refusal {
+        WatchRefusal::Compacted(error) => compacted(error),
+        WatchRefusal::TooMany(most) => {
+            let why = format!("this node already has {most} watches; end one, or ask another node");
+            ApiError::new(ErrorKind::Overloaded, why)
+        }
+    }
+}
+
+fn compacted(error: Compacted) -> ApiError {
+    let why = format!(
+        "{error}, so this watch could miss some. List the keys, and watch from the revision after \
+         that of the list"
+    );
+    ApiError::new(ErrorKind::Compacted, why)
+}

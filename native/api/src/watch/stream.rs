@@ -1,0 +1,107 @@
+//! A watch as server-sent events, made no faster than the client reads them.
+//!
+//! A revision is one event, and its number is the id. A large one is sent in pieces. Clients
+//! discard an event that breaks off, so they see all of a revision or nothing.
+
+use super::feed::{Feed, Item};
+use crate::kv::item;
+use crate::query::bytes;
+use axum::body::{Body, Bytes};
+use futures_util::stream::try_unfold;
+use raftwerk_kv::{Change, Event, Update};
+use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::watch::WatchChange;
+use std::io;
+
+struct Stream {
+    feed: Feed,
+    /// A part of an event was sent.
+    inside_event: bool,
+}
+
+/// The events of a watch.
+pub fn body(feed: Feed) -> Body {
+    let stream = Stream {
+        feed,
+        inside_event: false,
+    };
+    Body::from_stream(try_unfold(stream, Stream::advance))
+}
+
+impl Stream {
+    async fn advance(mut self) -> io::Result<Option<(Bytes, Stream)>> {
+        let piece = match self.feed.next().await {
+            Ok(None) => return Ok(None),
+            Ok(Some(Item::Changes(update))) => self.encode(&update).await,
+            Ok(Some(Item::Progress(revision))) => progress(revision),
+            // Another event would complete this one. The client learns the reason when it resumes.
+            Err(why) if self.inside_event => return Err(io::Error::other(why.kind().name())),
+            Err(why) => end(&why),
+        };
+        Ok(Some((piece, self)))
+    }
+
+    /// A `WatchUpdate`, or the next part of one.
+    async fn encode(&mut self, update: &Update) -> Bytes {
+        // A byte becomes at most six when it is escaped, and two more in base64.
+        let bound = 8 * update.events.iter().map(Event::bytes).sum::<usize>();
+        // Memory becomes free: clients that hold it and do not read are disconnected.
+        let part = loop {
+            if let Some(part) = ANSWERS.take(bound).await {
+                break part;
+            }
+        };
+        let mut text = Vec::new();
+        for event in &update.events {
+            if std::mem::replace(&mut self.inside_event, true) {
+                text.push(b',');
+            } else {
+                text.extend(head(update.revision).bytes());
+            }
+            // Texts and numbers can always be written to memory.
+            let _ = serde_json::to_writer(&mut text, &change(event));
+        }
+        if !update.fragment {
+            text.extend(TAIL.bytes());
+            self.inside_event = false;
+        }
+        part.hold(text.into_boxed_slice())
+    }
+}
+
+/// An event up to its first change.
+fn head(revision: u64) -> String {
+    format!("id: {revision}\ndata: {{\"revision\":{revision},\"changes\":[")
+}
+
+/// An event after its last change.
+const TAIL: &str = "]}\n\n";
+
+/// The last event of a stream that ends for a reason.
+pub fn end(why: &ApiError) -> Bytes {
+    format!("event: end\ndata: {}\n\n", why.json()).into()
+}
+
+fn progress(revision: u64) -> Bytes {
+    format!("event: progress\n{}{TAIL}", head(revision)).into()
+}
+
+/// An event as clients see it.
+pub fn change(event: &Event) -> WatchChange {
+    let previous = event.previous.as_ref().map(item);
+    match &event.change {
+        Change::Put(written) => WatchChange::Put {
+            item: item(written),
+            previous,
+        },
+        Change::Deleted { key, .. } => {
+            let text = bytes::key_text(key);
+            WatchChange::Delete {
+                key_base64: bytes::unless_text(key, &text),
+                key: text.into_owned(),
+                previous,
+            }
+        }
+    }
+}

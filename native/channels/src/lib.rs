@@ -1,0 +1,31 @@
+//! The ways to and from an event loop: its inbox, and what it publishes.
+//!
+//! The event loop of a group owns its replica, and no other task touches that. Handlers and the
+//! connections of peers put their work into the inbox, and read the rest of this crate without waiting
+//! for the loop. So they need not depend on the crate that runs it.
+//!
+//! | module               | is                                                          |
+//! |----------------------|-------------------------------------------------------------|
+//! | `inbox`              | what an event loop receives, and how it answers             |
+//! | `leadership`         | the leader, as the loop believes                            |
+//! | `progress`           | what it has applied, and its role                           |
+//! | `settings`           | the settings that it has applied                            |
+//! | `watches`            | the open watches, and the copies of the store that they read |
+//! | `observe`, `past`    | its events for the page, as they happen and for ten minutes |
+//! | `metrics`, `figures` | its numbers, for Prometheus and for the console             |
+//! | `members`            | the members as a status lists them                          |
+//! | `clock`, `error`     | the time that all parts share, and why a node has to stop   |
+
+pub mod clock;
+pub mod error;
+pub mod figures;
+pub mod inbox;
+pub mod leadership;
+pub mod limits;
+pub mod members;
+pub mod metrics;
+pub mod observe;
+pub mod past;
+mod progress;
+pub mod settings;
+pub mod watches;

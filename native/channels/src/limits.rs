@@ -1,0 +1,44 @@
+//! The bounds of the inbox, the observe stream and watches, with their units.
+
+use std::time::Duration;
+
+/// Peer messages that wait for the loop; further ones are dropped, as a network would.
+pub(crate) const INBOX_MESSAGES: usize = 4_096;
+
+/// Bytes of entries in those messages.
+pub(crate) const INBOX_MESSAGE_BYTES: u64 = 32 << 20;
+
+/// Client requests that wait for the loop; further ones are refused.
+pub(crate) const INBOX_REQUESTS: usize = 4_096;
+
+/// Bytes of commands in those requests.
+pub(crate) const INBOX_REQUEST_BYTES: u64 = 32 << 20;
+
+/// Questions of probes and pages (state, health) that wait for the loop; further ones get the same
+/// error as from a node that does not respond.
+pub(crate) const INBOX_QUESTIONS: usize = 1_024;
+
+/// Client requests taken in one turn of the loop, so that peers never wait long (trap C9).
+pub(crate) const REQUESTS_PER_TURN: usize = 512;
+
+/// Items of the observe stream that are kept for subscribers that reconnect.
+pub(crate) const OBSERVE_KEPT: usize = 16_384;
+
+/// Subscribers of the observe stream.
+pub const OBSERVE_SUBSCRIBERS: usize = 32;
+
+/// Items handed to one subscriber at a time.
+pub(crate) const OBSERVE_BATCH: usize = 256;
+
+/// Events are still recorded for this long after the last subscriber left, so that it can reconnect
+/// without a gap.
+pub(crate) const OBSERVE_LINGER: Duration = Duration::from_secs(10);
+
+/// A node keeps what happened for this long (microseconds), for pages that are opened later.
+pub const PAST_TIME: u64 = 600_000_000;
+
+/// Bytes of that in memory, about.
+pub const PAST_BYTES: usize = 4 << 20;
+
+/// Bytes of events that a watch takes from the store at a time, and one event more.
+pub(crate) const WATCH_UPDATE_BYTES: usize = 8 << 10;

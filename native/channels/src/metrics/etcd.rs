@@ -1,0 +1,118 @@
+//! Metrics under etcd's names, for its dashboards and alerts. A name that has no counterpart here is
+//! left out. Single numbers have no labels, since scripts look for the exact line.
+
+use super::Metrics;
+use super::tally::Tally;
+use super::text::{Counts, SYNCS, Scrape, gauge};
+use prometheus_client::registry::Registry;
+use raftwerk_kv::{Answer, OperationAnswer};
+use raftwerk_net::grpc::Code;
+use std::borrow::Cow;
+
+/// Calls that have ended, by path and code; no code means success.
+#[derive(Debug, Default)]
+pub struct CallCounts(Tally<(Option<Code>, &'static str)>);
+
+impl CallCounts {
+    /// Counts one.
+    pub fn count(&self, path: &'static str, code: Option<Code>) {
+        self.0.count((code, path));
+    }
+
+    /// With the labels that gRPC servers use.
+    fn series(&self) -> Counts {
+        let series = self.0.counts().into_iter().map(|((code, path), count)| {
+            let (service, method) = path[1..].split_once('/').unwrap_or_default();
+            let code = code.map_or("OK".to_string(), |code| format!("{code:?}"));
+            let form = match (service, method) {
+                ("etcdserverpb.Watch", _) | (_, "LeaseKeepAlive") => "bidi_stream",
+                (_, "Observe" | "Snapshot" | "Watch") => "server_stream",
+                _ => "unary",
+            };
+            let labels = vec![
+                ("grpc_code", code),
+                ("grpc_method", method.to_string()),
+                ("grpc_service", service.to_string()),
+                ("grpc_type", form.to_string()),
+            ];
+            (labels, count)
+        });
+        Counts(series.collect())
+    }
+}
+
+impl Metrics {
+    /// Counts the operations of an entry that has made a new revision.
+    pub fn count_changes(&self, answer: &Answer) {
+        let counter = match answer {
+            Answer::Put { .. }
+            | Answer::Compared {
+                current: Some(_), ..
+            } => &self.puts,
+            Answer::Deleted { .. } | Answer::Compared { .. } => &self.deletes,
+            Answer::Transaction { answers, .. } => return self.count_operations(answers),
+            _ => return,
+        };
+        counter.inc();
+    }
+
+    fn count_operations(&self, answers: &[OperationAnswer]) {
+        for answer in answers {
+            match answer {
+                OperationAnswer::Put { .. } => _ = self.puts.inc(),
+                OperationAnswer::Deleted { count: 1.., .. } => _ = self.deletes.inc(),
+                OperationAnswer::Transaction { answers, .. } => self.count_operations(answers),
+                OperationAnswer::Deleted { .. } | OperationAnswer::Range { .. } => {}
+            }
+        }
+    }
+
+    /// `node` is the label of our own metrics.
+    pub(super) fn register_etcd(
+        &self,
+        registry: &mut Registry,
+        scrape: &Scrape,
+        node: (Cow<'static, str>, Cow<'static, str>),
+    ) {
+        let help = "Calls of the etcd API that have ended";
+        registry.register("grpc_server_handled", help, self.calls.series());
+        let etcd = registry.sub_registry_with_prefix("etcd");
+        let pending = self.last.get().saturating_sub(self.commit.get());
+        #[rustfmt::skip]
+        let gauges = [
+            ("server_has_leader", "1 if a leader is known", self.leader.get().min(1)),
+            ("server_is_leader", "1 if this node leads", (self.role.get() == 3).into()),
+            ("server_is_learner", "1 if this node is a learner", self.learner.get()),
+            ("server_proposals_committed_total", "Commit index", self.commit.get()),
+            ("server_proposals_applied_total", "Applied index", self.applied.get()),
+            ("server_proposals_pending", "Entries that are not committed", pending),
+            ("mvcc_db_total_size_in_bytes", "Size of the store", self.bytes.get()),
+            ("mvcc_db_total_size_in_use_in_bytes", "Size of the store", self.bytes.get()),
+            ("debugging_mvcc_keys_total", "Keys in the store", self.keys.get()),
+            ("debugging_mvcc_current_revision", "Newest revision", self.revision.get()),
+            ("debugging_mvcc_watcher_total", "Open watches", self.watches.get()),
+        ];
+        for (name, help, value) in gauges {
+            gauge(etcd, name, help, value);
+        }
+        for (name, help, counter) in [
+            ("server_leader_changes_seen", "New leaders", &self.leaders),
+            ("mvcc_put", "Puts applied", &self.puts),
+            ("mvcc_delete", "Deletes that removed keys", &self.deletes),
+        ] {
+            etcd.register(name, help, counter.clone());
+        }
+        if let Some(quota) = scrape.quota {
+            gauge(etcd, "server_quota_backend_bytes", "The quota", quota);
+        }
+        let full = scrape.etcd_version;
+        let (minor, _patch) = full.rsplit_once('.').unwrap_or_default();
+        for (name, version) in [("server_version", full), ("cluster_version", minor)] {
+            let labeled = etcd.sub_registry_with_label((name.into(), version.to_string().into()));
+            gauge(labeled, name, "The version reported to clients", 1);
+        }
+        let (name, syncs) = ("disk_wal_fsync_duration_seconds", &self.sync_seconds.0);
+        etcd.sub_registry_with_label(node)
+            .register(name, SYNCS, syncs.clone());
+    }
+}

@@ -1,0 +1,115 @@
+//! The text of the metrics, and the files that name them.
+
+use super::*;
+use raftwerk_kv::{Answer, OperationAnswer};
+
+fn render(metrics: &Metrics) -> String {
+    metrics.render(&Scrape {
+        node: 7,
+        etcd_version: "3.4.23",
+        quota: Some(900),
+        gauges: vec![("alarms", "Alarms", 0)],
+    })
+}
+
+#[test]
+fn the_text_is_what_prometheus_reads() {
+    let metrics = Metrics::default();
+    metrics.synced(Duration::from_micros(300), 4);
+    metrics.synced(Duration::from_secs(9), 1);
+    for status in [503, 200, 200] {
+        metrics.answered(status);
+    }
+    metrics.calls.count("/etcdserverpb.KV/Put", None);
+    metrics.sent.count(&Body::ReadIndex { request: 1 });
+    let text = render(&metrics);
+    for line in [
+        "# HELP raftwerk_reads_total Reads served.",
+        "# TYPE raftwerk_reads_total counter",
+        "# TYPE etcd_server_proposals_applied_total gauge",
+        "raftwerk_http_requests_total{node=\"7\",status=\"200\"} 2",
+        "etcd_disk_wal_fsync_duration_seconds_bucket{node=\"7\",le=\"1.000000\"} 1",
+        "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Put\",\
+         grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1",
+        "raftwerk_term{node=\"7\"} 0",
+        "raftwerk_log_writes_total{node=\"7\"} 5",
+        "raftwerk_log_sync_seconds_bucket{node=\"7\",le=\"0.000250\"} 0",
+        "raftwerk_log_sync_seconds_bucket{node=\"7\",le=\"0.000500\"} 1",
+        "raftwerk_log_sync_seconds_bucket{node=\"7\",le=\"+Inf\"} 2",
+        "raftwerk_log_sync_seconds_sum{node=\"7\"} 9.0003",
+        "raftwerk_messages_sent_total{node=\"7\",kind=\"ReadIndex\"} 1",
+        "raftwerk_http_requests_total{node=\"7\",status=\"503\"} 1",
+    ] {
+        assert!(text.lines().any(|found| found == line), "{line} in\n{text}");
+    }
+    for line in text.lines().filter(|line| !line.starts_with('#')) {
+        let (name, value) = line.rsplit_once(' ').expect("two words");
+        assert!(
+            !name.contains(' ') && value.parse::<f64>().is_ok(),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn the_names_of_etcd_have_no_label_of_ours() {
+    let metrics = Metrics::default();
+    metrics.leaders.inc_by(2);
+    metrics.leader.set(u64::MAX);
+    let (revision, succeeded) = (2, true);
+    let put = OperationAnswer::Put {
+        revision,
+        previous: None,
+    };
+    let answers = vec![
+        put.clone(),
+        OperationAnswer::Deleted {
+            revision,
+            count: 5,
+            previous: Vec::new(),
+        },
+    ];
+    let answers = vec![put, OperationAnswer::Transaction { succeeded, answers }];
+    metrics.count_changes(&Answer::Transaction {
+        succeeded,
+        revision,
+        answers,
+    });
+    let text = render(&metrics);
+    for line in [
+        "etcd_mvcc_put_total 2",
+        "etcd_mvcc_delete_total 1",
+        "etcd_server_has_leader 1",
+        "etcd_server_is_leader 0",
+        "etcd_server_leader_changes_seen_total 2",
+        "etcd_server_quota_backend_bytes 900",
+        "etcd_server_version{server_version=\"3.4.23\"} 1",
+        "etcd_cluster_version{cluster_version=\"3.4\"} 1",
+    ] {
+        assert!(text.lines().any(|found| found == line), "{line} in\n{text}");
+    }
+}
+
+#[test]
+fn alerts_and_dashboard_name_only_metrics_that_exist() {
+    let metrics = Metrics::default();
+    metrics.answered(200);
+    let text = render(&metrics);
+    let known: Vec<&str> = text
+        .lines()
+        .filter_map(|line| line.split(['{', ' ']).next())
+        .collect();
+    let dashboard = include_str!("../../../../docs/monitoring/grafana.json");
+    serde_json::from_str::<serde_json::Value>(dashboard).unwrap();
+    for file in [
+        include_str!("../../../../docs/monitoring/alerts.yml"),
+        dashboard,
+    ] {
+        let words = file.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        let names = words.filter(|word| word.starts_with("raftwerk_") || word.starts_with("etcd_"));
+        assert!(names.clone().count() > 10);
+        for name in names {
+            assert!(known.contains(&name), "there is no metric {name}");
+        }
+    }
+}

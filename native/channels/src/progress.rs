@@ -1,0 +1,95 @@
+//! Where a group stands on this node, for those who cannot wait for a turn of its event loop.
+//!
+//! Only the loop writes it, at the end of each turn. Reading takes no lock, so two values may be of
+//! different turns. Decisions are made by this, and never by a metric.
+
+use crate::watches::Watches;
+use raftwerk_core::Raft;
+use raftwerk_core::trace::Role;
+use raftwerk_kv::Store;
+use raftwerk_net::open_files::Shares;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Progress {
+    term: AtomicU64,
+    applied: AtomicU64,
+    revision: AtomicU64,
+    bytes: AtomicU64,
+    leads: AtomicBool,
+    campaigns: AtomicBool,
+    learner: AtomicBool,
+    disk_full: AtomicBool,
+    watches: OnceLock<Watches>,
+}
+
+impl Progress {
+    /// Publishes the outcome of a turn.
+    pub fn publish(&self, raft: &Raft, store: &Store) {
+        let view = raft.view();
+        let campaigns = matches!(view.role(), Role::PreCandidate | Role::Candidate);
+        let learner = view
+            .membership()
+            .is_some_and(|now| now.members.learners.contains(&view.id()));
+        self.term.store(view.term().0, Relaxed);
+        self.applied.store(view.applied().0, Relaxed);
+        self.revision.store(store.revision(), Relaxed);
+        self.bytes.store(store.bytes(), Relaxed);
+        self.leads.store(view.role() == Role::Leader, Relaxed);
+        self.campaigns.store(campaigns, Relaxed);
+        self.learner.store(learner, Relaxed);
+    }
+
+    /// Publishes what the disk has reported.
+    pub fn set_disk_full(&self, full: bool) {
+        self.disk_full.store(full, Relaxed);
+    }
+
+    /// The current term.
+    pub fn term(&self) -> u64 {
+        self.term.load(Relaxed)
+    }
+
+    /// The index of the last entry that was applied.
+    pub fn applied(&self) -> u64 {
+        self.applied.load(Relaxed)
+    }
+
+    /// The revision of the store.
+    pub fn revision(&self) -> u64 {
+        self.revision.load(Relaxed)
+    }
+
+    /// The size of the keys and values, with their past versions.
+    pub fn bytes(&self) -> u64 {
+        self.bytes.load(Relaxed)
+    }
+
+    /// Whether this node is the leader.
+    pub fn leads(&self) -> bool {
+        self.leads.load(Relaxed)
+    }
+
+    /// Whether it asks for votes or pre-votes.
+    pub fn campaigns(&self) -> bool {
+        self.campaigns.load(Relaxed)
+    }
+
+    /// Whether it is a learner.
+    pub fn is_learner(&self) -> bool {
+        self.learner.load(Relaxed)
+    }
+
+    /// Whether the disk is full and the reserve is in use.
+    pub fn is_disk_full(&self) -> bool {
+        self.disk_full.load(Relaxed)
+    }
+
+    /// The open watches of the group's store.
+    pub fn watches(&self) -> &Watches {
+        self.watches
+            .get_or_init(|| Watches::new(Shares::now().watches()))
+    }
+}

@@ -1,0 +1,344 @@
+//! Incoming connections of peers, at `/v1/peer`: a greeting, then messages for the inbox.
+//!
+//! After the greeting, a connection may carry only well-formed frames of the peer that greeted.
+//! Otherwise it is closed, since it cannot be trusted any more. An append with a damaged command is
+//! dropped, and the connection stays: a bit flipped in a memory, and the next copy may be intact.
+//! Silence for two election timeouts closes the connection too, since the dialing side pings twice
+//! in each.
+
+use super::Peers;
+use super::contacts::Presence;
+use super::greet::{REFUSED, read_hello, short};
+use crate::admission::says_forgot;
+use crate::limits::PEER_CONNECT;
+use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
+use axum::http::HeaderMap;
+use raftwerk_core::{Body, Term};
+use raftwerk_wire::entries::damaged;
+use raftwerk_wire::frame::{self, Chunk, Frame, Got, Incoming, PeerHello};
+use raftwerk_wire::ranges::{LeaderReport, MAX_RANGES};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+use tokio::time::timeout;
+use tracing::{error, warn};
+
+/// Serves one incoming connection until it ends. `headers` are those of its request.
+pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket) {
+    let Ok(_permit) = peers.incoming.try_acquire() else {
+        return refuse(&mut socket, "too many connections").await;
+    };
+    let theirs = match timeout(PEER_CONNECT, read_greeting(&mut socket)).await {
+        Ok(Some(Ok(theirs))) => theirs,
+        Ok(Some(Err(why))) => {
+            warn!(parent: &peers.span, "refused a connection to /v1/peer: {why}");
+            return refuse(&mut socket, &why).await;
+        }
+        Ok(None) | Err(_) => return,
+    };
+    let presence = peers.register(theirs.node.0);
+    let accepted = peers.judge_sender(&theirs).await;
+    let accepted = accepted.and_then(|()| peers.note_level(theirs.node.0, &headers));
+    if let Err(why) = accepted {
+        peers.log_refusal(theirs.node.0, &why);
+        if peers.has_other_founders(&theirs) {
+            await_refusal(peers, &theirs, &headers, &mut socket).await;
+        }
+        return refuse(&mut socket, &why).await;
+    }
+    presence.greeted(theirs.boot);
+    peers.compare_flags(theirs.node.0, &headers);
+    let hello = peers.hello_to(theirs.node.0).encode();
+    if socket.send(Ws::Binary(hello.into())).await.is_err() {
+        return;
+    }
+    listen(peers, &theirs, &headers, presence, &mut socket).await;
+}
+
+impl Peers {
+    /// Notes why an incoming connection was refused, and logs each reason once. If the node with
+    /// that id is connected, the reason does not concern it: another process has greeted with its
+    /// id.
+    fn log_refusal(&self, node: u64, why: &str) {
+        let link = self.find(node).filter(|link| !link.up.load(SeqCst));
+        if let Some(link) = link {
+            return self.refuse(&link, why);
+        }
+        let line = if self.find(node).is_some() && says_forgot(why, node) {
+            // The usual advice would have the user remove a healthy node.
+            format!(
+                "refused a process that claims to be node {node}, which is connected: the process \
+                 was started with an empty data directory. Stop it"
+            )
+        } else {
+            format!("refused a connection of node {node}: {why}")
+        };
+        let mut last = self
+            .last_refusal
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if *last != line {
+            warn!(parent: &self.span, "{line}");
+            *last = line;
+        }
+    }
+}
+
+/// A node with other first members also refuses this one, once it has this node's greeting. This
+/// node waits for that before it hangs up, since the other one may know that this one lost its data
+/// (trap D9).
+async fn await_refusal(
+    peers: &Arc<Peers>,
+    theirs: &PeerHello,
+    headers: &HeaderMap,
+    socket: &mut WebSocket,
+) {
+    let hello = peers.hello_to(theirs.node.0).encode();
+    let answer = async {
+        socket.send(Ws::Binary(hello.into())).await.ok()?;
+        socket.recv().await?.ok()
+    };
+    if let Ok(Some(Ws::Close(close))) = timeout(PEER_CONNECT, answer).await {
+        peer_closed(peers, theirs, headers, close);
+    }
+}
+
+/// Handles the close frame of a peer, which may say that the peer refuses this node.
+fn peer_closed(
+    peers: &Arc<Peers>,
+    theirs: &PeerHello,
+    headers: &HeaderMap,
+    close: Option<CloseFrame>,
+) {
+    if let Some(close) = close.filter(|close| close.code == REFUSED) {
+        peers.handle_refusal(theirs.node.0, &close.reason, headers);
+    }
+}
+
+/// Reads the first frame; `None` if the connection ended before it.
+async fn read_greeting(socket: &mut WebSocket) -> Option<Result<PeerHello, String>> {
+    match socket.recv().await? {
+        Ok(Ws::Binary(bytes)) => Some(read_hello(&bytes)),
+        Ok(_) => Some(Err("it sent no greeting".to_string())),
+        Err(_) => None,
+    }
+}
+
+async fn listen(
+    peers: &Arc<Peers>,
+    theirs: &PeerHello,
+    headers: &HeaderMap,
+    mut presence: Presence,
+    socket: &mut WebSocket,
+) {
+    let silence = Duration::from_micros(peers.timing.election_max.0) * 2;
+    let mut receiver = Receiver::default();
+    let why = loop {
+        let received = tokio::select! {
+            received = timeout(silence, socket.recv()) => received,
+            _ = &mut presence.closed => break "it is not a member".to_string(),
+        };
+        match received {
+            Err(_) => break "silence".to_string(),
+            Ok(None | Some(Err(_))) => return,
+            Ok(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, theirs) {
+                Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, theirs.node.0, frame),
+                Ok(_) if !peers.admission().is_open() => {}
+                Ok(PeerFrame::Leaders(reports)) => {
+                    for report in reports {
+                        peers.note_report(theirs.node.0, report);
+                    }
+                }
+                Ok(PeerFrame::Chunk(chunk)) if chunk.group != 0 => {
+                    if let Some(replica) = peers.group(chunk.group).replica() {
+                        replica.chunks.chunk(theirs.node.0, *chunk);
+                    }
+                }
+                Ok(PeerFrame::Chunk(chunk)) => {
+                    if let Some(queue) = peers.chunks.get() {
+                        queue.chunk(theirs.node.0, *chunk);
+                    }
+                }
+                Ok(PeerFrame::Got(got)) => peers.got(theirs.node.0, got),
+                Err(why) => break why,
+            },
+            // The library answers pings.
+            Ok(Some(Ok(Ws::Ping(_) | Ws::Pong(_)))) => {}
+            Ok(Some(Ok(Ws::Close(close)))) => return peer_closed(peers, theirs, headers, close),
+            Ok(Some(Ok(Ws::Text(_)))) => break "it sent text".to_string(),
+        }
+    };
+    let node = theirs.node.0;
+    warn!(parent: &peers.span, "closed the connection of node {node}: {why}");
+    // This is not a refusal: the peer may dial again at once.
+    let close = CloseFrame {
+        code: 1_002,
+        reason: short(&why).into(),
+    };
+    let _ = timeout(PEER_CONNECT, socket.send(Ws::Close(Some(close)))).await;
+}
+
+/// A frame that a peer may send after its greeting.
+enum PeerFrame {
+    Message(Box<Frame>),
+    Chunk(Box<Chunk>),
+    Got(Got),
+    Leaders(Vec<LeaderReport>),
+}
+
+/// Reads a frame, which must come from the peer that greeted.
+fn read_frame(bytes: &[u8], theirs: &PeerHello) -> Result<PeerFrame, String> {
+    let (group, received) = match frame::decode(bytes) {
+        Ok(Incoming::Message(frame)) => (frame.group, PeerFrame::Message(frame)),
+        Ok(Incoming::Chunk(chunk)) => (chunk.group, PeerFrame::Chunk(chunk)),
+        Ok(Incoming::Got(got)) => (got.group, PeerFrame::Got(got)),
+        Ok(Incoming::Leaders(mut reports)) => {
+            reports.retain(|report| report.group != 0);
+            let highest = reports.iter().map(|report| report.group).max();
+            (highest.unwrap_or(0), PeerFrame::Leaders(reports))
+        }
+        Ok(Incoming::Hello(_)) => return Err("it sent a second greeting".to_string()),
+        Err(error) => return Err(error.to_string()),
+    };
+    if group as usize > MAX_RANGES {
+        return Err(format!(
+            "it sent a message for group {group}, which does not exist"
+        ));
+    }
+    if let PeerFrame::Message(frame) = &received
+        && ((group == 0 && frame.message.from != theirs.node) || frame.boot != theirs.boot)
+    {
+        return Err(format!(
+            "it sent a message from node {}",
+            frame.message.from.0
+        ));
+    }
+    Ok(received)
+}
+
+/// Receives the messages of one connection.
+#[derive(Default)]
+struct Receiver {
+    /// Damage on this connection has been logged.
+    damage_logged: bool,
+}
+
+impl Receiver {
+    /// Passes a message to the loop. It is dropped if there is no room, as on a network, if one of
+    /// its commands is damaged, or if this node does not take part in the cluster yet.
+    fn deliver(&mut self, peers: &Peers, node: u64, frame: Box<Frame>) {
+        let kind = frame.message.body.name();
+        let admission = peers.admission();
+        if !admission.is_open() {
+            // The first vote raises the term, and without votes there is no leader.
+            if frame.message.term > Term(0) {
+                admission.note_begun();
+            }
+            return peers.metrics.dropped.count_name(kind);
+        }
+        if let Body::Append { entries, .. } = &frame.message.body
+            && let Some(entry) = damaged(entries.iter())
+        {
+            peers.metrics.damaged.inc();
+            peers.metrics.dropped.count_name(kind);
+            if !std::mem::replace(&mut self.damage_logged, true) {
+                error!(parent: &peers.span, "dropped an append of node {node}: entry {entry} is not what was proposed. It was \
+                     damaged in the memory of that machine or of this one. If it was that one, \
+                     that node stops when it has to send the entry again, and another node takes \
+                     the lead. If this happens again, test the memory of both machines");
+            }
+            return;
+        }
+        let delivered = if frame.group == 0 {
+            peers.inbox.message(frame).is_ok()
+        } else {
+            let group = peers.group(frame.group);
+            group.locate(frame.message.from.0, node);
+            let replica = group
+                .replica()
+                .filter(|replica| replica.id == frame.message.to.0);
+            replica.is_some_and(|replica| replica.inbox.message(frame).is_ok())
+        };
+        if !delivered {
+            peers.metrics.dropped.count_name(kind);
+        }
+    }
+}
+
+async fn refuse(socket: &mut WebSocket, why: &str) {
+    let close = CloseFrame {
+        code: REFUSED,
+        reason: short(why).into(),
+    };
+    let _ = timeout(PEER_CONNECT, socket.send(Ws::Close(Some(close)))).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bulk::tests::rig;
+    use raftwerk_core::{
+        ClusterId, Entry, EntryBody, Index, Lane, LogId, Message, NodeId, Round, Standing, Term,
+    };
+    use raftwerk_kv::{Command, Request};
+
+    fn append(command: Vec<u8>) -> Box<Frame> {
+        let whole = Request::from(Command::put("a", "1")).encode();
+        let entries = [whole, command].into_iter().zip(2..);
+        let entries = entries.map(|(command, index)| Entry {
+            id: LogId::new(1, index),
+            body: EntryBody::Command(command.into()),
+        });
+        let body = Body::Append {
+            lane: Lane::default(),
+            round: Round(0),
+            prev: LogId::new(1, 1),
+            entries: entries.collect(),
+            commit: Index(0),
+            standing: Standing::default(),
+        };
+        Box::new(Frame {
+            group: 0,
+            serial: 1,
+            boot: 7,
+            message: Message {
+                cluster: ClusterId(1),
+                from: NodeId(2),
+                to: NodeId(1),
+                term: Term(1),
+                body,
+            },
+        })
+    }
+
+    /// This happens when a node is started with an id that is in use.
+    #[tokio::test]
+    async fn who_uses_the_id_of_a_connected_node_is_no_trouble_of_that_node() {
+        let rig = rig();
+        let (before, why) = (rig.peers.state(2), "it came back with an empty disk");
+        rig.peers.log_refusal(2, why);
+        assert_eq!(rig.peers.state(2), before);
+        rig.peers.find(2).expect("known").up.store(false, SeqCst);
+        rig.peers.log_refusal(2, why);
+        assert_eq!(rig.peers.state(2), (false, Some(why.to_string())));
+    }
+
+    /// An entry that was damaged on its way is dropped; the intact copy that is sent next is not.
+    #[tokio::test]
+    async fn an_append_with_a_damaged_command_does_not_come_in() {
+        let rig = rig();
+        let whole = Request::from(Command::put("x", "2")).encode();
+        let mut receiver = Receiver::default();
+        for bit in 0..whole.len() * 8 {
+            let mut command = whole.clone();
+            command[bit / 8] ^= 1 << (bit % 8);
+            receiver.deliver(&rig.peers, 2, append(command));
+        }
+        let flips = whole.len() as u64 * 8;
+        assert_eq!(rig.peers.metrics.damaged.get(), flips);
+        assert!(receiver.damage_logged);
+        receiver.deliver(&rig.peers, 2, append(whole));
+        let came = rig.inbox.take().urgent;
+        assert_eq!(came.len(), 1, "the whole one only");
+    }
+}

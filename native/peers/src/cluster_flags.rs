@@ -1,0 +1,145 @@
+//! Compares the flags that must be the same at all nodes of a cluster, and reports differences.
+//!
+//! These are `--autopilot`, since each leader follows its own settings, and `--lease-reads`, since
+//! a lease relies on votes that all nodes withhold for the time of `--election-ms-min`. Each node
+//! sends its flags in headers of the request that opens a connection, so nodes of earlier versions
+//! neither send them nor miss them. A node with other flags is not refused, because it must be
+//! possible to change the flags of a cluster node by node. The difference is shown in the log, in
+//! `/v1/cluster` and by `raftwerk status`, until that node comes back with the same flags.
+
+use super::{Link, Peers};
+use axum::http::{HeaderMap, HeaderValue};
+use raftwerk_core::{Config, Span};
+use std::sync::PoisonError;
+use tracing::{info, warn};
+
+/// The header with all these flags.
+const FLAGS: &str = "raftwerk-all-flags";
+
+/// The header with those flags that the first release compares, word by word.
+const FIRST_FLAGS: &str = "raftwerk-flags";
+
+/// The first release does not compare what follows this.
+const SINCE: &str = " --election-ms-min";
+
+/// This node's flags, as they are sent to peers.
+#[must_use]
+pub fn flags(config: &Config) -> String {
+    let ms = |span: Span| span.0 / 1_000;
+    let pilot = match &config.autopilot {
+        Some(policy) => format!(
+            "{} --autopilot-stable-ms {} --autopilot-dead-ms {}",
+            policy.target,
+            ms(policy.stable_after),
+            ms(policy.dead_after)
+        ),
+        None => "off".to_string(),
+    };
+    let leases = if config.switches.lease_reads {
+        format!("on{SINCE} {}", ms(config.timing.election_min))
+    } else {
+        "off".to_string()
+    };
+    format!("--autopilot {pilot}, --lease-reads {leases}")
+}
+
+/// The flags that the first release compares.
+fn first(flags: &str) -> &str {
+    flags.split(SINCE).next().unwrap_or_default()
+}
+
+impl Peers {
+    /// Adds this node's flags to a request.
+    pub(super) fn add_flags(&self, headers: &mut HeaderMap) {
+        for (name, flags) in [(FLAGS, &*self.flags), (FIRST_FLAGS, first(&self.flags))] {
+            if let Ok(value) = HeaderValue::from_str(flags) {
+                headers.insert(name, value);
+            }
+        }
+    }
+
+    /// Compares the flags of a peer, which sent these headers. A peer of an earlier version sends
+    /// some of them or none.
+    pub(super) fn compare_flags(&self, id: u64, headers: &HeaderMap) {
+        let Some(link) = self.find(id) else {
+            return;
+        };
+        let sent = |name| headers.get(name)?.to_str().ok();
+        let (theirs, ours) = match sent(FLAGS) {
+            Some(all) => (Some(all), &*self.flags),
+            None => (sent(FIRST_FLAGS), first(&self.flags)),
+        };
+        let other_flags = theirs.filter(|theirs| *theirs != ours).map(|theirs| {
+            format!(
+                "it was started with other flags than node {}, but they must be the same at all \
+                 nodes: {theirs}, not {ours}",
+                self.hello.node.0
+            )
+        });
+        let mut previous = link
+            .other_flags
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if *previous == other_flags {
+            return;
+        }
+        match &other_flags {
+            Some(why) => warn!(parent: &self.span, "node {id}: {why}"),
+            None => info!(parent: &self.span, "node {id} has the same flags again"),
+        }
+        *previous = other_flags;
+    }
+}
+
+impl Link {
+    /// How its flags differ from this node's, if they do.
+    pub(super) fn other_flags(&self) -> Option<String> {
+        let other_flags = self
+            .other_flags
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        other_flags.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bulk::tests::rig;
+    use raftwerk_core::{ClusterId, NodeId};
+    use std::sync::Arc;
+
+    fn started(lease_reads: bool, election_ms_min: u64) -> String {
+        let mut config = Config::server(NodeId(1), ClusterId(1), 1);
+        config.switches.lease_reads = lease_reads;
+        config.timing.election_min = Span(election_ms_min * 1_000);
+        flags(&config)
+    }
+
+    /// A voter with a shorter election timeout would vote while a leader still trusts its lease.
+    #[tokio::test]
+    async fn leases_need_the_same_election_timeout() {
+        let mut rig = rig();
+        let mut says = |ours: String, theirs: &HeaderMap| {
+            let peers = Arc::get_mut(&mut rig.peers).expect("nobody else has them");
+            peers.flags = ours;
+            peers.compare_flags(2, theirs);
+            peers.find(2).expect("known").other_flags()
+        };
+        let of = |name, flags: &str| {
+            HeaderMap::from_iter([(name, HeaderValue::from_str(flags).expect("text"))])
+        };
+        let [all, first_release] = [FLAGS, FIRST_FLAGS].map(axum::http::HeaderName::from_static);
+        let short = of(all.clone(), &started(true, 200));
+        let why = says(started(true, 500), &short).expect("they differ");
+        assert!(why.contains("on --election-ms-min 200, not"), "{why}");
+        assert_eq!(says(started(true, 200), &short), None);
+        assert_eq!(
+            says(started(false, 500), &of(all, &started(false, 200))),
+            None
+        );
+        let old = of(first_release, "--autopilot off, --lease-reads on");
+        assert_eq!(says(started(true, 500), &old), None);
+        assert!(says(started(false, 500), &old).is_some());
+    }
+}

@@ -1,0 +1,374 @@
+//! The outgoing connection to one peer: connect, greet, send. After it ends, pause and start again.
+//!
+//! The pause grows to two heartbeats and no further, since a longer one turns a short interruption
+//! into an election (trap C10). A connection that is silent for an election timeout is given up:
+//! TCP itself may take many minutes to notice a dead one, and its retries then lie up to two
+//! minutes apart, even after the network works again.
+
+use super::greet::{REFUSED, read_hello, short};
+use super::queue::Outgoing;
+use super::{Link, Peers};
+use crate::limits::{PEER_CONNECT, PEER_REFUSED_PAUSE, PEER_WRITE_BATCH};
+use futures_util::{SinkExt, StreamExt};
+use hyper::http::HeaderMap;
+use raftwerk_core::{Span, Timing};
+use raftwerk_net::client::connect::{self, Patience};
+use raftwerk_net::client::{self, Stream};
+use raftwerk_wire::frame::{self, MAX_FRAME_BYTES, PeerHello};
+use raftwerk_wire::peer_url::PeerUrl;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Bytes, Message as Ws};
+use tracing::warn;
+
+type Socket = WebSocketStream<Stream>;
+
+/// Precedes the reason that a peer gives for a refusal.
+const REFUSES: &str = "it refuses: ";
+
+/// Longest pause after this node has rejected the peer.
+const REJECTED_PAUSE: Duration = Duration::from_secs(10);
+
+/// First pause after a connection ended.
+const FIRST_PAUSE: Duration = Duration::from_millis(10);
+
+/// How long to wait before the next try: longer after each failure, up to two heartbeats.
+struct Pause {
+    next: Duration,
+    longest: Duration,
+    /// The next pause after this node has rejected the peer.
+    rejected: Duration,
+}
+
+impl Pause {
+    fn new(timing: &Timing) -> Pause {
+        let longest = duration(timing.heartbeat) * 2;
+        let next = FIRST_PAUSE.min(longest);
+        let rejected = PEER_REFUSED_PAUSE.min(duration(timing.election_min) / 2);
+        Pause {
+            next,
+            longest,
+            rejected,
+        }
+    }
+
+    fn take(&mut self) -> Duration {
+        let pause = self.next;
+        self.next = (pause * 2).min(self.longest);
+        pause
+    }
+
+    /// How long to wait after this end. A refusal will last, so the next try can wait. But a
+    /// refusal at an address that the peer only claims says nothing about its known address, which
+    /// is tried next.
+    fn after(&mut self, end: &End, at_known: bool) -> Duration {
+        match end {
+            End::Refused(_) if at_known => PEER_REFUSED_PAUSE,
+            End::Rejected(_) if at_known => {
+                let pause = self.rejected;
+                self.rejected = (pause * 2).min(REJECTED_PAUSE);
+                pause
+            }
+            End::Refused(_) | End::Rejected(_) | End::Lost(_) => self.take(),
+        }
+    }
+}
+
+/// Why there is no connection.
+enum End {
+    /// The network failed, or the peer is down: try again soon.
+    Lost(String),
+    /// The peer refuses this node, or is the wrong one. That will last.
+    Refused(String),
+    /// This node rejects the peer. It repeats that soon at first, since a peer that came back with
+    /// an empty disk has to learn it before it could lead (trap D9).
+    Rejected(String),
+}
+
+impl End {
+    fn why(&self) -> &str {
+        let (End::Lost(why) | End::Refused(why) | End::Rejected(why)) = self;
+        why
+    }
+}
+
+fn duration(span: Span) -> Duration {
+    Duration::from_micros(span.0)
+}
+
+/// Keeps the connection up, until the task is aborted.
+pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
+    // A connection or greeting that hangs must not outlast an election, but both need some time.
+    let patience = duration(peers.timing.election_min).clamp(PEER_CONNECT / 4, PEER_CONNECT);
+    let mut pause = Pause::new(&peers.timing);
+    let mut url = link.url();
+    // The last problem that was logged for another address than the known one.
+    let mut elsewhere = String::new();
+    loop {
+        let end = match open(peers, link, &url, patience).await {
+            Err(end) => end,
+            Ok(socket) => {
+                peers.reached(link, &url);
+                peers.went_up(link);
+                pause = Pause::new(&peers.timing);
+                let end = converse(peers, link, socket).await;
+                peers.went_down(link, end.why());
+                end
+            }
+        };
+        let at_known = url == link.url();
+        let why = end.why();
+        if let Some(reason) = why.strip_prefix(REFUSES) {
+            peers.handle_refusal(link.id, reason, &HeaderMap::new());
+        }
+        if at_known {
+            match &end {
+                End::Lost(why) if link.known_level().is_none() => {
+                    peers.refuse(link, &format!("not met yet: {why}"));
+                }
+                _ => peers.refuse(link, why),
+            }
+        } else if elsewhere != why {
+            // Each problem is logged once, although the two addresses fail in turn, for different
+            // reasons.
+            warn!(parent: &peers.span, "node {} at {url}: {why}", link.id);
+            elsewhere = why.to_string();
+        }
+        tokio::time::sleep(pause.after(&end, at_known)).await;
+        url = link.url_after(&url);
+    }
+}
+
+/// Opens a connection and greets on it.
+async fn open(
+    peers: &Arc<Peers>,
+    link: &Link,
+    url: &PeerUrl,
+    patience: Duration,
+) -> Result<Socket, End> {
+    let authority = url.authority.as_str();
+    // A name that takes longer to resolve is known at the next try.
+    let name = PEER_CONNECT;
+    let connect = patience;
+    let stream = peers.client.dial(url, Patience { name, connect }).await;
+    let stream = stream.map_err(|why| End::Lost(format!("cannot connect: {why}")))?;
+    let place = client::address(&stream);
+    let greeted = timeout(patience, greet(peers, link, url, stream)).await;
+    let greeted = greeted.unwrap_or_else(|_| Err(End::Lost("no greeting in time".to_string())));
+    // This has no time limit, since it may take as long as this node's own disk.
+    let greeted = match greeted {
+        Ok(answer) => admit(peers, link, url, answer).await,
+        Err(end) => Err(end),
+    };
+    if let (Err(_), Some(place)) = (&greeted, place) {
+        connect::distrust(authority, place);
+    }
+    greeted
+}
+
+/// A connection on which both sides have greeted.
+struct Handshake {
+    socket: Socket,
+    theirs: PeerHello,
+    headers: HeaderMap,
+}
+
+/// Checks that the right node has answered, and that this node may talk to it.
+async fn admit(
+    peers: &Arc<Peers>,
+    link: &Link,
+    place: &PeerUrl,
+    mut answer: Handshake,
+) -> Result<Socket, End> {
+    if let Err(why) = peers.judge(&answer.theirs).await {
+        let reason = CloseFrame {
+            code: REFUSED.into(),
+            reason: short(&why).into(),
+        };
+        let _ = timeout(PEER_CONNECT, answer.socket.close(Some(reason))).await;
+        return Err(End::Rejected(why));
+    }
+    let node = answer.theirs.node.0;
+    if node != link.id {
+        let why = format!("node {node} answers at {place}");
+        return Err(End::Refused(why));
+    }
+    let noted = peers.note_level(link.id, &answer.headers);
+    noted.map_err(End::Refused)?;
+    Ok(answer.socket)
+}
+
+/// Turns a connection into a WebSocket, and exchanges greetings.
+async fn greet(
+    peers: &Arc<Peers>,
+    link: &Link,
+    place: &PeerUrl,
+    stream: Stream,
+) -> Result<Handshake, End> {
+    let lost = |error: &dyn std::fmt::Display| End::Lost(format!("cannot connect: {error}"));
+    let url = format!("ws://{}/v1/peer", place.authority);
+    let config = WebSocketConfig::default()
+        // Only a greeting and pongs come back.
+        .read_buffer_size(256)
+        .max_message_size(Some(MAX_FRAME_BYTES))
+        .max_frame_size(Some(MAX_FRAME_BYTES));
+    let mut request = url.into_client_request().map_err(|error| lost(&error))?;
+    peers.add_flags(request.headers_mut());
+    peers.add_level(request.headers_mut());
+    peers.add_leads(request.headers_mut());
+    let opened = tokio_tungstenite::client_async_with_config(request, stream, Some(config)).await;
+    let (mut socket, response) = opened.map_err(|error| lost(&error))?;
+    let hello = peers.hello_to(link.id).encode();
+    socket
+        .send(Ws::binary(hello))
+        .await
+        .map_err(|error| lost(&error))?;
+    let answer = socket.next().await;
+    let theirs = match answer {
+        Some(Ok(Ws::Binary(bytes))) => read_hello(&bytes).map_err(End::Refused)?,
+        other => return Err(ended(other)),
+    };
+    Ok(Handshake {
+        socket,
+        theirs,
+        headers: response.into_parts().0.headers,
+    })
+}
+
+/// Sends what is queued, and watches for signs of life.
+async fn converse(peers: &Peers, link: &Link, mut socket: Socket) -> End {
+    let silence = duration(peers.timing.election_max);
+    let mut ping = tokio::time::interval(duration(peers.timing.election_min) / 2);
+    let mut last_sign = Instant::now();
+    loop {
+        tokio::select! {
+            () = link.filled.notified() => {
+                // Sending has a time limit too: a peer that does not read fills the socket.
+                match timeout(silence, send_queued(peers, link, &mut socket)).await {
+                    Ok(Ok(())) => {}
+                    Ok(Err(end)) => return end,
+                    Err(_) => return End::Lost("it does not read what is sent".to_string()),
+                }
+            }
+            incoming = socket.next() => match incoming {
+                Some(Ok(Ws::Pong(_) | Ws::Ping(_))) => last_sign = Instant::now(),
+                other => return ended(other),
+            },
+            _ = ping.tick() => {
+                if last_sign.elapsed() > silence {
+                    return End::Lost("no sign of life for an election timeout".to_string());
+                }
+                match timeout(silence, socket.send(Ws::Ping(Bytes::new()))).await {
+                    Ok(Ok(())) => {}
+                    Ok(Err(error)) => return End::Lost(error.to_string()),
+                    Err(_) => return End::Lost("it does not read what is sent".to_string()),
+                }
+            }
+        }
+    }
+}
+
+/// Writes one batch to the socket, and one chunk of a snapshot if no more messages wait. If there
+/// is more to send it returns all the same, so that signs of life are read in between.
+async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<(), End> {
+    // A task that is woken runs next, so without this each group would get a write of its own.
+    if link.queue().has_ranges() {
+        tokio::task::yield_now().await;
+    }
+    let too_old = duration(peers.timing.election_min);
+    let batch: Vec<Outgoing> = link.queue().take(PEER_WRITE_BATCH);
+    let more = batch.len() == PEER_WRITE_BATCH;
+    let (bulk, more) = if more { (None, true) } else { link.next_bulk() };
+    if more {
+        link.filled.notify_one();
+    }
+    for outgoing in batch {
+        if outgoing.older_than(too_old) {
+            peers.dropped(&outgoing, "it waited too long to be useful");
+            continue;
+        }
+        match frame::encode(
+            outgoing.group,
+            outgoing.serial,
+            peers.hello.boot,
+            &outgoing.message,
+        ) {
+            Ok(bytes) => {
+                let sent = socket.feed(Ws::binary(bytes)).await;
+                sent.map_err(|error| End::Lost(error.to_string()))?;
+            }
+            Err(error) => peers.dropped(&outgoing, &error.to_string()),
+        }
+    }
+    let leaders = link.queue().leaders.take();
+    for bytes in leaders.into_iter().chain(bulk) {
+        let sent = socket.feed(Ws::binary(bytes)).await;
+        sent.map_err(|error| End::Lost(error.to_string()))?;
+    }
+    socket
+        .flush()
+        .await
+        .map_err(|error| End::Lost(error.to_string()))
+}
+
+/// Why the connection has ended, by the last thing that was read.
+fn ended(last: Option<Result<Ws, tokio_tungstenite::tungstenite::Error>>) -> End {
+    match last {
+        Some(Ok(Ws::Close(Some(close)))) if u16::from(close.code) == REFUSED => {
+            End::Refused(format!("{REFUSES}{}", close.reason))
+        }
+        Some(Ok(Ws::Close(_))) | None => End::Lost("it closed the connection".to_string()),
+        Some(Ok(_)) => End::Refused("it sent an unexpected frame".to_string()),
+        Some(Err(error)) => End::Lost(error.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_core::{ClusterId, Config, NodeId};
+
+    /// However often a connection has failed before.
+    #[test]
+    fn c10_a_lost_connection_is_tried_again_within_two_heartbeats() {
+        let (node, cluster) = (NodeId(1), ClusterId(1));
+        for config in [
+            Config::server(node, cluster, 1),
+            Config::demo(node, cluster, 1),
+        ] {
+            let timing = config.timing;
+            let mut pause = Pause::new(&timing);
+            let pauses: Vec<Duration> = (0..40).map(|_| pause.take()).collect();
+            assert_eq!(pauses[0], FIRST_PAUSE, "at once, if it was but a blip");
+            assert!(pauses.is_sorted(), "{pauses:?}");
+            assert_eq!(pauses[39], 2 * duration(timing.heartbeat));
+            assert!(pauses[39] < duration(timing.election_min));
+        }
+    }
+
+    /// A peer may claim an address that leads to another node, even to this one. Its known address
+    /// is tried again as soon as without that.
+    #[test]
+    fn c10_a_refusal_elsewhere_does_not_hold_up_the_known_place() {
+        let timing = Config::server(NodeId(1), ClusterId(1), 1).timing;
+        let (mut lost, mut both) = (Pause::new(&timing), Pause::new(&timing));
+        let end = |refused| {
+            if refused {
+                End::Refused("node 1 answers there".to_string())
+            } else {
+                End::Lost("cannot connect".to_string())
+            }
+        };
+        for n in 0..40 {
+            let elsewhere = n % 2 == 1;
+            let pause = both.after(&end(elsewhere), !elsewhere);
+            assert_eq!(pause, lost.after(&end(false), true));
+            assert!(pause <= 2 * duration(timing.heartbeat));
+        }
+        assert_eq!(both.after(&end(true), true), PEER_REFUSED_PAUSE);
+    }
+}

@@ -1,0 +1,211 @@
+//! Opens the data directory of a node, and decides what the node starts from.
+//!
+//! Order: the lock, the identity, the conversion of older files, the log, and then `main` like any other
+//! group (`group`). A new directory gets its first log entry before its identity, so an identity proves
+//! that there was a log.
+
+mod begin;
+mod group;
+mod words;
+
+pub use group::{Booted, GroupDisk, Writers};
+
+use crate::options::{NodeOptions, ValidOptions};
+use begin::begin;
+use raftwerk_channels::error::NodeError;
+use raftwerk_core::{Condition, HardState, NodeId};
+use raftwerk_disk::boot::Others;
+use raftwerk_disk::identity::{DataDir, Identity};
+use raftwerk_disk::older_versions;
+use raftwerk_disk::recover::switch;
+use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, State, TornTail, Wal, WalError, free_reserve};
+use raftwerk_wire::frame::{PeerHello, founders_sum};
+use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::record::{FORMAT, Opening};
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::Path;
+use tracing::{info, warn};
+use words::begins;
+
+/// The contents of a data directory.
+pub struct Disk {
+    /// The directory, locked.
+    pub dir: DataDir,
+    /// The node and the cluster it belongs to.
+    pub identity: Identity,
+    /// The log of all groups.
+    pub wal: Wal<DirFiles>,
+    /// What `main` starts from.
+    pub main: GroupDisk,
+    /// The URLs of the peers, from the options and from earlier runs.
+    pub urls: BTreeMap<u64, PeerUrl>,
+    /// URLs from earlier runs that differ from the options.
+    pub moved: BTreeMap<u64, PeerUrl>,
+    /// An earlier run learned that the node was removed from the cluster.
+    pub removed: bool,
+    /// Nodes that must greet this one before it takes part: all other first members, if this is a
+    /// first member that has promised nothing yet.
+    pub asks: Vec<u64>,
+    /// It has promised nothing yet, as far as it knows.
+    pub is_blank: bool,
+}
+
+impl Disk {
+    /// Opens the data directory.
+    pub fn open(options: &NodeOptions, checked: &ValidOptions) -> Result<Disk, NodeError> {
+        let dir = DataDir::lock(&options.data)?;
+        // `raftwerk recover` may have been interrupted after its commit point.
+        let finished = switch::finish(&options.data);
+        finished.map_err(|error| data(&options.data, &error))?;
+        let found = dir.identity()?;
+        let expected = begin::identity(options, found.as_ref())?;
+        if let Some(found) = &found {
+            dir.check(found, &expected)?;
+        }
+        let (urls, moved) = urls(&dir, checked)?;
+        let (identity, mut wal, torn) = open_log(options, found, expected, &dir)?;
+        let others = Others {
+            me: NodeId(options.id),
+            noted: dir.members(),
+            addresses: urls.len() > 1,
+        };
+        let log = wal.group(MAIN).clone();
+        let repair = |how| wal.repair(MAIN, how);
+        let main = GroupDisk::load(options, MAIN, log, torn, &others, repair)?;
+        let durable = &main.loaded.durable;
+        let is_new = durable.hard_state == HardState::default() && durable.snapshot.is_none();
+        let founders = identity.founders.iter().copied();
+        let asks: Vec<u64> = founders.filter(|id| is_new && *id != options.id).collect();
+        if is_new && !options.join.is_empty() && identity.founders.contains(&options.id) {
+            return Err(NodeError::Data(format!(
+                "{} was created by a start with --initial-cluster and holds no data: delete it, \
+                 then start the node with --join again",
+                options.data.display()
+            )));
+        }
+        if is_new && dir.forgot()?.is_empty() {
+            info!("{}", begins(&options.data, &asks));
+        }
+        let is_empty = durable.snapshot.is_none() && durable.entries.is_empty();
+        let is_suspect = matches!(durable.condition, Condition::Suspect(_));
+        Ok(Disk {
+            removed: dir.removed()?,
+            asks,
+            is_blank: is_new || (is_empty && !is_suspect),
+            dir,
+            identity,
+            wal,
+            main,
+            urls,
+            moved,
+        })
+    }
+
+    /// This node's greeting.
+    pub fn hello(&self, options: &NodeOptions, checked: &ValidOptions, boot: u64) -> PeerHello {
+        PeerHello {
+            cluster: options.cluster,
+            node: NodeId(options.id),
+            boot,
+            disk: self.identity.disk_id(),
+            to: NodeId(0),
+            founders: founders_sum(self.identity.founders.iter().copied()),
+            url: checked.urls[&options.id].to_string(),
+        }
+    }
+
+    /// Logs what was found.
+    pub fn say(&self) {
+        let durable = &self.main.loaded.durable;
+        let (hard, entries) = (durable.hard_state, durable.entries.len());
+        let snapshot = match &durable.snapshot {
+            Some(meta) => format!("a snapshot up to {}", meta.last),
+            None => "no snapshot".to_string(),
+        };
+        info!(
+            "raftwerk {}: {snapshot}, {entries} log entries, term {}; log: {}",
+            env!("CARGO_PKG_VERSION"),
+            hard.term,
+            self.main.condition
+        );
+        self.dir.note.iter().for_each(|note| warn!("{note}"));
+    }
+}
+
+fn data(place: &Path, error: &dyn Display) -> NodeError {
+    NodeError::Data(format!("{}: {error}", place.display()))
+}
+
+/// Opens the log, or begins it in a new directory. Also returns the identity of the node, and the torn
+/// tail that was cut off.
+fn open_log(
+    options: &NodeOptions,
+    found: Option<Identity>,
+    expected: Identity,
+    dir: &DataDir,
+) -> Result<(Identity, Wal<DirFiles>, Option<TornTail>), NodeError> {
+    let path = dir.log_path();
+    let files = DirFiles::new(&path).map_err(|error| data(&path, &error))?;
+    let opening = Opening {
+        format: found
+            .as_ref()
+            .map_or(FORMAT, |found| older_versions::log_format(dir, found)),
+        cluster: options.cluster,
+        node: NodeId(options.id),
+    };
+    let open = || -> Result<_, WalError> {
+        if found.is_some() && older_versions::ranges::convert(&options.data, opening)? {
+            info!(
+                "has converted the log of its ranges; older versions no longer open this directory"
+            );
+        }
+        Wal::open(files.clone(), opening, Sizes::default())
+    };
+    let opened = match open() {
+        Err(error) if error.is_full() && free_reserve(&files) => open(),
+        opened => opened,
+    };
+    let (mut wal, torn) = opened.map_err(|error| data(&path, &error))?;
+    let identity = match found {
+        Some(_) if *wal.group(MAIN) == State::default() => {
+            return Err(data(
+                &path,
+                &"the log is empty, although this node has run before: its files were deleted. \
+                  Remove the node from the cluster, and start a new one with an id that was never \
+                  used",
+            ));
+        }
+        Some(identity) => identity,
+        None => {
+            begin(options, &expected, &mut wal).map_err(|why| data(&path, &why))?;
+            // Last: an identity proves that there was a log.
+            dir.write_identity(&expected)?;
+            expected
+        }
+    };
+    Ok((identity, wal, torn))
+}
+
+/// URLs by node id.
+type Urls = BTreeMap<u64, PeerUrl>;
+
+/// The URLs of all nodes: those of the options, then those that earlier runs learned. Also returns
+/// the learned URLs that differ from the options.
+fn urls(dir: &DataDir, checked: &ValidOptions) -> Result<(Urls, Urls), NodeError> {
+    let (mut urls, mut moved) = (checked.urls.clone(), Urls::new());
+    let tls = urls.values().any(|url| url.tls);
+    for (id, text) in dir.addresses()? {
+        let mut url = PeerUrl::parse(&text).map_err(|why| {
+            NodeError::Data(format!("addresses.json cannot be used: node {id}: {why}"))
+        })?;
+        // The cluster may have run without TLS before.
+        url.tls |= tls;
+        match urls.get(&id) {
+            Some(given) if *given != url => drop(moved.insert(id, url)),
+            Some(_) => {}
+            None => drop(urls.insert(id, url)),
+        }
+    }
+    Ok((urls, moved))
+}

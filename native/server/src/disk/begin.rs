@@ -1,0 +1,85 @@
+//! What a new data directory starts with: an identity, and the first write of the log.
+
+use super::words::NO_IDENTITY;
+use crate::options::NodeOptions;
+use raftwerk_channels::error::NodeError;
+use raftwerk_core::{Durable, HardState, Members, NodeId, Term, Write, WriteSeq};
+use raftwerk_disk::identity::{FORMAT, Identity, new_id};
+use raftwerk_disk::wal::{DirFiles, MAIN, State, Wal};
+
+/// The identity that the options describe.
+pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Identity, NodeError> {
+    let founders = match (&options.cluster_info, found) {
+        (Some(cluster_info), _) => cluster_info.founders.clone(),
+        // It joined in an earlier run, and learned the first members then.
+        (None, Some(found)) if !options.join.is_empty() => found.founders.clone(),
+        (None, _) => options.initial_cluster.iter().map(|(id, _)| *id).collect(),
+    };
+    let mut founders: Vec<u64> = founders;
+    founders.sort_unstable();
+    if founders.is_empty() {
+        let why = "the cluster did not name its first members; does it run another version?";
+        return Err(NodeError::Options(vec![why.to_string()]));
+    }
+    Ok(Identity {
+        format: FORMAT,
+        cluster: options.cluster.to_string(),
+        node: options.id,
+        disk: format!("{:016x}", new_id().map_err(NodeError::Fenced)?),
+        founders,
+    })
+}
+
+/// The first state of a new node. A first member starts with the list of first members, which is
+/// the same on all of them. A node that joins starts with only a term, which distinguishes a new
+/// log from a deleted one.
+fn first_state(options: &NodeOptions, identity: &Identity) -> State {
+    if !options.join.is_empty() {
+        let (term, vote) = (Term(1), None);
+        return State {
+            hard_state: HardState { term, vote },
+            ..State::default()
+        };
+    }
+    let members = Members::of_voters(identity.founders.iter().copied().map(NodeId));
+    let Durable {
+        hard_state,
+        entries,
+        ..
+    } = Durable::bootstrap(&members);
+    State {
+        hard_state,
+        entries,
+        ..State::default()
+    }
+}
+
+fn first_write(state: &State) -> Write {
+    Write {
+        seq: WriteSeq(0),
+        install: None,
+        hard_state: Some(state.hard_state),
+        cut_from: None,
+        append: state.entries.clone().into(),
+        trim_to: None,
+        must_sync: true,
+    }
+}
+
+/// Writes the first entry of a new log. It may be there already, if the process died before it
+/// wrote the identity.
+pub fn begin(
+    options: &NodeOptions,
+    identity: &Identity,
+    wal: &mut Wal<DirFiles>,
+) -> Result<(), String> {
+    let first = first_state(options, identity);
+    let state = wal.group(MAIN);
+    if *state == State::default() {
+        let begun = wal.append(&[(MAIN, first_write(&first))]);
+        begun.map_err(|error| error.to_string())?;
+    } else if *state != first {
+        return Err(NO_IDENTITY.to_string());
+    }
+    Ok(())
+}

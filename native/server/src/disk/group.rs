@@ -1,0 +1,157 @@
+//! Starts the core of one group from the disk, and connects it with the threads that write to it.
+//! `main` and the replicas of ranges take the same way.
+
+use super::data;
+use super::words::{beyond_help, describe};
+use crate::options::NodeOptions;
+use raftwerk_channels::clock;
+use raftwerk_channels::error::NodeError;
+use raftwerk_channels::inbox::{Inbox, Urgent};
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_core::{Condition, Config, Raft, Write};
+use raftwerk_disk::boot::{self, Loaded, Others};
+use raftwerk_disk::flusher::{Flusher, LogQueue};
+use raftwerk_disk::identity::applied::{APPLIED, Keeper, Recorder};
+use raftwerk_disk::identity::{cluster_of, snapshots_folder};
+use raftwerk_disk::limits::RESERVE_BYTES;
+use raftwerk_disk::snapshots::folder::Folder;
+use raftwerk_disk::snapshots::{Hears, Report, SnapshotDisk, Snapshots};
+use raftwerk_disk::wal::{DirFiles, MAIN, Repair, State, TornTail, Wal, WalError};
+use raftwerk_kv::Store;
+use raftwerk_peers::Peers;
+use raftwerk_wire::frame::Got;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tracing::warn;
+
+/// The threads that write for all groups of a node. They end when no group uses them any more.
+pub struct Writers {
+    /// The log.
+    pub log: Flusher<DirFiles>,
+    applied: Arc<Recorder>,
+}
+
+impl Writers {
+    /// Starts them.
+    pub fn start(options: &NodeOptions, wal: Wal<DirFiles>, metrics: Arc<Metrics>) -> Writers {
+        let timed = move |took, writes| metrics.synced(took, writes);
+        Writers {
+            log: Flusher::start(wal, reserve(options), timed),
+            applied: Recorder::start(&options.data.join(APPLIED)),
+        }
+    }
+}
+
+fn reserve(options: &NodeOptions) -> u64 {
+    options.disk_reserve.unwrap_or(RESERVE_BYTES)
+}
+
+/// What one group has on the disk.
+pub struct GroupDisk {
+    group: u32,
+    data: PathBuf,
+    snapshots: SnapshotDisk<DirFiles>,
+    /// What its core starts from.
+    pub loaded: Loaded,
+    /// The condition of its log, in words.
+    pub condition: String,
+}
+
+/// A core, its store, and its ways to the disk: what an event loop needs of this module.
+pub struct Booted {
+    pub raft: Raft,
+    pub store: Store,
+    pub log: Box<dyn LogQueue>,
+    pub snapshots: Snapshots,
+    pub applied: Keeper,
+}
+
+impl GroupDisk {
+    /// Loads the snapshot of a group, and repairs its log if that does not fit (`raftwerk_disk::boot`).
+    pub fn load(
+        options: &NodeOptions,
+        group: u32,
+        log: State,
+        torn: Option<TornTail>,
+        others: &Others,
+        repair: impl FnMut(Repair) -> Result<State, WalError>,
+    ) -> Result<GroupDisk, NodeError> {
+        let path = options.data.join(snapshots_folder(group));
+        let files = DirFiles::new(&path).map_err(|error| data(&path, &error))?;
+        let folder = Folder::new(files, cluster_of(options.cluster, group));
+        let cut_at = log.end().next();
+        let loaded = boot::load(log, &folder, others, repair);
+        let mut loaded = loaded.map_err(|why| data(&options.data, &why))?;
+        if torn.is_some() && loaded.durable.condition == Condition::Clean {
+            loaded.durable.condition = Condition::TornTail { cut_at };
+        }
+        Ok(GroupDisk {
+            group,
+            data: options.data.clone(),
+            condition: describe(loaded.durable.condition, torn),
+            snapshots: SnapshotDisk {
+                folder,
+                path,
+                reserve: reserve(options),
+            },
+            loaded,
+        })
+    }
+
+    /// Boots the core, and starts the snapshot thread. The disk reports to `inbox`.
+    pub fn boot(
+        self,
+        config: Config,
+        writers: &Writers,
+        inbox: &Arc<Inbox>,
+        peers: &Arc<Peers>,
+    ) -> Result<Booted, NodeError> {
+        let GroupDisk { group, loaded, .. } = self;
+        loaded.notes.iter().for_each(|note| warn!("{note}"));
+        let mut raft = Raft::boot(config, loaded.durable, clock::now())
+            .map_err(|error| NodeError::Data(error.to_string()))?;
+        if raft.view().suspect().is_some() {
+            if loaded.alone || raft.view().suspect_alone() {
+                return Err(beyond_help(&self.data, &self.condition));
+            }
+            warn!("does not vote until it has recovered everything that its log has lost");
+        }
+        let (folder, noting) = (self.snapshots.folder.clone(), Arc::clone(peers));
+        let complete = move |write: &Write| {
+            if group == MAIN {
+                noting.note_entries(&write.append)?;
+            }
+            let installed = write.install.as_ref();
+            installed.map_or(Ok(()), |meta| folder.install(meta.last))
+        };
+        let reported = Arc::clone(inbox);
+        let report = move |report| reported.urgent(Urgent::Disk(report));
+        let listener = SnapshotListener {
+            inbox: Arc::clone(inbox),
+            peers: Arc::clone(peers),
+        };
+        Ok(Booted {
+            applied: writers.applied.keeper(group, |entry| raft.recall(entry)),
+            raft,
+            store: loaded.store,
+            log: Box::new(writers.log.queue(group, complete, report)),
+            snapshots: Snapshots::start(self.snapshots, listener),
+        })
+    }
+}
+
+/// Passes the reports of the snapshot thread to the loop, and its answers to the peers.
+struct SnapshotListener {
+    inbox: Arc<Inbox>,
+    peers: Arc<Peers>,
+}
+
+impl Hears for SnapshotListener {
+    fn report(&self, report: Report) {
+        self.inbox.urgent(Urgent::Snapshot(report));
+    }
+
+    fn answer(&self, to: u64, got: Got) {
+        self.peers.answer(to, got);
+    }
+}

@@ -1,0 +1,410 @@
+//! The event loop: the one task that owns the replica of a group, and connects it to the world.
+//!
+//! Each turn takes the queued input, feeds it to the replica, and drains it once: writes go to the
+//! log thread, messages to the connections, and replies to the callers. Then it sleeps until there
+//! is new input, or until the next deadline. Nothing here blocks, and the rules are all in
+//! `raftwerk_node`.
+//!
+//! It shares the threads of the connections: handing a request to another thread and back costs more
+//! than Raft's work on it.
+
+mod callers;
+mod changes;
+mod host;
+mod range;
+mod snapshots;
+
+use crate::publisher::Publisher;
+use crate::report;
+use callers::Caller;
+use host::ServerHost;
+use raftwerk_channels::clock;
+use raftwerk_channels::error::NodeError;
+use raftwerk_channels::inbox::{Batch, Inbox, Urgent};
+use raftwerk_channels::leadership::Leadership;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_core::trace::Timer;
+use raftwerk_core::{EntryBody, Fence, Index, LogId, NodeId, Output, Raft, SnapshotMeta, Time};
+use raftwerk_disk::flusher::{DiskReport, LogQueue};
+use raftwerk_disk::identity::applied;
+use raftwerk_disk::snapshots::Snapshots;
+use raftwerk_kv::Store;
+use raftwerk_node::{Input, Options, Replica};
+use raftwerk_peers::Peers;
+use raftwerk_wire::client::Status;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep};
+use tracing::{error, info};
+
+/// The longest sleep of the loop. The machine may be suspended meanwhile, and a sleep does not
+/// count that time.
+const LONGEST_SLEEP_MICROS: u64 = 1_000_000;
+
+/// The parts that the loop works with.
+pub struct Parts {
+    /// The group: 0 for `main`, or that of a range.
+    pub group: u32,
+    /// The core, just booted.
+    pub raft: Raft,
+    /// The state that its snapshot holds, or an empty one.
+    pub store: Store,
+    /// All input.
+    pub inbox: Arc<Inbox>,
+    /// The log thread.
+    pub flusher: Box<dyn LogQueue>,
+    /// The snapshot thread.
+    pub snapshots: Snapshots,
+    /// The connections to the peers.
+    pub peers: Arc<Peers>,
+    /// The observe stream.
+    pub publisher: Publisher,
+    /// Records on disk how far the state machine has got.
+    pub applied: applied::Keeper,
+    /// The metrics.
+    pub metrics: Arc<Metrics>,
+    /// Publishes the leader.
+    pub leader: watch::Sender<Leadership>,
+    /// The constant part of every status.
+    pub status: Status,
+}
+
+/// The loop's state. See [`Parts`] for the fields of the same names.
+pub struct EventLoop {
+    replica: Replica<Caller>,
+    host: ServerHost,
+    group: u32,
+    inbox: Arc<Inbox>,
+    flusher: Box<dyn LogQueue>,
+    snapshots: Snapshots,
+    peers: Arc<Peers>,
+    publisher: Publisher,
+    applied: applied::Keeper,
+    metrics: Arc<Metrics>,
+    leader: watch::Sender<Leadership>,
+    status: Status,
+    /// Received snapshots that the core has neither installed nor discarded yet.
+    staged: Vec<(SnapshotMeta, Store)>,
+    /// The one that replaces the store at the end of this drain, with its last entry.
+    installing: Option<(LogId, Store)>,
+    /// When the leader of a range renews its report.
+    report_due: Time,
+    /// The last term whose leader this node has seen.
+    led_term: u64,
+    /// Whether the leader was still contacting removed nodes when the connections were last
+    /// updated.
+    removal_notices: Option<bool>,
+    /// When a removed node closes its connections. Until then, the others can learn that it knows
+    /// of its removal.
+    leave_at: Option<Time>,
+    /// Members that lost entries that they had acknowledged to this leader.
+    broken: Vec<NodeId>,
+    /// Why the disk failed, for the error at the end.
+    disk_error: Option<String>,
+    ended: Option<Result<(), NodeError>>,
+}
+
+impl EventLoop {
+    /// The loop before its first turn.
+    #[must_use]
+    pub fn new(mut parts: Parts) -> EventLoop {
+        parts.publisher.booted(&mut parts.raft);
+        if parts.group == 0 {
+            parts.peers.note_store(&parts.store);
+        }
+        let options = Options {
+            node: parts.status.node,
+            starting: !parts.applied.complete,
+            ..Options::server()
+        };
+        EventLoop {
+            host: ServerHost::new(&parts),
+            replica: Replica::new(parts.raft, parts.store, options),
+            group: parts.group,
+            inbox: parts.inbox,
+            flusher: parts.flusher,
+            snapshots: parts.snapshots,
+            peers: parts.peers,
+            publisher: parts.publisher,
+            applied: parts.applied,
+            metrics: parts.metrics,
+            leader: parts.leader,
+            status: parts.status,
+            staged: Vec::new(),
+            installing: None,
+            report_due: Time(0),
+            led_term: 0,
+            removal_notices: None,
+            leave_at: None,
+            broken: Vec::new(),
+            disk_error: None,
+            ended: None,
+        }
+    }
+
+    /// Runs until it is stopped or has to stop.
+    ///
+    /// # Errors
+    /// Why it had to stop.
+    pub async fn run(&mut self) -> Result<(), NodeError> {
+        // The first turn publishes the start, and handles the outputs of the boot.
+        let mut batch = Batch::default();
+        let mut alarm = pin!(sleep(Duration::ZERO));
+        loop {
+            self.turn(batch);
+            if let Some(end) = self.ended.take() {
+                self.inbox.close();
+                return end;
+            }
+            // An alarm that is too early only costs an empty turn; moving it costs in every turn.
+            let due = Instant::now() + self.sleep();
+            if alarm.is_elapsed() || due + Duration::from_millis(1) < alarm.deadline() {
+                alarm.as_mut().reset(due);
+            }
+            tokio::select! {
+                biased;
+                () = self.inbox.filled() => {}
+                () = &mut alarm => {}
+            }
+            // The connections first deliver what has arrived, which makes batches larger.
+            yield_now().await;
+            batch = self.inbox.take();
+        }
+    }
+
+    fn sleep(&self) -> Duration {
+        let now = clock::now();
+        let until = self.replica.deadline().min(self.shared_beat());
+        let until = until.min(self.publisher.view_due());
+        Duration::from_micros(until.since(now).0.min(LONGEST_SLEEP_MICROS))
+    }
+
+    fn turn(&mut self, batch: Batch) {
+        let now = clock::now();
+        self.publisher.start_turn(now);
+        for urgent in batch.urgent {
+            self.urgent(now, urgent);
+        }
+        for request in batch.requests {
+            self.request(now, request);
+        }
+        if now >= self.shared_beat() {
+            self.input(now, Input::Fire(Timer::Heartbeat));
+        }
+        if now >= self.replica.raft().deadline() {
+            self.input(now, Input::Deadline);
+        }
+        self.replica.drop_abandoned(Caller::is_gone);
+        self.replica.advance(now, &mut self.host);
+        self.drain(now);
+        // When a node ends at an entry, its store may be ahead of what the core counts as applied.
+        if self.ended.is_none() {
+            self.host.watches.publish(self.replica.store());
+            if let Some(meta) = self.replica.begin_snapshot(now) {
+                self.snapshots.take(meta, self.replica.store().clone());
+            }
+        }
+        let commit = self.replica.raft().view().commit();
+        self.snapshots.committed(commit.0);
+        if self.is_main() {
+            self.stay_in_touch(now);
+        } else {
+            self.report_lead(now);
+        }
+        self.note_losses();
+        self.publish(now);
+    }
+
+    /// Lets observers, handlers and metrics see the state after a turn.
+    fn publish(&mut self, now: Time) {
+        let (raft, store) = (self.replica.raft(), self.replica.store());
+        self.publisher.end_turn(raft, store, now);
+        let progress = self.inbox.progress();
+        let campaigned = progress.campaigns();
+        progress.publish(raft, store);
+        if progress.campaigns() && !campaigned {
+            self.metrics.elections.inc();
+        }
+        self.metrics.watches.set(self.host.watches.count() as u64);
+        report::gauges(&self.metrics, raft, store, self.replica.waiting_count());
+    }
+
+    fn urgent(&mut self, now: Time, urgent: Urgent) {
+        let (raft, store) = (self.replica.raft(), self.replica.store());
+        match urgent {
+            Urgent::Message(frame) => {
+                self.metrics.received.count(&frame.message.body);
+                self.publisher.received(&frame);
+                self.input(now, Input::Message(frame.message));
+            }
+            Urgent::Disk(DiskReport::Synced(seq)) => self.input(now, Input::Persisted(seq)),
+            Urgent::Disk(DiskReport::Low(low)) => self.note_low(now, low),
+            Urgent::Disk(DiskReport::Failed { seq, why }) => {
+                error!("the disk failed, stopping: {why}");
+                self.disk_error = Some(why);
+                self.input(now, Input::PersistFailed(seq));
+            }
+            Urgent::Link { peer, up } => self.input(now, Input::Link(peer, up)),
+            Urgent::Snapshot(report) => self.snapshot_report(now, report),
+            Urgent::Streamed {
+                to,
+                lane,
+                outcome,
+                damaged,
+            } => {
+                if damaged {
+                    self.input(now, Input::SnapshotDamaged);
+                }
+                self.input(now, Input::Streamed(to, lane, outcome));
+            }
+            Urgent::Forgot => self.input(now, Input::Forgot),
+            Urgent::Ping(reply) => {
+                // A node that lost its data can still report that.
+                if raft.view().fenced().is_none_or(|why| why == Fence::Forgot) {
+                    let _ = reply.send(());
+                }
+            }
+            Urgent::View(reply) => {
+                let _ = reply.send(Box::new(self.publisher.view(raft, store, now)));
+            }
+            Urgent::Status(reply) => {
+                let _ = reply.send(Box::new(report::status(&self.status, raft, store)));
+            }
+            Urgent::TimeOut => self.input(now, Input::Fire(Timer::Election)),
+            Urgent::Fail(why) => self.end(why),
+            Urgent::Stop => self.ended = Some(Ok(())),
+        }
+    }
+
+    fn input(&mut self, now: Time, input: Input) {
+        self.publisher.input();
+        self.replica.input(now, input);
+        self.publisher.events(&mut self.replica);
+    }
+
+    /// Handles all outputs and replies. Applied entries and repeated reads are new input, so this
+    /// continues until there are no more outputs.
+    fn drain(&mut self, now: Time) {
+        loop {
+            self.publisher.events(&mut self.replica);
+            while !self.has_failed()
+                && let Some(output) = self.replica.poll()
+            {
+                self.output(output);
+            }
+            self.publisher.events(&mut self.replica);
+            if let Some(halt) = self.replica.halted() {
+                self.halted(halt);
+            }
+            if self.has_failed() {
+                return self.deliver();
+            }
+            self.publisher.input();
+            let applied = self.apply(now);
+            // The clock is read again, since a read may rely on a lease that has ended by now.
+            let repeated = self.replica.serve(clock::now(), &mut self.host);
+            self.deliver();
+            if !applied && !repeated {
+                return;
+            }
+        }
+    }
+
+    fn has_failed(&self) -> bool {
+        matches!(self.ended, Some(Err(_)))
+    }
+
+    /// Brings the store up to date. Returns whether there was anything to do.
+    fn apply(&mut self, now: Time) -> bool {
+        if let Some((last, store)) = self.installing.take() {
+            self.install(now, last, store);
+            return true;
+        }
+        let to = self.replica.applicable();
+        if to <= self.replica.applied() {
+            return false;
+        }
+        let last = self.replica.raft().entries(to, to).next();
+        let last = last.expect("what is handed out is in the log").id;
+        self.host.before_applying();
+        self.replica.apply(now, to, &mut self.host);
+        if self.replica.halted().is_none() {
+            self.applied.reached(last);
+        }
+        true
+    }
+
+    /// Remembers the ids of all members that these committed entries name.
+    fn note_used(&self, from: Index, to: Index) {
+        for entry in self.replica.raft().entries(from, to) {
+            if let EntryBody::Membership(members) = &entry.body {
+                self.peers.note_used(members);
+            }
+        }
+    }
+
+    fn output(&mut self, output: Output) {
+        match output {
+            Output::Write(write) => {
+                self.publisher.wrote(&mut self.replica, write.seq);
+                self.flusher.write(write);
+            }
+            Output::Send(message) => {
+                let serial = self.publisher.sent(&message);
+                self.peers.send(self.group, serial, message);
+            }
+            Output::Apply { from, to } => {
+                self.publisher.applying(&mut self.replica, to);
+                if self.is_main() {
+                    self.note_used(from, to);
+                }
+            }
+            Output::Leader { term, id } => self.leader(term, id),
+            Output::Members {
+                membership,
+                committed,
+            } => {
+                let ids = |nodes: &[NodeId]| nodes.iter().map(|v| v.0).collect::<Vec<u64>>();
+                let (voters, learners) = (
+                    ids(&membership.members.voters),
+                    ids(&membership.members.learners),
+                );
+                let state = if committed { "committed" } else { "in force" };
+                info!("voters {voters:?}, learners {learners:?}, {state}");
+                if self.is_main() {
+                    self.members(&membership, committed);
+                }
+            }
+            Output::Removed if self.is_main() => self.removed(),
+            // The map decides when a replica is destroyed.
+            Output::Removed => {}
+            Output::Trusted => {
+                self.flusher.forget_suspicion();
+                info!(
+                    "has recovered everything that its log had lost, and is no longer suspect: it \
+                     votes, may lead and answers quorum reads"
+                );
+            }
+            Output::Fenced(why) => self.fenced(why),
+            Output::Install { meta } => self.installing = Some(self.take_staged(&meta)),
+            Output::Stream { to, meta, lane } => {
+                let paths = self.snapshots.paths(meta.last);
+                self.peers.stream(self.group, to, lane, *meta, paths);
+            }
+            Output::Discard { meta } => {
+                self.forget_staged(&meta);
+                self.snapshots.discard(*meta);
+            }
+            Output::Settled { .. }
+            | Output::ReadAt { .. }
+            | Output::ReadFailed { .. }
+            | Output::TakeSnapshot { .. } => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,198 @@
+//! Reacts to changes of the node's own situation: its leader, its membership and the connections
+//! that follow from it (thesis 4.2.2), its disk, and a replica that has stopped for good.
+//!
+//! A removed node still answers questions about itself, but takes part in nothing. It remembers its
+//! removal over restarts, and does not ask to join again, since its id is used up. The removal is
+//! undone only if its entry is lost in a change of leader.
+
+use super::EventLoop;
+use crate::report::BROKEN;
+use raftwerk_channels::clock;
+use raftwerk_channels::error::NodeError;
+use raftwerk_channels::leadership::Leadership;
+use raftwerk_core::{EntryBody, Fence, LogId, Membership, NodeId, Term, Time};
+use raftwerk_node::{Halt, Input};
+use raftwerk_peers::admission::REMOVED;
+use raftwerk_wire::entries::of_newer;
+use std::collections::BTreeSet;
+use tracing::{error, info, warn};
+
+const GONE: &str = "the data directory was deleted or renamed while the node is running: \
+                    everything that the node acknowledges now is lost when it stops. Put the \
+                    directory back, or remove this node from the cluster and start a new one with \
+                    an id that was never used";
+
+const LOW: &str = "the disk is full, and the node is using its reserve. As leader it \
+                   refuses writes of clients; when the reserve is used up, it stops. Free some \
+                   space on that disk";
+
+/// The error of a node that stops because of a damaged entry.
+fn damage_error(entry: LogId) -> String {
+    format!(
+        "entry {entry} is not what was proposed: it was damaged in the memory of this machine. The \
+         node has stopped before applying it. Test the memory, then start the node again: it \
+         replaces the damaged entry with the copy of another node. A node with ranges may refuse to \
+         start, and has to be replaced then. If all nodes report this entry, \
+         all of them received it damaged: restore the cluster from a backup"
+    )
+}
+
+impl EventLoop {
+    /// A new membership is in force, or was committed.
+    pub(super) fn members(&mut self, membership: &Membership, committed: bool) {
+        let me = self.replica.raft().view().id();
+        if membership.members.contains(me) && self.status.removed {
+            self.status.removed = false;
+            self.leave_at = None;
+            self.peers.note_removed(false);
+            info!("is a member again");
+        }
+        if committed {
+            self.peers.note_members(membership.clone());
+            self.peers.note_used(&membership.members);
+            self.removal_notices = None;
+        }
+    }
+
+    /// This node has learned that it was removed.
+    pub(super) fn removed(&mut self) {
+        warn!("{REMOVED}");
+        self.status.removed = true;
+        self.peers.note_removed(true);
+        // The leader keeps contacting this node until it has heard that the node knows of its
+        // removal.
+        let view = self.replica.raft().view();
+        let patience = view.config().timing.election_max;
+        self.leave_at = Some(clock::now() + patience + patience);
+    }
+
+    /// Updates the set of nodes to connect to, if it has changed: the committed members, and the
+    /// nodes that the leader still contacts.
+    pub(super) fn stay_in_touch(&mut self, now: Time) {
+        let outside = self.peers.outside();
+        self.publisher
+            .note_outside(outside.map(|why| why.to_string()));
+        // Its own members are not those of the cluster whose data it has lost.
+        if self.peers.has_forgotten() {
+            return;
+        }
+        let view = self.replica.raft().view();
+        if self.leave_at.is_some_and(|at| now >= at) {
+            self.leave_at = None;
+            return self.peers.serve_only(BTreeSet::new());
+        }
+        let removal_notices = view.sends_removal_notices();
+        let Some(membership) = view.membership() else {
+            return;
+        };
+        let settled = membership.index() <= view.commit();
+        if self.removal_notices == Some(removal_notices)
+            || !settled
+            || !membership.members.contains(view.id())
+        {
+            return;
+        }
+        self.removal_notices = Some(removal_notices);
+        let members = membership.members.all().into_iter();
+        let peers = view.peers().into_iter().map(|peer| peer.id);
+        let served = members.chain(peers).map(|node| node.0).collect();
+        self.peers.serve_only(served);
+    }
+
+    /// The disk is full, or there is space again. A snapshot may free some.
+    pub(super) fn note_low(&mut self, now: Time, low: bool) {
+        self.host.disk_full = low;
+        self.inbox.progress().set_disk_full(low);
+        self.metrics.low.set(u64::from(low));
+        if low {
+            warn!("{LOW}");
+            self.input(now, Input::DiskFull);
+        } else {
+            info!("has disk space again, and accepts writes");
+        }
+    }
+
+    /// Logs once that data was lost, here or at another member.
+    pub(super) fn note_losses(&mut self) {
+        let broken = self.replica.raft().view().broken();
+        if broken != self.broken {
+            for NodeId(id) in broken.iter().filter(|id| !self.broken.contains(id)) {
+                warn!("node {id}: {BROKEN}");
+            }
+            self.broken = broken;
+        }
+        if !self.status.disk_gone && self.applied.is_gone() {
+            self.status.disk_gone = true;
+            warn!("{GONE}");
+        }
+    }
+
+    /// The core believes in another leader, or in none.
+    pub(super) fn leader(&mut self, term: Term, id: Option<NodeId>) {
+        let (peers, group) = (&self.peers, self.group);
+        let leader = id.map(|id| peers.node_of(group, id));
+        let belief = Leadership {
+            term: term.0,
+            leader,
+        };
+        if self.is_main() {
+            self.leader.send_replace(belief);
+        } else {
+            peers.group(group).believe(belief);
+            self.report_due = Time(0);
+        }
+        let me = self.replica.raft().view().id();
+        // Once a term, however often contact with its leader is lost.
+        if id.is_some() && std::mem::replace(&mut self.led_term, term.0) != term.0 {
+            self.metrics.leaders.inc();
+        }
+        if id != Some(me) {
+            self.peers.end_streams(group);
+        }
+        match id {
+            Some(id) if id == me => info!("leads in term {term}"),
+            Some(id) => info!("follows node {} in term {term}", peers.node_of(group, id)),
+            None => info!("knows no leader in term {term}"),
+        }
+    }
+
+    /// The core has stopped for good.
+    pub(super) fn fenced(&mut self, why: Fence) {
+        self.metrics.fenced.set(1);
+        if why == Fence::Forgot {
+            // The process keeps running: it has to tell clients and operators why it takes no part.
+            let outside = self.peers.outside();
+            let outside = outside.map(|why| why.to_string()).unwrap_or_default();
+            error!("{outside}");
+            return;
+        }
+        let error = match (why, self.disk_error.take()) {
+            (Fence::Storage, Some(detail)) => NodeError::disk(&detail),
+            (why, _) => NodeError::Fenced(format!(
+                "the node has stopped because it reached a state that must not occur ({why:?}). \
+                 Keep its data directory, and report this"
+            )),
+        };
+        self.end(error);
+    }
+
+    /// The replica has stopped at an entry.
+    pub(super) fn halted(&mut self, halt: Halt) {
+        let error = match halt {
+            Halt::Damaged(id) => NodeError::Fenced(damage_error(id)),
+            Halt::Unreadable(id) => {
+                let entry = self.replica.raft().entries(id.index, id.index).next();
+                let Some(EntryBody::Command(command)) = entry.map(|entry| &entry.body) else {
+                    unreachable!("the replica has just read this command")
+                };
+                NodeError::Newer(of_newer(id, command))
+            }
+        };
+        self.end(error);
+    }
+
+    pub(super) fn end(&mut self, error: NodeError) {
+        error!("{error}");
+        self.ended = Some(Err(error));
+    }
+}

@@ -1,0 +1,98 @@
+//! The node around a replica: its peers, its settings, its watches and its metrics.
+
+use super::Parts;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::watches::Watches;
+use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
+use raftwerk_kv::{Answer, Store};
+use raftwerk_node::settings::Settings;
+use raftwerk_node::{Accepted, Host};
+use raftwerk_peers::Peers;
+use std::sync::Arc;
+
+/// See the module.
+pub(super) struct ServerHost {
+    group: u32,
+    peers: Arc<Peers>,
+    metrics: Arc<Metrics>,
+    pub watches: Watches,
+    pub disk_full: bool,
+    /// In `main`: the settings of the store, which decide what it executes.
+    settings: Option<Arc<Settings>>,
+    /// The revision of the store before the command that it executes.
+    revision: u64,
+}
+
+impl ServerHost {
+    pub fn new(parts: &Parts) -> ServerHost {
+        ServerHost {
+            group: parts.group,
+            peers: Arc::clone(&parts.peers),
+            metrics: Arc::clone(&parts.metrics),
+            watches: parts.inbox.progress().watches().clone(),
+            disk_full: false,
+            settings: None,
+            revision: 0,
+        }
+    }
+
+    /// Fetches the settings once for a batch of entries, since that takes a lock.
+    pub fn before_applying(&mut self) {
+        self.settings = (self.group == 0).then(|| self.peers.settings.get());
+    }
+}
+
+impl Host for ServerHost {
+    fn is_disk_full(&self) -> bool {
+        self.disk_full
+    }
+
+    fn is_connected(&self, member: NodeId) -> bool {
+        self.peers.state(self.peers.node_of(self.group, member)).0
+    }
+
+    fn is_used(&self, id: u64) -> bool {
+        self.peers.used().contains(id)
+    }
+
+    fn is_too_old(&self, node: NodeId) -> bool {
+        self.peers.is_too_old(node)
+    }
+
+    fn in_common_form(
+        &self,
+        command: Payload,
+        members: &Members,
+        store: &Store,
+    ) -> Result<Payload, u64> {
+        let raise = store.settings().is_none();
+        self.peers.in_common_form(command, members, raise)
+    }
+
+    fn accepted(&mut self, _: &Raft, _: Ticket, what: Accepted) {
+        if what == Accepted::Write {
+            self.metrics.proposals.inc();
+        }
+    }
+
+    fn admit(&mut self, store: &Store, index: u64, command: &[u8]) -> bool {
+        let settings = self.settings.as_ref();
+        let admitted = settings.is_none_or(|settings| settings.admit(command, store));
+        if admitted {
+            self.watches.prepare(store, index, command);
+            self.revision = store.revision();
+        }
+        admitted
+    }
+
+    fn applied(&mut self, store: &Store, _: &[u8], answer: &Answer) {
+        self.watches.note(store);
+        if let (Some(settings), Answer::Compared { .. }) = (&mut self.settings, answer) {
+            self.peers.settings.publish(store);
+            *settings = self.peers.settings.get();
+        }
+        if store.revision() > self.revision {
+            self.metrics.count_changes(answer);
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! A loop with all that it needs, and what is seen of it from outside.
+
+use super::*;
+use raftwerk_channels::observe::Observer;
+use raftwerk_core::{ClusterId, Config, Durable, Entry, Members, Payload, Write, WriteSeq};
+use raftwerk_disk::flusher::Flusher;
+use raftwerk_disk::identity::DataDir;
+use raftwerk_disk::snapshots::folder::Folder;
+use raftwerk_disk::snapshots::{Hears, Report, SnapshotDisk};
+use raftwerk_disk::wal::faulty::MemFiles;
+use raftwerk_disk::wal::{MAIN, Sizes, Wal};
+use raftwerk_kv::Command;
+use raftwerk_peers::records::PeerDisks;
+use raftwerk_wire::frame::{Got, PeerHello};
+use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::record::{FORMAT, Opening};
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use tokio::sync::oneshot;
+
+/// The write that a new node begins with.
+fn bootstrap(durable: &Durable) -> Write {
+    Write {
+        seq: WriteSeq(0),
+        install: None,
+        hard_state: Some(durable.hard_state),
+        cut_from: None,
+        append: durable.entries.clone().into(),
+        trim_to: None,
+        must_sync: true,
+    }
+}
+
+struct Hearing(Arc<Inbox>);
+
+impl Hears for Hearing {
+    fn report(&self, report: Report) {
+        self.0.urgent(Urgent::Snapshot(report));
+    }
+
+    fn answer(&self, _: u64, _: Got) {}
+}
+
+pub struct Rig {
+    pub inbox: Arc<Inbox>,
+    pub observer: Arc<Observer>,
+    pub files: MemFiles,
+    pub folder: Folder<MemFiles>,
+    end: Join,
+    path: std::path::PathBuf,
+}
+
+type Join = std::thread::JoinHandle<Result<(), NodeError>>;
+
+fn block_on<T>(work: impl Future<Output = T>) -> T {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build();
+    runtime.expect("a runtime").block_on(work)
+}
+
+/// Runs the loop of a new node on a thread.
+pub fn start() -> Rig {
+    start_with(None)
+}
+
+/// The same, with a command in its log that nothing has checked.
+pub fn start_with(command: Option<Payload>) -> Rig {
+    static COUNT: AtomicU64 = AtomicU64::new(0);
+    let number = COUNT.fetch_add(1, Relaxed);
+    let path = std::env::temp_dir().join(format!("raftwerk-loop-{}-{number}", std::process::id()));
+    let dir = DataDir::lock(&path).expect("free");
+    let (node, cluster, files) = (NodeId(1), ClusterId(1), MemFiles::default());
+    let opening = Opening {
+        format: FORMAT,
+        cluster,
+        node,
+    };
+    let (mut wal, _) = Wal::open(files.clone(), opening, Sizes::default()).expect("a new log");
+    let mut durable = Durable::bootstrap(&Members::of_voters([node]));
+    if let Some(command) = command {
+        durable.hard_state.term = Term(1);
+        let (id, body) = (LogId::new(1, 2), EntryBody::Command(command));
+        durable.entries.push(Entry { id, body });
+    }
+    wal.append(&[(MAIN, bootstrap(&durable))])
+        .expect("no fault");
+    let mut config = Config::demo(node, cluster, 1);
+    config.switches.snapshots = true;
+    let (metrics, inbox) = (Arc::new(Metrics::default()), Arc::new(Inbox::default()));
+    let observer = Arc::new(Observer::new(1, 7, Arc::clone(&metrics)));
+    let hello = PeerHello {
+        cluster,
+        node,
+        boot: 7,
+        disk: 1,
+        to: node,
+        founders: 0,
+        url: "http://127.0.0.1:1".to_string(),
+    };
+    let url = PeerUrl::parse("http://127.0.0.1:1").expect("good");
+    let peers = Arc::new(Peers::new(raftwerk_peers::Parts {
+        client: raftwerk_net::client::Client::default(),
+        hello,
+        timing: config.timing,
+        urls: BTreeMap::from([(1, url)]),
+        moved: BTreeMap::new(),
+        flags: String::new(),
+        disks: PeerDisks::new(dir).expect("readable"),
+        inbox: Arc::clone(&inbox),
+        observer: Arc::clone(&observer),
+        metrics: Arc::clone(&metrics),
+    }));
+    let report_to = Arc::clone(&inbox);
+    let report = move |report| report_to.urgent(Urgent::Disk(report));
+    let folder = Folder::new(MemFiles::default(), cluster);
+    let (install_in, kept) = (folder.clone(), folder.clone());
+    let complete = move |write: &Write| {
+        let installed = write.install.as_ref();
+        installed.map_or(Ok(()), |meta| install_in.install(meta.last))
+    };
+    let mut applied = applied::Recorder::start(&path.join("applied")).keeper(MAIN, |_| true);
+    applied.complete = true;
+    let hears = Hearing(Arc::clone(&inbox));
+    let snapshots = SnapshotDisk {
+        folder,
+        path: path.clone(),
+        reserve: 0,
+    };
+    let mut event_loop = EventLoop::new(Parts {
+        raft: Raft::boot(config, durable, clock::now()).expect("good"),
+        store: Store::new(),
+        inbox: Arc::clone(&inbox),
+        group: 0,
+        flusher: Box::new(Flusher::start(wal, 0, |_, _| ()).queue(MAIN, complete, report)),
+        snapshots: Snapshots::start(snapshots, hears),
+        peers,
+        publisher: Publisher::new(Arc::clone(&observer)),
+        applied,
+        metrics,
+        leader: watch::Sender::default(),
+        status: Status::default(),
+    });
+    Rig {
+        inbox,
+        observer,
+        files,
+        folder: kept,
+        end: std::thread::spawn(move || block_on(event_loop.run())),
+        path,
+    }
+}
+
+impl Rig {
+    /// Writes until the node leads and takes it.
+    pub fn put(&self, value: &str) -> WriteOutcome {
+        loop {
+            let command = raftwerk_kv::Request::from(Command::put("x", value))
+                .encode()
+                .into();
+            let (reply, answer) = oneshot::channel();
+            self.inbox
+                .request(Request::Write { command, reply })
+                .expect("room");
+            match answer.blocking_recv().expect("an answer") {
+                WriteOutcome::Refused(_) => std::thread::sleep(Duration::from_millis(5)),
+                written => return written,
+            }
+        }
+    }
+
+    pub fn end(self) -> Result<(), NodeError> {
+        let end = self.end.join().expect("no panic");
+        std::fs::remove_dir_all(self.path).expect("clean up");
+        end
+    }
+}
+
+pub fn view(rig: &Rig) -> raftwerk_wire::view::NodeView {
+    let (reply, view) = oneshot::channel();
+    rig.inbox.urgent(Urgent::View(reply));
+    *view.blocking_recv().expect("a view")
+}

@@ -1,0 +1,268 @@
+//! Joining a running cluster: what a new node asks for before and after it starts.
+//!
+//! Before: who the first members were, and the URLs of the current members. After: to be added as a
+//! learner; the autopilot or an operator may promote it later. A node that has run before knows all
+//! that from its data directory and does not ask. If it then reaches no other node, `peers::seek`
+//! asks for it.
+//!
+//! A node without `--id` first gets one (`assign`). When it is removed (`removal`), it sets its data
+//! `aside` and begins again.
+
+pub mod address;
+pub mod aside;
+pub mod assign;
+mod founding;
+mod lobby;
+pub mod record;
+pub mod removal;
+
+use crate::limits::{JOIN, JOIN_PAUSE};
+use crate::logging;
+use crate::options::{ClusterInfo, NodeOptions};
+use axum::http::Method;
+use raftwerk_channels::error::NodeError;
+use raftwerk_net::client::Client;
+use raftwerk_peers::Peers;
+use raftwerk_peers::records::UsedIds;
+use raftwerk_peers::seeds::{self, Seed};
+use raftwerk_wire::client::{MemberChange, Problem, Status};
+use raftwerk_wire::problem::ErrorKind;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+/// A new member that no leader has reached by then logs a warning.
+const UNREACHED: Duration = Duration::from_secs(10);
+
+/// Asks the cluster about itself; `None`: this node has run before and does not ask.
+///
+/// # Errors
+/// This node is new, and no other node answers in time, or one of another cluster does.
+pub async fn ask(options: &NodeOptions, client: &Client) -> Result<Option<ClusterInfo>, NodeError> {
+    if options.data.join("identity.json").exists() {
+        return Ok(None);
+    }
+    if others(options).is_empty() {
+        let why = "--join names only this node: name nodes that are members of the cluster";
+        return Err(NodeError::Options(vec![why.to_string()]));
+    }
+    let until = Instant::now() + JOIN;
+    let mut logged = false;
+    loop {
+        // All at once: those that start at the same moment do not answer each other yet.
+        let mut questions = JoinSet::new();
+        let (seeds, mut failures) = seeds::resolve(&others(options), options.listen_tls).await;
+        for seed in seeds {
+            let client = client.clone();
+            questions.spawn(async move { (seed.status(&client).await, seed.to_string()) });
+        }
+        while let Some(asked) = questions.join_next().await {
+            match asked {
+                Ok((Ok(status), url)) => return cluster_info(options, &url, status).map(Some),
+                Ok((Err(why), url)) => failures.push(format!("{url}: {why}")),
+                Err(why) => failures.push(why.to_string()),
+            }
+        }
+        let why = failures.join("; ");
+        if !logged {
+            let seconds = JOIN.as_secs();
+            warn!(parent: &logging::node(options.id), "no node named by --join answers yet; trying for {seconds} s: {why}");
+            logged = true;
+        }
+        if Instant::now() >= until {
+            return Err(NodeError::Options(vec![format!(
+                "cannot join the cluster: no node named by --join answers: {why}"
+            )]));
+        }
+        sleep(JOIN_PAUSE).await;
+    }
+}
+
+/// The URLs of `--join` without this node's own, since all nodes may be started with the same list.
+fn others(options: &NodeOptions) -> Vec<String> {
+    let urls = options.join.iter().map(|url| url.trim_end_matches('/'));
+    let own = options
+        .advertise
+        .as_deref()
+        .map(|own| own.trim_end_matches('/'));
+    let others = urls.filter(|url| Some(*url) != own);
+    others.map(str::to_string).collect()
+}
+
+fn cluster_info(
+    options: &NodeOptions,
+    url: &str,
+    status: Status,
+) -> Result<ClusterInfo, NodeError> {
+    let cluster = options.cluster.to_string();
+    if status.cluster != cluster {
+        return Err(NodeError::Options(vec![format!(
+            "the node at {url} belongs to cluster {}, but --cluster is {cluster}",
+            status.cluster
+        )]));
+    }
+    if let Some(why) = taken(options, &status) {
+        return Err(NodeError::Options(vec![why]));
+    }
+    let members = status.members.into_iter();
+    let members = members.filter(|member| member.id != options.id && !member.url.is_empty());
+    Ok(ClusterInfo {
+        founders: status.founders,
+        urls: members.map(|member| (member.id, member.url)).collect(),
+    })
+}
+
+/// Why a new node cannot use its id: another node has or had it. If this node was added by hand
+/// before its start, the cluster already knows it, under its own URL.
+fn taken(options: &NodeOptions, status: &Status) -> Option<String> {
+    let id = options.id;
+    let own = options.advertise.as_deref().unwrap_or_default();
+    let known = status.members.iter().find(|member| member.id == id);
+    let new_id = "a new node needs an --id that was never used";
+    match known.map(|member| member.url.as_str()) {
+        Some("") => None,
+        Some(url) if url == own.trim_end_matches('/') => None,
+        Some(url) => Some(format!("id {id} belongs to the node at {url}; {new_id}")),
+        None if UsedIds(status.used_ids.clone()).contains(id) => Some(format!(
+            "id {id} belonged to a node that was removed from the cluster; {new_id}"
+        )),
+        None => None,
+    }
+}
+
+/// Asks to be added as a learner, until this node is a member.
+///
+/// # Errors
+/// It can never be a member with this id.
+pub async fn enter(options: NodeOptions, peers: &Peers) -> Result<(), NodeError> {
+    let (client, mut said) = (&peers.client, BTreeMap::new());
+    let change = MemberChange::Add {
+        id: options.id,
+        url: options.advertise.clone().unwrap_or_default(),
+    };
+    let body = serde_json::to_vec(&change).unwrap_or_default();
+    loop {
+        // All at once: a node that hangs delays nothing, and a second request changes nothing.
+        let mut questions = JoinSet::new();
+        let (mut seeds, failures) = seeds::resolve(&others(&options), options.listen_tls).await;
+        seeds.retain(|seed| Some(seed.to_string()) != options.advertise);
+        for why in failures {
+            if said.insert(why.clone(), String::new()).is_none() {
+                info!("{why}");
+            }
+        }
+        for seed in seeds {
+            let (client, body) = (client.clone(), body.clone());
+            questions.spawn(async move {
+                (
+                    add(&client, &seed, options.id, body).await,
+                    seed.to_string(),
+                )
+            });
+        }
+        while let Some(asked) = questions.join_next().await {
+            match asked {
+                Ok((Ok(()), _)) => {
+                    info!("is a member of the cluster");
+                    return wait_for_leader(&options, peers).await;
+                }
+                Ok((Err(Refusal::Permanent(why)), _)) if !options.names.assigned_id => {
+                    return Err(NodeError::Data(format!("cannot join: {why}")));
+                }
+                // An assigned id is this node's own. The cluster has yet to learn its new address, or
+                // has removed it, which `removal` finds out.
+                Ok((Err(Refusal::Temporary(why) | Refusal::Permanent(why)), url)) => {
+                    let line = format!("asked {url} to add this node: {why}");
+                    if said.insert(url, why.clone()) != Some(why) {
+                        info!("{line}");
+                    }
+                }
+                Err(_) => {}
+            }
+        }
+        sleep(JOIN_PAUSE).await;
+    }
+}
+
+/// Why a node was not added.
+enum Refusal {
+    /// It may work later, or at another node.
+    Temporary(String),
+    /// The id belongs to another node.
+    Permanent(String),
+}
+
+async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(), Refusal> {
+    let answer = seed
+        .ask(client, Method::POST, "/v1/cluster/members", &body)
+        .await;
+    let answer = answer.map_err(Refusal::Temporary)?;
+    if answer.status.is_success() {
+        return Ok(());
+    }
+    Err(match serde_json::from_slice::<Problem>(&answer.body) {
+        Ok(problem) if matches!(problem.error_kind(), ErrorKind::IdUsed | ErrorKind::IdInUse) => {
+            Refusal::Permanent(problem.detail)
+        }
+        // Without TLS, a node cannot prove that it is one.
+        Ok(problem) if problem.error_kind() == ErrorKind::Unauthenticated => {
+            let status = seed.status(client).await.map_err(Refusal::Temporary)?;
+            if status.members.iter().any(|member| member.id == id) {
+                return Ok(());
+            }
+            Refusal::Temporary("users are enabled, so root has to run `raftwerk member add`".into())
+        }
+        Ok(problem) => Refusal::Temporary(problem.detail),
+        Err(_) => Refusal::Temporary(format!("it answered {}", answer.status)),
+    })
+}
+
+/// Waits until a leader has sent the members. Until then, nodes that have met this id with another
+/// disk may refuse this node for good.
+async fn wait_for_leader(options: &NodeOptions, peers: &Peers) -> Result<(), NodeError> {
+    let (late, mut warned) = (Instant::now() + UNREACHED, false);
+    while !peers.knows_members() {
+        if !warned && Instant::now() >= late {
+            let url = options.advertise.as_deref().unwrap_or_default();
+            warn!(
+                "no leader has reached this node yet. The others connect to {url}: is \
+                 --advertise correct?"
+            );
+            warned = true;
+        }
+        if let Some(why) = peers.outside().filter(|_| peers.has_forgotten()) {
+            return Err(NodeError::Data(why.to_string()));
+        }
+        sleep(JOIN_PAUSE).await;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_core::ClusterId;
+    use std::net::TcpListener;
+
+    /// Otherwise a restart would wait for nodes that may be down.
+    #[tokio::test]
+    async fn a_node_that_has_lived_before_asks_nobody() {
+        let place = tempfile::tempdir().expect("a folder");
+        std::fs::write(place.path().join("identity.json"), "{}").expect("writable");
+        let other = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        other.set_nonblocking(true).expect("a socket");
+        let address = other.local_addr().expect("bound");
+        let data = place.path().to_path_buf();
+        let mut options = NodeOptions::new(4, data, ClusterId(1), Vec::new());
+        options.join = vec![format!("http://{address}")];
+        assert_eq!(
+            ask(&options, &Client::default())
+                .await
+                .expect("nothing is wrong"),
+            None
+        );
+        assert!(other.accept().is_err(), "nobody came");
+    }
+}

@@ -1,0 +1,101 @@
+//! Where nodes without an id meet: what such a node answers, and how it reads the others.
+//!
+//! It answers 503 with its state in a header. So one request distinguishes it from a member.
+
+use super::founding::Newcomer;
+use crate::options::NodeOptions;
+use axum::Router;
+use axum::http::Method;
+use axum::routing::get;
+use futures_util::future::join_all;
+use raftwerk_net::client::Client;
+use raftwerk_net::listener;
+use raftwerk_net::listener::ListenerPolicy;
+use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::shutdown::ShutdownPhase;
+use raftwerk_net::tls::Tls;
+use raftwerk_peers::seeds::{self, Seed, read_status};
+use raftwerk_wire::client::Status;
+use std::io;
+use std::net::TcpListener;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+const HEADER: &str = "raftwerk-newcomer";
+
+/// Answers until it is dropped. The socket stays open for the node.
+pub async fn serve(
+    socket: &TcpListener,
+    tls: Option<Arc<Tls>>,
+    state: watch::Receiver<Newcomer>,
+) -> io::Result<()> {
+    socket.set_nonblocking(true)?;
+    let socket = tokio::net::TcpListener::from_std(socket.try_clone()?)?;
+    let answer = move || {
+        let state = serde_json::json!(*state.borrow()).to_string();
+        let why = "this node has no cluster yet; its log says what it waits for";
+        std::future::ready(([(HEADER, state)], ApiError::new(ErrorKind::Starting, why)))
+    };
+    // A probe must not restart a node that only waits for others.
+    let alive = get(|| async { "ok\n" });
+    let routes = Router::new()
+        .route("/healthz", alive.clone())
+        .route("/livez", alive)
+        .fallback(answer);
+    let policy = ListenerPolicy {
+        nodes: true,
+        plain: tls.is_none(),
+        tls,
+    };
+    let (_stage, phases) = watch::channel(ShutdownPhase::Serving);
+    listener::serve(vec![(socket, policy)], routes, None, phases).await;
+    Ok(())
+}
+
+/// The nodes behind `--join`.
+#[derive(Default)]
+pub struct Survey {
+    /// Those that have a cluster.
+    pub members: Vec<(Seed, Status)>,
+    pub newcomers: Vec<Newcomer>,
+    /// Names and addresses without a usable answer, each with the reason.
+    pub silent: Vec<String>,
+}
+
+impl Survey {
+    /// Asks all of them side by side.
+    pub async fn take(options: &NodeOptions, client: &Client) -> Survey {
+        let (seeds, silent) = seeds::resolve(&options.seeds(), options.listen_tls).await;
+        let mut survey = Survey {
+            silent,
+            ..Survey::default()
+        };
+        let questions = seeds
+            .iter()
+            .map(|seed| seed.ask(client, Method::GET, "/v1/cluster", &[]));
+        let own_family = |seed: &Seed| seed.address.is_ipv4() == options.listen.is_ipv4();
+        for (seed, answer) in seeds.iter().zip(join_all(questions).await) {
+            let header = answer
+                .as_ref()
+                .ok()
+                .and_then(|answer| answer.headers.get(HEADER));
+            if let Some(newcomer) =
+                header.and_then(|json| serde_json::from_slice(json.as_bytes()).ok())
+            {
+                survey.newcomers.push(newcomer);
+                continue;
+            }
+            // A name may list each node with IPv4 and IPv6, although nodes listen on only one.
+            let is_spare = !own_family(seed)
+                && seeds
+                    .iter()
+                    .any(|other| other.url == seed.url && own_family(other));
+            match answer.and_then(|answer| read_status(&answer)) {
+                Ok(status) => survey.members.push((seed.clone(), status)),
+                Err(_) if is_spare => {}
+                Err(why) => survey.silent.push(format!("{seed}: {why}")),
+            }
+        }
+        survey
+    }
+}

@@ -1,0 +1,143 @@
+//! One node of a cluster as a process. It gives each `raftwerk_node::Replica` a clock, a disk and
+//! connections, and starts and stops all parts in a safe order.
+//!
+//! Start: lock the directory, read the log, boot the core, listen, dial. Stop: a leader transfers
+//! leadership, and requests in progress are finished (`start::stop`). A node may also be killed at
+//! any moment, so there is nothing to save at the end.
+//!
+//! Reading order: `options`, [`run`], `start`, `event_loop`; for ranges, `replicas` and `placer`.
+//!
+//! | work      | runs in                         | owns                                |
+//! |-----------|---------------------------------|-------------------------------------|
+//! | a group   | a task, `event_loop`            | the replica                         |
+//! | the log   | `raftwerk_disk::flusher`        | log files                           |
+//! | snapshots | `raftwerk_disk::snapshots`      | snapshot files                      |
+//! | sockets   | tasks                           | connections; each queue has a limit |
+//! | log lines | a thread of `logging`           | standard error                      |
+
+mod disk;
+mod event_loop;
+mod join;
+mod limits;
+pub mod logging;
+pub mod options;
+mod placer;
+mod publisher;
+mod replicas;
+mod report;
+pub mod signals;
+pub mod start;
+
+pub use join::aside::set_aside_if_removed;
+pub use start::Node;
+
+use crate::options::{DEFAULT_LISTEN, NodeOptions};
+use crate::signals::Signals;
+use raftwerk_channels::error::NodeError;
+use raftwerk_net::client::Client;
+use raftwerk_net::open_files;
+use tokio::task::spawn_blocking;
+use tracing::{info, warn};
+
+// A server follows every rule: the switches that break one must not even be compiled in.
+const _: () = assert!(
+    !raftwerk_core::SABOTAGE && !raftwerk_kv::SABOTAGE,
+    "build the server alone: another crate of this build asks for the feature `sabotage`"
+);
+
+/// How a node has ended without an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// It was asked to stop.
+    Stopped,
+    /// It has no `--id` and was removed. Started again, it joins as a new node.
+    Removed,
+}
+
+/// Runs a node until it must stop, or until a signal arrives. The first signal stops it in order, a
+/// second one at once.
+///
+/// Call it inside a multi-threaded tokio runtime with I/O and time enabled.
+///
+/// # Errors
+/// Why it did not start, or why it had to stop.
+pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Ending, NodeError> {
+    let few_files = open_files::raise();
+    open_files::check().map_err(|why| NodeError::Options(vec![why]))?;
+    let (mut node, client) = tokio::select! {
+        begun = begin(&mut options) => begun?,
+        signal = signals.next() => {
+            info!(parent: &logging::node(options.id), "received {signal} before it had started; stopping");
+            return Ok(Ending::Stopped);
+        }
+    };
+    let span = logging::node(options.id);
+    if let Some(warning) = few_files {
+        warn!(parent: &span, "{warning}");
+    }
+    let ended = tokio::select! {
+        ended = node.ended() => ended.map(|()| Ending::Stopped),
+        () = join::removal::wait(&options, &client), if options.names.assigned_id => {
+            info!(parent: &span, "is no longer a member; starting over as a new node");
+            join::aside::schedule(&options.data).map(|()| Ending::Removed)
+        }
+        signal = signals.next() => {
+            info!(parent: &span, "received {signal}; stopping");
+            Ok(Ending::Stopped)
+        }
+    };
+    let leaves = options.placement.leave && matches!(ended, Ok(Ending::Stopped));
+    let stop = async {
+        if leaves {
+            node.leave().await;
+        }
+        node.stop().await;
+    };
+    tokio::select! {
+        () = stop => ended,
+        signal = signals.next() => {
+            info!(parent: &span, "received {signal}; exiting at once");
+            ended.map(|_| Ending::Stopped)
+        }
+    }
+}
+
+/// Starts a node. Reading the log may take long and must not delay signals; it may be interrupted
+/// at any moment. Also returns a client for the nodes of `--join`.
+async fn begin(options: &mut NodeOptions) -> Result<(Node, Client), NodeError> {
+    check_early(options)?;
+    let listener = start::listen(options.listen)?;
+    let mut client = Client::default();
+    if !options.join.is_empty() {
+        if options.advertise.is_none() {
+            options.advertise = Some(join::address::own_url(options, &listener).await?);
+        }
+        if options.names.assigned_id {
+            join::assign::complete(options, &listener).await?;
+        }
+        let checked = options.check().map_err(NodeError::Options)?;
+        client = Client::of_node(options.certificates(&checked)?);
+        if !options.names.assigned_id {
+            options.cluster_info = join::ask(options, &client).await?;
+        }
+    }
+    let options = options.clone();
+    let started = spawn_blocking(move || Node::start(options, listener)).await;
+    let node = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
+    Ok((node, client))
+}
+
+/// Finds mistakes in the flags before the node waits for its id or its address.
+fn check_early(options: &NodeOptions) -> Result<(), NodeError> {
+    let mut complete = options.clone();
+    if options.names.assigned_id {
+        complete.id = options.id.max(1);
+    }
+    if !options.join.is_empty() {
+        complete
+            .advertise
+            .get_or_insert(format!("http://{DEFAULT_LISTEN}"));
+    }
+    complete.check().map_err(NodeError::Options)?;
+    options.check_data()
+}

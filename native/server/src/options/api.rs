@@ -1,0 +1,82 @@
+//! The part of a node's options that its API needs.
+
+use super::{ListenUrl, NodeOptions, ValidOptions};
+use raftwerk_api::ApiOptions;
+use raftwerk_net::guard::Guard;
+use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::ranges::{HealthTracker, REPLICAS};
+
+impl NodeOptions {
+    /// See the module. The listeners must have their ports by now.
+    pub(crate) fn for_api(&self, checked: &ValidOptions) -> ApiOptions {
+        let own_url = checked.urls[&self.id].clone();
+        let policy = self.policy(REPLICAS as u64, &checked.config.timing);
+        ApiOptions {
+            id: self.id,
+            cluster: self.cluster,
+            client_urls: self.client_urls(&own_url),
+            own_url,
+            data: self.data.clone(),
+            guard: self.guard(checked),
+            unguarded: [false, true].map(|users| self.unguarded(users)),
+            page: self.page,
+            lease_reads: self.lease_reads,
+            enable_chaos: self.enable_chaos,
+            quota_bytes: self.quota_bytes,
+            token_seconds: self.token_seconds,
+            name: self.name.clone(),
+            etcd_version: self.etcd_version.clone(),
+            max_concurrent_streams: self.max_concurrent_streams,
+            range_ports: self.placement.etcd_range.clone(),
+            scales: self.placement.expect.is_some(),
+            unseen: HealthTracker::new(policy.stable_after, policy.dead_after),
+        }
+    }
+
+    fn guard(&self, checked: &ValidOptions) -> Guard {
+        let names = checked.urls.values().map(|url| url.host().to_string());
+        let exposed = self.exposed_urls().next();
+        let address = exposed.map_or(self.listen, |url| url.address);
+        Guard::new(address.ip(), names.chain(self.own_hosts(checked)))
+    }
+
+    /// Clients replace their endpoints by these URLs. So a listener on loopback is listed only if the
+    /// whole node is on loopback.
+    fn client_urls(&self, own: &PeerUrl) -> Vec<String> {
+        let reachable = |url: &ListenUrl| match (url.address.ip(), url.address.port()) {
+            (_, 0) => None,
+            (_, port) if self.placement.etcd_range.iter().any(|(at, _)| *at == port) => None,
+            (ip, _) if ip.is_loopback() && !self.listen.ip().is_loopback() => None,
+            (ip, port) if ip.is_unspecified() => {
+                let scheme = if url.tls { "https" } else { "http" };
+                Some(format!("{scheme}://{}:{port}", own.host()))
+            }
+            _ => Some(url.to_string()),
+        };
+        match &self.etcd_advertise[..] {
+            [] => self.etcd_listen.iter().filter_map(reachable).collect(),
+            urls => urls.to_vec(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_core::ClusterId;
+
+    #[test]
+    fn only_urls_that_other_machines_reach_are_listed() {
+        let mut options = NodeOptions::new(1, "data".into(), ClusterId(1), Vec::new());
+        options.listen = "0.0.0.0:7001".parse().unwrap();
+        for address in ["127.0.0.1:1", "0.0.0.0:2", "192.0.2.1:3", "0.0.0.0:0"] {
+            let address = address.parse().unwrap();
+            options.etcd_listen.push(ListenUrl {
+                address,
+                tls: false,
+            });
+        }
+        let urls = options.client_urls(&PeerUrl::parse("http://one:7001").unwrap());
+        assert_eq!(urls, ["http://one:2", "http://192.0.2.1:3"]);
+    }
+}

@@ -1,0 +1,69 @@
+//! Where a node listens, and the names under which it is reached.
+
+use super::{NodeOptions, ValidOptions};
+use raftwerk_wire::peer_url::PeerUrl;
+use std::collections::BTreeSet;
+use std::fmt::{self, Display, Formatter};
+use std::net::SocketAddr;
+
+/// An address to listen on, with its protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ListenUrl {
+    /// The address.
+    pub address: SocketAddr,
+    /// It is `https://`.
+    pub tls: bool,
+}
+
+impl Display for ListenUrl {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let scheme = if self.tls { "https" } else { "http" };
+        write!(f, "{scheme}://{}", self.address)
+    }
+}
+
+impl NodeOptions {
+    /// `--listen`, then `--etcd-listen`.
+    pub(crate) fn listen_urls(&self) -> impl Iterator<Item = ListenUrl> {
+        let own = ListenUrl {
+            address: self.listen,
+            tls: self.listen_tls,
+        };
+        [own].into_iter().chain(self.etcd_listen.iter().copied())
+    }
+
+    /// The clients of a port that `--etcd-range` has missed would work on `main`.
+    pub(super) fn check_range_ports(&self, wrong: &mut Vec<String>) {
+        let mut seen = BTreeSet::new();
+        for (port, _) in &self.placement.etcd_range {
+            if !seen.insert(port) {
+                wrong.push(format!("--etcd-range names port {port} twice"));
+            } else if self.listen_urls().all(|url| url.address.port() != *port) {
+                wrong.push(format!(
+                    "--etcd-range names port {port}, on which this node does not listen: add it to \
+                     --etcd-listen"
+                ));
+            }
+        }
+    }
+
+    /// Those of [`Self::listen_urls`] that other machines can reach.
+    pub(crate) fn exposed_urls(&self) -> impl Iterator<Item = ListenUrl> {
+        self.listen_urls()
+            .filter(|url| !url.address.ip().is_loopback())
+    }
+
+    /// The hosts by which the flags name this node.
+    #[must_use]
+    pub(crate) fn own_hosts(&self, checked: &ValidOptions) -> Vec<String> {
+        let first = self.initial_cluster.iter().filter(|(id, _)| *id == self.id);
+        let urls = first.map(|(_, url)| url).chain(&self.etcd_advertise);
+        // Nodes that are all started alike share the names of `--join`.
+        let shared = self.seeds();
+        let urls = urls.chain(shared.iter().filter(|_| self.names.assigned_id));
+        let urls = urls.filter_map(|url| PeerUrl::parse(url).ok());
+        let urls = urls.chain(checked.urls.get(&self.id).cloned());
+        let hosts = urls.map(|url| url.host().to_string());
+        hosts.chain(self.allowed_hosts.iter().cloned()).collect()
+    }
+}

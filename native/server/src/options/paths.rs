@@ -1,0 +1,34 @@
+//! The files that flags name.
+
+use super::NodeOptions;
+use raftwerk_channels::error::NodeError;
+use raftwerk_disk::identity::location::{self, Owner};
+use std::path::PathBuf;
+
+impl NodeOptions {
+    /// The files and folders that flags name, other than the data directory.
+    #[must_use]
+    pub fn named_files(&self) -> Vec<&PathBuf> {
+        let tls = &self.tls;
+        let named = [
+            &self.config_file,
+            &tls.tls_dir,
+            &tls.tls_cert,
+            &tls.tls_key,
+            &tls.client_ca,
+            &tls.client_crl,
+            &tls.peer_cert,
+            &tls.peer_key,
+            &tls.peer_ca,
+        ];
+        named.into_iter().flatten().collect()
+    }
+
+    /// Checks `--data`, before anything is written to it.
+    ///
+    /// # Errors
+    /// It is neither the directory of a node, nor a place for a new one.
+    pub(crate) fn check_data(&self) -> Result<(), NodeError> {
+        location::check(&self.data, Owner::Node, &self.named_files()).map_err(NodeError::Data)
+    }
+}

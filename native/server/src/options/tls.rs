@@ -1,0 +1,125 @@
+//! What the options of a node say about TLS, and what they leave open.
+
+use super::{NodeOptions, ValidOptions};
+use raftwerk_channels::error::NodeError;
+use raftwerk_net::tls::{Sources, Tls, TlsOptions};
+use raftwerk_wire::peer_url::PeerUrl;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+impl NodeOptions {
+    /// `--listen` alone decides whether nodes use TLS. What asks for TLS without getting it is wrong.
+    pub(super) fn check_tls(&self, urls: &mut BTreeMap<u64, PeerUrl>, wrong: &mut Vec<String>) {
+        if self.listen_tls {
+            return urls.values_mut().for_each(|url| url.tls = true);
+        }
+        let join = self.join.iter().filter_map(|url| PeerUrl::parse(url).ok());
+        let what = match urls.values().cloned().chain(join).find(|url| url.tls) {
+            Some(url) => format!("a cluster with the node {url}"),
+            None if self.tls.peer_cert.is_some() => "--peer-cert".to_string(),
+            None if self.uses_tls() || self.tls == TlsOptions::default() => return,
+            None => "a flag for certificates".to_string(),
+        };
+        wrong.push(format!(
+            "{what} needs TLS: use --listen https://{}",
+            self.listen
+        ));
+    }
+
+    /// An authority that signs nothing would be taken for one that is trusted.
+    pub(super) fn check_tls_dir(&self, wrong: &mut Vec<String>) {
+        if self.tls.tls_dir.is_some() && !self.tls.need_authority(self.listen_tls) {
+            let why = "--tls-dir has no effect, since flags name all certificates: leave it out";
+            wrong.push(why.to_string());
+        }
+    }
+
+    fn uses_tls(&self) -> bool {
+        self.listen_urls().any(|url| url.tls)
+    }
+
+    /// Loads the certificates, if the node needs any.
+    ///
+    /// # Errors
+    /// Which file cannot be used, and why.
+    pub fn certificates(&self, checked: &ValidOptions) -> Result<Option<Arc<Tls>>, NodeError> {
+        if !self.uses_tls() {
+            return Ok(None);
+        }
+        let mut hosts = BTreeSet::from(["localhost", "127.0.0.1", "::1"].map(String::from));
+        hosts.extend(self.listen_urls().map(|url| url.address.ip().to_string()));
+        let named = self.own_hosts(checked);
+        hosts.extend(named.iter().map(|host| host.replace(['[', ']'], "")));
+        let loaded = Tls::load(Sources {
+            given: self.tls.clone(),
+            folder: self.tls.tls_dir.clone().unwrap_or(self.data.join("tls")),
+            hosts: hosts.into_iter().collect(),
+            nodes: self.listen_tls,
+        });
+        loaded
+            .map(Some)
+            .map_err(|why| NodeError::Options(vec![why]))
+    }
+
+    /// A warning if other machines can reach this node and it lacks TLS or users.
+    #[must_use]
+    pub fn unguarded(&self, users: bool) -> Option<String> {
+        let url = self.exposed_urls().min_by_key(|url| url.tls)?;
+        let all = "read and change everything";
+        let (lacks, danger) = match (url.tls, users) {
+            (false, false) => ("TLS and users", all),
+            (false, true) if url.address == self.listen => {
+                ("TLS", "pose as a node, which needs no password")
+            }
+            (false, true) => ("TLS", "read passwords and data on their way"),
+            (true, false) if !self.tls.require_client_cert => ("users", all),
+            (true, _) => return None,
+        };
+        Some(format!(
+            "Node {} listens on {url} without {lacks}: anyone on its network can {danger}.",
+            self.id
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::ListenUrl;
+    use raftwerk_core::ClusterId;
+
+    fn options(url: &str) -> NodeOptions {
+        NodeOptions::new(1, "unused".into(), ClusterId(7), vec![(1, url.into())])
+    }
+
+    #[test]
+    fn tls_is_never_left_out_silently() {
+        let mut with_file = options("http://a:1");
+        with_file.tls.tls_cert = Some("cert.pem".into());
+        for mut options in [options("https://a:1"), with_file] {
+            assert!(options.check().unwrap_err()[0].contains("--listen https://"));
+            options.listen_tls = true;
+            assert!(options.check().unwrap().urls[&1].tls);
+        }
+    }
+
+    #[test]
+    fn the_warning_names_what_is_missing() {
+        let mut options = options("http://a:1");
+        assert_eq!(options.unguarded(false), None);
+        options.listen = "0.0.0.0:1".parse().unwrap();
+        assert!(options.unguarded(false).unwrap().contains("TLS and users"));
+        assert!(options.unguarded(true).unwrap().contains("pose as a node"));
+        options.listen_tls = true;
+        assert!(options.unguarded(false).unwrap().contains("without users"));
+        assert_eq!(options.unguarded(true), None);
+        options.tls.require_client_cert = true;
+        assert_eq!(options.unguarded(false), None);
+        let address = "0.0.0.0:2".parse().unwrap();
+        options.etcd_listen.push(ListenUrl {
+            address,
+            tls: false,
+        });
+        assert!(options.unguarded(true).unwrap().contains(":2 without TLS"));
+    }
+}

@@ -1,0 +1,91 @@
+//! The status of a node, and the gauges of its metrics.
+
+use raftwerk_channels::members;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_core::trace::Role;
+use raftwerk_core::{NodeId, Raft};
+use raftwerk_kv::Store;
+use raftwerk_wire::client::{MemberStatus, Status};
+use raftwerk_wire::explain::{role_name, suspicion};
+use std::sync::atomic::Ordering::Relaxed;
+
+/// The status of a node. `constant` holds the fields that never change; the caller fills in the
+/// connections.
+#[must_use]
+pub fn status(constant: &Status, raft: &Raft, store: &Store) -> Status {
+    let view = raft.view();
+    let suspect = view.suspect().map(suspicion);
+    let disk = if constant.disk.starts_with("suspect") && suspect.is_none() {
+        format!("{}. It has recovered everything since", constant.disk)
+    } else {
+        constant.disk.clone()
+    };
+    Status {
+        disk,
+        suspect,
+        role: role_name(view.role()).replace('-', "_"),
+        term: view.term().0,
+        leader: view.leader().map(|node| node.0),
+        last: view.last().index.0,
+        commit: view.commit().0,
+        applied: view.applied().0,
+        revision: store.revision(),
+        members: member_list(raft),
+        ..constant.clone()
+    }
+}
+
+/// What a leader reports about a member that lost entries after acknowledging them.
+pub const BROKEN: &str = "it has lost entries that it had acknowledged, so its copies no longer \
+                          count. Was an old data directory restored? Remove the node, and start a \
+                          new one with an id that was never used";
+
+/// The members in force. The caller fills in their URLs.
+fn member_list(raft: &Raft) -> Vec<MemberStatus> {
+    let (membership, broken) = (raft.view().membership(), raft.view().broken());
+    let mut members = membership.map_or_else(Vec::new, |now| members::list(&now.members));
+    for member in &mut members {
+        let is_broken = broken.contains(&NodeId(member.id));
+        member.trouble = is_broken.then(|| BROKEN.to_string());
+    }
+    members
+}
+
+/// Sets all gauges; `waiting` counts requests that wait for the core.
+pub fn gauges(metrics: &Metrics, raft: &Raft, store: &Store, waiting: usize) {
+    let view = raft.view();
+    let role = match view.role() {
+        Role::Follower => 0,
+        Role::PreCandidate => 1,
+        Role::Candidate => 2,
+        Role::Leader => 3,
+    };
+    let snapshot = view.snapshot();
+    let learner = view
+        .membership()
+        .is_some_and(|now| now.members.learners.contains(&view.id()));
+    let members = view.membership().map_or(0, |now| now.members.all().len());
+    for (gauge, value) in [
+        (&metrics.role, role),
+        (&metrics.members, members as u64),
+        (&metrics.term, view.term().0),
+        (&metrics.leader, view.leader().map_or(0, |node| node.0)),
+        (&metrics.last, view.last().index.0),
+        (&metrics.durable, view.durable().0),
+        (&metrics.commit, view.commit().0),
+        (&metrics.applied, view.applied().0),
+        (&metrics.revision, store.revision()),
+        (&metrics.keys, store.keys() as u64),
+        (&metrics.bytes, store.bytes()),
+        (&metrics.learner, u64::from(learner)),
+        (&metrics.open, waiting as u64),
+        (
+            &metrics.snapshot,
+            snapshot.map_or(0, |meta| meta.last.index.0),
+        ),
+        (&metrics.suspect, u64::from(view.suspect().is_some())),
+    ] {
+        // `set` swaps, which costs more than a plain store.
+        gauge.inner().store(value, Relaxed);
+    }
+}

@@ -1,0 +1,323 @@
+//! Starts a node, in a safe order. `stop` stops it.
+
+mod listeners;
+mod stop;
+mod warning;
+
+pub use listeners::listen;
+
+use crate::disk::{Booted, Disk, Writers};
+use crate::event_loop::{EventLoop, Parts};
+use crate::join;
+use crate::logging;
+use crate::options::{ListenUrl, NodeOptions, ValidOptions};
+use crate::placer::Placer;
+use crate::publisher::Publisher;
+use crate::replicas::{Host, Replicas};
+use raftwerk_api::{Api, Shared};
+use raftwerk_channels::error::NodeError;
+use raftwerk_channels::inbox::{Inbox, Urgent};
+use raftwerk_channels::leadership::Leadership;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::observe::Observer;
+use raftwerk_core::NodeId;
+use raftwerk_disk::identity::new_id;
+use raftwerk_net::client::Client;
+use raftwerk_net::listener::Listener;
+use raftwerk_net::shutdown::{ShutdownPhase, Stages};
+use raftwerk_peers::Peers;
+use raftwerk_peers::admission::REMOVED;
+use raftwerk_peers::records::PeerDisks;
+use raftwerk_wire::client::Status;
+use raftwerk_wire::frame::PeerHello;
+use raftwerk_wire::peer_url::PeerUrl;
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::sync::{oneshot, watch};
+use tokio::task::{JoinHandle, spawn_blocking};
+use tracing::{Instrument, Span, info, warn};
+
+/// A running node.
+pub struct Node {
+    listens: Vec<ListenUrl>,
+    inbox: Arc<Inbox>,
+    end: End,
+    event_loop: JoinHandle<()>,
+    peers: Arc<Peers>,
+    joining: Option<JoinHandle<()>>,
+    /// Receives the reason if this node can never be a member.
+    refused: oneshot::Receiver<NodeError>,
+    server: JoinHandle<()>,
+    placer: Arc<Placer>,
+    replicas: JoinHandle<()>,
+    phase: watch::Sender<ShutdownPhase>,
+    span: Span,
+}
+
+impl Node {
+    /// Starts a node on a listening socket; must be called inside a tokio runtime.
+    ///
+    /// # Errors
+    /// Why it cannot start. Nothing is left running then.
+    ///
+    /// # Panics
+    /// If the operating system cannot start a thread.
+    pub fn start(mut options: NodeOptions, listener: TcpListener) -> Result<Node, NodeError> {
+        let span = logging::node(options.id);
+        let _speaks = span.clone().entered();
+        let checked = options.check().map_err(NodeError::Options)?;
+        options.check_data()?;
+        let tls = options.certificates(&checked)?;
+        let listeners = listeners::open(&mut options, listener, tls.as_ref())?;
+        let listens: Vec<ListenUrl> = options.listen_urls().collect();
+        let dns = options
+            .names
+            .dns
+            .map(raftwerk_api::dns::Sockets::bind)
+            .transpose()?;
+        let disk = Disk::open(&options, &checked)?;
+        let drawn = || new_id().map_err(NodeError::Fenced);
+        let (boot, seed) = (drawn()?, drawn()?);
+        disk.say();
+        if let Some(tls) = &tls {
+            tls.follow();
+        }
+        let common = Common::new(&options, boot, Client::of_node(tls));
+        let status = constant_status(&options, &disk);
+        let hello = disk.hello(&options, &checked, boot);
+        let removed = disk.removed;
+        // A removed node connects to no other node; it only answers.
+        let urls = if removed { BTreeMap::new() } else { disk.urls };
+        let disks = PeerDisks::new(disk.dir)?;
+        let new = disk.is_blank.then(Instant::now);
+        disks.admission.ask(&disk.asks, new);
+        let peers = common.peers(&checked, hello, urls, disk.moved, disks);
+        // An earlier run may have ended right after it synced these entries.
+        let noted = peers.note_entries(&disk.main.loaded.durable.entries);
+        noted.map_err(|error| NodeError::Data(format!("cannot write identity.json: {error}")))?;
+        let mut config = checked.config.clone();
+        config.seed = seed;
+        let held = disk.wal.groups().map(|(group, log)| (group, log.replica));
+        let held = held.collect();
+        let writers = Writers::start(&options, disk.wal, Arc::clone(&common.metrics));
+        let main = disk.main.boot(config, &writers, &common.inbox, &peers)?;
+        let raft = &main.raft;
+        // A node that was removed on purpose does not ask to join again.
+        let membership = raft.view().membership();
+        let me = NodeId(options.id);
+        let is_member = membership.is_some_and(|now| now.members.contains(me));
+        let joins = !options.join.is_empty() && !removed && !is_member && !raft.view().is_leaving();
+        let host = Host {
+            options: options.clone(),
+            boot,
+            peers: Arc::clone(&peers),
+            main: Arc::clone(&common.inbox),
+            writers,
+        };
+        let replicas = Replicas::new(host, held);
+        let (leader, leaderships) = watch::channel(Leadership::default());
+        let parts = common.parts(main, &peers, leader, status);
+        if peers.has_forgotten() {
+            common.inbox.urgent(Urgent::Forgot);
+        }
+        // Before the loop runs, because what it records in the data directory at once needs the
+        // runtime.
+        peers.dial_all(options.seeds());
+        let (event_loop, end) = start_loop(parts);
+        let (phase, phases) = watch::channel(ShutdownPhase::default());
+        let replicas = tokio::spawn(replicas.run(phases.clone()).in_current_span());
+        let shared = common.shared(&peers, leaderships.clone(), phases);
+        let api = Arc::new(Api::new(options.for_api(&checked), shared));
+        let placer = Arc::new(Placer::new(
+            &options,
+            api.ranges(),
+            Arc::clone(&peers),
+            Arc::clone(&common.inbox),
+            leaderships,
+        ));
+        let server =
+            tokio::spawn(serve(api, Arc::clone(&placer), listeners, dns).in_current_span());
+        let inbox = Arc::clone(&common.inbox);
+        tokio::spawn(warning::warn(options.clone(), inbox, Arc::clone(&peers)).in_current_span());
+        let (refuse, refused) = oneshot::channel();
+        let join_peers = Arc::clone(&peers);
+        let enter = async move {
+            if let Err(why) = join::enter(options, &join_peers).await {
+                let _ = refuse.send(why);
+            }
+        };
+        let joining = joins.then(|| tokio::spawn(enter.in_current_span()));
+        for url in &listens {
+            info!("listens on {url}");
+        }
+        if removed {
+            warn!("{REMOVED}");
+        }
+        Ok(Node {
+            listens,
+            inbox: common.inbox,
+            end,
+            event_loop,
+            peers,
+            joining,
+            refused,
+            server,
+            placer,
+            replicas,
+            phase,
+            span,
+        })
+    }
+
+    /// The address on which it listens.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
+        self.listens[0].address
+    }
+
+    /// Waits until the node has to stop by itself.
+    ///
+    /// # Errors
+    /// Why it had to.
+    pub async fn ended(&mut self) -> Result<(), NodeError> {
+        let end = tokio::select! {
+            Ok(why) = &mut self.refused => return Err(why),
+            end = &mut self.end => end,
+        };
+        end.unwrap_or_else(|_| Err(bug()))
+    }
+}
+
+/// What all parts of a node share.
+struct Common {
+    client: Client,
+    inbox: Arc<Inbox>,
+    observer: Arc<Observer>,
+    metrics: Arc<Metrics>,
+}
+
+impl Common {
+    fn new(options: &NodeOptions, boot: u64, client: Client) -> Common {
+        let metrics = Arc::new(Metrics::default());
+        Common {
+            client,
+            inbox: Arc::new(Inbox::default()),
+            observer: Arc::new(Observer::new(options.id, boot, Arc::clone(&metrics))),
+            metrics,
+        }
+    }
+
+    /// The peers, without any connection yet.
+    fn peers(
+        &self,
+        checked: &ValidOptions,
+        hello: PeerHello,
+        urls: BTreeMap<u64, PeerUrl>,
+        moved: BTreeMap<u64, PeerUrl>,
+        disks: PeerDisks,
+    ) -> Arc<Peers> {
+        Arc::new(Peers::new(raftwerk_peers::Parts {
+            hello,
+            timing: checked.config.timing,
+            urls,
+            moved,
+            flags: raftwerk_peers::flags(&checked.config),
+            disks,
+            client: self.client.clone(),
+            inbox: Arc::clone(&self.inbox),
+            observer: Arc::clone(&self.observer),
+            metrics: Arc::clone(&self.metrics),
+        }))
+    }
+
+    /// The parts that the event loop works with.
+    fn parts(
+        &self,
+        main: Booted,
+        peers: &Arc<Peers>,
+        leader: watch::Sender<Leadership>,
+        status: Status,
+    ) -> Parts {
+        peers.take_chunks(main.snapshots.chunks());
+        Parts {
+            raft: main.raft,
+            store: main.store,
+            inbox: Arc::clone(&self.inbox),
+            group: 0,
+            flusher: main.log,
+            snapshots: main.snapshots,
+            peers: Arc::clone(peers),
+            publisher: Publisher::new(Arc::clone(&self.observer)),
+            applied: main.applied,
+            metrics: Arc::clone(&self.metrics),
+            leader,
+            status,
+        }
+    }
+
+    /// What the HTTP server works with.
+    fn shared(
+        &self,
+        peers: &Arc<Peers>,
+        leader: watch::Receiver<Leadership>,
+        phases: Stages,
+    ) -> Shared {
+        Shared {
+            inbox: Arc::clone(&self.inbox),
+            peers: Arc::clone(peers),
+            observer: Arc::clone(&self.observer),
+            metrics: Arc::clone(&self.metrics),
+            leader,
+            phases,
+        }
+    }
+}
+
+/// Serves clients and keeps the placement, until the node stops.
+async fn serve(
+    api: Arc<Api>,
+    placer: Arc<Placer>,
+    listeners: Vec<Listener>,
+    dns: Option<raftwerk_api::dns::Sockets>,
+) {
+    tokio::select! {
+        () = Arc::clone(&api).serve(listeners, dns) => {}
+        () = placer.keep_placement() => {}
+    }
+    api.finish().await;
+}
+
+type End = oneshot::Receiver<Result<(), NodeError>>;
+
+/// Starts the event loop, which logs in the current span. The receiver learns of its end even if it panics.
+pub(super) fn start_loop(parts: Parts) -> (JoinHandle<()>, End) {
+    let (report_end, end) = oneshot::channel();
+    let (mut event_loop, span) = (EventLoop::new(parts), Span::current());
+    let task = tokio::spawn(async move {
+        let ended = event_loop.run().instrument(span).await;
+        // That waits for the threads that write to the disk.
+        let _ = spawn_blocking(|| drop(event_loop)).await;
+        let _ = report_end.send(ended);
+    });
+    (task, end)
+}
+
+/// The error after an event loop has panicked.
+pub(super) fn bug() -> NodeError {
+    let why = "the node has stopped because of a bug. Keep its data directory, and report the message above";
+    NodeError::Fenced(why.to_string())
+}
+
+fn constant_status(options: &NodeOptions, disk: &Disk) -> Status {
+    Status {
+        cluster: options.cluster.to_string(),
+        node: options.id,
+        version: env!("CARGO_PKG_VERSION").to_string(),
+        disk: disk.main.condition.clone(),
+        founders: disk.identity.founders.clone(),
+        removed: disk.removed,
+        ..Status::default()
+    }
+}

@@ -1,0 +1,70 @@
+//! Opens the listening sockets of a node.
+
+use crate::options::{ListenUrl, NodeOptions};
+use raftwerk_channels::error::NodeError;
+use raftwerk_net::listener::Listener;
+use raftwerk_net::listener::ListenerPolicy;
+use raftwerk_net::tls::Tls;
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+
+/// Listens on the node's own address, before anything else is touched.
+///
+/// # Errors
+/// The address is in use, or not allowed.
+pub fn listen(address: SocketAddr) -> Result<TcpListener, NodeError> {
+    bind(address, "--listen")
+}
+
+/// The node's own socket, then those of `--etcd-listen`. Notes in the options which ports they got.
+pub fn open(
+    options: &mut NodeOptions,
+    own: TcpListener,
+    tls: Option<&Arc<Tls>>,
+) -> Result<Vec<Listener>, NodeError> {
+    let policy = |nodes, urls: &[ListenUrl]| ListenerPolicy {
+        nodes,
+        plain: urls.iter().any(|url| !url.tls),
+        tls: tls.filter(|_| urls.iter().any(|url| url.tls)).cloned(),
+    };
+    let (socket, address) = adopt(own)?;
+    options.listen = address;
+    let own = ListenUrl {
+        address,
+        tls: options.listen_tls,
+    };
+    let mut all = vec![(socket, policy(true, &[own]))];
+    // An address that is given with both protocols has one socket.
+    let mut sockets = BTreeMap::<_, Vec<_>>::new();
+    for url in &options.etcd_listen {
+        sockets.entry(url.address).or_default().push(*url);
+    }
+    for (given, urls) in sockets {
+        let (socket, address) = adopt(bind(given, "--etcd-listen")?)?;
+        let same = options
+            .etcd_listen
+            .iter_mut()
+            .filter(|url| url.address == given);
+        same.for_each(|url| url.address = address);
+        all.push((socket, policy(false, &urls)));
+    }
+    Ok(all)
+}
+
+fn bind(address: SocketAddr, flag: &str) -> Result<TcpListener, NodeError> {
+    TcpListener::bind(address).map_err(|error| {
+        NodeError::Listen(format!(
+            "cannot listen on {address}: {error}. Choose another address with {flag}"
+        ))
+    })
+}
+
+fn adopt(listener: TcpListener) -> Result<(tokio::net::TcpListener, SocketAddr), NodeError> {
+    let adopt = || {
+        listener.set_nonblocking(true)?;
+        let address = listener.local_addr()?;
+        Ok((tokio::net::TcpListener::from_std(listener)?, address))
+    };
+    adopt().map_err(|error: std::io::Error| NodeError::Listen(format!("cannot listen: {error}")))
+}
