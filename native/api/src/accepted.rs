@@ -11,9 +11,10 @@ use crate::limits::JSON_BODY_BYTES;
 use crate::login::supervisor;
 use axum::body::{Body, HttpBody};
 use axum::http::Request;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_net::request_body;
 use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 
 /// With these a cache asks for a shorter answer to a read. The whole answer is right, too.

@@ -12,9 +12,10 @@ use axum::body::Body;
 use axum::http::Request;
 use raftwerk_kv::MAX_VALUE_BYTES;
 use raftwerk_net::client::{ClientError, Limits};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_net::proxy::{pass_back, passed, take_node};
 use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::problem::ErrorKind;
 
 /// The URL of the node that a request names, unless that is this one.
 ///

@@ -37,7 +37,7 @@ use crate::limits::{LEADERLESS, LIST_MAX};
 use proto::etcdserverpb as pb;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
-use raftwerk_channels::watches::{WatchRefusal, Watcher};
+use raftwerk_channels::watches::Watcher;
 use raftwerk_kv::{
     Answer, Command, Compacted, Detail, Keys, Range, RangeResult, Request, Store, Transaction,
     Watch,
@@ -47,6 +47,7 @@ use raftwerk_net::limits::GRPC_STREAMS;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
+use raftwerk_node::watches::WatchRefusal;
 use raftwerk_wire::ranges::keys_of;
 use std::sync::Arc;
 use tokio::sync::Semaphore;

@@ -18,17 +18,19 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
 use raftwerk_channels::inbox;
-use raftwerk_channels::inbox::answer::{AppliedWrite, QueryResult, ReadResult};
+use raftwerk_channels::inbox::answer::{QueryResult, ReadResult};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{
     Answer as Stored, Command, CommandError, Detail, Expect, KeyValue, Keys, MAX_LONG_VALUE_BYTES,
     MAX_VALUE_BYTES, Payload, Put, Range, SessionTag,
 };
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::AppliedWrite;
 use raftwerk_wire::access::Right;
 use raftwerk_wire::client::{
     HEADER_AGE, HEADER_SEQUENCE, HEADER_SESSION, Item, ReadMode, WriteResult,
 };
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 
 /// `GET /v1/kv/{key}`.

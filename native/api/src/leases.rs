@@ -14,8 +14,9 @@ use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Answer as Stored, Command, Lease};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 
 /// `POST /v1/leases`.

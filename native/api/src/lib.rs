@@ -106,13 +106,14 @@ use raftwerk_channels::observe::Observer;
 use raftwerk_net::budget::{ANSWERS, Part};
 use raftwerk_net::grpc::{Head, Messages};
 use raftwerk_net::listener;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::{ShutdownPhase, Stages, reached};
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
 use raftwerk_peers::Peers;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_NODE, HEADER_REVISION, HEADER_TERM};
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use websocket::Upgrade;
 

@@ -22,9 +22,10 @@ use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use raftwerk_channels::inbox::Urgent;
 use raftwerk_channels::observe::{After, Observer};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
 use raftwerk_wire::observe::{Report, ReportKind};
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::MAIN;
 use std::sync::Arc;
 

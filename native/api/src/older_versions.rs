@@ -9,9 +9,10 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use futures_util::future::join;
 use raftwerk_core::Refusal;
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::figures::NodeFigures;
+use raftwerk_wire::problem::ErrorKind;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 

@@ -6,7 +6,8 @@
 pub mod bytes;
 
 use raftwerk_net::percent::decode;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
 
 /// Most parameters of one request.
 const MAX_PARAMETERS: usize = 16;

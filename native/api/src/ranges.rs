@@ -10,8 +10,9 @@ use crate::limits::{JSON_BODY_BYTES, REQUEST};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::RangeChange;
 use std::sync::Arc;
 

@@ -11,8 +11,9 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use raftwerk_kv::{Answer as Stored, Command, SessionTag};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::SessionOpened;
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 
 /// `POST /v1/sessions`.

@@ -11,9 +11,10 @@ use axum::http::{HeaderValue, Request, Response, StatusCode, header};
 use raftwerk_channels::inbox::{Query, Urgent};
 use raftwerk_channels::metrics::Scrape;
 use raftwerk_core::ReadPath;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_wire::newer::LEVEL;
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::time::timeout;
 

@@ -19,7 +19,8 @@ use raftwerk_kv::{
     Range, Relation, StoreError, Target, Transaction,
 };
 use raftwerk_net::budget::ANSWERS;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::transaction::{self as wire, Condition, Step, StepResult, Txn, TxnResult};
 use std::sync::Arc;
 

@@ -13,9 +13,10 @@ use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use axum::response::IntoResponse;
 use raftwerk_kv::Keys;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Change, Permission};
 use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission, Login, Token};
+use raftwerk_wire::problem::ErrorKind;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 

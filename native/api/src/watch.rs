@@ -20,9 +20,10 @@ use feed::{Feed, Until};
 use futures_util::StreamExt;
 use raftwerk_channels::inbox;
 use raftwerk_channels::inbox::answer::QueryResult;
-use raftwerk_channels::watches::WatchRefusal;
 use raftwerk_kv::{Command, Compacted, Keys, Watch};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::watches::WatchRefusal;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::watch::{EVENT_STREAM, HEADER_LAST_EVENT};
 use std::sync::Arc;
 

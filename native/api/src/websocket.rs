@@ -3,7 +3,8 @@
 use crate::limits::HEALTH;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, Utf8Bytes, WebSocket, WebSocketUpgrade};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
 use tokio::time::timeout;
 
 /// Status of a close frame: the server is stopping.

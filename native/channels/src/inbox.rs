@@ -14,7 +14,7 @@ use answer::{AdminReply, ReadReply, StatusReply, ViewReply, WriteReply};
 use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Payload, ReadPath, Streamed};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::Report;
-pub use raftwerk_node::AdminRequest;
+use raftwerk_node::AdminRequest;
 use raftwerk_wire::frame::Frame;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -2,7 +2,7 @@
 //!
 //! A producer pushes an item and goes on. Subscribers read from the ring at their own pace, each
 //! from the number that it has reached. A subscriber that falls behind the ring is dropped by its
-//! own task (see `api::observe`). So no subscriber can slow the node down (trap D11), and none
+//! own task (see `observe` in `raftwerk_api`). So no subscriber can slow the node down (trap D11), and none
 //! needs a queue of its own.
 //!
 //! Items are made only while there are subscribers, and a little longer, so that one that

@@ -6,7 +6,7 @@
 use crate::limits::WATCH_UPDATE_BYTES;
 use raftwerk_kv::{Compacted, Keys, Store, Update, Watch};
 use raftwerk_node::watches::OpenWatches;
-pub use raftwerk_node::watches::WatchRefusal;
+use raftwerk_node::watches::WatchRefusal;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 

@@ -42,7 +42,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// Layout version of a new directory. Once the log contains something that the first release does
-/// not understand, the layout gets the number of that feature level (`peers/level.rs`), so that no
+/// not understand, the layout gets the number of that feature level (`native/peers`), so that no
 /// older version opens the directory.
 pub const FORMAT: u32 = 1;
 

@@ -13,9 +13,10 @@
 //!
 //! A request without `Host` (HTTP/1.0, and what nodes forward to each other) is not from a browser.
 
-use crate::problem::{ApiError, ErrorKind};
+use crate::problem::ApiError;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, Method, header};
+use raftwerk_wire::problem::ErrorKind;
 use std::net::IpAddr;
 
 /// See the module.

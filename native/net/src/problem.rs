@@ -8,7 +8,7 @@ use axum::http::{HeaderValue, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use raftwerk_wire::access::{AccessError, NAME_BYTES};
 use raftwerk_wire::client::Problem;
-pub use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::problem::ErrorKind;
 
 /// An error with its HTTP headers.
 #[derive(Clone, Debug)]

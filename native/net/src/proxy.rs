@@ -1,10 +1,11 @@
 //! Passes an HTTP request on to the node that its client has chosen, and the answer back.
 
 use crate::client::Response as Answer;
-use crate::problem::{ApiError, ErrorKind};
+use crate::problem::ApiError;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, header};
 use axum::response::Response;
+use raftwerk_wire::problem::ErrorKind;
 
 /// Headers that belong to one connection, or to the name of this server.
 const NOT_FORWARDED: [HeaderName; 10] = [

@@ -3,10 +3,11 @@
 
 use crate::budget::BODIES;
 use crate::limits::{BODY_DRAIN_BYTES, BODY_TIMEOUT};
-use crate::problem::{ApiError, ErrorKind};
+use crate::problem::ApiError;
 use axum::body::{Body, Bytes, HttpBody};
 use http_body_util::BodyExt;
 use hyper::body::Frame;
+use raftwerk_wire::problem::ErrorKind;
 use tokio::time::timeout;
 
 /// Reads the whole body.

@@ -24,7 +24,8 @@
 //! At other times a node may be wrong: it may be left over from an earlier cluster, or it may first
 //! have met a node that was started with this one's id by mistake.
 
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;

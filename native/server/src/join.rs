@@ -2,7 +2,7 @@
 //!
 //! Before: who the first members were, and the URLs of the current members. After: to be added as a
 //! learner; the autopilot or an operator may promote it later. A node that has run before knows all
-//! that from its data directory and does not ask. If it then reaches no other node, `peers::seek`
+//! that from its data directory and does not ask. If it then reaches no other node, `raftwerk_peers`
 //! asks for it.
 //!
 //! A node without `--id` first gets one (`assign`). When it is removed (`removal`), it sets its data

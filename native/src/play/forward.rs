@@ -1,7 +1,7 @@
 //! The client API on the supervisor's port: each request is forwarded to a running node.
 //!
 //! It goes to the leader if one is known, otherwise to any running node; `?node=N` asks that node
-//! and no other. The rule is that of `api::group`: a request that was certainly not sent is tried
+//! and no other. The rule is that of a node: a request that was certainly not sent is tried
 //! at the next node. One that may have been accepted is repeated only if that does no harm;
 //! otherwise its outcome is reported as unknown at once. The supervisor does not wait for a node
 //! that was frozen, has ended or no longer leads. A backup may be long: once it has begun, its
@@ -17,9 +17,10 @@ use raftwerk_api::{is_idempotent, unknown};
 use raftwerk_channels::leadership;
 use raftwerk_net::client::stream::{ResponseStream, begin};
 use raftwerk_net::client::{Client, ClientError, Limits};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_net::proxy::{pass_back, passed, take_node};
 use raftwerk_net::request_body;
+use raftwerk_wire::problem::ErrorKind;
 
 use raftwerk_wire::view::NodeCondition;
 use std::sync::Arc;

@@ -7,8 +7,9 @@ use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
 use raftwerk_net::open_files::Shares;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::HEADER_NODE;
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::LazyLock;
 use tokio::sync::Semaphore;
 

@@ -1,4 +1,4 @@
-//! The service `Lease`. Only the leader counts the time of leases (`crate::leases`).
+//! The service `Lease`. The time of leases is counted in `node/src/leases.rs`.
 
 use super::errors::{NO_LEADER, TIMED_OUT, WRONG_ANSWER};
 use super::methods::Requests;

@@ -5,8 +5,9 @@
 
 use super::Group;
 use raftwerk_kv::{Command, Operation, Request, Transaction};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{Alarm, Settings};
+use raftwerk_wire::problem::ErrorKind;
 
 const FULL: &str = "the store has reached --quota-bytes. Nothing was done. Delete keys, then run \
                     `etcdctl compaction REVISION` and `etcdctl alarm disarm`";

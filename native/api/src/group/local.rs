@@ -5,12 +5,12 @@ use super::refusal::error;
 use super::retry::Attempt;
 use crate::groups::old_map;
 use crate::limits::HEALTH;
-use raftwerk_channels::inbox::answer::{
-    AdminEnd, AdminOutcome, AppliedWrite, ReadOutcome, ReadResult, WriteOutcome,
-};
-use raftwerk_channels::inbox::{AdminRequest, Query, Request, Urgent};
+use raftwerk_channels::inbox::answer::{ReadOutcome, ReadResult};
+use raftwerk_channels::inbox::{Query, Request, Urgent};
 use raftwerk_core::{Payload, ReadPath, Refusal};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest, AppliedWrite, WriteOutcome};
+use raftwerk_wire::problem::ErrorKind;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
 

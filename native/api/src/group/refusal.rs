@@ -1,7 +1,8 @@
 //! The words for each refusal of the core.
 
 use raftwerk_core::{BadMembers, Refusal};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
 
 /// The API error for a refusal of the core.
 pub fn error(why: Refusal) -> ApiError {

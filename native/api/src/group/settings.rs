@@ -3,8 +3,9 @@
 use super::Group;
 use crate::limits::REQUEST;
 use raftwerk_kv::{Answer, Command};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::Settings;
+use raftwerk_wire::problem::ErrorKind;
 use tokio::time::Instant;
 
 impl Group {

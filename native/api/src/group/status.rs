@@ -2,8 +2,9 @@
 
 use super::Group;
 use raftwerk_channels::inbox::Urgent;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::Status;
+use raftwerk_wire::problem::ErrorKind;
 
 impl Group {
     /// The status of this node, as its event loop knows it, with the connections to the members.

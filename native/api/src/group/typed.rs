@@ -7,13 +7,15 @@ use super::retry::{Attempt, Rule, overtaken};
 use crate::limits::{FORWARD, REQUEST};
 use bytes::Bytes;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::{AppliedWrite, QueryResult};
+use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::{Payload, ReadPath};
 use raftwerk_kv::{Answer, Request};
 use raftwerk_net::client::{ClientError, Limits};
 use raftwerk_net::forwarding::{self, ForwardedRequest, Reply};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::Caller;
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::{Instant, sleep_until};
 

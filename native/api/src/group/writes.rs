@@ -6,11 +6,10 @@ use super::local::ordered;
 use super::retry::Rule;
 use crate::limits::REQUEST;
 use crate::{ApiCall, older_versions};
-use raftwerk_channels::inbox::AdminRequest;
-use raftwerk_channels::inbox::answer::{AdminEnd, AppliedWrite};
 use raftwerk_core::Payload;
 use raftwerk_kv::{Answer, Command, Request};
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::{AdminEnd, AdminRequest, AppliedWrite};
 use tokio::time::Instant;
 
 /// Whether the answer of the store to a write can travel between nodes as it is.

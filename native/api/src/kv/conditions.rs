@@ -7,8 +7,9 @@ use axum::body::Body;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 use axum::response::IntoResponse;
 use raftwerk_net::etag::names_tag;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::HEADER_REVISION;
+use raftwerk_wire::problem::ErrorKind;
 
 /// A revision that no key ever has: a comparison with it fails.
 const NEVER: u64 = u64::MAX;

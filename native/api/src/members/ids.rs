@@ -8,8 +8,9 @@ use crate::limits::MAX_NODE_ID;
 use crate::{Answer, json};
 use axum::extract::State;
 use axum::http::StatusCode;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::Settings;
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 
 /// Answers with the id.

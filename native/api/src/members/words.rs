@@ -2,8 +2,9 @@
 
 use super::outlook::nodes;
 use raftwerk_core::{Abort, NodeId, Outcome};
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_node::members::Objection;
+use raftwerk_wire::problem::ErrorKind;
 
 /// A membership change that the core has ended without making it.
 pub fn not_changed(outcome: Outcome) -> ApiError {

@@ -10,7 +10,8 @@
 use super::Query;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
 use std::borrow::Cow;
 use std::fmt::Write;
 

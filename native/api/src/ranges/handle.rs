@@ -6,9 +6,10 @@ use crate::limits::REQUEST;
 use crate::local_node::LocalNode;
 use crate::members::{change_members, transfer_to};
 use raftwerk_channels::clock;
-use raftwerk_net::problem::{ApiError, ErrorKind};
+use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::MemberChange;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{
     Action, Decision, Health, HealthTracker, NodeState, RangeChange, RangesView,
 };

@@ -1,10 +1,11 @@
 //! The replies of the event loop, and the channels that carry them.
 
-use crate::watches::{WatchRefusal, Watcher};
+use crate::watches::Watcher;
 use raftwerk_core::Refusal;
 use raftwerk_kv::{KeyValue, Lease, Page, RangeResult, Store, StoreError};
 use raftwerk_node::unapplied::Unapplied;
-pub use raftwerk_node::{AdminEnd, AdminOutcome, AppliedWrite, WriteOutcome};
+use raftwerk_node::watches::WatchRefusal;
+use raftwerk_node::{AdminOutcome, WriteOutcome};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::lease::LeaseList;
 use raftwerk_wire::view::NodeView;

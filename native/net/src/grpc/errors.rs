@@ -5,8 +5,9 @@ use super::Code::{
     Unauthenticated, Unavailable,
 };
 use super::Status;
-use crate::problem::{ApiError, ErrorKind};
+use crate::problem::ApiError;
 use raftwerk_wire::access::{AccessError, NAME_BYTES};
+use raftwerk_wire::problem::ErrorKind;
 use tokio::task::JoinError;
 
 /// A limit is reached.

@@ -5,9 +5,10 @@ use super::frames::{DATA, END_HEADERS, END_STREAM, FRAME_BYTES, HEADERS, Reader}
 use super::streams::SharedStreams;
 use super::{Code, Head, Messages, Service, call, hpack, serve};
 use crate::limits::{FIRST_REQUEST_TIMEOUT, REQUEST_HEAD_BYTES};
-use crate::problem::{ApiError, ErrorKind};
+use crate::problem::ApiError;
 use bytes::BytesMut;
 use futures_util::{StreamExt, stream};
+use raftwerk_wire::problem::ErrorKind;
 use std::future::poll_fn;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::time::timeout;

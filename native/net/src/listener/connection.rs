@@ -11,7 +11,7 @@ use super::{Protocols, line};
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, LAST_REQUEST, PERMIT_WAIT, REQUEST_HEAD, REQUEST_HEAD_BYTES,
 };
-use crate::problem::{ApiError, ErrorKind};
+use crate::problem::ApiError;
 use crate::shutdown::{ShutdownPhase, Stages, reached};
 use crate::tls::Remote;
 use crate::{client, forwarding, grpc};
@@ -26,6 +26,7 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::watch::EVENT_STREAM;
 use std::convert::Infallible;
 use std::pin::Pin;

@@ -6,12 +6,13 @@
 //! after the route was called and before all of it is flushed.
 
 use crate::limits::REQUEST_HEAD_BYTES;
-use crate::problem::{ApiError, ErrorKind};
+use crate::problem::ApiError;
 use axum::body::{Body, Bytes};
 use axum::http::{Request, Response, StatusCode, Version, header};
 use axum::response::IntoResponse;
 use hyper::body::{Frame, SizeHint};
 use raftwerk_wire::client::Problem;
+use raftwerk_wire::problem::ErrorKind;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;

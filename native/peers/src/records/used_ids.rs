@@ -2,7 +2,7 @@
 //!
 //! A new node with an old id would count for votes and entries that it never promised to keep. The
 //! log does not contain all ids, since it is trimmed. So every node records the members that it
-//! sees committed, and a node that may have missed some asks the others (`peers/seek.rs`).
+//! sees committed, and a node that may have missed some asks the others (`seek`).
 
 use super::PeerDisks;
 use serde::{Deserialize, Serialize};

@@ -5,13 +5,12 @@ use super::EventLoop;
 use raftwerk_api::limits::LIST_MAX;
 use raftwerk_channels::clock;
 use raftwerk_channels::inbox::answer::{
-    AdminOutcome, AdminReply, LeaseState, QueryResult, ReadOutcome, ReadReply, ReadResult,
-    WriteOutcome, WriteReply,
+    AdminReply, LeaseState, QueryResult, ReadOutcome, ReadReply, ReadResult, WriteReply,
 };
 use raftwerk_channels::inbox::{self, Query};
 use raftwerk_core::Time;
 use raftwerk_node::unapplied::Unapplied;
-use raftwerk_node::{ReadPermit, ReadRefusal, Reply, Request, Subject};
+use raftwerk_node::{AdminOutcome, ReadPermit, ReadRefusal, Reply, Request, Subject, WriteOutcome};
 use raftwerk_wire::lease::{LeaseList, LeaseTime};
 use tracing::error;
 

@@ -5,12 +5,13 @@ mod disk;
 mod rig;
 
 use super::*;
-use raftwerk_channels::inbox::answer::{AppliedWrite, QueryResult, ReadOutcome, WriteOutcome};
+use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome};
 use raftwerk_channels::inbox::{Query, Request};
 use raftwerk_channels::observe::After;
 use raftwerk_core::trace::{Cause, Kind};
 use raftwerk_core::{ReadPath, Term};
 use raftwerk_kv::Answer;
+use raftwerk_node::{AppliedWrite, WriteOutcome};
 use raftwerk_wire::observe::ReportKind;
 use rig::start;
 use tokio::sync::oneshot;

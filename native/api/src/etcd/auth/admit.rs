@@ -1,4 +1,4 @@
-//! Who may call which method while users are enabled, by the rules of `api::checks`.
+//! Who may call which method while users are enabled, by the rules of `crate::checks`.
 //! Whatever is not listed in [`need`] is for root.
 
 use crate::checks::Need;

@@ -4,7 +4,7 @@ use super::*;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_core::{NodeId, Term};
-use raftwerk_net::problem::ErrorKind;
+use raftwerk_wire::problem::ErrorKind;
 use std::cell::RefCell;
 use tokio::sync::watch;
 
