@@ -14,7 +14,6 @@ use serde_json::{Value, json};
 
 use crate::driver::{Driver, Extra};
 use crate::input;
-use crate::process::kill_other;
 use crate::wait::until;
 
 /// The part of the page that is seen.
@@ -298,7 +297,7 @@ impl Drop for Browser {
     fn drop(&mut self) {
         // Closing it through the driver takes an async call, which `drop` cannot make.
         if let Some(id) = self.process {
-            kill_other(id);
+            raftwerk_launcher::kill_other(id);
         }
     }
 }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use url::{ParseError, Url};
 
-use crate::process::Process;
+use crate::Process;
 use crate::wait::until;
 
 /// How often it is started at most.

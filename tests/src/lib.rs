@@ -11,14 +11,13 @@ mod browser;
 mod driver;
 mod files;
 mod input;
-mod process;
 mod server;
 mod wait;
 
 pub use browser::{Browser, ConsoleLine, Viewport};
 pub use files::{FileServer, Flaw};
-pub use process::{Process, Signal};
-pub use server::{Raftwerk, binary, cluster, free_port};
+pub use raftwerk_launcher::{Process, Signal, free_port};
+pub use server::{Raftwerk, binary, cluster};
 pub use wait::{BOUND, until, until_true};
 
 use std::path::{Path, PathBuf};

@@ -13,7 +13,7 @@ mod txn;
 mod unused;
 mod watch;
 
-use crate::rig::{BOUND, Fleet};
+use crate::rig::{BOUND, Fleet, PROGRAM, wait_for};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustix::process::Signal;
@@ -24,9 +24,7 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::os::unix::ffi::OsStrExt;
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_raftwerk");
+use std::time::Instant;
 
 /// A command that knows these nodes, in this order.
 fn command(fleet: &Fleet, nodes: &[u64], words: &[&str]) -> Command {
@@ -301,11 +299,8 @@ async fn status_does_not_believe_a_node_that_is_out() {
     let fleet = Fleet::start(3, &[]);
     said(&fleet, &["put", "a", "1", "--timeout", "60"]);
     said(&fleet, &["member", "remove", "3", "--timeout", "60"]);
-    let end = Instant::now() + BOUND;
-    while !fleet.status(3).await.is_some_and(|said| said.removed) {
-        assert!(Instant::now() < end, "node 3 does not know that it is out");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let knows = async || fleet.status(3).await.is_some_and(|said| said.removed);
+    wait_for("node 3 knows that it is out", knows).await;
     let leader = fleet.leader_of(&[1, 2]).await;
     let output = command(&fleet, &[3, 1, 2], &["status"]).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();

@@ -3,12 +3,10 @@
 mod backup;
 mod recover;
 
-use crate::rig::{BOUND, Fleet};
+use crate::rig::{BOUND, Fleet, PROGRAM};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Instant;
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_raftwerk");
 
 /// Runs `raftwerk` to its end, with nobody at its standard input.
 fn raftwerk(args: &[&str]) -> Output {

@@ -1,6 +1,6 @@
 //! Writers that go on while nodes come and go, and what must hold of their writes afterwards.
 
-use super::rig::{BOUND, Fleet};
+use super::rig::{BOUND, Fleet, wait_for};
 use futures_util::StreamExt;
 use hyper::http::Method;
 use raftwerk_core::rng::Rng;
@@ -52,11 +52,8 @@ impl Writers {
     /// Waits until so many more writes are acknowledged.
     pub async fn go_on(&self, more: u64) {
         let goal = self.load.acknowledged.load(SeqCst) + more;
-        let end = Instant::now() + BOUND;
-        while self.load.acknowledged.load(SeqCst) < goal {
-            assert!(Instant::now() < end, "no write is acknowledged any more");
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
+        let reached = async || self.load.acknowledged.load(SeqCst) >= goal;
+        wait_for("more writes are acknowledged", reached).await;
     }
 
     /// Ends them. Every acknowledged write must be on every node, those of sessions exactly once, and

@@ -2,7 +2,7 @@
 //!
 //! The nodes may open few files, so that few clients are many.
 
-use super::rig::{BOUND, Fleet, problem};
+use super::rig::{BOUND, Fleet, problem, wait_for};
 use futures_util::future::join_all;
 use hyper::http::Method;
 use raftwerk_net::client::Client;
@@ -200,11 +200,8 @@ async fn clients_that_do_not_read_take_little_memory_and_no_time() {
     }
     assert!(most < before + (130 << 20), "{before} bytes before, {most}");
     // The others lose their connections.
-    let end = Instant::now() + BOUND;
-    while fleet.open_files(1) >= slow.len() {
-        assert!(Instant::now() < end, "who does not read stays connected");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let closed = async || fleet.open_files(1) < slow.len();
+    wait_for("clients that do not read are disconnected", closed).await;
 }
 
 #[tokio::test]

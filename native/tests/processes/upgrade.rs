@@ -4,12 +4,12 @@
 //! `RAFTWERK_RELEASED` and runs these tests.
 
 use super::load::Writers;
-use super::rig::{BOUND, Fleet};
+use super::rig::{BOUND, Fleet, wait_for};
 use hyper::http::Method;
 use raftwerk_kv::REQUEST_VERSION;
 use raftwerk_wire::newer::LEVEL;
 use rustix::process::Signal;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// Writes between two steps.
 const BETWEEN: u64 = 100;
@@ -85,11 +85,8 @@ impl Upgrade {
     async fn caught_up(&self, id: u64) {
         let leader = self.fleet.leader_of(&self.fleet.ids()).await;
         let goal = self.fleet.status(leader).await.unwrap().commit;
-        let end = Instant::now() + BOUND;
-        while self.fleet.status(id).await.unwrap().applied < goal {
-            assert!(Instant::now() < end, "node {id} does not catch up");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        let reached = async || self.fleet.status(id).await.unwrap().applied >= goal;
+        wait_for(&format!("node {id} catches up"), reached).await;
     }
 
     /// Makes a node lead.
@@ -106,17 +103,9 @@ impl Upgrade {
 
     /// Waits until all nodes know that all members have this feature level.
     async fn level_is(&self, level: u8) {
-        let end = Instant::now() + BOUND;
         for id in self.fleet.ids() {
-            while self
-                .fleet
-                .status(id)
-                .await
-                .is_none_or(|said| said.level != level)
-            {
-                assert!(Instant::now() < end, "node {id} knows another level");
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
+            let knows = async || self.fleet.status(id).await.map(|said| said.level) == Some(level);
+            wait_for(&format!("node {id} knows level {level}"), knows).await;
         }
     }
 
@@ -203,11 +192,7 @@ async fn after_the_upgrade_the_released_program_stays_out() {
 
     upgrade.fleet.programs.insert(4, released);
     assert_eq!(upgrade.fleet.join(1), 4);
-    let end = Instant::now() + BOUND;
-    while !upgrade.is_named(4).await {
-        assert!(Instant::now() < end, "node 4 is not refused");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    wait_for("node 4 is refused", async || upgrade.is_named(4).await).await;
     upgrade.fleet.kill(4);
     upgrade.start_as(4, true).await;
     upgrade.level_is(LEVEL).await;

@@ -167,9 +167,9 @@ async fn leases_watchers_and_users_are_only_for_root() -> Result<()> {
 /// A frozen node makes each call wait for a second, so that the calls overlap.
 #[tokio::test]
 async fn a_node_refuses_too_many_calls_for_figures_and_the_console_recovers() -> Result<()> {
-    let (mut nodes, ports) = cluster()?;
+    let (nodes, ports) = cluster()?;
     let browser = open(&format!("http://127.0.0.1:{}", ports[0]), Viewport::DESK).await?;
-    nodes[2].process().signal(Signal::STOP)?;
+    nodes.signal(3, Signal::STOP);
     let call = |_| -> Result<TcpStream> {
         let mut stream = TcpStream::connect(("127.0.0.1", ports[0]))?;
         stream.write_all(b"GET /v1/figures HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
@@ -186,7 +186,7 @@ async fn a_node_refuses_too_many_calls_for_figures_and_the_console_recovers() ->
         },
     )
     .await?;
-    nodes[2].process().signal(Signal::CONT)?;
+    nodes.signal(3, Signal::CONT);
     browser.find("#health[data-state='well']").await.map(drop)
 }
 
@@ -220,7 +220,7 @@ async fn the_page_of_a_node_has_nodes_ranges_and_alarms_and_kills_nothing() -> R
     browser
         .wait_for_text("#health", "etcdctl alarm disarm")
         .await?;
-    nodes[2].process().kill()?;
+    nodes.kill(3);
     browser
         .wait_for_text("#alarms", "S3 does not answer")
         .await?;
@@ -244,7 +244,7 @@ async fn the_page_of_a_node_says_how_to_kill_the_leader_and_reports_the_pause() 
     start_load(&browser, &url(first)).await?;
     browser.wait_for_text("#drill-result", "kill -9").await?;
     browser.screenshot(&artifact("console-by-hand.png")).await?;
-    nodes[first - 1].process().kill()?;
+    nodes.kill(first as u64);
     browser
         .wait_for_text("#drill-result", "Writes paused for")
         .await?;

@@ -70,13 +70,13 @@ async fn the_page_of_one_node_shows_and_breaks_all_of_them() -> Result<()> {
     let one = "return document.querySelectorAll('[data-role=leader][data-node]').length === 1";
     browser.wait_for(one).await?;
 
-    nodes[2].process().kill()?;
+    nodes.kill(3);
     browser
         .wait_for(&format!(
             "{up} return up.length === 2 && !up.some(n => n.dataset.node === '3')"
         ))
         .await?;
-    nodes[2].restart()?;
+    nodes.restart(3);
     browser.wait_for(&all).await?;
     Ok(())
 }
@@ -110,7 +110,7 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
     browser.click("#tab-ranges").await?;
     browser.click("#ranges-arm").await?;
     // One of three is drained only if it does not answer.
-    nodes[2].process().kill()?;
+    nodes.kill(3);
     browser.wait_for_text("#ranges", "silent").await?;
     browser
         .wait_for(

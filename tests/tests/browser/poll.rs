@@ -87,7 +87,7 @@ async fn the_poll_outlives_the_leader_that_served_it() -> Result<()> {
     phone.wait_for_text("#total", "Tap your answer").await?;
     phone.script(LOSE_ANSWERS).await?;
     shows(&wall, leader, "leader").await?;
-    nodes[leader - 1].process().kill()?;
+    nodes.kill(leader as u64);
     shows(&wall, leader, "no contact").await?;
     phone.tap(".answer:nth-child(3)").await?;
     phone.tap(".answer:nth-child(2)").await?;

@@ -1,12 +1,11 @@
 //! The commands of the manual do what it says, as they stand there.
 
 use crate::commands::PROGRAM;
-use crate::rig::{BOUND, Fleet};
+use crate::rig::{Fleet, wait_for};
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::time::Instant;
 
 const SERVER: &str = include_str!("../../../../docs/server.md");
 const HTTP: &str = include_str!("../../../../docs/http-api.md");
@@ -65,15 +64,8 @@ async fn every_curl_of_the_http_page_works() {
         crate::commands::said(&fleet, &["transfer", "1"]);
     }
     fleet.restart(4);
-    let end = Instant::now() + BOUND;
-    while fleet
-        .status(4)
-        .await
-        .is_none_or(|said| said.leader != Some(1))
-    {
-        assert!(Instant::now() < end, "node 4 does not join");
-        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-    }
+    let leader = async || fleet.status(4).await?.leader;
+    wait_for("node 4 joins", async || leader().await == Some(1)).await;
     let folder = tempfile::tempdir().unwrap();
     let mut page = blocks(HTTP).collect::<String>();
     for id in [1, 4] {

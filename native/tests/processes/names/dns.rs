@@ -1,7 +1,8 @@
 //! `--dns` and `register`.
 
 use crate::names::joining::SAME;
-use crate::names::network::{Network, sh, status, try_sh, until};
+use crate::names::network::{Network, sh, status, try_sh};
+use crate::rig::until;
 use std::net::UdpSocket;
 use std::time::Duration;
 

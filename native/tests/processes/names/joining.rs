@@ -1,6 +1,7 @@
 //! The same command on every node.
 
-use crate::names::network::{Network, logged, sh, status, try_sh, until};
+use crate::names::network::{Network, logged, sh, status, try_sh};
+use crate::rig::until;
 use std::collections::BTreeSet;
 use std::path::Path;
 

@@ -1,18 +1,14 @@
 //! A private network for one test, like that of containers: machine N has the address 10.9.0.N.
 
+use crate::rig::{PROGRAM, until};
+use raftwerk_launcher::Process;
 use raftwerk_wire::client::Status;
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::process::{Child, Command};
-use std::time::{Duration, Instant};
-
-pub const PROGRAM: &str = env!("CARGO_BIN_EXE_raftwerk");
+use std::fs;
+use std::process::Command;
 
 /// Set in the process that runs inside the namespaces.
 const INSIDE: &str = "RAFTWERK_TEST_INSIDE";
-
-/// Only a failing test waits this long.
-const BOUND: Duration = Duration::from_secs(60);
 
 const SETUP: &str = "
     mount -t tmpfs none /run
@@ -37,7 +33,7 @@ const SETUP: &str = "
 
 /// The nodes, by machine.
 #[derive(Default)]
-pub struct Network(BTreeMap<u8, Child>);
+pub struct Network(BTreeMap<u8, Process>);
 
 impl Network {
     /// Runs the calling test again in new namespaces and an empty folder, and returns a network only
@@ -80,7 +76,6 @@ impl Network {
 
     /// Starts a node with the data directory `dN`.
     pub fn start(&mut self, machine: u8, data: u8, flags: &str) {
-        let log = File::options().create(true).append(true).open("log");
         let mut node = Command::new("nsenter");
         node.arg(format!("--net=/run/netns/m{machine}"))
             .args([
@@ -90,15 +85,13 @@ impl Network {
                 &format!("--data=d{data}"),
             ])
             .args(flags.split(' '))
-            .env("RAFTWERK_LISTEN", "0.0.0.0:7878")
-            .stderr(log.unwrap());
-        self.0.insert(machine, node.spawn().unwrap());
+            .env("RAFTWERK_LISTEN", "0.0.0.0:7878");
+        let node = Process::start(node, "log".as_ref()).unwrap();
+        self.0.insert(machine, node);
     }
 
     pub fn kill(&mut self, machine: u8) {
-        let mut node = self.0.remove(&machine).unwrap();
-        node.kill().unwrap();
-        node.wait().unwrap();
+        self.0.remove(&machine).unwrap().kill().unwrap();
     }
 
     /// Waits until the running nodes are exactly the members of one cluster, and all are connected.
@@ -139,17 +132,6 @@ pub fn try_sh(script: &str) -> Result<String, String> {
 
 pub fn sh(script: &str) -> String {
     try_sh(script).unwrap()
-}
-
-pub fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + BOUND;
-    loop {
-        if let Some(found) = found() {
-            return found;
-        }
-        assert!(Instant::now() < end, "waited in vain for: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
 }
 
 /// Waits until the nodes have logged a text this often.

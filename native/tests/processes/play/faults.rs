@@ -1,13 +1,13 @@
 //! Crashes, freezes and cuts: what the page asks for happens to real processes.
 
-use super::rig::{BOUND, PROGRAM, Play, runs, until};
+use super::rig::{Play, runs};
+use crate::rig::{PROGRAM, until, wait_for};
 use hyper::http::Method;
 use raftwerk_wire::observe::{FromSupervisor, ProcessView};
 use raftwerk_wire::view::NodeCondition;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::process::Command;
-use std::time::Instant;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_survives_the_crash_of_its_leader_and_a_full_stop() {
@@ -35,7 +35,7 @@ async fn a_cluster_survives_the_crash_of_its_leader_and_a_full_stop() {
         let text = play.cli(&["status", "--json"]).stdout;
         let status: Value = serde_json::from_slice(&text).unwrap_or_default();
         let nodes = status["nodes"].as_array().cloned().unwrap_or_default();
-        nodes.len() == 3 && nodes.iter().all(|node| node["reachable"] == true)
+        (nodes.len() == 3 && nodes.iter().all(|node| node["reachable"] == true)).then_some(())
     });
     let pids = play.pids().await;
     assert_eq!(pids.len(), 3);
@@ -97,13 +97,7 @@ async fn faults_are_real_and_the_stream_reports_them() {
             .await
             .is_some_and(|said| said.leader.is_none())
     };
-    let end = Instant::now() + BOUND;
-    while !behind().await {
-        assert!(
-            Instant::now() < end,
-            "the node that is cut off knows a leader"
-        );
-    }
+    wait_for("the node that is cut off knows no leader", behind).await;
     assert_eq!(play.chaos(r#"{"fault":"heal"}"#).await.0, 200);
     let words = ["get", "a", "--read", "follower"];
     assert_eq!(play.said(&words), "2");

@@ -1,6 +1,7 @@
 //! Strangers, errors, and what cannot be done.
 
-use super::rig::{PROGRAM, Play, runs, until};
+use super::rig::{Play, runs};
+use crate::rig::{PROGRAM, wait_for};
 use hyper::http::{HeaderValue, Method};
 use rustix::process::Signal;
 use std::process::Command;
@@ -43,9 +44,7 @@ async fn strangers_are_refused_and_nothing_outlives_the_supervisor() {
     assert_eq!(pids.len(), 2);
     play.signal(Signal::KILL);
     play.end();
-    until("the end of the nodes", || {
-        !pids.iter().any(|pid| runs(*pid))
-    });
+    wait_for("the nodes end", async || !pids.iter().any(|pid| runs(*pid))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

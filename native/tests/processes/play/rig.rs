@@ -1,42 +1,40 @@
 //! A supervisor and its nodes, real processes on real disks.
 
+use crate::rig::{BOUND, PROGRAM, until};
 use futures_util::StreamExt;
 use hyper::http::{HeaderMap, HeaderValue, Method};
+use raftwerk_launcher::Process;
 use raftwerk_net::client::{Limits, Response, request};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::observe::{FromSupervisor, ProcessView, ReportKind};
-use rustix::process::{Pid, Signal, kill_process, test_kill_process};
-use std::io::{BufRead, BufReader};
+use rustix::process::{Pid, Signal, test_kill_process};
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::process::{Command, ExitStatus, Output};
 use std::time::{Duration, Instant};
+use tempfile::NamedTempFile;
 use tokio_tungstenite::tungstenite::Message;
-
-pub const PROGRAM: &str = env!("CARGO_BIN_EXE_raftwerk");
-pub const BOUND: Duration = Duration::from_secs(60);
 
 /// A running supervisor; killed when dropped, and its nodes with it.
 pub struct Play {
-    child: Child,
+    process: Process,
+    _log: NamedTempFile,
     pub url: String,
 }
 
 impl Play {
     pub fn start(data: &Path, nodes: u64) -> Play {
-        let mut child = Command::new(PROGRAM)
-            .args(["play", "--no-open", "--port", "0"])
-            .args(["--nodes", &nodes.to_string()])
-            .arg("--data")
-            .arg(data)
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let first = lines.next().unwrap().unwrap();
-        let url = first.strip_prefix("Raftwerk runs on ").unwrap().to_string();
-        // Whatever follows is read, so that the supervisor never waits for us.
-        std::thread::spawn(move || lines.for_each(drop));
-        Play { child, url }
+        let (mut command, _log) = (Command::new(PROGRAM), NamedTempFile::new().unwrap());
+        command.args(["play", "--no-open", "--port", "0"]);
+        command.args(["--nodes", &nodes.to_string(), "--data"]);
+        command.arg(data);
+        let mut process = Process::start(command, _log.path()).unwrap();
+        let url = until("the URL of the supervisor", || {
+            process.must_run().unwrap();
+            let output = process.output();
+            let (_, rest) = output.split_once("Raftwerk runs on ")?;
+            Some(rest.split_once('\n')?.0.to_string())
+        });
+        Play { process, _log, url }
     }
 
     pub fn cli(&self, words: &[&str]) -> Output {
@@ -47,13 +45,10 @@ impl Play {
 
     /// Repeats a command until it succeeds, and gives what it printed.
     pub fn said(&self, words: &[&str]) -> String {
-        let mut said = String::new();
-        until(&format!("{words:?}"), || {
-            let output = self.cli(words);
-            said = String::from_utf8(output.stdout).unwrap();
-            output.status.success()
+        let output = until(&format!("{words:?}"), || {
+            Some(self.cli(words)).filter(|output| output.status.success())
         });
-        said
+        String::from_utf8(output.stdout).unwrap()
     }
 
     pub async fn ask(
@@ -141,24 +136,11 @@ impl Play {
     }
 
     pub fn signal(&self, signal: Signal) {
-        kill_process(pid(self.child.id()), signal).unwrap();
+        self.process.signal(signal).unwrap();
     }
 
     pub fn end(&mut self) -> ExitStatus {
-        let mut status = None;
-        until("the end of the supervisor", || {
-            status = self.child.try_wait().unwrap();
-            status.is_some()
-        });
-        status.unwrap()
-    }
-}
-
-impl Drop for Play {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        until("the supervisor ends", || self.process.ended().unwrap())
     }
 }
 
@@ -176,12 +158,4 @@ pub fn runs(number: u32) -> bool {
             .starts_with('Z')
     });
     test_kill_process(pid(number)).is_ok() && !zombie
-}
-
-pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + BOUND;
-    while !is_so() {
-        assert!(Instant::now() < end, "{what} does not come");
-        std::thread::sleep(Duration::from_millis(50));
-    }
 }

@@ -1,7 +1,8 @@
 //! A watch through the supervisor.
 
-use super::rig::{BOUND, Play};
+use super::rig::Play;
 use crate::locks::client::until;
+use crate::rig::BOUND;
 use hyper::http::{HeaderMap, Method};
 use raftwerk_net::client::{Limits, request, stream::begin};
 

@@ -1,6 +1,6 @@
 //! SIGTERM: the orderly end of a node (thesis 3.10).
 
-use crate::rig::{BOUND, Fleet, ask};
+use crate::rig::{BOUND, Fleet, ask, wait_for};
 use hyper::http::Method;
 use raftwerk_net::client::{Client, ClientError};
 use rustix::process::Signal;
@@ -8,7 +8,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How often the leader is stopped.
 const STOPS: u64 = 4;
@@ -16,14 +16,6 @@ const STOPS: u64 = 4;
 /// What a node has logged in all its lives.
 fn log(fleet: &Fleet, id: u64) -> String {
     std::fs::read_to_string(fleet.data(id).with_extension("log")).unwrap()
-}
-
-async fn wait_for(what: &str, holds: impl Fn() -> bool) {
-    let end = Instant::now() + BOUND;
-    while !holds() {
-        assert!(Instant::now() < end, "{what}: never");
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
 }
 
 /// Writes at one node until it is enough; every write must end as done or as certainly not done.
@@ -58,7 +50,7 @@ async fn a_stopped_leader_hands_over_and_no_write_ends_unknown() {
     for stop in 1..=STOPS {
         let leader = fleet.leader_of(&[1, 2, 3]).await;
         let so_far = done.load(SeqCst);
-        wait_for("writes", || done.load(SeqCst) > so_far + 20).await;
+        wait_for("writes", async || done.load(SeqCst) > so_far + 20).await;
         fleet.signal(leader, Signal::TERM);
         let last = fleet.last_words(leader).await;
         assert!(last.ends_with("has stopped"), "{last}");
@@ -90,7 +82,7 @@ async fn a_request_under_way_is_finished_and_a_second_signal_does_not_wait() {
     // The node has it when it answers something that was asked later.
     assert!(fleet.status(1).await.is_some());
     fleet.signal(1, Signal::TERM);
-    wait_for("its first words", || {
+    wait_for("its first words", async || {
         log(&fleet, 1).contains("received SIGTERM")
     })
     .await;
@@ -109,7 +101,7 @@ async fn a_request_under_way_is_finished_and_a_second_signal_does_not_wait() {
     let _never_finished = begin_write(&fleet.url(1));
     assert!(fleet.status(1).await.is_some());
     fleet.signal(1, Signal::INT);
-    wait_for("its first words", || {
+    wait_for("its first words", async || {
         log(&fleet, 1).contains("received SIGINT")
     })
     .await;
@@ -127,7 +119,7 @@ async fn a_node_that_has_not_started_yet_can_be_stopped() {
     fleet.kill(1);
     let joining = fleet.join(1);
     let address = fleet.url(joining)["http://".len()..].to_string();
-    wait_for("its socket", || TcpStream::connect(&address).is_ok()).await;
+    wait_for("its socket", async || TcpStream::connect(&address).is_ok()).await;
     fleet.signal(joining, Signal::TERM);
     assert_eq!(fleet.end_of(joining).await.0, Some(0));
     // The line about its attempt to join comes from another thread, and may be the last one.

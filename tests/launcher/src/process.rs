@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, kill_process};
 
 /// The signals that tests send.
@@ -15,15 +15,21 @@ pub struct Process {
     child: Child,
     name: String,
     log: PathBuf,
+    /// Where its output begins in the log.
+    offset: usize,
+    /// Once its end was noticed, its number may belong to another process.
+    status: Option<ExitStatus>,
 }
 
 impl Process {
-    /// Starts a program whose output, all of it, goes to a file.
+    /// Starts a program whose output, all of it, is appended to a file. Its input stays open and empty.
     pub fn start(mut command: Command, log: &Path) -> Result<Self> {
         let name = command.get_program().to_string_lossy().into_owned();
-        let file = File::create(log).with_context(|| format!("cannot write {}", log.display()))?;
+        let file = File::options().create(true).append(true).open(log);
+        let file = file.with_context(|| format!("cannot write {}", log.display()))?;
+        let offset = usize::try_from(file.metadata()?.len())?;
         let child = command
-            .stdin(Stdio::null())
+            .stdin(Stdio::piped())
             .stdout(file.try_clone()?)
             .stderr(file)
             .spawn()
@@ -32,6 +38,8 @@ impl Process {
             child,
             name,
             log: log.to_path_buf(),
+            offset,
+            status: None,
         })
     }
 
@@ -42,14 +50,14 @@ impl Process {
 
     /// What it has written so far.
     pub fn output(&self) -> String {
-        std::fs::read(&self.log)
-            .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
-            .unwrap_or_default()
+        let bytes = std::fs::read(&self.log).unwrap_or_default();
+        String::from_utf8_lossy(bytes.get(self.offset..).unwrap_or_default()).into_owned()
     }
 
     /// Its end, if it has ended.
     pub fn ended(&mut self) -> Result<Option<ExitStatus>> {
-        Ok(self.child.try_wait()?)
+        self.status = self.child.try_wait()?;
+        Ok(self.status)
     }
 
     /// An error with its output if it has ended.
@@ -60,10 +68,9 @@ impl Process {
         Ok(())
     }
 
-    /// Sends a signal; an error if it has ended.
-    pub fn signal(&mut self, signal: Signal) -> Result<()> {
-        // Asked first, because the number of a process that has ended may belong to another.
-        self.must_run()?;
+    /// Sends a signal; an error if it is known to have ended.
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        ensure!(self.status.is_none(), "{} has ended", self.name);
         let pid = pid(self.child.id())?;
         kill_process(pid, signal).with_context(|| format!("cannot signal {}", self.name))
     }
@@ -71,7 +78,7 @@ impl Process {
     /// Ends it at once, as a power cut would, and waits until it is gone.
     pub fn kill(&mut self) -> Result<()> {
         self.child.kill()?;
-        self.child.wait()?;
+        self.status = Some(self.child.wait()?);
         Ok(())
     }
 }
@@ -84,7 +91,7 @@ impl Drop for Process {
 }
 
 /// Kills a process that some child started; that it has ended already is fine.
-pub(crate) fn kill_other(id: u32) {
+pub fn kill_other(id: u32) {
     if let Ok(pid) = pid(id) {
         let _ = kill_process(pid, Signal::KILL);
     }
