@@ -265,6 +265,17 @@ pub const STEPS: &[Step] = &[
         },
     ),
     step(
+        "storm-real",
+        When::Soak,
+        "five real nodes under faults for an hour, each answer checked by its revision",
+        |workspace| {
+            let line = format!("test {SERVER} --test processes storm::one_history");
+            let mut tests = workspace.cargo();
+            tests.args(line.split(' ')).env("RAFTWERK_SECONDS", "3600");
+            passed(must(&mut tests))
+        },
+    ),
+    step(
         "upgrade",
         When::Soak,
         "upgrade a cluster from each released program to this build, node by node",

@@ -7,41 +7,6 @@ use raftwerk_wire::record::{HEADER_BYTES, Header};
 use std::time::{Duration, Instant};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everything_survives_a_restart_of_all() {
-    let mut rig = Rig::started(3).await;
-    for n in 0..20 {
-        assert_eq!(rig.put(1 + n % 3, &format!("k{n}"), b"v").await.status, 200);
-    }
-    let before = rig.status(rig.leader().await).await;
-    for id in [1, 2, 3] {
-        rig.stop(id).await;
-    }
-    for id in [1, 2, 3] {
-        rig.start(id).expect("it starts again");
-    }
-    let leader = rig.leader().await;
-    for n in 0..20 {
-        assert_eq!(rig.get(1 + n % 3, &format!("k{n}")).await.body, "v");
-    }
-    let after = rig.status(leader).await;
-    assert_eq!(after.revision, before.revision);
-    assert!(after.term > before.term && after.last > before.last);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_ends_is_replaced_and_catches_up() {
-    let mut rig = Rig::started(3).await;
-    let old = rig.leader().await;
-    rig.stop(old).await;
-    let other = old % 3 + 1;
-    rig.leader().await;
-    assert_eq!(rig.put(other, "x", b"1").await.status, 200);
-    rig.start(old).expect("it starts again");
-    rig.leader().await;
-    assert_eq!(rig.get(old, "x?read=follower").await.body, "1");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cut_off_leader_says_so_and_the_rest_goes_on() {
     let rig = Rig::started(3).await;
     let old = rig.leader().await;

@@ -98,16 +98,6 @@ impl Fleet {
         (status.code(), last.unwrap_or_default())
     }
 
-    /// The leader that some node believes in at this moment.
-    pub async fn believed_leader(&self) -> Option<u64> {
-        for id in self.ids() {
-            if let Some(said) = self.status(id).await {
-                return said.leader;
-            }
-        }
-        None
-    }
-
     /// What a node that was just started says about its log.
     pub async fn condition_of(&mut self, id: u64) -> String {
         let end = Instant::now() + BOUND;

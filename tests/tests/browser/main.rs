@@ -4,7 +4,6 @@
 mod axe;
 mod console;
 mod data;
-mod history;
 mod late;
 mod live;
 mod nodes;

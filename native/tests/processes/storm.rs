@@ -1,0 +1,131 @@
+//! Five real nodes under faults, while clients write, read and watch over HTTP and gRPC. Every answer is
+//! then checked by its revision. This covers what the simulator leaves out: sockets, threads and files.
+//!
+//! `RAFTWERK_SEED` repeats the faults and the clients' choices of a run, but not its timing.
+//! `RAFTWERK_SECONDS` is how long new rounds of faults begin.
+
+mod check;
+mod client;
+mod faults;
+mod grpc;
+mod http;
+mod torn;
+mod watch;
+
+use crate::joined::TIMING;
+use crate::load::digests;
+use crate::rig::{Fleet, wait_for};
+use check::{Action, Answer, Operation, Outcome};
+use client::{Api, Client, KEYS, Shared};
+use raftwerk_core::rng::Rng;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::{Duration, Instant};
+use watch::Watcher;
+
+/// Clients of each API; each sends one request at a time.
+const CLIENTS: usize = 5;
+/// Each kind of answer must have come this often over each API.
+const ENOUGH: usize = 5;
+/// Nodes are killed while they take a snapshot, receive one, and trim their logs.
+const FLAGS: [&str; 4] = [
+    "--snapshot-entries=60",
+    "--snapshot-keep=10",
+    "--lease-reads",
+    "--enable-chaos",
+];
+
+fn setting(name: &str) -> Option<u64> {
+    let text = std::env::var(name).ok()?;
+    Some(text.parse().unwrap_or_else(|why| panic!("{name}: {why}")))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_history_explains_every_answer_of_five_nodes_under_faults() {
+    let seed = setting("RAFTWERK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
+    let length = Duration::from_secs(setting("RAFTWERK_SECONDS").unwrap_or(15));
+    println!("RAFTWERK_SEED={seed}");
+    let mut random = Rng::new(seed);
+    let mut fleet = Fleet::start(5, &[&TIMING[..], &FLAGS].concat());
+    fleet.leader_of(&fleet.ids()).await;
+    let shared = Arc::new(Shared::default());
+    shared.use_nodes(&fleet);
+    let watchers = Api::BOTH.map(|api| Watcher::start(&shared, api, random.bits()));
+    let clients = Vec::from_iter(Api::BOTH.repeat(CLIENTS).into_iter().map(|api| {
+        let client = Client::new(&shared, api, random.bits());
+        (api, tokio::spawn(client.run()))
+    }));
+
+    let start = Instant::now();
+    while start.elapsed() < length {
+        faults::round(&mut fleet, &shared, &mut random).await;
+    }
+
+    shared.stop.store(true, SeqCst);
+    let mut operations = Vec::new();
+    for (api, client) in clients {
+        operations.extend(client.await.unwrap().into_iter().map(|one| (api, one)));
+    }
+    assert_enough(&operations);
+    let mut operations = Vec::from_iter(operations.into_iter().map(|(_, one)| one));
+    operations.extend(read_everything(&fleet, &shared).await);
+
+    // A write whose outcome is unknown may still follow, so the watches need not be equally long.
+    let revision = digests(&fleet).await[0].1;
+    let mut histories = Vec::new();
+    for watcher in watchers {
+        histories.push(watcher.finish(revision).await);
+    }
+    for (http, grpc) in histories[0].iter().zip(&histories[1]) {
+        assert_eq!(http.change, grpc.change, "the watches differ");
+    }
+    for history in &histories {
+        check::check(history, &operations).unwrap_or_else(|why| panic!("{why}"));
+    }
+    let digests = digests(&fleet).await;
+    assert!(digests.iter().all(|one| *one == digests[0]), "{digests:?}");
+    println!("{} requests, {revision} revisions", operations.len());
+}
+
+/// Reads each key from the store of each node, so that the check notices a write that one has lost.
+async fn read_everything(fleet: &Fleet, shared: &Arc<Shared>) -> Vec<Operation> {
+    let mut client = Client::new(shared, Api::Grpc, 0);
+    for id in fleet.ids() {
+        client.turn_to(fleet.url(id));
+        for key in 0..KEYS {
+            let answers = async || client.ask(key, Action::Get).await;
+            wait_for(&format!("node {id} answers a read"), answers).await;
+        }
+    }
+    client.operations
+}
+
+/// A run in which too little has happened proves nothing.
+fn assert_enough(operations: &[(Api, Operation)]) {
+    let kind = |one: &Operation| match (one.action, one.outcome) {
+        (Action::Put(_), Outcome::Answered(_, _)) => "puts",
+        (Action::Get, Outcome::Answered(_, _)) => "reads",
+        (Action::Delete, Outcome::Answered(_, Answer::Changed(_))) => "deletions",
+        (Action::PutIf { .. }, Outcome::Answered(_, Answer::Changed(_))) => "conditions that held",
+        (Action::PutIf { .. }, Outcome::Answered(_, _)) => "conditions that failed",
+        (_, Outcome::Unknown) => "unknown outcomes",
+        _ => "others",
+    };
+    let kinds = [
+        "puts",
+        "reads",
+        "deletions",
+        "conditions that held",
+        "conditions that failed",
+        "unknown outcomes",
+    ];
+    for api in Api::BOTH {
+        let of_api = || operations.iter().filter(|(used, _)| *used == api);
+        let counts = kinds.map(|name| (name, of_api().filter(|one| kind(&one.1) == name).count()));
+        println!("{api:?}: {counts:?}");
+        let [answers @ .., (_, unknown)] = counts;
+        let is_enough = unknown > 0 && answers.iter().all(|(_, count)| *count >= ENOUGH);
+        assert!(is_enough, "too little has happened over {api:?}");
+    }
+}
