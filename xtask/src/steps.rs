@@ -95,7 +95,7 @@ pub const STEPS: &[Step] = &[
     step(
         "tidy",
         When::Always,
-        "every source file starts with a description",
+        "source files start with a description, and the guides name what exists",
         |workspace| passed(tidy::run(workspace)),
     ),
     step("lint", When::Always, "lints", |workspace| {
