@@ -1,8 +1,8 @@
 //! Requests to the store, its snapshots and backups.
 
 use super::Samples;
+use crate::backup::write;
 use raftwerk_disk::backup::Head;
-use raftwerk_disk::backup::write;
 use raftwerk_kv::{
     Command, Compare, Expect, Keys, Operation, Order, Put, Range, Relation, Request, Store, Target,
     Transaction,
