@@ -6,6 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::lease_note::LeaseNote;
 use crate::limits::{
     MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES, MAX_OPERATIONS,
     MAX_TRANSACTION_BYTES,
@@ -283,6 +284,7 @@ impl Request {
                 format!("grant lease {lease} of {seconds} s")
             }
             Command::RevokeLeases { leases } => match &leases[..] {
+                _ if LeaseNote::numbers(self).is_some() => "note on leases".to_owned(),
                 [only] => format!("revoke lease {only}"),
                 more => format!("revoke {} leases", more.len()),
             },

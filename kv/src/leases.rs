@@ -1,10 +1,9 @@
 //! Leases: a key that was put under a lease is removed when the lease ends.
 //!
 //! The store knows which leases exist, how long they last and which keys they hold, but not when they
-//! end: it has no clock. The host of the leader counts their time, and proposes
+//! end: it has no clock. The hosts count their time, and that of the leader proposes
 //! [`crate::Command::RevokeLeases`] when it is over. To keep a lease alive, a client asks the leader,
-//! which starts counting again; that is not in the log. A new leader gives every lease its whole time
-//! again, from the first entry of its own term on.
+//! which starts counting again. The other hosts learn what they need from [`crate::LeaseNote`]s.
 
 use crate::command::Payload;
 use crate::table::{Row, Table};

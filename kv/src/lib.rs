@@ -37,6 +37,7 @@ mod command;
 mod digest;
 mod entry;
 mod history;
+mod lease_note;
 mod leases;
 mod limits;
 mod range;
@@ -57,6 +58,7 @@ pub const SABOTAGE: bool = cfg!(feature = "sabotage");
 pub use command::{Command, CommandError, Detail, Expect, Payload, Request, SessionTag};
 pub use entry::{REQUEST_VERSION, TRANSACTION_VERSION};
 pub use history::{Change, Changes, Compacted};
+pub use lease_note::LeaseNote;
 pub use leases::Lease;
 pub use limits::{
     MAX_ALL_OPERATIONS, MAX_HISTORY_BYTES, MAX_HISTORY_CHANGES, MAX_KEPT_BYTES, MAX_KEPT_CHANGES,

@@ -45,8 +45,8 @@ impl Options {
 pub enum Accepted {
     /// A write of a caller, which is now the last entry of the log.
     Write,
-    /// The end of leases whose time is over, which is now the last entry of the log.
-    LeaseExpiry,
+    /// The leader's own entry about leases, which is now the last entry of the log.
+    Leases,
     /// A read.
     Read,
     /// A transfer of leadership.
@@ -60,6 +60,12 @@ pub enum Accepted {
 pub trait Host {
     /// Whether the disk is so full that it must take no more writes of clients.
     fn is_disk_full(&self) -> bool;
+
+    /// Whether the log may hold leases. A program whose host says no, such as the page, need not
+    /// contain the code that counts their time.
+    fn has_leases(&self) -> bool {
+        true
+    }
 
     /// Whether a connection to this member is known to be open.
     fn is_connected(&self, _member: NodeId) -> bool {

@@ -1,141 +1,308 @@
-//! When leases end. The state machine has no clock, so the leader counts.
+//! When leases end. The store has no clock, so every member counts, and the leader puts the end of a
+//! lease into the log. A lease may last longer than it should, but never shorter.
 //!
-//! When the time of a lease is over, the leader puts its end into the log, where all nodes remove its
-//! keys. A client that keeps a lease alive asks the leader, which has its leadership confirmed as for
-//! a read, and then counts from the beginning; that is not in the log. A new leader does not know how
-//! far the old one had counted, and gives every lease its whole time again. So a lease may last
-//! longer than it should, but never shorter.
+//! A member counts from when it applies the grant. A client renews at the leader, which has its
+//! leadership confirmed as for a read and counts from the beginning. Logging every renewal would
+//! cost a sync each, so the leader logs only the first one of a lease in its term
+//! ([`LeaseNote::Renewed`]). When the next term begins, the members give these leases their whole
+//! time, since they may have been renewed a moment ago, and go on counting all others. So a lease
+//! that its client has abandoned begins again at most once.
+//!
+//! - Time without a leader does not count, because no client can renew then.
+//! - A member that starts or loads a snapshot takes all leases for renewed. So that restarting the
+//!   members in turn does not keep leases alive, a leader that is asked to hand over logs the times
+//!   that are left ([`LeaseNote::TimesLeft`]).
+//! - A leader of an older version renews without notes. So each leader logs a note as soon as there
+//!   are leases, if only an empty one, and after a term without any, all leases begin again.
 
-use raftwerk_core::Time;
-use raftwerk_kv::{Lease, Store};
+use raftwerk_core::{LogId, Span, Time};
+use raftwerk_kv::{Answer, Lease, LeaseNote, Store};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Most leases that end in one entry.
 const AT_ONCE: usize = 256;
 
-/// When each lease ends, at the leader.
+/// Most leases in one note.
+const IN_NOTE: usize = 4_096;
+
+/// When each lease ends. The collections hold plain numbers, because the page contains the code for
+/// those already, and would grow with every other type.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Deadlines {
-    /// The term in which this node leads; 0 while it does not.
+    /// The term of the last applied entry, and whether that term has a note.
     term: u64,
-    /// The end of each lease, and the same by time. Both hold plain numbers, because the page
-    /// contains the code for such collections already, and would grow with every other type.
+    has_note: bool,
+    /// For each lease of the store: its end by `clock`, and an entry at or after its grant.
     ends: BTreeMap<u64, u64>,
+    granted: BTreeMap<u64, u64>,
+    /// The leases that the leader of `term` may have renewed.
+    renewed: BTreeSet<u64>,
+    clock: LeaseClock,
+    leader: Leadership,
+    #[cfg(feature = "sabotage")]
+    pub fault: Option<crate::Fault>,
+}
+
+/// A clock that stands still while there is no leader.
+#[derive(Clone, Copy, Debug, Default)]
+struct LeaseClock {
+    /// When this member last led or heard a leader.
+    contact: Option<Time>,
+    paused: u64,
+}
+
+impl LeaseClock {
+    fn at(self, now: Time) -> u64 {
+        now.0.saturating_sub(self.paused)
+    }
+}
+
+/// What a member keeps only while it leads.
+#[derive(Clone, Debug, Default)]
+struct Leadership {
+    /// 0 while it does not lead.
+    term: u64,
+    /// The leases by their ends, without those whose end is proposed.
     order: BTreeSet<(u64, u64)>,
+    has_proposed_note: bool,
+    /// The leases whose renewals wait for a note, and those of them that are in no note yet.
+    waiting: BTreeSet<u64>,
+    unnoted: Vec<i64>,
+    /// Its notes of times that are not applied yet.
+    times_in_flight: usize,
 }
 
 impl Deadlines {
-    /// This node leads in a term, or does not lead. To be called in each turn.
-    pub fn lead(&mut self, term: Option<u64>, store: &Store, now: Time) {
-        let term = term.unwrap_or(0);
-        if self.term == term {
+    /// The store comes from a snapshot that ends with this entry.
+    pub fn load(&mut self, store: &Store, last: LogId) {
+        (self.term, self.has_note) = (last.term.0, false);
+        (self.ends, self.granted, self.renewed) = Default::default();
+        for lease in store.leases().map(|lease| lease.id.cast_unsigned()) {
+            // This member leads only after another term has begun, which sets the end.
+            self.ends.insert(lease, 0);
+            self.granted.insert(lease, last.index.0);
+            if !broken!(self.fault, SnapshotEndsLeases) {
+                self.renewed.insert(lease);
+            }
+        }
+    }
+
+    /// To be called in each turn: the term in which this member leads, if it does, and when it last
+    /// led or heard a leader. A silence longer than `patience` was a time without a leader.
+    pub fn turn(&mut self, leads: Option<u64>, contact: Option<Time>, patience: Span) {
+        let term = leads.unwrap_or(0);
+        let has_led = term > 0 && term == self.leader.term;
+        if let Some((before, now)) = self.clock.contact.zip(contact)
+            && !has_led
+            && now.since(before) > patience
+            && !broken!(self.fault, CountsWithoutLeader)
+        {
+            self.clock.paused += now.since(before).0;
+        }
+        self.clock.contact = self.clock.contact.max(contact);
+        if term == self.leader.term {
             return;
         }
-        *self = Deadlines {
+        self.leader = Leadership {
             term,
-            ..Deadlines::default()
+            ..Leadership::default()
         };
-        if term > 0 {
-            store.leases().for_each(|lease| self.start(lease, now));
+        if term > 0 && !broken!(self.fault, NewLeaderForgets) {
+            for (lease, end) in &self.ends {
+                self.leader.order.insert((*end, *lease));
+            }
         }
     }
 
-    /// Whether it counts for this term. If not, a missing deadline says nothing about a lease.
-    #[must_use]
+    /// Whether it leads in this term and has applied all entries of earlier terms. Until then its
+    /// times may be too short.
     pub fn counts_for(&self, term: u64) -> bool {
-        self.term > 0 && self.term == term
+        term > 0 && self.leader.term == term && self.term == term
     }
 
-    /// Counts from the beginning.
-    pub fn start(&mut self, lease: Lease, now: Time) {
-        if self.term > 0 {
-            let micros = lease.seconds.saturating_mul(1_000_000);
-            self.end_at(lease.id, Time(now.0.saturating_add(micros)));
+    // ---------------------------------------------------------------- the log
+
+    /// An entry of this term is about to be applied.
+    pub fn enter_term(&mut self, term: u64, store: &Store, now: Time) {
+        if term == self.term {
+            return;
+        }
+        let renewed = std::mem::take(&mut self.renewed);
+        let all = !self.has_note || broken!(self.fault, AllBeginAgain);
+        (self.term, self.has_note) = (term, false);
+        if all {
+            store.leases().for_each(|lease| self.start(lease, now));
+        } else if !broken!(self.fault, RenewalsForgotten) {
+            let leases = renewed
+                .iter()
+                .filter_map(|id| store.lease(id.cast_signed()));
+            leases.for_each(|lease| self.start(lease, now));
         }
     }
 
-    /// Keeps a lease alive. False: its time is over, and its end may be in the log already.
-    pub fn keep(&mut self, lease: Lease, now: Time) -> bool {
-        let counts = self.ends.contains_key(&lease.id.cast_unsigned());
-        if counts {
+    /// The store has applied a command, with this answer.
+    pub fn applied(&mut self, store: &Store, command: &[u8], answer: &Answer, now: Time) {
+        match answer {
+            Answer::LeaseGranted { lease, .. } => self.grant(*lease, store, now),
+            Answer::LeasesRevoked { .. } => self.revoke(command, store),
+            Answer::UnknownSession => self.read_note(command, now),
+            _ => {}
+        }
+    }
+
+    fn grant(&mut self, id: i64, store: &Store, now: Time) {
+        // A session repeats the answer to a grant, also when the lease is ending or gone.
+        if let Some(lease) = store.lease(id)
+            && !self.ends.contains_key(&id.cast_unsigned())
+        {
+            self.granted.insert(id.cast_unsigned(), store.applied());
             self.start(lease, now);
         }
-        counts
+    }
+
+    fn revoke(&mut self, command: &[u8], store: &Store) {
+        let command = raftwerk_kv::Request::decode(command).map(|request| request.command);
+        let Ok(raftwerk_kv::Command::RevokeLeases { leases }) = command else {
+            return;
+        };
+        let gone = leases.into_iter().filter(|id| store.lease(*id).is_none());
+        for lease in gone.map(i64::cast_unsigned) {
+            if let Some(end) = self.ends.remove(&lease) {
+                self.leader.order.remove(&(end, lease));
+            }
+            self.granted.remove(&lease);
+            self.renewed.remove(&lease);
+        }
+    }
+
+    fn read_note(&mut self, command: &[u8], now: Time) {
+        let Some(note) = LeaseNote::decode(command) else {
+            return;
+        };
+        self.has_note = true;
+        match note {
+            LeaseNote::Renewed(leases) => {
+                for lease in leases.into_iter().map(i64::cast_unsigned) {
+                    self.leader.waiting.remove(&lease);
+                    if self.ends.contains_key(&lease) {
+                        self.renewed.insert(lease);
+                    }
+                }
+            }
+            LeaseNote::TimesLeft { applied, times } => {
+                self.leader.times_in_flight -= usize::from(self.counts_for(self.term));
+                for (lease, left) in times {
+                    let lease = lease.cast_unsigned();
+                    if self.granted.get(&lease).is_some_and(|at| *at <= applied) {
+                        self.set_time_left(lease, left, now);
+                    }
+                }
+            }
+        }
+    }
+
+    fn set_time_left(&mut self, lease: u64, left: u64, now: Time) {
+        let end = self.clock.at(now).saturating_add(left);
+        // The note is late by its way here, so a count that has missed no renewal may be better.
+        if self.renewed.remove(&lease) || self.ends.get(&lease).is_some_and(|own| end < *own) {
+            self.end_at(lease, end);
+        }
+    }
+
+    // ------------------------------------------------------------- the leader
+
+    /// Keeps a lease alive. False: its client has to wait for a commit, and this is to be called
+    /// again. Either the end of the lease is in the log, or the others do not know yet that it is
+    /// renewed.
+    pub fn renew(&mut self, lease: Lease, now: Time) -> bool {
+        let id = lease.id.cast_unsigned();
+        let end = self.ends.get(&id);
+        if !end.is_some_and(|end| self.leader.order.contains(&(*end, id))) {
+            return broken!(self.fault, LateRenewal);
+        }
+        self.start(lease, now);
+        if self.renewed.contains(&id) {
+            return self.leader.times_in_flight == 0 || broken!(self.fault, RenewsAfterTimes);
+        }
+        if self.leader.waiting.insert(id) {
+            self.leader.unnoted.push(lease.id);
+        }
+        broken!(self.fault, RenewsBeforeNote)
+    }
+
+    /// The note that the leader has to propose now, if any.
+    pub fn due_note(&self) -> Option<LeaseNote> {
+        let leader = &self.leader;
+        let is_first = leader.term > 0 && !leader.has_proposed_note && !self.ends.is_empty();
+        let leases = &leader.unnoted[..leader.unnoted.len().min(IN_NOTE)];
+        (is_first || !leases.is_empty()).then(|| LeaseNote::Renewed(leases.to_vec()))
+    }
+
+    /// The note before a hand-over. If there are too many leases, it has those that end last.
+    pub fn times_left(&self, applied: u64, now: Time) -> Option<LeaseNote> {
+        let last = self.leader.order.iter().rev().take(IN_NOTE);
+        let now = self.clock.at(now);
+        let times = last.map(|(end, lease)| (lease.cast_signed(), end.saturating_sub(now)));
+        let times: Vec<(i64, u64)> = times.collect();
+        let is_due = self.counts_for(self.term) && !broken!(self.fault, HandsOverNoTimes);
+        (is_due && !times.is_empty()).then_some(LeaseNote::TimesLeft { applied, times })
+    }
+
+    /// One of these two notes is in the log now.
+    pub fn proposed(&mut self, note: &LeaseNote) {
+        self.leader.has_proposed_note = true;
+        match note {
+            LeaseNote::Renewed(leases) => drop(self.leader.unnoted.drain(..leases.len())),
+            LeaseNote::TimesLeft { .. } => self.leader.times_in_flight += 1,
+        }
     }
 
     /// Whole seconds until a lease ends.
     pub fn seconds_left(&self, lease: i64, now: Time) -> u64 {
-        self.ends
-            .get(&lease.cast_unsigned())
-            .map_or(0, |end| end.saturating_sub(now.0) / 1_000_000)
+        let end = self.ends.get(&lease.cast_unsigned());
+        end.map_or(0, |end| end.saturating_sub(self.clock.at(now)) / 1_000_000)
     }
 
     /// Leases whose time is over. From now on they cannot be kept alive.
     pub fn over(&mut self, now: Time) -> Vec<i64> {
         let mut over = Vec::new();
-        while over.len() < AT_ONCE
-            && let Some((end, lease)) = self.order.first().copied()
-            && end <= now.0
+        while (self.counts_for(self.term) || broken!(self.fault, ExpiresBeforeCatchingUp))
+            && over.len() < AT_ONCE
+            && let Some((end, lease)) = self.leader.order.first().copied()
+            && end <= self.clock.at(now)
         {
-            self.order.remove(&(end, lease));
-            self.ends.remove(&lease);
+            self.leader.order.remove(&(end, lease));
             over.push(lease.cast_signed());
         }
         over
     }
 
     /// The end of these leases could not be put into the log: it is due again.
-    pub fn again(&mut self, leases: Vec<i64>, now: Time) {
-        leases.into_iter().for_each(|lease| self.end_at(lease, now));
+    pub fn again(&mut self, leases: Vec<i64>) {
+        for lease in leases.into_iter().map(i64::cast_unsigned) {
+            if let Some(end) = self.ends.get(&lease) {
+                self.leader.order.insert((*end, lease));
+            }
+        }
     }
 
-    fn end_at(&mut self, lease: i64, Time(end): Time) {
-        let lease = lease.cast_unsigned();
-        if let Some(before) = self.ends.insert(lease, end) {
-            self.order.remove(&(before, lease));
+    /// Counts from the beginning.
+    fn start(&mut self, lease: Lease, now: Time) {
+        let micros = lease.seconds.saturating_mul(1_000_000);
+        let end = self.clock.at(now).saturating_add(micros);
+        self.end_at(lease.id.cast_unsigned(), end);
+    }
+
+    fn end_at(&mut self, lease: u64, end: u64) {
+        let is_ordered = match self.ends.insert(lease, end) {
+            Some(before) => self.leader.order.remove(&(before, lease)),
+            None => self.leader.term > 0,
+        };
+        if is_ordered {
+            self.leader.order.insert((end, lease));
         }
-        self.order.insert((end, lease));
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use raftwerk_kv::{Command, Request};
-
-    const SECOND: u64 = 1_000_000;
-
-    fn lease(id: i64, seconds: u64) -> Lease {
-        Lease { id, seconds }
-    }
-
-    #[test]
-    fn the_leader_counts_and_the_next_one_begins_again() {
-        let mut store = Store::new();
-        let (id, seconds) = (7, 3);
-        let grant = Request::from(Command::GrantLease { lease: id, seconds });
-        store.apply(1, 0, &grant.encode());
-        let mut deadlines = Deadlines::default();
-        deadlines.start(lease(id, seconds), Time(0));
-        assert!(
-            deadlines.over(Time(u64::MAX)).is_empty(),
-            "it does not lead"
-        );
-        deadlines.lead(Some(2), &store, Time(SECOND));
-        deadlines.lead(Some(2), &store, Time(2 * SECOND));
-        assert!(deadlines.over(Time(4 * SECOND - 1)).is_empty());
-        assert!(deadlines.keep(lease(id, seconds), Time(3 * SECOND)));
-        assert_eq!(deadlines.seconds_left(id, Time(3 * SECOND + 1)), 2);
-        assert!(deadlines.over(Time(6 * SECOND - 1)).is_empty());
-        assert_eq!(deadlines.over(Time(6 * SECOND)), [7]);
-        assert!(
-            !deadlines.keep(lease(id, seconds), Time(6 * SECOND)),
-            "too late"
-        );
-        deadlines.again(vec![7], Time(6 * SECOND));
-        assert_eq!(deadlines.over(Time(6 * SECOND)), [7]);
-        deadlines.lead(None, &store, Time(6 * SECOND));
-        deadlines.lead(Some(4), &store, Time(8 * SECOND));
-        assert_eq!(deadlines.over(Time(11 * SECOND)), [7]);
-    }
-}
+mod tests;

@@ -19,6 +19,20 @@
 //! | `access`    | users and roles, and what a caller may do                          |
 //! | `unapplied` | the entries that a backup without a leader may have to include     |
 
+/// Whether a [`Fault`] is planted. Without the feature `sabotage` this is the constant `false`.
+#[cfg(feature = "sabotage")]
+macro_rules! broken {
+    ($planted:expr, $fault:ident) => {
+        $planted == Some(crate::Fault::$fault)
+    };
+}
+#[cfg(not(feature = "sabotage"))]
+macro_rules! broken {
+    ($planted:expr, $fault:ident) => {
+        cfg!(feature = "sabotage")
+    };
+}
+
 pub mod access;
 mod gathering;
 mod host;

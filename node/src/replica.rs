@@ -2,9 +2,10 @@
 
 mod admin;
 mod applying;
+mod leases;
 mod reads;
 #[cfg(feature = "sabotage")]
-mod sabotage;
+pub(crate) mod sabotage;
 mod snapshots;
 mod writes;
 
@@ -89,16 +90,19 @@ pub struct Replica<C> {
     committed: VecDeque<(Index, Ticket)>,
     /// Requests that end when the store has reached an entry, in the order of their tickets.
     due: Vec<(Ticket, Index)>,
-    /// Renewals of leases whose end is in the log, and not committed yet.
+    /// Renewals that wait for a commit: of the end of their lease, or of a note.
     late_renewals: Vec<(C, i64, ReadPermit)>,
     replies: VecDeque<(C, Reply)>,
-    /// When leases end, if this replica leads.
+    /// When leases end.
     leases: Deadlines,
     sent: applying::LastSent,
     snapshots: snapshots::SnapshotWork,
     /// The store has not caught up yet with what it held before the last restart.
     starting: bool,
     halted: Option<Halt>,
+    /// The last write that was handed out, for [`Fault::NoWaitForSync`].
+    #[cfg(feature = "sabotage")]
+    unsynced: Option<WriteSeq>,
 }
 
 impl<C> Replica<C> {
@@ -106,7 +110,11 @@ impl<C> Replica<C> {
     #[must_use]
     pub fn new(raft: Raft, store: Store, options: Options) -> Replica<C> {
         let snapshot = raft.view().snapshot();
-        let applied = snapshot.map_or(Index(0), |meta| meta.last.index);
+        let last = snapshot.map_or(LogId::new(0, 0), |meta| meta.last);
+        let (applied, mut leases) = (last.index, Deadlines::default());
+        #[cfg(feature = "sabotage")]
+        leases.fault.clone_from(&options.fault);
+        leases.load(&store, last);
         Replica {
             options,
             raft,
@@ -120,11 +128,13 @@ impl<C> Replica<C> {
             due: Vec::new(),
             late_renewals: Vec::new(),
             replies: VecDeque::new(),
-            leases: Deadlines::default(),
+            leases,
             sent: applying::LastSent::default(),
             snapshots: snapshots::SnapshotWork::default(),
             starting: options.starting,
             halted: None,
+            #[cfg(feature = "sabotage")]
+            unsynced: None,
         }
     }
 
@@ -169,6 +179,8 @@ impl<C> Replica<C> {
     /// Ends a round of inputs: proposes the writes that have waited long enough, and the end of
     /// leases whose time is over.
     pub fn advance(&mut self, now: Time, host: &mut impl Host) {
+        #[cfg(feature = "sabotage")]
+        self.skip_sync(now);
         if self.options.gather_writes {
             let view = self.raft.view();
             let busy = view.role() == Role::Leader && view.commit() < view.last().index;
@@ -177,7 +189,10 @@ impl<C> Replica<C> {
                 self.begin(now, request, caller, host);
             }
         }
-        self.end_leases(now, host);
+        if host.has_leases() {
+            self.count_leases(now);
+            self.end_leases(now, host);
+        }
     }
 
     fn begin(&mut self, now: Time, request: Request, caller: C, host: &mut impl Host) {
@@ -212,7 +227,7 @@ impl<C> Replica<C> {
             Output::Apply { to, .. } => self.applicable = *to,
             Output::Install { meta } => {
                 self.applicable = meta.last.index;
-                self.snapshots.installing = Some(meta.last.index);
+                self.snapshots.installing = Some(meta.last);
             }
             Output::Settled { ticket, outcome } => self.settle(*ticket, *outcome),
             Output::ReadAt {
@@ -222,6 +237,10 @@ impl<C> Replica<C> {
             } => self.confirm(*ticket, *index, *until),
             Output::ReadFailed { ticket, why } => {
                 self.finish(*ticket, Reply::Read(Err(ReadRefusal::Refused(*why))));
+            }
+            #[cfg(feature = "sabotage")]
+            Output::Write(write) if broken!(self.options.fault, NoWaitForSync) => {
+                self.unsynced = Some(write.seq);
             }
             Output::Leader { .. } => self.sent.forget(),
             Output::TakeSnapshot { at_least } => self.snapshot_is_due(*at_least),
@@ -236,8 +255,8 @@ impl<C> Replica<C> {
         Some(output)
     }
 
-    /// Ends the requests that the store has caught up with. Returns whether a read had to be asked
-    /// of the core again: then go back to [`poll`](Self::poll).
+    /// Ends the requests that the store has caught up with. Returns whether the core has got
+    /// something new to do: then go back to [`poll`](Self::poll).
     ///
     /// `now` must be read from the clock after the store last changed (trap L6): the process may
     /// have been paused since, and the leader's lease may be over.
@@ -245,8 +264,10 @@ impl<C> Replica<C> {
         if self.halted.is_some() {
             return false;
         }
-        self.count_leases_if_leading(now);
-        self.retry_late_renewals(now);
+        if host.has_leases() {
+            self.count_leases(now);
+            self.retry_late_renewals(now);
+        }
         let last_ticket = self.last_ticket;
         let mut due = std::mem::take(&mut self.due);
         due.retain(|(ticket, index)| {
@@ -257,6 +278,9 @@ impl<C> Replica<C> {
             !reached
         });
         self.due = due;
+        if host.has_leases() {
+            self.note_renewals(now, host);
+        }
         self.last_ticket > last_ticket
     }
 

@@ -35,6 +35,9 @@ impl<C> Replica<C> {
             return;
         }
         for entry in entries {
+            if host.has_leases() {
+                self.leases.enter_term(entry.id.term.0, &self.store, now);
+            }
             let EntryBody::Command(command) = &entry.body else {
                 continue;
             };
@@ -49,10 +52,8 @@ impl<C> Replica<C> {
                     self.halted = Some(Halt::Unreadable(entry.id));
                     return;
                 }
-                if let Answer::LeaseGranted { lease, .. } = answer
-                    && let Some(lease) = self.store.lease(lease)
-                {
-                    self.leases.start(lease, now);
+                if host.has_leases() {
+                    self.leases.applied(&self.store, command, &answer, now);
                 }
                 WriteOutcome::Applied(AppliedWrite {
                     answer,
@@ -65,6 +66,8 @@ impl<C> Replica<C> {
             };
             // A snapshot may have skipped some.
             while self.committed.pop_front_if(|one| one.0 < index).is_some() {}
+            #[cfg(feature = "sabotage")]
+            super::sabotage::mix_up_callers(self.options.fault, &mut self.committed);
             if let Some((_, ticket)) = self.committed.pop_front_if(|one| one.0 == index)
                 && let Some(stage) = self.waiting.stage(ticket)
             {

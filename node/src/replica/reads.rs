@@ -28,6 +28,11 @@ impl<C> Replica<C> {
         caller: C,
         host: &mut impl Host,
     ) {
+        #[cfg(feature = "sabotage")]
+        if self.answers_for_the_leader(subject) {
+            let (index, lease, age) = (self.applied, None, None);
+            return self.reply(caller, Reply::Read(Ok(ReadPermit { index, lease, age })));
+        }
         match self.raft.read(now, self.next_ticket(), path) {
             Ok(()) => {
                 let ticket = self.accepted(Accepted::Read, host);
@@ -60,7 +65,8 @@ impl<C> Replica<C> {
                 index,
                 lease,
             };
-            self.due_at(ticket, index);
+            let is_early = broken!(self.options.fault, ReadsBeforeApply);
+            self.due_at(ticket, if is_early { Index(0) } else { index });
         }
     }
 
@@ -76,9 +82,7 @@ impl<C> Replica<C> {
         host: &mut impl Host,
     ) {
         let expired = permit.lease.is_some_and(|end| now >= end);
-        #[cfg(feature = "sabotage")]
-        let expired = expired && self.options.fault != Some(super::Fault::NoSecondLook);
-        if !expired {
+        if !expired || broken!(self.options.fault, NoSecondLook) {
             self.permit(now, subject, permit, caller);
         } else if self.options.repeat_expired_reads {
             self.read(now, ReadPath::Lease, subject, caller, host);
@@ -89,13 +93,16 @@ impl<C> Replica<C> {
 
     fn permit(&mut self, now: Time, subject: Subject, permit: ReadPermit, caller: C) {
         // The core serves a confirmed read even after this node has stepped down. The store is
-        // good for that, but the times of leases are gone.
+        // good for that, but another leader counts the time of leases.
         if subject != Subject::Store && !self.leases.counts_for(self.raft.view().term().0) {
+            if broken!(self.options.fault, RenewsAfterStepDown) {
+                return self.reply(caller, Reply::Read(Ok(permit)));
+            }
             return self.refuse_read(caller, Refusal::LeaderLost);
         }
         if let Subject::Renewal(id) = subject
             && let Some(lease) = self.store.lease(id)
-            && !self.leases.keep(lease, now)
+            && !self.leases.renew(lease, now)
         {
             // The commit that it waits for proves more than the leader's lease did.
             let lease = None;
@@ -106,7 +113,7 @@ impl<C> Replica<C> {
     }
 
     /// A lease has ended only when its end is committed: if this node loses the lead first, the
-    /// next leader may give the lease its whole time again. Renewals wait for one or the other.
+    /// next leader may keep it. Renewals wait for one or the other, as they do for a note.
     pub(super) fn retry_late_renewals(&mut self, now: Time) {
         for (caller, id, permit) in std::mem::take(&mut self.late_renewals) {
             self.permit(now, Subject::Renewal(id), permit, caller);

@@ -1,10 +1,13 @@
 //! Rules that a replica can be made to break, to prove that the simulator's checks notice.
 
 use super::Replica;
-use raftwerk_core::Payload;
-use raftwerk_kv::{Request, SessionTag};
+use crate::request::Subject;
+use raftwerk_core::trace::Role;
+use raftwerk_core::{Index, Payload, Ticket, Time};
+use raftwerk_kv::{Request, SessionTag, Store, Watch};
+use std::collections::VecDeque;
 
-/// A broken rule.
+/// A broken rule. `lab/SABOTAGE.md` says which check notices each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// A request is executed as often as it is in the log (thesis 6.3).
@@ -13,9 +16,89 @@ pub enum Fault {
     StaleSequence,
     /// A read is served although the leader's lease has ended meanwhile (trap L6).
     NoSecondLook,
+    /// A write counts as synced as soon as it is handed to the disk.
+    NoWaitForSync,
+    /// Two writes that are committed together get each other's answers.
+    WrongCaller,
+    /// A read is served before the store has reached its read point.
+    ReadsBeforeApply,
+    /// A follower answers a renewal from its own store.
+    FollowerRenews,
+    /// A renewal is acknowledged after the leader has stepped down.
+    RenewsAfterStepDown,
+    /// A renewal is acknowledged although the end of the lease is in the log.
+    LateRenewal,
+    /// The first renewal of a term is acknowledged before its note is committed.
+    RenewsBeforeNote,
+    /// A renewal is acknowledged after the times of a hand-over were logged.
+    RenewsAfterTimes,
+    /// A new leader counts on as if no lease had been renewed.
+    RenewalsForgotten,
+    /// A new leader ends leases before it has applied the entries of earlier terms.
+    ExpiresBeforeCatchingUp,
+    /// A lease that comes from a snapshot has no time left.
+    SnapshotEndsLeases,
+    /// A new leader does not end the leases of earlier terms.
+    NewLeaderForgets,
+    /// Each new leader gives every lease its whole time.
+    AllBeginAgain,
+    /// A leader that hands over does not log the times that leases have left.
+    HandsOverNoTimes,
+    /// The time of leases runs while there is no leader.
+    CountsWithoutLeader,
+    /// The changes in a snapshot wake no watch.
+    SnapshotWakesNoWatch,
+    /// A watch that is woken moves to the newest revision before it reads.
+    ProgressOvertakes,
+    /// A watch that is ahead of the store is moved back to it.
+    WatchMovesBack,
+    /// A watch goes on behind a compaction without an error.
+    SilentGap,
+    /// No copy of the store is kept for watches that a compaction overtakes.
+    CompactionOvertakes,
+    /// Watches are told of changes once a turn, not after each entry.
+    NotesOncePerTurn,
+}
+
+/// Swaps the callers of the next two committed writes.
+pub(super) fn mix_up_callers(fault: Option<Fault>, committed: &mut VecDeque<(Index, Ticket)>) {
+    if broken!(fault, WrongCaller)
+        && let [(_, first), (_, second), ..] = committed.make_contiguous()
+    {
+        std::mem::swap(first, second);
+    }
+}
+
+/// Moves a watch before it reads from this store.
+pub(crate) fn misplace_watch(fault: Option<Fault>, watch: &mut Watch, store: &Store) {
+    match fault {
+        Some(Fault::ProgressOvertakes) => watch.skip_to(store.revision()),
+        Some(Fault::SilentGap) => watch.skip_to(store.compacted_revision()),
+        // While all watches are quiet, the store is empty.
+        Some(Fault::WatchMovesBack) if (2..watch.progress()).contains(&store.revision()) => {
+            let mut back = Watch::new(watch.keys.clone(), store.revision());
+            (back.puts, back.deletes, back.previous) = (watch.puts, watch.deletes, watch.previous);
+            *watch = back;
+        }
+        _ => {}
+    }
 }
 
 impl<C> Replica<C> {
+    /// Tells the core that the last write is on disk, if this replica does not wait for that.
+    pub(super) fn skip_sync(&mut self, now: Time) {
+        if let Some(seq) = self.unsynced.take() {
+            self.raft.persisted(now, seq);
+        }
+    }
+
+    /// Whether this replica answers a renewal although it does not lead.
+    pub(super) fn answers_for_the_leader(&self, subject: Subject) -> bool {
+        broken!(self.options.fault, FollowerRenews)
+            && matches!(subject, Subject::Renewal(_))
+            && self.raft.view().role() != Role::Leader
+    }
+
     /// The command as the store sees it: without its session, if this replica executes it again.
     pub(super) fn without_session(&self, command: &Payload) -> Payload {
         if self.options.fault.is_some()

@@ -5,7 +5,7 @@
 
 use super::Replica;
 use crate::schedule::Schedule;
-use raftwerk_core::{Index, SnapshotMeta, Time};
+use raftwerk_core::{Index, LogId, SnapshotMeta, Time};
 use raftwerk_kv::Store;
 
 /// The snapshots that are due or in progress.
@@ -18,7 +18,7 @@ pub(super) struct SnapshotWork {
     /// A snapshot is being written.
     pub taking: bool,
     /// The last entry of the snapshot that has to replace the store next.
-    pub installing: Option<Index>,
+    pub installing: Option<LogId>,
 }
 
 impl<C> Replica<C> {
@@ -57,7 +57,9 @@ impl<C> Replica<C> {
     /// If there was no such output.
     pub fn install(&mut self, now: Time, store: Store) -> Store {
         let last = self.snapshots.installing.take();
-        self.applied = last.expect("the core has handed out a snapshot");
+        let last = last.expect("the core has handed out a snapshot");
+        self.applied = last.index;
+        self.leases.load(&store, last);
         self.raft.applied(now, self.applied);
         std::mem::replace(&mut self.store, store)
     }

@@ -61,6 +61,7 @@ impl Rig {
             lease,
             seconds,
         })));
+        assert_eq!(rig.run(), None);
         rig
     }
 
@@ -311,7 +312,9 @@ fn a_lease_ends_when_its_time_since_the_last_renewal_is_over() {
     let mut rig = Rig::with_lease();
     for _ in 0..3 {
         rig.now = rig.now + Span::millis(9_000);
-        assert!(is_permitted(&rig.ask(read(Subject::Renewal(7)))));
+        // The first one waits for its note.
+        let reply = rig.ask(read(Subject::Renewal(7))).or_else(|| rig.run());
+        assert!(is_permitted(&reply));
         assert_eq!(rig.replica.seconds_left(7, rig.now), 10);
     }
     rig.now = rig.now + Span::millis(10_000);

@@ -1,4 +1,4 @@
-//! Writes: those of callers, and the leader's own, which end leases.
+//! The writes of callers.
 //!
 //! A write is answered when the store has applied its entry. That it is committed is not enough,
 //! since the answer is the store's.
@@ -9,7 +9,7 @@ use crate::request::{Reply, WriteOutcome};
 use crate::waiting::Stage;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Outcome, Payload, Ticket, Time};
-use raftwerk_kv::{Command, Request};
+use raftwerk_kv::Request;
 
 impl<C> Replica<C> {
     pub(super) fn write(&mut self, now: Time, command: Payload, caller: C, host: &mut impl Host) {
@@ -49,7 +49,7 @@ impl<C> Replica<C> {
     /// The core has ended a write or an admin request.
     pub(super) fn settle(&mut self, ticket: Ticket, outcome: Outcome) {
         match (self.waiting.stage(ticket), outcome) {
-            // Nobody waits for the end of leases.
+            // Nobody waits for the leader's own entries.
             (None, _) => {}
             (Some(Stage::Admin), _) => self.end_admin(ticket, outcome),
             (Some(stage), Outcome::Committed(id)) => {
@@ -59,34 +59,6 @@ impl<C> Replica<C> {
             }
             (Some(_), Outcome::Lost) => self.finish(ticket, Reply::Write(WriteOutcome::Lost)),
             (Some(_), _) => self.finish(ticket, Reply::Write(WriteOutcome::Unknown)),
-        }
-    }
-
-    /// Begins to count the time of leases at a new leader, and stops at an old one.
-    pub(super) fn count_leases_if_leading(&mut self, now: Time) {
-        let view = self.raft.view();
-        let term = (view.role() == Role::Leader).then_some(view.term().0);
-        self.leases.lead(term, &self.store, now);
-    }
-
-    /// At the leader: puts the end of leases whose time is over into the log. If that entry is
-    /// lost, another node leads, and counts again.
-    pub(super) fn end_leases(&mut self, now: Time, host: &mut impl Host) {
-        self.count_leases_if_leading(now);
-        let mut leases = self.leases.over(now);
-        // The id of a revoked lease may be on its way to being granted again.
-        leases.retain(|lease| self.store.lease(*lease).is_some());
-        if leases.is_empty() {
-            return;
-        }
-        let revoke = Command::RevokeLeases {
-            leases: leases.clone(),
-        };
-        let command = Request::from(revoke).encode().into();
-        if self.raft.propose(now, self.next_ticket(), command).is_ok() {
-            self.accepted(Accepted::LeaseExpiry, host);
-        } else {
-            self.leases.again(leases, now);
         }
     }
 }

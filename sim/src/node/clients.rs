@@ -38,7 +38,7 @@ impl Host for CheckedHost<'_> {
 
     fn accepted(&mut self, raft: &Raft, ticket: Ticket, what: Accepted) {
         let kind = match what {
-            Accepted::Write | Accepted::LeaseExpiry => TicketKind::Entry(raft.view().last()),
+            Accepted::Write | Accepted::Leases => TicketKind::Entry(raft.view().last()),
             Accepted::Read => TicketKind::Read,
             Accepted::Transfer => TicketKind::Transfer,
             Accepted::Change => TicketKind::Change,

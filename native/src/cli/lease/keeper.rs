@@ -57,8 +57,8 @@ impl<'a> Keeper<'a> {
         }
     }
 
-    /// Renews the lease until it has ended. Other errors are no reason to stop: a new leader gives
-    /// every lease its whole time again.
+    /// Renews the lease until it has ended. Other errors are no reason to stop: time without a
+    /// leader does not count.
     pub async fn keep(&self) -> Failure {
         loop {
             self.elapsed(20).await;

@@ -1,0 +1,161 @@
+//! One member, which follows or leads, and lease 7 of ten seconds. Times are in seconds.
+
+use super::*;
+use raftwerk_kv::{Command, Request};
+
+const LEASE: Lease = Lease { id: 7, seconds: 10 };
+
+#[derive(Default)]
+struct Member {
+    deadlines: Deadlines,
+    store: Store,
+}
+
+fn at(seconds: u64) -> Time {
+    Time(seconds * 1_000_000)
+}
+
+fn grant() -> Request {
+    let Lease { id: lease, seconds } = LEASE;
+    Request::from(Command::GrantLease { lease, seconds })
+}
+
+fn renewed(leases: &[i64]) -> Vec<u8> {
+    LeaseNote::Renewed(leases.to_vec()).encode()
+}
+
+impl Member {
+    /// It follows in term 1, and has applied the grant at time 0.
+    fn new() -> Member {
+        let mut member = Member::default();
+        member
+            .deadlines
+            .turn(None, Some(at(0)), Span::millis(8_000));
+        member.deadlines.enter_term(1, &member.store, at(0));
+        member.apply(&grant().encode(), 0);
+        member
+    }
+
+    fn apply(&mut self, entry: &[u8], now: u64) {
+        let answer = self.store.apply(self.store.applied() + 1, 0, entry);
+        self.deadlines.applied(&self.store, entry, &answer, at(now));
+    }
+
+    fn commit(&mut self, note: Option<LeaseNote>, now: u64) {
+        let note = note.unwrap();
+        self.deadlines.proposed(&note);
+        self.apply(&note.encode(), now);
+    }
+
+    /// It wins a term. Returns the seconds that the lease has left.
+    fn lead(&mut self, term: u64, now: u64) -> u64 {
+        let deadlines = &mut self.deadlines;
+        deadlines.turn(Some(term), Some(at(now)), Span::millis(8_000));
+        assert!(deadlines.over(Time::NEVER).is_empty(), "it is behind");
+        deadlines.enter_term(term, &self.store, at(now));
+        self.commit(self.deadlines.due_note(), now);
+        assert_eq!(self.deadlines.due_note(), None);
+        self.deadlines.seconds_left(LEASE.id, at(now))
+    }
+}
+
+#[test]
+fn a_new_leader_goes_on_counting() {
+    let mut member = Member::new();
+    member.apply(&renewed(&[]), 0);
+    assert!(
+        member.deadlines.over(Time::NEVER).is_empty(),
+        "it does not lead"
+    );
+    assert_eq!((member.lead(2, 3), member.lead(3, 9)), (7, 1));
+    assert!(member.deadlines.over(Time(at(10).0 - 1)).is_empty());
+    assert_eq!(member.deadlines.over(at(10)), [7]);
+    assert!(!member.deadlines.renew(LEASE, at(10)), "too late");
+    member.deadlines.again(vec![7]);
+    assert_eq!(member.deadlines.over(at(10)), [7]);
+}
+
+#[test]
+fn a_renewed_lease_begins_again_once() {
+    let mut member = Member::new();
+    member.apply(&renewed(&[7]), 1);
+    assert_eq!((member.lead(2, 3), member.lead(3, 9)), (10, 4));
+}
+
+#[test]
+fn all_leases_begin_again_after_a_leader_that_writes_no_notes() {
+    assert_eq!(Member::new().lead(2, 3), 10);
+}
+
+#[test]
+fn time_without_a_leader_does_not_count() {
+    let mut member = Member::new();
+    member.apply(&renewed(&[]), 0);
+    assert_eq!((member.lead(2, 4), member.lead(3, 100)), (6, 6));
+}
+
+#[test]
+fn only_the_first_renewal_of_a_term_waits_for_the_log() {
+    let mut member = Member::new();
+    member.lead(2, 0);
+    assert!(!member.deadlines.renew(LEASE, at(1)));
+    assert!(!member.deadlines.renew(LEASE, at(1)));
+    let note = member.deadlines.due_note();
+    assert_eq!(note, Some(LeaseNote::Renewed(vec![7])));
+    member.commit(note, 1);
+    assert!(member.deadlines.renew(LEASE, at(5)));
+    assert_eq!(member.deadlines.due_note(), None);
+    assert_eq!(member.deadlines.seconds_left(7, at(6)), 9);
+}
+
+#[test]
+fn a_renewal_after_the_times_of_a_hand_over_waits_for_another_note() {
+    let mut member = Member::new();
+    member.lead(2, 0);
+    member.commit(Some(LeaseNote::Renewed(Vec::new())), 0);
+    member.apply(&renewed(&[7]), 0);
+    let times = member.deadlines.times_left(4, at(2)).unwrap();
+    member.deadlines.proposed(&times);
+    assert!(!member.deadlines.renew(LEASE, at(3)));
+    member.apply(&times.encode(), 3);
+    assert!(!member.deadlines.renew(LEASE, at(3)));
+    member.commit(member.deadlines.due_note(), 3);
+    assert!(member.deadlines.renew(LEASE, at(3)));
+}
+
+#[test]
+fn after_a_snapshot_a_lease_begins_again_unless_its_time_is_handed_over() {
+    // The second note is about an earlier lease with the same id.
+    for (applied, left) in [(1, 2), (0, 10)] {
+        let mut member = Member::new();
+        member.deadlines.load(&member.store, LogId::new(1, 1));
+        let times = vec![(7, at(3).0)];
+        member.apply(&LeaseNote::TimesLeft { applied, times }.encode(), 4);
+        assert_eq!(member.lead(2, 5), left);
+    }
+}
+
+#[test]
+fn a_repeated_grant_does_not_revive_a_lease_whose_end_is_proposed() {
+    let mut member = Member::default();
+    member.apply(&Request::from(Command::OpenSession).encode(), 0);
+    let grant = Request::tagged(1, 1, grant().command).encode();
+    member.apply(&grant, 0);
+    member.lead(2, 0);
+    member.apply(&renewed(&[7]), 0);
+    assert_eq!(member.deadlines.over(at(10)), [7]);
+    member.apply(&grant, 10);
+    assert!(!member.deadlines.renew(LEASE, at(10)));
+}
+
+#[test]
+fn nothing_is_kept_of_a_lease_that_is_gone() {
+    let mut member = Member::new();
+    member.lead(2, 0);
+    member.apply(&renewed(&[7]), 0);
+    let leases = vec![7];
+    member.apply(&Request::from(Command::RevokeLeases { leases }).encode(), 1);
+    let all = &member.deadlines;
+    assert!(all.ends.is_empty() && all.granted.is_empty() && all.renewed.is_empty());
+    assert!(all.leader.order.is_empty());
+}

@@ -1,0 +1,61 @@
+//! The leader's own writes: the end of leases, and the notes by which all members count their time
+//! (see [`crate::leases`]). They are proposed even if the disk is full, since they free space.
+
+use super::Replica;
+use crate::host::{Accepted, Host};
+use raftwerk_core::Time;
+use raftwerk_core::trace::Role;
+use raftwerk_kv::{Command, LeaseNote, Request};
+
+impl<C> Replica<C> {
+    /// Tells the count of leases whether this member leads, or has heard a leader.
+    pub(super) fn count_leases(&mut self, now: Time) {
+        let view = self.raft.view();
+        let leads = (view.role() == Role::Leader).then_some(view.term().0);
+        let contact = leads.map(|_| now).or(view.leader_heard());
+        let patience = view.config().timing.election_min;
+        self.leases.turn(leads, contact, patience);
+    }
+
+    /// Proposes the end of leases whose time is over. If that entry is lost, the next leader ends
+    /// them.
+    pub(super) fn end_leases(&mut self, now: Time, host: &mut impl Host) {
+        let leases = self.leases.over(now);
+        if leases.is_empty() {
+            return;
+        }
+        let revoke = Command::RevokeLeases {
+            leases: leases.clone(),
+        };
+        if !self.propose_own(now, Request::from(revoke).encode(), host) {
+            self.leases.again(leases);
+        }
+    }
+
+    /// Proposes the note that renewals wait for, or the first one of this term.
+    pub(super) fn note_renewals(&mut self, now: Time, host: &mut impl Host) {
+        self.propose_note(now, self.leases.due_note(), host);
+    }
+
+    /// Proposes the times that leases have left, for the next leader.
+    pub(super) fn hand_over_leases(&mut self, now: Time, host: &mut impl Host) {
+        self.count_leases(now);
+        self.propose_note(now, self.leases.times_left(self.applied.0, now), host);
+    }
+
+    fn propose_note(&mut self, now: Time, note: Option<LeaseNote>, host: &mut impl Host) {
+        if let Some(note) = note
+            && self.propose_own(now, note.encode(), host)
+        {
+            self.leases.proposed(&note);
+        }
+    }
+
+    fn propose_own(&mut self, now: Time, command: Vec<u8>, host: &mut impl Host) -> bool {
+        let proposed = self.raft.propose(now, self.next_ticket(), command.into());
+        if proposed.is_ok() {
+            self.accepted(Accepted::Leases, host);
+        }
+        proposed.is_ok()
+    }
+}
