@@ -8,8 +8,8 @@ mod calm;
 mod commit_notice;
 mod hard;
 mod late;
-mod store;
 
+use crate::service;
 use crate::storm::{Effort, Judges, Report, rage, report, settle};
 use raftwerk_sim::{Churn, Clocks, FaultPlan, Purpose, Setup, Stream, Watch, Workload, World};
 use std::any::Any;
@@ -159,10 +159,11 @@ pub static COURSES: [Course; 19] = [
         play: hard::overtaken_snapshots,
     },
     Course {
-        name: "store",
-        about: "A storm with transactions of several keys, leases of keys, and compaction.",
-        setup: store::setup,
-        play: store::play,
+        name: "service",
+        about: "A storm in which nodes run with the server's options, and clients use leases, a \
+                lock, lists, watches, transactions and compaction.",
+        setup: service::setup,
+        play: service::play,
     },
 ];
 

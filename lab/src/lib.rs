@@ -7,10 +7,10 @@
 //! |------------|------------------------------------------------------------------|
 //! | `storm`    | a random phase, healing, and a service check; its judges         |
 //! | `ranges`   | a storm over a partitioned store, and its readers                |
+//! | `service`  | a storm with leases, locks, lists and watches                    |
 //! | `courses`  | other ways to look for violations                                |
 //! | `linear`   | the first judge: linearizability of what clients saw             |
 //! | `refine`   | the second judge: whether Figure 2 of the paper allows a trace   |
-//! | `watches`  | the third judge: clients that watch keys, against a plain model  |
 //! | `scenario` | scripts as golden tests                                          |
 //! | `explore`  | every schedule of small worlds                                   |
 //! | `figures`  | the paper's own experiment: time without a leader                |
@@ -25,10 +25,9 @@ pub mod refine;
 #[cfg(feature = "sabotage")]
 pub mod sabotage;
 pub mod scenario;
+mod service;
 mod storm;
-mod watches;
 
 pub use courses::{COURSES, Course};
 pub use ranges::{Readers, range_storm};
 pub use storm::{Effort, Judgement, Report, replay, storm, storm_in, storm_of};
-pub use watches::WatchCounts;

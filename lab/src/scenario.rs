@@ -12,7 +12,6 @@ const MAX_EVENTS: u64 = 200_000;
 /// Every scenario is judged completely: its trace by the reference machine, and the answers of its
 /// clients for linearizability.
 const EFFORT: Effort = Effort {
-    watches: false,
     order: true,
     refine: true,
     limit: Limit::DEFAULT,

@@ -28,6 +28,7 @@ mod tests;
 mod tickets;
 mod timers;
 
+use crate::node_events::NodeEvents;
 use crate::setup::Setup;
 use ages::FinishTimes;
 pub(crate) use answers::{ReadAnswer, WriteAnswer};
@@ -106,14 +107,17 @@ pub(crate) struct Checks {
     /// Number of the current event, and its time.
     pub event: u64,
     pub now: u64,
+    /// For the checks of a laboratory.
+    pub node_events: NodeEvents,
 }
 
 impl Checks {
     /// For a world that begins.
-    pub fn of(_setup: &Setup) -> Checks {
+    pub fn of(setup: &Setup) -> Checks {
         Checks {
             #[cfg(feature = "sabotage")]
-            only_harm: _setup.only_harm,
+            only_harm: setup.only_harm,
+            node_events: NodeEvents::new(setup.as_server),
             ..Checks::default()
         }
     }

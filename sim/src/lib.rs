@@ -20,6 +20,7 @@
 //! | `cache`        | writes that a lying disk has only reported                        |
 //! | `clock`        | a node's own time                                                 |
 //! | `node`         | one host: a replica of `raftwerk-node` and its disk               |
+//! | `node_events`  | what replicas do, for the clients of a laboratory                 |
 //! | `clients`      | sessions, timeouts, retries, hints; `workload`: random operations |
 //! | `faults`       | random faults and when they end                                   |
 //! | `world`        | all of it behind one `step`; `watch`: observers                   |
@@ -45,6 +46,7 @@ mod history;
 mod intervention;
 mod network;
 mod node;
+mod node_events;
 mod operations;
 mod picture;
 mod queue;
@@ -73,6 +75,7 @@ pub use faults::FaultCounts;
 pub use heal::{HEALING_EVENTS, HEALING_TIME, heal, heal_watched};
 pub use history::{BranchInfo, History, Messages, Passage, PassageEnd, Sent};
 pub use intervention::{Intervention, Op};
+pub use node_events::NodeEvent;
 pub use picture::PeerFlight;
 pub use recording::{
     Deed, IN_ADDRESS, Line, MAX_FILE, MAX_REMARK, Moment, Progress, Recording, Remark, seal, text,

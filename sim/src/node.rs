@@ -17,6 +17,7 @@ use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{DiskModel, HostModel, Setup};
 use crate::snapshot::Snapshot;
+pub(crate) use clients::Attempt;
 use clients::SimReplica;
 use raftwerk_core::{Durable, Raft, Time};
 use raftwerk_kv::Store;
@@ -153,7 +154,7 @@ impl Node {
         let raft = Raft::boot(config, durable, self.time(now));
         let mut raft = raft.map_err(|why| format!("S{} cannot start: {why}", self.id))?;
         raft.listen(listen);
-        let replica = Replica::new(raft, store.unwrap_or_default(), self.options());
+        let replica = Replica::new(raft, store.unwrap_or_default(), self.options(setup, now));
         self.applying = replica.applied().0;
         self.replica = Some(Box::new(replica));
         self.condition = NodeCondition::Up;
@@ -177,13 +178,19 @@ impl Node {
         (self.failed, self.spoiled) = (false, false);
     }
 
-    fn options(&self) -> Options {
+    fn options(&self, setup: &Setup, now: u64) -> Options {
+        let options = if setup.as_server {
+            Options::server()
+        } else {
+            Options::default()
+        };
         Options {
             node: self.id,
             last_ticket: self.last_ticket,
+            starting: setup.as_server && now > 0,
             #[cfg(feature = "sabotage")]
-            fault: self.careless.and_then(crate::setup::HostRule::fault),
-            ..Options::default()
+            fault: setup.careless.map_or(setup.planted, |rule| rule.fault()),
+            ..options
         }
     }
 

@@ -65,6 +65,10 @@ pub struct Setup {
     pub faults: FaultPlan,
     /// Random operations of the clients.
     pub workload: Workload,
+    /// The nodes run with the server's options, and report what they do
+    /// ([`World::take_node_events`](crate::World::take_node_events)).
+    #[serde(default)]
+    pub as_server: bool,
     /// A rule that some nodes break, to prove that a check notices.
     #[cfg(feature = "sabotage")]
     #[serde(default)]
@@ -73,6 +77,10 @@ pub struct Setup {
     #[cfg(feature = "sabotage")]
     #[serde(default)]
     pub careless: Option<HostRule>,
+    /// A fault in all replicas that only a laboratory's clients bring out, so no link holds it.
+    #[cfg(feature = "sabotage")]
+    #[serde(skip)]
+    pub planted: Option<raftwerk_node::Fault>,
     /// Only checks of harm count ([`HARM`](crate::HARM)), not those of how it is prevented.
     #[cfg(feature = "sabotage")]
     #[serde(default)]
@@ -273,10 +281,13 @@ impl Setup {
             autopilot: None,
             faults: FaultPlan::default(),
             workload: Workload::default(),
+            as_server: false,
             #[cfg(feature = "sabotage")]
             sabotage: None,
             #[cfg(feature = "sabotage")]
             careless: None,
+            #[cfg(feature = "sabotage")]
+            planted: None,
             #[cfg(feature = "sabotage")]
             only_harm: false,
         }

@@ -195,11 +195,11 @@ pub const STEPS: &[Step] = &[
     step(
         "storm",
         When::Full,
-        "200 seeds with ranges, and 50 with transactions, leases and compaction",
+        "200 seeds with ranges, and 30 with leases, locks and watches",
         |workspace| {
             cargo(workspace, &format!("{} --no-run", sabotage::tests()))?;
             storm(workspace, "--seeds 200 --order 10")?;
-            storm(workspace, "--course store --seeds 50 --order 10")
+            storm(workspace, "--course service --seeds 30 --order 10")
         },
     ),
     step(
@@ -257,11 +257,11 @@ pub const STEPS: &[Step] = &[
     step(
         "storm-long",
         When::Soak,
-        "3,000 other seeds and 300 for the store, each with a linearizability check",
+        "3,000 other seeds and 300 with leases, locks and watches, each with a linearizability check",
         |workspace| {
             let storm = format!("{OPTIMISED_LAB} storm -- --json --first 3000");
             cargo(workspace, &format!("{storm} --seeds 3000"))?;
-            cargo(workspace, &format!("{storm} --seeds 300 --course store"))
+            cargo(workspace, &format!("{storm} --seeds 300 --course service"))
         },
     ),
     step(

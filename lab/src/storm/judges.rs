@@ -1,16 +1,13 @@
-//! The judges that watch a storm from outside. Two share nothing with the checks inside.
+//! The judges that watch a storm from outside. They share nothing with the checks inside.
 //!
 //! One records the clients' operations and answers, and in the end checks them for linearizability
 //! ([`linear`](crate::linear), thesis 6.3). The other reads every trace event as it happens and
 //! decides whether Figure 2 of the paper allows it ([`refine`](crate::refine)). The linearizability
 //! check has a limit. If it is cut off, it has proved neither an error nor correctness, so it is
 //! counted separately and never passes: `storm` ends with status 1.
-//!
-//! The third has clients that watch keys ([`watches`](crate::watches)).
 
 use crate::linear::{self, Limit, Recorder, Verdict};
 use crate::refine::Machine;
-use crate::watches::{WatchCounts, WatchJudge};
 use raftwerk_sim::{Onlooker, Watch, World};
 use raftwerk_wire::view::show_bytes;
 
@@ -21,19 +18,16 @@ pub struct Effort {
     pub order: bool,
     /// Whether the trace is judged, which takes about as long as the run itself.
     pub refine: bool,
-    /// Whether clients watch keys.
-    pub watches: bool,
     /// Limit of the linearizability check.
     pub limit: Limit,
 }
 
 impl Default for Effort {
-    /// Checks watches and linearizability; the trace is not judged.
+    /// Checks linearizability; the trace is not judged.
     fn default() -> Effort {
         Effort {
             order: true,
             refine: false,
-            watches: true,
             limit: Limit::DEFAULT,
         }
     }
@@ -46,8 +40,6 @@ pub struct Judgement {
     pub operations: u64,
     /// Trace events that were allowed.
     pub events: u64,
-    /// What watches went through.
-    pub watches: WatchCounts,
     /// Where the linearizability check was cut off.
     pub gave_up: Option<String>,
 }
@@ -56,7 +48,6 @@ pub struct Judgement {
 #[derive(Clone, Debug)]
 pub(crate) struct Judges {
     recorder: Recorder,
-    watches: WatchJudge,
     machine: Option<Machine>,
     /// The last trace event that was judged.
     seen: u64,
@@ -70,7 +61,6 @@ impl Judges {
         let machine = || Machine::new(&setup.first_members()).with_silence(setup.silence());
         Judges {
             recorder: Recorder::default(),
-            watches: WatchJudge::new(setup.seed),
             machine: effort.refine.then(machine),
             seen: 0,
             effort: *effort,
@@ -87,7 +77,6 @@ impl Judges {
     pub fn verdict(&self, world: &mut World) -> Judgement {
         let mut judged = Judgement {
             events: self.machine.as_ref().map_or(0, |m| m.accepted() as u64),
-            watches: self.watches.counts,
             ..Judgement::default()
         };
         if world.violation().is_some() || !self.effort.order {
@@ -115,9 +104,6 @@ impl Onlooker for Judges {
 
 impl Watch for Judges {
     fn look(&mut self, world: &mut World) {
-        if self.effort.watches {
-            self.watches.look(world);
-        }
         if self.effort.order {
             self.recorder.look(world);
         }
@@ -158,7 +144,6 @@ mod tests {
         let effort = Effort {
             order: true,
             refine: true,
-            watches: false,
             limit,
         };
         let mut judges = Judges::new(&world, &effort);

@@ -36,6 +36,7 @@ pub(crate) enum Check {
     History,
     Refinement,
     Watches,
+    Leases,
     Tickets,
     Progress,
     Availability,
@@ -44,12 +45,15 @@ pub(crate) enum Check {
 impl Check {
     /// Whether it applies to every world, after every event or when a run is healed.
     pub fn is_everywhere(self) -> bool {
-        !matches!(self, Check::History | Check::Refinement | Check::Watches)
+        !matches!(
+            self,
+            Check::History | Check::Refinement | Check::Watches | Check::Leases
+        )
     }
 }
 
 /// Every check with its name and its statement.
-pub(super) const ALL: [(Check, &str, &str); 36] = [
+pub(super) const ALL: [(Check, &str, &str); 37] = [
     (
         Check::Node,
         "Node invariants",
@@ -233,7 +237,13 @@ pub(super) const ALL: [(Check, &str, &str); 36] = [
     (
         Check::Watches,
         "Complete watches",
-        "A watch returns every change once, in order; checked in storms.",
+        "A watch returns every change once, in order; checked in some storms.",
+    ),
+    (
+        Check::Leases,
+        "Leases keep their time",
+        "A lease ends neither early nor much too late, and a lock has one holder; checked in some \
+         storms.",
     ),
     (
         Check::Tickets,

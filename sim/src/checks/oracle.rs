@@ -15,15 +15,13 @@ mod laboratory;
 
 pub use laboratory::ModelChange;
 
+use crate::node_events::LABORATORY;
 use crate::shared::SharedList;
 use raftwerk_kv::{
     Answer, Command, Compare, Expect, KeyValue, Keys, MAX_SESSIONS, Operation, OperationAnswer,
     Payload, RangeResult, Relation, Request, SessionTag, Store, StoreError, Target, Transaction,
 };
 use std::collections::BTreeMap;
-
-/// The page has no laboratory, so it need not contain what only that sends.
-const LABORATORY: bool = cfg!(not(target_family = "wasm"));
 
 /// One change of one key.
 #[derive(Clone, Debug)]

@@ -2,6 +2,7 @@
 
 use super::Node;
 use crate::checks::Checks;
+use crate::node_events::NodeEvent;
 use crate::queue::NEVER;
 use crate::setup::HostModel;
 use raftwerk_core::{Index, SnapshotMeta};
@@ -75,6 +76,9 @@ impl Node {
             replica.store().clone()
         });
         checks.on_installed(node, last, &store);
+        checks
+            .node_events
+            .add(node, &store, || NodeEvent::Installed);
         replica.install(now, store);
     }
 }

@@ -3,6 +3,7 @@
 use super::Node;
 use crate::checks::{Checks, TicketKind};
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
+use crate::node_events::{LABORATORY, NodeEvent};
 use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
 use raftwerk_kv::{Answer, Store};
 use raftwerk_node::{self as machine, Accepted, Host, ReadRefusal, Replica};
@@ -15,10 +16,22 @@ const MAX_WAITING: usize = 1_024;
 /// A client's attempt that waits for its reply.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Attempt {
+    /// 0 for a call of a laboratory.
     client: u64,
     attempt: u64,
     /// The key, for reads.
     key: Option<Payload>,
+}
+
+impl Attempt {
+    /// The caller of a laboratory's request.
+    pub fn of_call(call: u64) -> Attempt {
+        Attempt {
+            client: 0,
+            attempt: call,
+            key: None,
+        }
+    }
 }
 
 /// A replica of the simulator. Admin requests have no caller: their replies are not delivered.
@@ -34,6 +47,10 @@ pub(crate) struct CheckedHost<'a> {
 impl Host for CheckedHost<'_> {
     fn is_disk_full(&self) -> bool {
         self.disk_full
+    }
+
+    fn has_leases(&self) -> bool {
+        LABORATORY
     }
 
     fn accepted(&mut self, raft: &Raft, ticket: Ticket, what: Accepted) {
@@ -53,6 +70,8 @@ impl Host for CheckedHost<'_> {
         let (index, digest) = (store.applied(), store.digest());
         self.checks
             .on_apply(self.node, index, digest, command, answer);
+        let applied = || NodeEvent::Applied(command.into(), answer.clone());
+        self.checks.node_events.add(self.node, store, applied);
     }
 }
 
@@ -105,6 +124,11 @@ impl Node {
             let (Some(caller), reply) = replica.poll_reply()? else {
                 continue;
             };
+            if LABORATORY && caller.client == 0 {
+                let replied = || NodeEvent::Replied(caller.attempt, reply);
+                checks.node_events.add(self.id, replica.store(), replied);
+                continue;
+            }
             let result = match reply {
                 machine::Reply::Write(outcome) => written(outcome),
                 machine::Reply::Read(Ok(permit)) => {

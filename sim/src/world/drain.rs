@@ -3,6 +3,7 @@
 use super::World;
 use crate::checks::Check;
 use crate::network::{Content, Place, Reply};
+use crate::node_events::NodeEvent;
 use raftwerk_core::{Fence, Output, Raft, Time};
 use raftwerk_node::Input;
 use raftwerk_wire::view::EventView;
@@ -23,6 +24,10 @@ impl World {
         if let Err(why) = started {
             self.checks.fail(Check::Node, why);
             return;
+        }
+        if let Some(store) = self.nodes[at].store() {
+            let events = &mut self.checks.node_events;
+            events.add(self.nodes[at].id, store, || NodeEvent::Started);
         }
         self.nodes[at].summary = self.checks.on_boot(&self.nodes[at]);
         self.drain(at, 0);

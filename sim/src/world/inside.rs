@@ -6,9 +6,13 @@ use crate::checks::{Check, ModelChange};
 use crate::clients::{Env, FinishedOperation};
 use crate::intervention::Op;
 use crate::network::Content;
+use crate::node::Attempt;
+use crate::node_events::NodeEvent;
 use crate::watch::Onlooker;
 use raftwerk_core::{Message, Raft, Time};
 use raftwerk_kv::{Command, Store};
+use raftwerk_node::Request;
+use raftwerk_wire::view::NodeCondition;
 
 impl World {
     /// The core of a node, while it runs.
@@ -48,6 +52,33 @@ impl World {
             self.send_request(at, node, request);
         }
         self.arrange_client(at);
+    }
+
+    /// Gives a request to the replica of a node, as one event; its reply is a [`NodeEvent`] with the
+    /// number `call`. False if the node takes no input now. No journal records it.
+    ///
+    /// # Panics
+    /// If there is no such node.
+    pub fn call(&mut self, node: u64, call: u64, request: Request) -> bool {
+        let at = node as usize - 1;
+        if self.nodes[at].condition != NodeCondition::Up || self.nodes[at].busy_until.is_some() {
+            return false;
+        }
+        self.begin(self.now);
+        let now = self.nodes[at].time(self.now);
+        if let Some((replica, mut host)) = self.nodes[at].hosted(&mut self.checks) {
+            replica.request(now, request, Some(Attempt::of_call(call)), &mut host);
+        }
+        self.input_given(at, 0);
+        self.drain(at, 0);
+        self.settle();
+        true
+    }
+
+    /// What the replicas have done since the last call, in order: the node, the event, and the store
+    /// right after it. Empty unless [`Setup::as_server`](crate::Setup::as_server) is set.
+    pub fn take_node_events(&mut self) -> Vec<(u64, NodeEvent, Store)> {
+        self.checks.node_events.take()
     }
 
     /// What a node's own clock shows at a moment of the world.
@@ -143,6 +174,11 @@ impl World {
     /// Reports that a watch returned something wrong.
     pub fn report_watch(&mut self, detail: String) {
         self.checks.fail(Check::Watches, detail);
+    }
+
+    /// Reports that a lease or a lock has not kept its promise.
+    pub fn report_lease(&mut self, detail: String) {
+        self.checks.fail(Check::Leases, detail);
     }
 
     /// Reports that the paper does not allow an event of the trace.

@@ -29,7 +29,6 @@ const JUDGES: [(Judge, &str); 3] = [
 /// Whether this judge alone notices that a rule is broken, with this seed.
 fn notices(judge: Judge, plan: &Plan, seed: u64, steps: u64) -> bool {
     let effort = Effort {
-        watches: false,
         order: judge == Judge::Order,
         refine: judge == Judge::Paper,
         ..Effort::default()

@@ -1,4 +1,4 @@
-//! What a watch must return, according to the plain state machine of the world.
+//! What watches and lists must return, according to the plain state machine of the world.
 //!
 //! An update must equal the next events of the model that the client asked for. That one comparison
 //! covers etcd's guarantees: ordered, unique, no gap, whole revisions, resumable, the right previous
@@ -6,8 +6,9 @@
 //! event may be missing before it or arrive after it. Only how far a node has compacted is taken
 //! from its store.
 
-use raftwerk_kv::{Change, Event, Store, Update, Watch};
+use raftwerk_kv::{Change, Event, KeyValue, Keys, Store, Update, Watch};
 use raftwerk_sim::World;
+use std::collections::BTreeMap;
 
 /// Every change of the run, oldest first.
 #[derive(Clone, Debug, Default)]
@@ -34,6 +35,20 @@ impl Model {
             let previous = next.before.cloned();
             self.events.push(Event { change, previous });
         }
+    }
+
+    /// Some keys as they were at a revision, in ascending order.
+    pub fn list(&self, keys: &Keys, revision: u64) -> Vec<KeyValue> {
+        let changes = self.events.iter().map(|event| &event.change);
+        let until = changes.take_while(|change| change.revision() <= revision);
+        let mut items = BTreeMap::new();
+        for change in until.filter(|change| keys.contains(change.key())) {
+            match change {
+                Change::Put(item) => items.insert(&item.key, item),
+                Change::Deleted { key, .. } => items.remove(key),
+            };
+        }
+        items.into_values().cloned().collect()
     }
 }
 
@@ -107,12 +122,11 @@ impl Position {
         self.progress(model, revision)
     }
 
-    /// The watch ends because the changes up to a revision are gone. The client goes on from there.
-    pub fn compacted(&mut self, revision: u64, store: &Store) -> Result<(), String> {
+    /// The watch ends because the changes up to a revision are gone.
+    pub fn compacted(&self, revision: u64, store: &Store) -> Result<(), String> {
         if revision <= self.request.progress() || revision != store.compacted_revision() {
             return Err(format!("wrongly ends as compacted up to {revision}"));
         }
-        self.request.skip_to(revision);
         Ok(())
     }
 }

@@ -1,33 +1,20 @@
-//! A storm in which clients use the whole store: transactions of several keys, leases, compaction.
+//! The world's own clients use the whole store: transactions of several keys, leases, compaction.
 //!
-//! The plain state machine of the world decides every answer. A lease that expires is the same entry
-//! as one that is revoked; when it is due is a matter of the server, and is not simulated.
+//! They have sessions, and use the same ids of leases again and again. The plain state machine of the
+//! world decides every answer.
 
 use crate::linear::UNRECORDED;
-use crate::storm::{rage, settle};
 use raftwerk_kv::{
     Command, Compare, Keys, Operation, Payload, Put, Range, Relation, Target, Transaction,
 };
-use raftwerk_sim::{Purpose, Setup, Stream, Watch, World};
+use raftwerk_sim::{Purpose, Stream, Watch, World};
 
 /// Few keys and leases collide often.
 const KEYS: u64 = 5;
 const LEASES: u64 = 3;
 
-pub(super) fn setup(seed: u64) -> Setup {
-    let mut setup = Setup::storm(seed);
-    setup.workload.transactions = true;
-    setup
-}
-
-pub(super) fn play(world: &mut World, steps: u64) {
-    let draw = Stream::new(world.setup().seed, Purpose::Course, 20);
-    rage(world, steps, &mut Commands(draw));
-    settle(world, &mut ());
-}
-
 /// Gives commands to clients that pause.
-struct Commands(Stream);
+pub(super) struct Commands(Stream);
 
 impl Watch for Commands {
     fn look(&mut self, world: &mut World) {
@@ -41,17 +28,21 @@ impl Watch for Commands {
 }
 
 impl Commands {
+    pub fn new(seed: u64) -> Commands {
+        Commands(Stream::new(seed, Purpose::Course, 20))
+    }
+
     fn command(&mut self, revision: u64) -> Command {
         match self.0.below(12) {
-            0 => Command::Compact {
-                revision: self.0.within(revision.saturating_sub(8), revision + 1),
+            0 | 6 => Command::Compact {
+                revision: self.0.within(revision.saturating_sub(4), revision + 4),
             },
             1 => Command::RevokeLeases {
                 leases: vec![self.lease(), self.lease()],
             },
             2..=5 => Command::GrantLease {
                 lease: self.lease(),
-                seconds: 5,
+                seconds: 1,
             },
             _ => Command::Transaction(Transaction {
                 compares: vec![Compare {

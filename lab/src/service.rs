@@ -1,0 +1,126 @@
+//! A storm of the service that the server offers: nodes run with its options, and clients use
+//! leases, locks, lists, watches, transactions and compaction.
+//!
+//! | file        | content                                                                 |
+//! |-------------|-------------------------------------------------------------------------|
+//! | `commands`  | the world's own clients send transactions and compactions               |
+//! | `owners`    | clients that keep leases, attach keys and take a lock                   |
+//! | `leases`    | what was promised to those clients, and whether it is kept              |
+//! | `watchers`  | clients that watch keys; `model`: what they and lists must get          |
+//! | `abandoned` | after healing: leases that nobody renews, while the leader changes      |
+//!
+//! These clients are not interventions, so a failing seed replays but has no link.
+
+mod abandoned;
+mod commands;
+mod leases;
+mod model;
+mod owners;
+#[cfg(test)]
+mod tests;
+mod watchers;
+
+use crate::storm::{rage, settle};
+use commands::Commands;
+use leases::LeaseJudge;
+use model::Model;
+use owners::Owner;
+use raftwerk_sim::{Churn, NodeEvent, Purpose, Setup, Stream, Watch, World};
+use watchers::Watchers;
+
+const OWNERS: u64 = 3;
+
+/// The world of a storm. In at least half of them, leaders are asked to hand over.
+pub(crate) fn setup(seed: u64) -> Setup {
+    let mut setup = Setup::storm(seed);
+    (setup.as_server, setup.workload.transactions) = (true, true);
+    let mut draw = Stream::new(seed, Purpose::Course, 21);
+    if !setup.faults.churn.is_on() && draw.below(2) == 0 {
+        setup.faults.churn = Churn {
+            pause_min: 20_000,
+            pause_max: draw.between(200_000, 3_000_000),
+            transfer: 1,
+            ..Churn::default()
+        };
+    }
+    setup
+}
+
+pub(crate) fn play(world: &mut World, steps: u64) {
+    Clients::new(world).play(world, steps);
+}
+
+/// All clients, and what judges them.
+struct Clients {
+    /// `None` once the random phase is over.
+    commands: Option<Commands>,
+    owners: Vec<Owner>,
+    watchers: Watchers,
+    leases: LeaseJudge,
+    model: Model,
+}
+
+impl Clients {
+    fn new(world: &World) -> Clients {
+        let seed = world.setup().seed;
+        Clients {
+            commands: Some(Commands::new(seed)),
+            owners: (0..OWNERS).map(|number| Owner::new(seed, number)).collect(),
+            watchers: Watchers::new(world.setup()),
+            leases: LeaseJudge::default(),
+            model: Model::default(),
+        }
+    }
+
+    fn play(&mut self, world: &mut World, steps: u64) {
+        rage(world, steps, self);
+        self.commands = None;
+        self.owners.iter_mut().for_each(Owner::rest);
+        settle(world, self);
+        if world.violation().is_none() {
+            abandoned::play(world, self);
+            world.check_everything();
+        }
+    }
+
+    /// Passes on what the nodes have done.
+    fn observe(&mut self, world: &mut World) {
+        self.leases.tick(world);
+        let events = world.take_node_events();
+        if events.is_empty() {
+            return;
+        }
+        self.model.follow(world);
+        for (node, event, store) in events {
+            match &event {
+                NodeEvent::Replied(call, reply) => {
+                    let owner = &mut self.owners[(call % OWNERS) as usize];
+                    owner.replied(world, *call, reply, &store);
+                    continue;
+                }
+                NodeEvent::Applied(..) => self.leases.applied(world, &store),
+                NodeEvent::Started | NodeEvent::Installed => {}
+            }
+            self.watchers.observe(world.setup(), node, &event, store);
+        }
+        self.watchers.publish();
+    }
+}
+
+impl Watch for Clients {
+    fn look(&mut self, world: &mut World) {
+        if world.violation().is_some() {
+            return;
+        }
+        self.observe(world);
+        self.watchers.look(world, &self.model);
+        for at in 0..self.owners.len() {
+            if self.owners[at].look(world, &mut self.leases, &self.model) {
+                self.observe(world);
+            }
+        }
+        if let Some(commands) = &mut self.commands {
+            commands.look(world);
+        }
+    }
+}

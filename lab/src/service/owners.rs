@@ -1,0 +1,369 @@
+//! Clients that grant, renew, revoke and abandon leases, attach keys to them, and take a lock.
+//!
+//! They act like etcd's clients. They have no session, and repeat a request at another node until it
+//! has an answer. For the lock, each puts a key under its lease and lists the keys: the oldest one
+//! holds it. Their requests and replies are delayed and lost as the world's are, but never doubled.
+
+use super::OWNERS;
+use super::leases::LeaseJudge;
+use super::model::Model;
+use crate::linear::UNRECORDED;
+use raftwerk_core::{ReadPath, Refusal};
+use raftwerk_kv::{
+    Answer, Command, Compare, Keys, Lease, Operation, Put, Range, Relation, Store, StoreError,
+    Target, Transaction,
+};
+use raftwerk_node::{ReadRefusal, Reply, Request, Subject, WriteOutcome};
+use raftwerk_sim::{Purpose, Stream, World};
+
+/// The ids of these leases begin above those of the world's own clients.
+const FIRST_CALL: u64 = 100 * OWNERS;
+
+/// The longest time of a lease.
+pub(super) const LONGEST_SECONDS: u64 = 2;
+
+/// What a client asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Ask {
+    /// A lease of so many seconds.
+    Grant(u64),
+    Renew,
+    Revoke,
+    Attach,
+    /// Put its key into the queue of the lock, list the queue, and remove the key.
+    Enter,
+    List,
+    Leave,
+}
+
+/// One attempt.
+#[derive(Debug)]
+struct Call {
+    ask: Ask,
+    /// When it was sent, by the judge's time; and the newest revision that any answer had shown.
+    sent: u64,
+    floor: u64,
+    /// What is on its way, and when it arrives.
+    message: Option<(u64, Message)>,
+    give_up: u64,
+}
+
+#[derive(Debug)]
+enum Message {
+    Request(Request),
+    /// With the store that a read is answered from.
+    Reply(Reply, Box<Store>),
+}
+
+/// A client.
+#[derive(Debug)]
+pub(super) struct Owner {
+    draw: Stream,
+    /// The node that it asks.
+    node: u64,
+    /// The number of its last call. No other client has it, so it also names new leases and keys.
+    number: u64,
+    call: Option<Call>,
+    /// What it asks for next, last first, and when. After that it chooses, unless it rests.
+    plan: Vec<Ask>,
+    wake: u64,
+    rests: bool,
+    lease: Option<Lease>,
+    /// Its key in the queue, and whether that was seen to be the first. Each turn has a new key, or
+    /// a late removal could take the lock from the next turn.
+    key: Option<String>,
+    holds: bool,
+    /// The leader that renewed its lease last, until that leader is replaced.
+    renewer: Option<u64>,
+    /// The revision of its newest answer.
+    revision: u64,
+}
+
+impl Owner {
+    pub fn new(seed: u64, number: u64) -> Owner {
+        Owner {
+            draw: Stream::new(seed, Purpose::Course, 30 + number),
+            node: 1,
+            number: FIRST_CALL + number,
+            call: None,
+            plan: Vec::new(),
+            wake: 0,
+            rests: false,
+            lease: None,
+            key: None,
+            holds: false,
+            renewer: None,
+            revision: 0,
+        }
+    }
+
+    /// It abandons what it has, and asks for nothing more.
+    pub fn rest(&mut self) {
+        (self.call, self.rests) = (None, true);
+        self.abandon();
+    }
+
+    /// It gets one more lease, perhaps renews it, and rests again.
+    pub fn last_lease(&mut self, renews: bool) {
+        self.plan.extend(renews.then_some(Ask::Renew));
+        self.plan.push(Ask::Grant(LONGEST_SECONDS));
+        self.wake = 0;
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.call.is_none() && self.plan.is_empty()
+    }
+
+    fn abandon(&mut self) {
+        (self.lease, self.key, self.holds) = (None, None, false);
+        self.plan.clear();
+    }
+
+    /// A node sends a reply.
+    pub fn replied(&mut self, world: &World, number: u64, reply: &Reply, store: &Store) {
+        let reply = Message::Reply(reply.clone(), Box::new(store.clone()));
+        let message = self.travel(world, reply);
+        if let Some(call) = self.call.as_mut().filter(|_| number == self.number) {
+            call.message = message;
+        }
+    }
+
+    /// When a message arrives; `None` if it is lost.
+    fn travel(&mut self, world: &World, message: Message) -> Option<(u64, Message)> {
+        let network = world.setup().network;
+        let due = world.now() + self.draw.within(network.delay_min, network.delay_max);
+        let is_lost = self.draw.chance(network.loss_per_million) && !self.rests;
+        (!is_lost).then_some((due, message))
+    }
+
+    /// Does what is due. Returns whether a node got a request.
+    pub fn look(&mut self, world: &mut World, judge: &mut LeaseJudge, model: &Model) -> bool {
+        let now = world.now();
+        let Some(call) = &mut self.call else {
+            if now >= self.wake {
+                self.send(world, judge);
+            }
+            return false;
+        };
+        let (ask, sent, floor) = (call.ask, call.sent, call.floor);
+        match call.message.take_if(|(due, _)| *due <= now) {
+            _ if now >= call.give_up => self.retry(world, ask, None),
+            Some((due, Message::Request(request))) => {
+                if world.call(self.node, self.number, request.clone()) {
+                    return true;
+                }
+                call.message = Some((due, Message::Request(request)));
+            }
+            Some((_, Message::Reply(reply, store))) => {
+                self.call = None;
+                self.wake = now + self.draw.within(1_000, 120_000);
+                match reply {
+                    Reply::Write(WriteOutcome::Applied(write)) => {
+                        self.revision = self.revision.max(store.revision());
+                        self.written(world, judge, ask, sent, &write.answer);
+                    }
+                    Reply::Read(Ok(_)) if ask == Ask::List => {
+                        self.listed(world, judge, model, floor, &store);
+                    }
+                    Reply::Read(Ok(_)) => self.renewed(world, judge, sent, &store),
+                    Reply::Write(WriteOutcome::Refused(why))
+                    | Reply::Read(Err(ReadRefusal::Refused(why))) => {
+                        self.retry(world, ask, Some(why));
+                    }
+                    _ => self.retry(world, ask, None),
+                }
+            }
+            None => {}
+        }
+        false
+    }
+
+    fn retry(&mut self, world: &World, ask: Ask, why: Option<Refusal>) {
+        self.call = None;
+        self.plan.push(ask);
+        (self.node, self.wake) = match why {
+            Some(Refusal::NotLeader {
+                hint: Some(leader), ..
+            }) => (leader.0, 0),
+            _ => {
+                let setup = world.setup();
+                let node = self.draw.within(1, setup.nodes);
+                (node, world.now() + setup.patience.backoff)
+            }
+        };
+    }
+
+    fn choose(&mut self, world: &World, judge: &LeaseJudge) -> Option<Ask> {
+        // A renewal is most likely to be lost with its leader.
+        let is_replaced = |node: &mut u64| world.leaders().all(|leader| leader.0 != *node);
+        if self.renewer.take_if(is_replaced).is_some() && !self.rests && self.draw.below(2) == 0 {
+            self.abandon();
+        }
+        if !self.plan.is_empty() || self.rests {
+            return self.plan.pop();
+        }
+        let Some(lease) = self.lease else {
+            return Some(Ask::Grant(self.draw.within(1, LONGEST_SECONDS)));
+        };
+        Some(match self.draw.below(24) {
+            0 | 1 => Ask::Revoke,
+            2 => {
+                // It renews at the moment at which the leader ends the lease.
+                let left = judge.time_left(lease.id) + self.draw.below(40_000);
+                self.wake = world.now() + left;
+                self.plan.push(Ask::Renew);
+                return None;
+            }
+            3..=10 => Ask::Renew,
+            11 | 12 => Ask::Attach,
+            _ if self.key.is_none() => Ask::Enter,
+            _ if self.holds => Ask::Leave,
+            _ => Ask::List,
+        })
+    }
+
+    fn send(&mut self, world: &World, judge: &mut LeaseJudge) {
+        let Some(ask) = self.choose(world, judge) else {
+            return;
+        };
+        self.number += OWNERS;
+        let request = self.request(world, judge, ask);
+        self.call = Some(Call {
+            ask,
+            sent: judge.now(),
+            floor: self.revision,
+            message: self.travel(world, Message::Request(request)),
+            give_up: world.now() + world.setup().patience.attempt,
+        });
+    }
+
+    fn request(&mut self, world: &World, judge: &mut LeaseJudge, ask: Ask) -> Request {
+        let lease = self.lease.map_or(0, |lease| lease.id);
+        let read = |path, subject| Request::Read {
+            path: Some(path),
+            subject,
+        };
+        let command = match ask {
+            Ask::Renew if world.setup().switches.lease_reads => {
+                return read(ReadPath::Lease, Subject::Renewal(lease));
+            }
+            Ask::Renew => return read(ReadPath::Leader, Subject::Renewal(lease)),
+            Ask::List => {
+                self.node = self.draw.within(1, world.setup().nodes);
+                return read(ReadPath::Follower, Subject::Store);
+            }
+            // Each attempt has a new id, since an earlier one may have been granted.
+            Ask::Grant(seconds) => Command::GrantLease {
+                lease: self.number.cast_signed(),
+                seconds,
+            },
+            Ask::Revoke => {
+                judge.revokes(lease);
+                let leases = vec![lease];
+                Command::RevokeLeases { leases }
+            }
+            Ask::Attach => create(&format!("{UNRECORDED}own/{}", self.number), lease),
+            Ask::Enter => {
+                let new = || format!("{}{}", lock(), self.number);
+                create(self.key.get_or_insert_with(new), lease)
+            }
+            Ask::Leave => {
+                judge.unlocks(lease);
+                Command::delete(self.key.as_deref().expect("it holds the lock"))
+            }
+        };
+        Request::Write(raftwerk_kv::Request::from(command).encode().into())
+    }
+
+    fn written(
+        &mut self,
+        world: &mut World,
+        judge: &mut LeaseJudge,
+        ask: Ask,
+        sent: u64,
+        answer: &Answer,
+    ) {
+        match (ask, answer) {
+            (Ask::Grant(seconds), Answer::LeaseGranted { lease: id, .. }) => {
+                let lease = Lease { id: *id, seconds };
+                judge.acknowledged(world, lease, sent);
+                self.lease = Some(lease);
+            }
+            (Ask::Revoke, Answer::LeasesRevoked { .. }) => self.abandon(),
+            (Ask::Attach | Ask::Enter, Answer::Transaction { .. }) => {}
+            (Ask::Attach | Ask::Enter, Answer::Refused(StoreError::NoSuchLease)) => {
+                self.gone(world, judge);
+            }
+            (Ask::Leave, Answer::Deleted { .. }) => (self.key, self.holds) = (None, false),
+            _ => world.report_history(format!("{ask:?} is answered with {answer:?}")),
+        }
+    }
+
+    fn renewed(&mut self, world: &mut World, judge: &mut LeaseJudge, sent: u64, store: &Store) {
+        let Some(lease) = self.lease.and_then(|own| store.lease(own.id)) else {
+            return self.gone(world, judge);
+        };
+        judge.acknowledged(world, lease, sent);
+        self.renewer = Some(self.node);
+        // Only the last renewal of a lease shows whether it was kept.
+        if self.draw.below(5) == 0 {
+            self.abandon();
+        }
+    }
+
+    fn gone(&mut self, world: &mut World, judge: &mut LeaseJudge) {
+        let lease = self.lease.expect("it has asked about its lease");
+        judge.told_gone(world, self.node, lease.id);
+        self.abandon();
+    }
+
+    fn listed(
+        &mut self,
+        world: &mut World,
+        judge: &mut LeaseJudge,
+        model: &Model,
+        floor: u64,
+        store: &Store,
+    ) {
+        let (keys, revision) = (Keys::prefix(lock().as_bytes()), store.revision());
+        let queue = store.read(&Range::of(keys.clone()));
+        let queue = queue.expect("the newest revision can be read").items;
+        let right = model.list(&keys, revision);
+        if revision < floor || queue != right {
+            return world.report_history(format!(
+                "after revision {floor}, S{} lists {queue:?} at {revision}; it was {right:?}",
+                self.node
+            ));
+        }
+        self.revision = revision;
+        let first = queue.iter().min_by_key(|item| item.create_revision);
+        if let Some(first) = first
+            && self.key.as_ref().map(String::as_bytes) == Some(&first.key[..])
+        {
+            judge.locks(world, first.lease);
+            self.holds = true;
+        }
+    }
+}
+
+/// The prefix of the keys in the queue.
+fn lock() -> String {
+    format!("{UNRECORDED}lock/")
+}
+
+/// Puts a key under a lease, unless it exists.
+fn create(key: &str, lease: i64) -> Command {
+    let lease = Some(lease);
+    Command::Transaction(Transaction {
+        compares: vec![Compare {
+            keys: Keys::One(key.as_bytes().into()),
+            relation: Relation::Equal,
+            target: Target::Version(0),
+        }],
+        success: vec![Operation::Put(Put {
+            lease,
+            ..Put::new(key, "")
+        })],
+        failure: Vec::new(),
+    })
+}

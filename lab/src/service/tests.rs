@@ -1,0 +1,76 @@
+//! The storm reaches what it is for, and notices what is wrong.
+
+use super::*;
+
+#[test]
+fn clients_go_through_expiry_locks_compaction_crashes_and_snapshots() {
+    let mut totals = [0; 9];
+    for seed in 0..20 {
+        let mut world = World::new(&setup(seed));
+        let mut clients = Clients::new(&world);
+        clients.play(&mut world, 8_000);
+        assert_eq!(world.violation(), None, "seed {seed}");
+        let (leases, watches) = (clients.leases.counts, clients.watchers.counts);
+        let counts = [
+            leases.promises,
+            leases.expired,
+            leases.gone,
+            leases.locks,
+            watches.events,
+            watches.fragments,
+            watches.resumed,
+            watches.compacted,
+            world.counts().installs,
+        ];
+        (0..counts.len()).for_each(|at| totals[at] += counts[at]);
+    }
+    assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
+}
+
+#[test]
+fn a_seed_replays() {
+    let [first, second] = [(); 2].map(|()| {
+        let mut world = World::new(&setup(1));
+        play(&mut world, 4_000);
+        (world.events(), world.hash())
+    });
+    assert_eq!(first, second);
+}
+
+#[test]
+fn a_second_holder_of_the_lock_is_noticed() {
+    let (mut world, mut judge) = (World::new(&setup(0)), LeaseJudge::default());
+    for id in 1..=3 {
+        judge.acknowledged(&mut world, raftwerk_kv::Lease { id, seconds: 1 }, 0);
+    }
+    judge.locks(&mut world, 1);
+    judge.unlocks(1);
+    judge.locks(&mut world, 2);
+    assert_eq!(world.violation(), None);
+    judge.locks(&mut world, 3);
+    assert!(world.violation().unwrap().detail.contains("both hold"));
+}
+
+#[test]
+fn a_living_lease_that_is_said_to_be_gone_is_noticed() {
+    let mut world = World::new(&setup(0));
+    LeaseJudge::default().told_gone(&mut world, 1, 7);
+    assert!(world.violation().unwrap().detail.contains("is gone"));
+}
+
+/// Each with the seed that `SABOTAGE.md` names.
+#[cfg(feature = "sabotage")]
+#[test]
+fn the_storm_notices_every_planted_fault() {
+    use crate::sabotage::{page, plans};
+    for plan in plans().iter().filter(|plan| plan.course.name == "service") {
+        let line = page::read(include_str!("../../SABOTAGE.md"), plan);
+        let mut world = plan.world(line.and_then(|line| line.seed).unwrap());
+        play(&mut world, 20_000);
+        let check = world.violation().map(|violation| violation.check);
+        assert!(
+            check.is_some_and(|check| plan.may_show_in(check)),
+            "{plan:?}"
+        );
+    }
+}
