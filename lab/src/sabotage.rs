@@ -7,11 +7,13 @@
 
 mod fourteen;
 pub mod page;
+mod planted;
 mod table;
 
 use crate::courses::Course;
 use crate::storm::{Effort, replay};
 pub use fourteen::{Lesson, lessons};
+pub use planted::Planted;
 use raftwerk_core::{Rule, Switches};
 pub use raftwerk_sim::HARM;
 use raftwerk_sim::{HostRule, Purpose, Run, Sabotage, Setup, Stream, World, shrink};
@@ -26,6 +28,8 @@ pub enum Target {
     Option(&'static Optional),
     /// A rule that the hosts of all nodes keep.
     Host(&'static Careless),
+    /// A rule of the replicas or of their watches.
+    Node(&'static Planted),
 }
 
 /// A rule of the host around a core.
@@ -76,6 +80,7 @@ impl Plan {
             Target::Rule(rule) => rule.name(),
             Target::Option(option) => option.name,
             Target::Host(host) => host.name,
+            Target::Node(node) => node.name,
         }
     }
 
@@ -86,6 +91,7 @@ impl Plan {
             Target::Rule(rule) => rule.section(),
             Target::Option(option) => option.section,
             Target::Host(host) => host.section,
+            Target::Node(_) => "-",
         }
     }
 
@@ -96,13 +102,14 @@ impl Plan {
             Target::Rule(rule) => rule.what(),
             Target::Option(option) => option.what,
             Target::Host(host) => host.what,
+            Target::Node(node) => node.what,
         }
     }
 
     /// Whether it is a rule of the core, and so the test is one of the core's.
     #[must_use]
     pub fn is_of_core(&self) -> bool {
-        !matches!(self.broken, Target::Host(_))
+        !matches!(self.broken, Target::Host(_) | Target::Node(_))
     }
 
     /// Whether a check can fail because of this rule. If another check fails, an unintended rule is
@@ -143,6 +150,7 @@ impl Plan {
             Target::Rule(rule) => setup.sabotage = Some(Sabotage { rule, nodes }),
             Target::Option(option) => (option.off)(&mut setup.switches),
             Target::Host(host) => setup.careless = Some(host.rule),
+            Target::Node(node) => setup.planted = Some(node.fault),
         }
         setup
     }
@@ -153,6 +161,9 @@ impl Plan {
     /// and some checks run only at the end of a course.
     #[must_use]
     pub fn run(&self, seed: u64, steps: u64, check: &str, tries: u64) -> Option<Run> {
+        if let Target::Node(_) = self.broken {
+            return None;
+        }
         let mut world = World::recorded(&self.setup(seed), false);
         (self.course.play)(&mut world, steps);
         let fails = |run: &Run| {
@@ -166,14 +177,19 @@ impl Plan {
 
 /// Checks that cover a single subject, each with the prefixes of the rules that can make it fail.
 /// All other checks may fail whatever rule is broken.
-const NARROW: [(&str, &str); 16] = [
+const NARROW: [(&str, &str); 18] = [
     ("Bounded log", "c5-"),
     ("Commit rule", "r13-"),
+    ("Complete watches", "watch-"),
     ("Elected by a majority", "e1- e2- e3- e4- m4- r14- d9-"),
     ("Election timer", "e8- e9- e12- e20- p5-1- l9-"),
     ("Every ticket ends once", "c3- e12- l12- m8-for-ever"),
     ("Fit to lead", "d8- m4-check-quorum"),
     ("Handing over", "e13- m11-"),
+    (
+        "Leases keep their time",
+        "lease- read-before-apply wrong-caller",
+    ),
     ("Looking back", "r9- r10-"),
     ("Members one step at a time", "m s6-forget-members"),
     (
@@ -182,7 +198,7 @@ const NARROW: [(&str, &str); 16] = [
     ),
     ("One vote per term", "e1- e2- d9-"),
     ("Only voters in elections", "e16- m"),
-    ("Session answers identical", "c1- s11-"),
+    ("Session answers identical", "c1- s11- wrong-caller"),
     ("Silence kept", "l8- l9-"),
     ("Snapshots hold the past", "s"),
     ("Votes for complete logs", "e5- e6- e16- d3-"),

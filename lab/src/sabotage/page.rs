@@ -103,7 +103,9 @@ things are not verified again: that a seed is the first one, and that an empty c
 const OF_HOSTS: &str = "
 ## Rules of the host around a core
 
-Their tests are not part of the core: they show what the rule is for.
+Their tests are not part of the core: they show what the rule is for. The faults of the course
+`service` lie in the crate `node`, which the server runs (`node/src/replica/sabotage.rs`). To replay
+one, pass `--only` and its name to the command above in place of `--write`.
 
 ";
 

@@ -1,6 +1,7 @@
 //! The plan for every rule: which nodes break it, what is played, and which test of the core
 //! notices too.
 
+use super::planted::PLANTED;
 use super::{Careless, Optional, Plan, Target, Who};
 use crate::courses::Course;
 use raftwerk_core::Rule;
@@ -179,6 +180,27 @@ c1-stale-sequence all storm an_older_sequence_is_stale_and_does_nothing
 s11-no-sessions all storm the_answer_survives_a_snapshot
 d9-old-id all storm d9_under_its_old_id_a_wiped_node_breaks_what_it_promised
 l6-no-second-look all leases a_lease_that_is_over_when_the_value_is_there_is_not_served_from
+ack-before-sync all service d1_an_acknowledgement_waits_for_the_disk
+wrong-caller all service the_storm_notices_every_planted_fault
+read-before-apply all service the_storm_notices_every_planted_fault
+lease-follower-renews all service the_storm_notices_every_planted_fault
+lease-after-step-down all service a_node_that_has_stepped_down_says_nothing_about_the_times_of_leases
+lease-late-renewal all service a_late_renewal_learns_of_the_end_when_that_is_committed
+lease-before-note all service only_the_first_renewal_of_a_term_waits_for_the_log
+lease-after-times all service a_renewal_after_the_times_of_a_hand_over_waits_for_another_note
+lease-renewals-forgotten all service a_renewed_lease_begins_again_once
+lease-expires-behind all service a_new_leader_goes_on_counting
+lease-from-snapshot all service after_a_snapshot_a_lease_begins_again_unless_its_time_is_handed_over
+lease-forgotten all service a_new_leader_goes_on_counting
+lease-never-ends all service a_new_leader_goes_on_counting
+lease-no-times all service after_a_snapshot_a_lease_begins_again_unless_its_time_is_handed_over
+lease-no-grace all service time_without_a_leader_does_not_count
+watch-misses-snapshot all service the_storm_notices_every_planted_fault
+watch-early-progress all service the_storm_notices_every_planted_fault
+watch-repeats all service the_storm_notices_every_planted_fault
+watch-silent-gap all service a_reader_that_stalls_holds_no_copy_for_good
+watch-overtaken all service a_compaction_takes_nothing_from_a_watch_that_had_caught_up
+watch-once-a-turn all service a_compaction_takes_nothing_from_a_watch_that_had_caught_up
 ";
 
 /// The plan for every rule, in the order of the core's table; then the optional ones.
@@ -190,6 +212,7 @@ pub fn plans() -> Vec<Plan> {
     let rules = Rule::ALL.iter().map(|rule| Target::Rule(*rule));
     let options = OPTIONS.iter().map(Target::Option);
     let hosts = HOSTS.iter().map(Target::Host);
+    let hosts = hosts.chain(PLANTED.iter().map(Target::Node));
     rules.chain(options).chain(hosts).map(plan).collect()
 }
 
@@ -198,6 +221,7 @@ fn plan(broken: Target) -> Plan {
         Target::Rule(rule) => rule.name(),
         Target::Option(option) => option.name,
         Target::Host(host) => host.name,
+        Target::Node(node) => node.name,
     };
     let row = rows().find(|row| row[0] == name);
     let [_, who, course, test] = row.expect("every rule has a row");
@@ -236,7 +260,7 @@ mod tests {
     fn every_test_that_is_named_is_there() {
         let mut text = String::new();
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let folders = "core/tests core/src kv/tests kv/src node/src sim/tests native/src \
+        let folders = "core/tests core/src kv/tests kv/src node/src sim/tests lab/src native/src \
                        native/api/src native/channels/src native/peers/src native/server/src"
             .split(' ');
         let mut folders: Vec<_> = folders.map(|folder| root.join(folder)).collect();

@@ -1,0 +1,123 @@
+//! The faults that are planted in the crate `raftwerk-node`, for the course `service`.
+
+use raftwerk_node::Fault;
+
+/// A fault of all replicas.
+#[derive(Debug)]
+pub struct Planted {
+    pub(super) fault: Fault,
+    pub(super) name: &'static str,
+    pub(super) what: &'static str,
+}
+
+const fn planted(fault: Fault, name: &'static str, what: &'static str) -> Planted {
+    Planted { fault, name, what }
+}
+
+pub(super) const PLANTED: [Planted; 21] = [
+    planted(
+        Fault::NoWaitForSync,
+        "ack-before-sync",
+        "A write counts as synced as soon as it is handed to the disk.",
+    ),
+    planted(
+        Fault::WrongCaller,
+        "wrong-caller",
+        "Two writes that are committed together get each other's answers.",
+    ),
+    planted(
+        Fault::ReadsBeforeApply,
+        "read-before-apply",
+        "A read is served before the store has reached its read point.",
+    ),
+    planted(
+        Fault::FollowerRenews,
+        "lease-follower-renews",
+        "A follower answers a renewal from its own store.",
+    ),
+    planted(
+        Fault::RenewsAfterStepDown,
+        "lease-after-step-down",
+        "A renewal is acknowledged after the leader has stepped down.",
+    ),
+    planted(
+        Fault::LateRenewal,
+        "lease-late-renewal",
+        "A renewal is acknowledged although the end of the lease is in the log.",
+    ),
+    planted(
+        Fault::RenewsBeforeNote,
+        "lease-before-note",
+        "The first renewal of a term is acknowledged before its note is committed.",
+    ),
+    planted(
+        Fault::RenewsAfterTimes,
+        "lease-after-times",
+        "A renewal is acknowledged after the times of a hand-over were logged.",
+    ),
+    planted(
+        Fault::RenewalsForgotten,
+        "lease-renewals-forgotten",
+        "A new leader counts on as if no lease had been renewed.",
+    ),
+    planted(
+        Fault::ExpiresBeforeCatchingUp,
+        "lease-expires-behind",
+        "A new leader ends leases before it has applied the entries of earlier terms.",
+    ),
+    planted(
+        Fault::SnapshotEndsLeases,
+        "lease-from-snapshot",
+        "A lease that comes from a snapshot has no time left.",
+    ),
+    planted(
+        Fault::NewLeaderForgets,
+        "lease-forgotten",
+        "A new leader does not end the leases of earlier terms.",
+    ),
+    planted(
+        Fault::AllBeginAgain,
+        "lease-never-ends",
+        "Each new leader gives every lease its whole time.",
+    ),
+    planted(
+        Fault::HandsOverNoTimes,
+        "lease-no-times",
+        "A leader that hands over does not log the times that leases have left.",
+    ),
+    planted(
+        Fault::CountsWithoutLeader,
+        "lease-no-grace",
+        "The time of leases runs while there is no leader.",
+    ),
+    planted(
+        Fault::SnapshotWakesNoWatch,
+        "watch-misses-snapshot",
+        "The changes in a snapshot wake no watch.",
+    ),
+    planted(
+        Fault::ProgressOvertakes,
+        "watch-early-progress",
+        "A watch moves to the newest revision before it reads.",
+    ),
+    planted(
+        Fault::WatchMovesBack,
+        "watch-repeats",
+        "A watch that is ahead of its node, as after a reconnect, is moved back.",
+    ),
+    planted(
+        Fault::SilentGap,
+        "watch-silent-gap",
+        "A watch goes on behind a compaction without an error.",
+    ),
+    planted(
+        Fault::CompactionOvertakes,
+        "watch-overtaken",
+        "No copy of the store is kept for watches that a compaction overtakes.",
+    ),
+    planted(
+        Fault::NotesOncePerTurn,
+        "watch-once-a-turn",
+        "Watches learn of changes once a turn, so a compaction in the same turn ends them.",
+    ),
+];
