@@ -28,7 +28,7 @@
 //! **To change the format** ([`Record`], [`Start`], or any type of the core inside them, such as
 //! `Entry`, `EntryBody`, `Members`, `HardState`): postcard numbers variants and fields and knows no
 //! defaults, so every change makes other bytes. Raise [`FORMAT`], keep the old types to read the old
-//! files (`raftwerk_disk::older`), and write the new format only when no node has to go back. The
+//! files (`raftwerk_disk::older_versions`), and write the new format only when no node has to go back. The
 //! header, and [`Opening`] as the first thing in a file, stay as they are for ever: by them an older
 //! version knows that a newer one wrote the file.
 //!
@@ -54,8 +54,8 @@ pub const HEADER_BYTES: usize = 40;
 /// always fits.
 pub const MAX_BODY_BYTES: usize = 4 << 20;
 
-/// Longest padding.
-const MAX_PADDING_BYTES: u32 = 64 << 10;
+/// Longest padding: a block.
+const MAX_PADDING_BYTES: u32 = 4 << 10;
 
 /// First bytes of every record: "RWL1".
 const MAGIC: [u8; 4] = *b"RWL1";

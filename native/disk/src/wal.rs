@@ -69,7 +69,8 @@ pub struct Sizes {
     /// Files grow by this many zeros at a time, so that most syncs do not change the length of a
     /// file. 0: files grow with each write.
     pub growth: u64,
-    /// What the disk writes as a whole, a multiple of 8. No two batches share such a block.
+    /// What the disk writes as a whole, a multiple of 8 up to 4 KiB. No two batches share such a
+    /// block.
     pub block: u64,
 }
 

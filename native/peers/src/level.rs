@@ -7,7 +7,7 @@
 //! | 3     | request format 3: a session keeps no more of an answer than its client asked for    |
 //! | 4     | request format 4: transactions, leases, compaction; the store keeps past versions   |
 //! | 5     | request format 5: settings (users, alarms, members, ranges), values of 1.5 MiB      |
-//! | 6     | log format 3: all groups in one log (`raftwerk_disk::older`)                        |
+//! | 6     | log format 3: all groups in one log (`raftwerk_disk::older_versions`)               |
 //!
 //! Each node sends its level in a header when a connection is opened, in the request and in the
 //! response; a node of the first release sends none. The last known level of each peer is kept in

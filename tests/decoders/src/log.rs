@@ -203,7 +203,8 @@ pub fn note(bytes: &[u8]) -> bool {
     }
     let log = crate::samples::whole_log();
     for bytes in [bytes, &mended] {
-        opens(bytes, |bytes| {
+        // A start with a note writes the log anew, so both are its input.
+        opens(&[&log, bytes].concat(), |_| {
             let files = Memory::of(&log);
             files.put(NOTE, bytes);
             files
@@ -221,11 +222,12 @@ fn opens(input: &[u8], means: impl Fn(&[u8]) -> Memory) -> bool {
     let opened = bounded(input, 400, |input| {
         let files = means(input);
         let opened = Wal::open(files.clone(), OPENING, SIZES);
-        opened.ok().map(|(wal, _)| (files, groups(&wal)))
+        opened.ok().map(|(wal, _)| (files, wal))
     });
-    let Some((files, found)) = opened else {
+    let Some((files, wal)) = opened else {
         return false;
     };
+    let found = groups(&wal);
     for state in found.values() {
         let mut last = LogId::new(0, state.base.0);
         for entry in &state.entries {

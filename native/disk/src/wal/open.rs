@@ -26,8 +26,12 @@ impl<F: Files> Wal<F> {
             for segment in found.segments.iter().skip(damaged.unwrap_or(usize::MAX)) {
                 keep_copy(&files, &segment.name, &segment.bytes)?;
             }
+            let has_note = found.note.is_some();
+            // A log may be large, so it is not kept in memory twice.
+            drop(found);
             rewrite(&files, opening, sizes, &groups)?;
-            if found.note.is_some() {
+            drop(groups);
+            if has_note {
                 older_versions::note::remove(&files)?;
             }
             found = read(&files, Some(opening))?;

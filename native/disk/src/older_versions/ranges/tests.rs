@@ -170,3 +170,34 @@ fn what_is_damaged_or_incomplete_is_not_converted() {
         assert!(refusal(&all).contains(words));
     }
 }
+
+/// The file is the nested log of an only node after `put a main`, `range add low b..f` and `put c range`.
+#[test]
+fn a_log_in_the_bytes_of_e3c4c09_is_converted_once() {
+    let place = tempfile::tempdir().expect("a folder");
+    let (data, log) = (place.path(), place.path().join("log"));
+    for (folder, first, bytes) in [
+        (data.join(NESTED), 1, &include_bytes!("e3c4c09.rwl")[..]),
+        (log.clone(), MARK, &[]),
+    ] {
+        std::fs::create_dir_all(&folder).expect("writable");
+        std::fs::write(folder.join(segment_name(first)), bytes).expect("writable");
+    }
+    let before = inspect(data).expect("readable").log.groups;
+    let ends: Vec<_> = before
+        .iter()
+        .map(|(group, log)| (*group, log.end().0))
+        .collect();
+    assert_eq!(ends, [(MAIN, 4), (1, 3)]);
+    assert!(
+        before
+            .values()
+            .all(|log| log.hard_state.vote == Some(NodeId(1)))
+    );
+    assert!(convert(data, OPENING).expect("no fault"));
+    assert!(!convert(data, OPENING).expect("no fault") && !data.join(NESTED).exists());
+    let after = inspect_log(&ReadOnly(log)).expect("readable").groups;
+    assert_eq!(after, before);
+    let applied = applied::read(&data.join(applied::APPLIED));
+    assert_eq!(applied.get(&1), Some(&LogId::new(1, 3)));
+}
