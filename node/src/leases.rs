@@ -78,13 +78,15 @@ impl Deadlines {
         (self.term, self.has_note) = (last.term.0, false);
         (self.ends, self.granted, self.renewed) = Default::default();
         for lease in store.leases().map(|lease| lease.id.cast_unsigned()) {
-            // This member leads only after another term has begun, which sets the end.
+            // This member ends leases only after another term has begun, which sets the end.
             self.ends.insert(lease, 0);
             self.granted.insert(lease, last.index.0);
             if !broken!(self.fault, SnapshotEndsLeases) {
                 self.renewed.insert(lease);
             }
         }
+        // A member can be elected while it is still loading.
+        self.sort_ends();
     }
 
     /// To be called in each turn: the term in which this member leads, if it does, and when it last
@@ -107,7 +109,12 @@ impl Deadlines {
             term,
             ..Leadership::default()
         };
-        if term > 0 && !broken!(self.fault, NewLeaderForgets) {
+        self.sort_ends();
+    }
+
+    fn sort_ends(&mut self) {
+        self.leader.order.clear();
+        if self.leader.term > 0 && !broken!(self.fault, NewLeaderForgets) {
             for (lease, end) in &self.ends {
                 self.leader.order.insert((*end, *lease));
             }

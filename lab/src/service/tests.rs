@@ -27,6 +27,14 @@ fn clients_go_through_expiry_locks_compaction_crashes_and_snapshots() {
     assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
 }
 
+/// In this seed a node is elected while it is still loading a snapshot.
+#[test]
+fn a_leader_that_loads_a_snapshot_ends_no_lease_early() {
+    let mut world = World::new(&setup(659));
+    play(&mut world, 20_000);
+    assert_eq!(world.violation(), None);
+}
+
 #[test]
 fn a_seed_replays() {
     let [first, second] = [(); 2].map(|()| {

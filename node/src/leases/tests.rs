@@ -159,3 +159,14 @@ fn nothing_is_kept_of_a_lease_that_is_gone() {
     assert!(all.ends.is_empty() && all.granted.is_empty() && all.renewed.is_empty());
     assert!(all.leader.order.is_empty());
 }
+
+#[test]
+fn a_leader_that_loads_a_snapshot_forgets_the_times_that_it_had() {
+    let mut member = Member::new();
+    let patience = Span::millis(8_000);
+    member.deadlines.turn(Some(2), Some(at(5)), patience);
+    member.deadlines.load(&member.store, LogId::new(1, 1));
+    assert_eq!(member.lead(2, 5), 10);
+    assert!(member.deadlines.over(at(14)).is_empty());
+    assert_eq!(member.deadlines.over(at(15)), [7]);
+}
