@@ -42,6 +42,10 @@ impl Viewport {
     };
 }
 
+/// Errors without an exception, such as a loop of a `ResizeObserver`, reach only the window.
+const SAY_ALL_ERRORS: &str =
+    "addEventListener('error', event => { if (!event.error) console.error(event.message) })";
+
 /// Something the browser wrote to its console.
 #[derive(Clone, Debug)]
 pub struct ConsoleLine {
@@ -82,6 +86,10 @@ impl Browser {
             _driver: driver,
         };
         browser.resize(viewport).await?;
+        let script = json!({"source": SAY_ALL_ERRORS});
+        browser
+            .devtools("Page.addScriptToEvaluateOnNewDocument", script)
+            .await?;
         Ok(browser)
     }
 

@@ -1,5 +1,8 @@
 //! The size of an element, whenever it changes.
 
+use gloo_timers::callback::Timeout;
+use std::cell::Cell;
+use std::rc::Rc;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::prelude::Closure;
 use web_sys::{Element, ResizeObserver};
@@ -17,11 +20,19 @@ impl SizeWatch {
     #[must_use]
     pub fn new(element: &Element, changed: impl Fn((f64, f64)) + 'static) -> Option<SizeWatch> {
         let watched = element.clone();
-        let report = Closure::<dyn FnMut()>::new(move || {
+        let measure = Rc::new(move || {
             let rect = watched.get_bounding_client_rect();
             if rect.width() > 1.0 && rect.height() > 1.0 {
                 changed((rect.width().round(), rect.height().round()));
             }
+        });
+        measure();
+        // What is drawn for a size may change that size a little: the clients grow with the stage, and take
+        // room from it. Within the observer's own call, the browser takes that for an endless loop.
+        let pending = Cell::new(None);
+        let report = Closure::<dyn FnMut()>::new(move || {
+            let measure = measure.clone();
+            pending.set(Some(Timeout::new(0, move || measure())));
         });
         let observer = ResizeObserver::new(report.as_ref().unchecked_ref()).ok()?;
         observer.observe(element);

@@ -49,6 +49,17 @@ async fn fingers_arrive() -> Result<()> {
 }
 
 #[tokio::test]
+async fn an_error_that_reaches_only_the_window_is_seen() -> Result<()> {
+    let (mut browser, _server, _folder) = opened(Viewport::DESK).await?;
+    let grow = "new ResizeObserver(() => { a.style.width = '200px' }).observe(a)";
+    browser.script(grow).await?;
+    until_true("the error", async || {
+        Ok(browser.must_be_quiet().await.is_err())
+    })
+    .await
+}
+
+#[tokio::test]
 async fn errors_are_seen_and_nothing_is_left_running() -> Result<()> {
     let (mut browser, _server, _folder) = opened(Viewport::DESK).await?;
     browser.must_be_quiet().await?;
