@@ -17,6 +17,9 @@ use yew::prelude::*;
 const SNAPSHOT: f64 = 64.0;
 /// Width of a letter of the ruler, about.
 const LETTER: f64 = 6.6;
+/// The same of a stored value, and the width of the mark of the next entry.
+const BOLD_LETTER: f64 = 9.0;
+const NEXT: f64 = 18.0;
 
 /// The last of the entries that are no longer in the log of a node but in its snapshot, if everything
 /// after it is shown.
@@ -52,9 +55,9 @@ fn snapshot(view: &NodeView, extent: Extent, look: &Look) -> Html {
 /// The grid.
 pub fn grid(props: &PanelProps, extent: Extent, sight: (f64, f64), ghosts: &[Ghost]) -> Html {
     let look = &props.look;
-    // Plain logs stand in the middle of their room, as the ring does.
-    let spare = match extent.is_large() && !look.details {
-        true => ((sight.1 - extent.x(extent.last + 1)) / 2.0)
+    // Large logs stand in the middle of their room, as the ring does.
+    let spare = match extent.is_large() {
+        true => ((sight.1 - extent.x(extent.last + 1) - extent.unit * after_cells(props)) / 2.0)
             .max(0.0)
             .floor(),
         false => 0.0,
@@ -75,7 +78,7 @@ pub fn grid(props: &PanelProps, extent: Extent, sight: (f64, f64), ghosts: &[Gho
         _ => html! {},
     };
     html! {
-        <div class={classes!("log-grid", extent.is_large().then_some("large"))} {style}>
+        <div class={classes!("log-grid", extent.is_large().then_some("large"), look.details.then_some("marked"))} {style}>
             { ruler(extent, sight, committed, look) }
             <div>{ for look.lit.iter().map(column) }</div>
             <div>{ for rows }</div>
@@ -85,6 +88,19 @@ pub fn grid(props: &PanelProps, extent: Extent, sight: (f64, f64), ghosts: &[Gho
             }
         </div>
     }
+}
+
+/// Width of what stands to the right of the last cell, about.
+fn after_cells(props: &PanelProps) -> f64 {
+    let views = props
+        .view
+        .nodes
+        .iter()
+        .filter_map(|card| card.view.as_ref());
+    let texts = views.filter(|_| !props.look.values).map(stored);
+    let letters = texts.map(|text| text.chars().count()).max().unwrap_or(0);
+    let next = if props.look.details { NEXT } else { 0.0 };
+    next + letters as f64 * BOLD_LETTER
 }
 
 /// Every fifth index has a label, and the last one if it has room: a cell is three digits wide.
@@ -190,17 +206,24 @@ fn earlier(card: &NodeCard, view: &NodeView) -> Html {
 }
 
 /// What the applied entries have led to, while that is little: cells show only terms.
-fn values(view: &NodeView, extent: Extent) -> Html {
-    if !(1..=3).contains(&view.store.keys) {
-        return html! {};
+fn stored(view: &NodeView) -> String {
+    if view.store.keys > 3 {
+        return String::new();
     }
     let items = view.store.items.iter();
     let items: Vec<String> = items
         .map(|item| format!("{}={}", item.key, item.value))
         .collect();
+    items.join(", ")
+}
+
+fn values(view: &NodeView, extent: Extent) -> Html {
+    let text = stored(view);
     html! {
-        <span class="values" style={format!("left:{:.0}px", extent.x(extent.last + 1) + 4.0)}>
-            { items.join(", ") }</span>
+        if !text.is_empty() {
+            <span class="values" style={format!("left:{:.0}px", extent.x(extent.last + 1) + 4.0)}>
+                { text }</span>
+        }
     }
 }
 

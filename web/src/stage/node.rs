@@ -84,7 +84,7 @@ impl Face {
         let campaign = matches!(role, Some(Role::Candidate | Role::PreCandidate));
         let up = matches!(card.condition, NodeCondition::Up | NodeCondition::Frozen);
         let term = view.map_or(0, |view| view.term);
-        let leads = role == Some(Role::Leader);
+        let leads = up && role == Some(Role::Leader);
         Face {
             id: card.id,
             condition: card.condition,
@@ -120,6 +120,11 @@ impl Face {
             age: live.then(|| view.map_or("no report".to_string(), |_| age_text(card.age))),
             old: live && (view.is_none() || card.age > OLD_NEWS),
         }
+    }
+
+    /// Whether it wears the crown. A leader that is no longer heard may long have lost it.
+    fn leads(&self) -> bool {
+        self.role == Some(Role::Leader) && self.condition != NodeCondition::Unknown
     }
 
     /// What a node is that does not run: a machine that is not a member may never have been started.
@@ -260,7 +265,7 @@ pub fn NodeGlyph(props: &NodeProps) -> Html {
         caught,
         words,
     } = props;
-    let leads = face.role == Some(Role::Leader);
+    let leads = face.leads();
     let outside = face.outside && !leads;
     let r = match (leads, outside) {
         (true, _) => radius * 1.1,
@@ -329,7 +334,7 @@ fn body(face: &Face, r: f64) -> Html {
     let (d, top, bottom) = (0.28 * r, -0.06 * r, 0.5 * r);
     let cross = format!("M-{d:.1} {top:.1} {d:.1} {bottom:.1}M{d:.1} {top:.1}-{d:.1} {bottom:.1}");
     html! { <>
-        if face.role == Some(Role::Leader) {
+        if face.leads() {
             <circle class="double" r={px(r + 3.5)} />
         }
         { shape("body") }
@@ -360,18 +365,21 @@ fn inside(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
             html! { <>{ above }{ text("value", 0.16 * r + 0.36 * size, size, value) }</> }
         }
         // The word goes with the number wherever it can be read.
-        Middle::Term if radius < 26.0 => html! { <>
+        Middle::Term if radius < 26.0 && face.term >= 100 => html! { <>
             { above }{ text("term", 0.46 * r, 0.66 * radius, face.term.to_string()) }
         </> },
         Middle::Term => {
             let digits = f64::from(face.term.max(1).ilog10());
             let size = radius * (0.58 - 0.1 * digits).max(0.25);
+            let unit = (0.33 * radius).max(8.5);
+            // Word and number meet here, so that together they stand in the middle.
+            let joint = 1.2 * unit - 0.34 * size * (digits + 1.0);
             let term = words.say(&format!("term {}", face.term));
             let (word, number) = term.split_once(' ').unwrap_or_default();
             html! { <>
                 { above }
-                <g class="level" transform={format!("translate({:.1} 0)", (0.18 - 0.14 * digits.min(2.0)) * radius)}>
-                    { text("unit", 0.36 * r, 0.33 * radius, format!("{word}\u{a0}")) }
+                <g class="level" transform={format!("translate({joint:.1} 0)")}>
+                    { text("unit", 0.36 * r, unit, format!("{word}\u{a0}")) }
                     { text("term", 0.36 * r, size, number.to_string()) }
                 </g>
             </> }
@@ -393,9 +401,9 @@ fn tag(class: Classes, y: f64, round: &'static str, word: String) -> Html {
 /// Marks of role and condition, on its edge.
 fn marks(face: &Face, r: f64, radius: f64, words: &Words) -> Html {
     let below = r + 4.0;
-    let has_role = face.role == Some(Role::Leader) || !face.votes.is_empty();
+    let has_role = face.leads() || !face.votes.is_empty();
     html! { <>
-        if face.role == Some(Role::Leader) {
+        if face.leads() {
             <path class="crown" d={CROWN} transform={format!("translate(0 {:.1}) scale({:.2})",
                 -r - 7.0, (radius / 26.0).clamp(0.9, 1.35))} />
             { tag(classes!("tone-leader"), below, "8", words.say("leader")) }

@@ -323,3 +323,32 @@ async fn a_low_window_shows_all_deleted_lines_of_a_rule() -> Result<()> {
     browser.screenshot(&artifact("room-rule.png")).await?;
     browser.must_be_quiet().await
 }
+
+#[tokio::test]
+async fn on_a_phone_figure_eight_has_whole_logs_in_the_middle_and_names_its_terms() -> Result<()> {
+    let (mut browser, _server) = opened_at(Viewport::PHONE, "?lesson=figure-8").await?;
+    let whole = "const logs = document.querySelector('.log-scroll'), \
+        cell = document.querySelector('.cell')?.getBoundingClientRect(); \
+        return cell?.height >= 21 && cell.left > 120 && logs.scrollHeight <= logs.clientHeight \
+            && document.querySelectorAll('.node .unit').length === 5";
+    browser.wait_for(whole).await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn a_lesson_finds_its_size_without_an_error() -> Result<()> {
+    let wide = Viewport {
+        width: 1440,
+        height: 900,
+        mobile: false,
+    };
+    for query in ["?lesson=leader-crash", "?lesson=one-write"] {
+        let (mut browser, _server) = opened_at(wide, query).await?;
+        browser.find(".node .crown").await?;
+        let frames =
+            "return new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))";
+        browser.script(frames).await?;
+        browser.must_be_quiet().await?;
+    }
+    Ok(())
+}
