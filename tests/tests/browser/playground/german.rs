@@ -9,7 +9,7 @@ use serde_json::json;
 /// Notes the texts that are shown or read aloud and have an English word. Source code stays English.
 const NOTE_ENGLISH: &str = "window.english ??= new Set(); \
     const word = /\\b(the|of|to|is|not|no|on|at|has|its?|and|for|from|with|by|are|votes?|knows?|committed|\
-        crashed|majority|entry|entries|disk|nodes?|leader|follower|term|voters?|read|write|message|event)\\b/; \
+        crashed|majority|entry|entries|disk|nodes?|leader|follower|term|voters?|read|write|message|event|rev|ver)\\b/; \
     const all = document.createTreeWalker(app, NodeFilter.SHOW_TEXT | NodeFilter.SHOW_ELEMENT); \
     for (let node; node = all.nextNode(); ) \
         for (const text of [node.data, node.title, node.ariaLabel, node.placeholder]) \
@@ -63,6 +63,10 @@ async fn the_panels_of_every_lesson_are_german() -> Result<()> {
 #[tokio::test]
 async fn dialogs_and_notices_are_german_and_values_stay_as_they_are() -> Result<()> {
     let (mut browser, _server) = in_german("?mode=playground&lesson=two-leaders").await?;
+    browser.find(".log-name .crown").await?;
+    let whole = "return [...document.querySelectorAll('.log-name small')] \
+        .every(role => role.scrollWidth <= role.clientWidth)";
+    browser.wait_for(whole).await?;
     for (key, shows, text) in [
         ("?", ".dialog", "Tasten und Zeichen"),
         ("p", ".dialog", "Wer hört noch wen?"),
