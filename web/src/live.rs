@@ -57,6 +57,8 @@ const BEAT: u32 = 50;
 const AGE_BEATS: u32 = 8;
 /// A picture that is older than this is not called live (microseconds).
 pub const OLD_NEWS: u64 = 1_000_000;
+/// Of a picture that is older than this, nothing is said in the present tense (microseconds).
+const NO_NEWS: u64 = 2_000_000;
 /// First and longest pause before another attempt to connect (milliseconds).
 const FIRST_PAUSE: u32 = 500;
 const LONGEST_PAUSE: u32 = 8_000;
@@ -73,7 +75,7 @@ const BEGUN: u64 = 1 << 45;
 /// What the top bar says about the live source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LiveStatus {
-    /// Nodes whose own stream is connected.
+    /// Nodes that are heard.
     pub connected_nodes: usize,
     /// Nodes known of.
     pub total: usize,
@@ -201,6 +203,13 @@ impl Live {
         Some(self.newest().saturating_sub(newest)).filter(|age| *age > OLD_NEWS)
     }
 
+    /// For how long no node has reported, if the page shows the present and cannot vouch for it.
+    #[must_use]
+    pub fn silence(&self) -> Option<u64> {
+        let is_now = self.following() && self.0.recorded.is_none();
+        self.age().filter(|age| is_now && *age > NO_NEWS)
+    }
+
     /// Goes to another moment of the last minutes, or back to now.
     #[must_use]
     pub fn travel(&self, action: &Action) -> Arrival {
@@ -299,6 +308,7 @@ impl Live {
         let cursor = self.0.cursor.get().0;
         Reel {
             age: self.age(),
+            silence: self.silence(),
             strip: strip::strip(fold.past(), self.newest()),
             cursor: cursor.map(|_| self.now()),
             runs: self.runs(),
@@ -312,7 +322,7 @@ impl Live {
     #[must_use]
     pub fn status(&self) -> LiveStatus {
         let fold = self.0.fold.borrow();
-        let (connected_nodes, total) = fold.connected();
+        let (connected_nodes, total) = fold.connected(self.newest());
         let refused = self.0.refused.borrow().clone();
         let message = match refused {
             _ if self.taken().is_some() => {

@@ -21,6 +21,8 @@ use yew::prelude::*;
 pub struct LiveLine {
     /// How many nodes are heard, of how many.
     pub connected: (usize, usize),
+    /// Their reports have stopped, though not yet for so long that they count as gone.
+    pub silent: bool,
     /// Whether faults can be asked for at all.
     pub chaos: bool,
     /// What else there is to say.
@@ -191,7 +193,7 @@ fn tools(props: &TopBarProps) -> Html {
                 { live(props) }
             }
             <span class="grow" />
-            { leader(&props.view) }
+            { leader(&props.view, props.live.silent) }
             { checks(props) }
             { share(props) }
             { theme(props) }
@@ -243,7 +245,9 @@ fn live(props: &TopBarProps) -> Html {
         </> };
     }
     html! { <>
-        if total > 0 {
+        if props.live.silent {
+            <span class="live-line" id="live-status">{ "no news" }</span>
+        } else if total > 0 {
             <span class="live-line" id="live-status">
                 { format!("{connected} of {total}") }
                 <span class="word">{ " nodes connected" }</span></span>
@@ -258,11 +262,11 @@ fn live(props: &TopBarProps) -> Html {
 }
 
 /// The nodes that claim to lead, the newest term first.
-fn leader(view: &ClusterView) -> Html {
+fn leader(view: &ClusterView, silent: bool) -> Html {
     let leaders = view
         .nodes
         .iter()
-        .filter(|card| card.condition == NodeCondition::Up)
+        .filter(|card| card.condition == NodeCondition::Up && !silent)
         .filter_map(|card| {
             card.view
                 .as_ref()
@@ -276,7 +280,10 @@ fn leader(view: &ClusterView) -> Html {
         .first()
         .map(|(_, id)| id.to_string())
         .unwrap_or_default();
+    let mut conditions = view.nodes.iter().map(|card| card.condition);
+    let is_unsure = silent || conditions.any(|one| one == NodeCondition::Unknown);
     let text = match leaders.as_slice() {
+        [] if is_unsure => "Leader unknown".to_string(),
         [] => "No leader".to_string(),
         [(term, id)] => format!("S{id} leads term {term}"),
         [(term, id), rest @ ..] => {

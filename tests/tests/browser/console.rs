@@ -99,7 +99,30 @@ async fn the_leader_is_killed_under_load_on_one_screen_and_no_write_is_lost() ->
     browser.find("#kill:disabled").await?;
     browser.click("#remedy").await?;
     browser.find("#health[data-state='well']").await?;
+    let restart = format!("#curve-store .mark.recovery[title*='S{first} was started']");
+    browser.find(&restart).await?;
     browser.find("#kill:enabled").await.map(drop)
+}
+
+#[tokio::test]
+async fn without_contact_the_page_claims_no_connection_and_no_leader() -> Result<()> {
+    let (mut play, url) = play()?;
+    let browser = open(&url, Viewport::PHONE).await?;
+    browser.wait_for_text("#live-status", "3 of 3").await?;
+    browser.find(".node .crown").await?;
+    browser.find(".node:not(.leader) .unit").await?;
+    play.process().signal(Signal::STOP)?;
+    let silent = async {
+        browser.wait_for_text("#health", "no contact").await?;
+        browser.wait_for_text("#live-status", "0 of 3").await?;
+        let unknown = "return document.getElementById('leader').textContent === 'Leader unknown' \
+            && !document.querySelector('.node .crown')";
+        browser.wait_for(unknown).await
+    };
+    let silent = silent.await;
+    play.process().signal(Signal::CONT)?;
+    silent?;
+    browser.find("#health[data-state='well']").await.map(drop)
 }
 
 #[tokio::test]

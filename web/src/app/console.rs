@@ -112,6 +112,7 @@ impl App {
         let health = health::line(
             &self.view,
             figures,
+            self.reel.silence,
             is_main && status.chaos_allowed && !past,
             act,
         );

@@ -55,6 +55,7 @@ pub fn live_line(shared: &Shared) -> LiveLine {
     let status = live.status();
     LiveLine {
         connected: (status.connected_nodes, status.total),
+        silent: status.connected_nodes > 0 && live.silence().is_some(),
         chaos: status.chaos_allowed,
         message: status.message,
         ago: live.ago().map(coarse),

@@ -224,6 +224,7 @@ pub fn curves(props: &ConsoleProps, pointer: Option<f64>, point: &Callback<Optio
                 <span>{ when }</span>
                 <span><i class="mark leads" />{ "election" }</span>
                 <span><i class="mark fault" />{ "fault" }</span>
+                <span><i class="mark recovery" />{ "recovery" }</span>
             </p>
         </section>
     }

@@ -166,14 +166,19 @@ impl<'a> Members<'a> {
     }
 
     /// What the reports of the nodes show.
-    fn findings(&self, whose: &str) -> Vec<Finding> {
-        if !self
-            .cards()
-            .any(|card| card.condition != NodeCondition::Unknown)
-        {
+    fn findings(&self, whose: &str, silence: Option<u64>) -> Vec<Finding> {
+        let some = |condition| self.cards().any(|card| card.condition == condition);
+        let remedy = "Check that its server runs, or open the page of another node.";
+        if !some(NodeCondition::Up) && (some(NodeCondition::Unknown) || self.cards().count() == 0) {
             let what = "The page has no contact with the cluster.".to_string();
-            let remedy = "Check that its server runs, or open the page of another node.";
             return vec![finding(true, what, remedy)];
+        }
+        if let Some(silence) = silence.filter(|_| some(NodeCondition::Up)) {
+            let what = format!(
+                "The page has not heard the cluster for {}.",
+                coarse(silence)
+            );
+            return vec![finding(false, what, remedy)];
         }
         let mut all = Vec::from_iter(self.absent(whose));
         if !self.view.cuts.is_empty() {
@@ -346,10 +351,14 @@ fn of_figures(figures: &Figures) -> Vec<Finding> {
     all
 }
 
-/// All that is wrong, the gravest first.
+/// All that is wrong, the gravest first. `silence`: for so long no node has reported.
 #[must_use]
-pub fn findings(members: &Members, figures: Option<&Figures>) -> Vec<Finding> {
-    let mut all = members.findings(whose_voters(figures));
+pub fn findings(
+    members: &Members,
+    figures: Option<&Figures>,
+    silence: Option<u64>,
+) -> Vec<Finding> {
+    let mut all = members.findings(whose_voters(figures), silence);
     all.extend(figures.map(of_figures).unwrap_or_default());
     crate::order::in_order(all, |one| !one.grave)
 }
@@ -358,13 +367,14 @@ pub fn findings(members: &Members, figures: Option<&Figures>) -> Vec<Finding> {
 pub fn line(
     view: &ClusterView,
     figures: Option<&Figures>,
+    silence: Option<u64>,
     can_act: bool,
     act: &Callback<Action>,
 ) -> Html {
     let Some(members) = Members::of(view) else {
         return html! {};
     };
-    let mut all = findings(&members, figures).into_iter();
+    let mut all = findings(&members, figures, silence).into_iter();
     let (state, first) = match all.next() {
         Some(first) => (if first.grave { "grave" } else { "warning" }, first),
         None => {
@@ -438,7 +448,9 @@ mod tests {
     }
 
     fn first(view: &ClusterView, figures: Option<&Figures>) -> Option<(bool, String)> {
-        let first = findings(&Members::of(view)?, figures).into_iter().next()?;
+        let first = findings(&Members::of(view)?, figures, None)
+            .into_iter()
+            .next()?;
         assert!(!first.remedy.is_empty());
         Some((first.grave, first.what))
     }
@@ -451,6 +463,7 @@ mod tests {
             ([Crashed, Up, Up], true, "There is no leader, so writes wait."),
             ([Up, Unknown, Crashed], true, "S2 and S3 do not answer. Without a majority, nothing can be written."),
             ([Unknown, Unknown, Unknown], true, "The page has no contact with the cluster."),
+            ([Unknown, Unknown, Crashed], true, "The page has no contact with the cluster."),
         ];
         for (conditions, grave, what) in cases {
             assert_eq!(
@@ -458,6 +471,13 @@ mod tests {
                 Some((grave, what.to_string()))
             );
         }
+    }
+
+    #[test]
+    fn a_cluster_that_has_fallen_silent_is_not_called_well() {
+        let view = cluster(&[Up, Up, Up]);
+        let all = findings(&Members::of(&view).unwrap(), None, Some(4_000_000));
+        assert_eq!(all[0].what, "The page has not heard the cluster for 4.0 s.");
     }
 
     #[test]
@@ -504,7 +524,7 @@ mod tests {
     fn silence_is_no_reason_to_recover_and_none_to_warn_while_the_page_opens() {
         let mut view = cluster(&[Up, Unknown, Unknown]);
         let members = Members::of(&view).unwrap();
-        assert!(!findings(&members, None)[0].remedy.contains("recover"));
+        assert!(!findings(&members, None, None)[0].remedy.contains("recover"));
         assert!(!members.is_opening());
         (view.nodes[1].view, view.nodes[1].age) = (None, UNHEARD - 1);
         assert!(Members::of(&view).unwrap().is_opening());

@@ -229,7 +229,9 @@ fn ranges(props: &ConsoleProps, ranges: &[RangeFigures]) -> Html {
 /// All that is wrong; the line of health has only the gravest.
 fn alarms(props: &ConsoleProps, figures: &Figures) -> Html {
     let members = Members::of(&props.view);
-    let all = members.map_or_else(Vec::new, |members| findings(&members, Some(figures)));
+    let all = members.map_or_else(Vec::new, |members| {
+        findings(&members, Some(figures), props.reel.silence)
+    });
     let count = grouped(all.len() as u64);
     let all = all
         .into_iter()

@@ -1,6 +1,6 @@
 //! Below the live stage: the last minutes at a glance, and the controls to look back at them.
 
-use super::strip::{Lane, Shape, Span, Strip};
+use super::strip::{Lane, Shape, Span, Strip, Turn};
 use crate::action::Action;
 use crate::lanes::{self, Stretch, use_scrub};
 use crate::lessons::words;
@@ -23,6 +23,8 @@ pub struct Reel {
     pub cursor: Option<u64>,
     /// How old the newest report is, if it is too old to be called live.
     pub age: Option<u64>,
+    /// The same, if the present is shown and the page cannot vouch for it.
+    pub silence: Option<u64>,
     /// Whether the picture moves by itself.
     pub runs: bool,
     /// When the recording was taken, in milliseconds since 1970; `None`: this is a cluster.
@@ -216,8 +218,12 @@ pub fn marks(strip: &Strip, act: &Callback<Action>) -> Html {
     let mut shown = Vec::new();
     for mark in &strip.marks {
         let (at, place) = (mark.at, part(strip, mark.at));
-        if row.has_room(mark.fault, place, false) {
-            let kind = if mark.fault { "fault" } else { "leads" };
+        let kind = match mark.turn {
+            Turn::Election => "leads",
+            Turn::Fault => "fault",
+            Turn::Recovery => "recovery",
+        };
+        if row.has_room(kind, place, false) {
             let go = act.reform(move |_| Action::SeekTime(at));
             shown.push(lanes::mark(at, kind, place, mark.text.clone(), go));
         }

@@ -315,11 +315,12 @@ impl Fold {
         }
     }
 
-    /// Nodes whose own stream is connected, and all that are known of.
+    /// Nodes that are heard now, and all that are known of. An open stream alone proves nothing.
     #[must_use]
-    pub fn connected(&self) -> (usize, usize) {
+    pub fn connected(&self, now: u64) -> (usize, usize) {
+        let is_heard = |node: &&Node| node.condition(now) == NodeCondition::Up;
         (
-            self.nodes.values().filter(|node| node.connected).count(),
+            self.nodes.values().filter(is_heard).count(),
             self.nodes.len(),
         )
     }

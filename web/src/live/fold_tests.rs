@@ -135,7 +135,8 @@ fn the_supervisor_says_what_crashed_and_what_is_frozen() {
     let relayed = FromSupervisor::Node(Box::new(report(3, 7, 0, says(3, 1, Role::Follower))));
     fold.item(20, relayed);
     assert_eq!(fold.view(30, true).nodes[2].condition, Up);
-    assert_eq!(fold.connected(), (1, 3));
+    assert_eq!(fold.connected(30), (1, 3));
+    assert_eq!(fold.connected(60_000_000), (0, 3), "open, but silent");
     fold.item(
         40,
         FromSupervisor::Stream {
@@ -165,7 +166,11 @@ fn what_the_supervisor_kept_comes_with_its_age() {
     let card = &fold.view(61_000_000, true).nodes[0];
     assert_eq!((card.condition, card.age), (Crashed, 41_000_000));
     assert_eq!(card.view.as_ref().unwrap().term, 4);
-    assert_eq!(fold.connected().0, 0, "a kept word is no connection");
+    assert_eq!(
+        fold.connected(61_000_000).0,
+        0,
+        "a kept word is no connection"
+    );
 }
 
 #[test]
@@ -411,9 +416,9 @@ fn a_stream_that_was_passed_on_allows_no_faults_and_can_end() {
     };
     fold.report(1, hello(1, false));
     fold.relayed(2, hello(2, true));
-    assert_eq!((fold.connected(), fold.chaos()), ((2, 2), false));
+    assert_eq!((fold.connected(2), fold.chaos()), ((2, 2), false));
     fold.silent(3, 2);
-    assert_eq!(fold.connected(), (1, 2));
+    assert_eq!(fold.connected(3), (1, 2));
 }
 
 #[test]

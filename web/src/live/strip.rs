@@ -79,13 +79,24 @@ pub enum Shape {
     Unknown,
 }
 
+/// What a mark stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Turn {
+    /// A node became leader.
+    Election,
+    /// A fault began.
+    Fault,
+    /// A fault ended.
+    Recovery,
+}
+
 /// A moment worth a mark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Landmark {
     /// When it happened.
     pub at: u64,
-    /// Whether a fault began or ended; else a node became leader.
-    pub fault: bool,
+    /// What kind of thing it was.
+    pub turn: Turn,
     /// What, in a few words.
     pub text: String,
 }
@@ -124,10 +135,10 @@ fn marks(past: &Past) -> impl Iterator<Item = Landmark> + '_ {
     own.chain(silences(past))
 }
 
-/// The last faults up to a moment, newest last, as the panels take them.
+/// The last faults and recoveries up to a moment, newest last, as the panels take them.
 #[must_use]
 pub fn last_faults(past: &Past, moment: u64, most: usize) -> Vec<raftwerk_sim::Landmark> {
-    let faults = marks(past).filter(|mark| mark.fault && mark.at <= moment);
+    let faults = marks(past).filter(|mark| mark.turn != Turn::Election && mark.at <= moment);
     let faults: Vec<Landmark> = in_order(faults, |mark| mark.at);
     let older = faults.len().saturating_sub(most);
     let landmark = |mark: Landmark| raftwerk_sim::Landmark {
@@ -168,7 +179,7 @@ fn silences(past: &Past) -> Vec<Landmark> {
             term,
             Landmark {
                 at,
-                fault: true,
+                turn: Turn::Fault,
                 text,
             },
         ));
@@ -296,38 +307,41 @@ fn faults(node: u64, track: &Track) -> impl Iterator<Item = Landmark> + '_ {
         .clone()
         .zip(states.skip(1))
         .filter_map(move |(before, after)| {
-            let text = change(node, before, after)?;
+            let (turn, text) = change(node, before, after)?;
             Some(Landmark {
                 at: after.at,
-                fault: true,
+                turn,
                 text,
             })
         })
 }
 
-fn change(node: u64, before: &State, after: &State) -> Option<String> {
+fn change(node: u64, before: &State, after: &State) -> Option<(Turn, String)> {
     use NodeCondition::{Crashed, Frozen, Up};
+    use Turn::{Fault, Recovery};
     let (was, is) = (&before.node, &after.node);
-    let verb = match (was.process, is.process) {
-        (Some(Crashed), Some(Up)) => "was started",
-        (Some(Up | Frozen), Some(Crashed)) => "crashed",
-        (Some(Up), Some(Frozen)) => "was frozen",
-        (Some(Frozen), Some(Up)) => "resumed",
-        _ if is.is_unreachable && !was.is_unreachable => "stopped answering",
-        _ if was.is_unreachable && !is.is_unreachable => "answers again",
+    let (turn, verb) = match (was.process, is.process) {
+        (Some(Crashed), Some(Up)) => (Recovery, "was started"),
+        (Some(Up | Frozen), Some(Crashed)) => (Fault, "crashed"),
+        (Some(Up), Some(Frozen)) => (Fault, "was frozen"),
+        (Some(Frozen), Some(Up)) => (Recovery, "resumed"),
+        _ if is.is_unreachable && !was.is_unreachable => (Fault, "stopped answering"),
+        _ if was.is_unreachable && !is.is_unreachable => (Recovery, "answers again"),
         // A new life forgets its cuts by itself.
         _ if was.cuts != is.cuts && was.boot == is.boot => {
-            return Some(match is.cuts.as_slice() {
+            let has_new = is.cuts.iter().any(|cut| !was.cuts.contains(cut));
+            let text = match is.cuts.as_slice() {
                 [] => format!("S{node} sends to all again"),
                 cuts => {
                     let names: Vec<String> = cuts.iter().map(|id| format!("S{id}")).collect();
                     format!("S{node} does not send to {}", names.join(", "))
                 }
-            });
+            };
+            return Some((if has_new { Fault } else { Recovery }, text));
         }
         _ => return None,
     };
-    Some(format!("S{node} {verb}"))
+    Some((turn, format!("S{node} {verb}")))
 }
 
 /// When a node reported that it won.
@@ -336,7 +350,7 @@ fn crowns(node: u64, track: &Track) -> impl Iterator<Item = Landmark> + '_ {
         let event = &record.event.event;
         matches!(event.kind, Kind::BecameLeader { .. }).then(|| Landmark {
             at: record.at,
-            fault: false,
+            turn: Turn::Election,
             text: format!("S{node} leads in term {}", event.term),
         })
     })
