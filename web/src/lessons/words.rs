@@ -226,6 +226,10 @@ fn find(code: &str) -> Option<&'static Words> {
 
 /// The language chosen last time, else that of the browser.
 fn preferred() -> &'static Words {
+    // Unit tests have no browser to ask.
+    if cfg!(test) {
+        return english();
+    }
     let stored = storage().and_then(|storage| storage.get_item(KEY).ok().flatten());
     let browser = || web_sys::window()?.navigator().language();
     let code = stored.or_else(browser).unwrap_or_default();
