@@ -228,12 +228,15 @@ impl Owner {
         };
         self.number += OWNERS;
         let request = self.request(world, judge, ask);
+        // The last leases must be granted, even if a slow store needs several batches for that.
+        let setup = world.setup();
+        let patience = setup.patience.attempt + u64::from(self.rests) * 4 * setup.host.apply_max;
         self.call = Some(Call {
             ask,
             sent: judge.now(),
             floor: self.revision,
             message: self.travel(world, Message::Request(request)),
-            give_up: world.now() + world.setup().patience.attempt,
+            give_up: world.now() + patience,
         });
     }
 

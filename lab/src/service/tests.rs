@@ -35,6 +35,14 @@ fn a_leader_that_loads_a_snapshot_ends_no_lease_early() {
     assert_eq!(world.violation(), None);
 }
 
+/// In this seed a batch of the store mostly takes longer than clients wait.
+#[test]
+fn a_slow_store_grants_the_last_leases() {
+    let mut world = World::new(&setup(1821));
+    play(&mut world, 20_000);
+    assert_eq!(world.violation(), None);
+}
+
 #[test]
 fn a_seed_replays() {
     let [first, second] = [(); 2].map(|()| {
