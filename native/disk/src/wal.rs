@@ -49,6 +49,7 @@ pub use replicas::Repair;
 pub use reserve::{RESERVE, free_reserve};
 pub(crate) use rewrite::rewrite;
 pub use segment::{segment_name, segment_number};
+pub(crate) use state::end_after;
 pub use state::{Groups, MAIN, State};
 pub use watermark::WATERMARK;
 

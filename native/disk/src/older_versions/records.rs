@@ -4,7 +4,7 @@
 //! record of format 2 repeats the term, the vote and the end of the log. Files of format 1 do not say
 //! where the log stood when they were begun, and their records remove no beginning.
 
-use crate::wal::MAIN;
+use crate::wal::{MAIN, end_after};
 use raftwerk_core::{HardState, Index};
 use raftwerk_wire::record::{self, Change, Head, Opening, Start};
 
@@ -49,10 +49,7 @@ pub fn read_change(format: u16, body: &[u8]) -> Option<Change> {
 
 /// Where `main` stands after the record with this number, if the record alone says so.
 pub(crate) fn head_after(number: u64, change: &Change) -> Option<Head> {
-    let last = change.append.last().map(|entry| entry.id.index);
-    let cut = change.cut_from.map(|cut| Index(cut.0.saturating_sub(1)));
-    let end = last.or(cut).or(change.after.map(|last| last.index))?;
-    Some(main_head(number, change.hard_state?, end))
+    Some(main_head(number, change.hard_state?, end_after(change)?))
 }
 
 /// Adds to a change what every record of format 2 repeats: the state after it.

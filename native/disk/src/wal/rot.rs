@@ -7,6 +7,9 @@
 //! covers the damaged records, a vote may be unknown, and the node must not start. Otherwise every
 //! group that was changed from the damage on is suspect, and the others have lost nothing.
 //!
+//! The records after the last readable seal count as well: their batch may have been acknowledged, and
+//! its seal spoiled by a power failure during the next one.
+//!
 //! Records after the damage are found by the length in a header whose checksum is right, at the
 //! start of a later file, or, if a header is damaged, by searching for the next good one. A record
 //! found by searching counts only if the watermark file knows its number, and if an unbroken sequence of
@@ -15,9 +18,9 @@
 
 use super::scan::{Rot, Scan, first_record, is_ours, promised, read_start};
 use super::segment::Segment;
-use super::{Groups, State};
+use super::{Groups, State, end_after};
 use crate::older_versions;
-use raftwerk_wire::record::{self, FORMAT, HEADER_BYTES, Head, Header, Kind, Record};
+use raftwerk_wire::record::{self, Change, FORMAT, HEADER_BYTES, Head, Header, Kind, Record};
 use std::collections::BTreeMap;
 
 /// Gives the groups before the damage their current terms and votes, and the suspicion of what they
@@ -51,7 +54,7 @@ pub(super) fn repair<F>(
     Some(())
 }
 
-/// The newest heads in the records after the damage; `None` if there may be newer ones.
+/// Where the groups stand after the last record; `None` if that is not certain.
 fn read_behind<F>(
     segments: &[Segment<F>],
     before: &Scan,
@@ -65,7 +68,11 @@ fn read_behind<F>(
         format: opening.map_or(FORMAT, |opening| opening.format),
         next: rot.record,
         hole: Some(lost_from),
-        heads: BTreeMap::new(),
+        heads: before
+            .content
+            .heads()
+            .map(|head| (head.group, head))
+            .collect(),
     };
     for (at, segment) in segments.iter().enumerate().skip(rot.segment) {
         let offset = if at == rot.segment { rot.offset } else { 0 };
@@ -89,6 +96,8 @@ struct Behind<'a> {
     next: u64,
     /// The first lost record that no heads cover yet.
     hole: Option<u64>,
+    /// Where the groups stand. While there is a hole, these may be wrong; the heads that cover it
+    /// replace those of all groups that were changed since.
     heads: BTreeMap<u32, Head>,
 }
 
@@ -138,8 +147,10 @@ impl Behind<'_> {
             }
             Kind::Record => match record::read_body(body)? {
                 Record::Seal { from, heads } => (from, heads),
-                // If it was promised, the seal of its batch follows.
-                _ => return Some(()),
+                other => {
+                    self.follow(other);
+                    return Some(());
+                }
             },
             Kind::Change => {
                 let change = older_versions::records::read_change(self.format, body)?;
@@ -156,6 +167,35 @@ impl Behind<'_> {
         let heads = heads.into_iter().map(|head| (head.group, head));
         self.heads.extend(heads);
         Some(())
+    }
+
+    /// Moves the head of the group that a record changes.
+    fn follow(&mut self, record: Record) {
+        match record {
+            Record::Change { group, change } => self.change(group, &change),
+            Record::Replica {
+                group,
+                replica,
+                suspicion,
+                change,
+            } => {
+                let head = self.heads.entry(group).or_default();
+                if head.replica != replica {
+                    *head = Head::default();
+                }
+                (head.replica, head.suspicion) = (replica, suspicion);
+                self.change(group, &change);
+            }
+            Record::Copy { .. } | Record::Seal { .. } => {}
+        }
+    }
+
+    fn change(&mut self, group: u32, change: &Change) {
+        let head = self.heads.entry(group).or_default();
+        (head.group, head.record) = (group, self.next);
+        head.hard_state = change.hard_state.unwrap_or(head.hard_state);
+        head.installed = change.after.or(head.installed);
+        head.end = end_after(change).unwrap_or(head.end);
     }
 
     /// Searches for the next record that can be read, and certainly is one.

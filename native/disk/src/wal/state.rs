@@ -156,3 +156,10 @@ impl State {
         true
     }
 }
+
+/// The last index of a log after a change; `None` if the change leaves it where it was.
+pub(crate) fn end_after(change: &Change) -> Option<Index> {
+    let last = change.append.last().map(|entry| entry.id.index);
+    let cut = change.cut_from.map(|cut| Index(cut.0.saturating_sub(1)));
+    last.or(cut).or(change.after.map(|last| last.index))
+}

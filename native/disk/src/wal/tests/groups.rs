@@ -12,6 +12,15 @@ enum Step {
     Replica(u32, Replica),
 }
 
+impl Step {
+    fn perform(&self, wal: &mut Wal<MemFiles>) -> Result<(), WalError> {
+        match self {
+            Step::Writes(writes) => wal.append(writes),
+            Step::Replica(group, replica) => wal.set_replica(*group, *replica, vec![]),
+        }
+    }
+}
+
 /// Steps, and the groups after each record of them.
 struct Story {
     steps: Vec<Step>,
@@ -84,11 +93,10 @@ impl Story {
         let Ok((mut wal, _)) = open(files, sizes) else {
             return 0;
         };
-        let done = self.steps[steps].iter().take_while(|step| match step {
-            Step::Writes(writes) => wal.append(writes).is_ok(),
-            Step::Replica(group, replica) => wal.set_replica(*group, *replica, vec![]).is_ok(),
-        });
-        done.count()
+        let steps = self.steps[steps].iter();
+        steps
+            .take_while(|step| step.perform(&mut wal).is_ok())
+            .count()
     }
 
     fn written(&self, sizes: Sizes) -> MemFiles {
@@ -261,6 +269,82 @@ fn a_torn_block_takes_nothing_that_was_acknowledged() {
             );
         }
     }
+}
+
+/// Whether each group is as it was at one of these places of the history, or has the replica and the
+/// vote of that place and a suspicion that reaches to its end.
+fn is_covered(story: &Story, found: &Groups, places: std::ops::RangeInclusive<usize>) -> bool {
+    let covers = |state: &State, whole: &State| match state.suspicion {
+        // The damage has taken a copy of its first entries. No snapshot covers them, so `boot` makes
+        // it suspect up to its end.
+        None if state.base > whole.base => {
+            let mut rest = whole.clone();
+            rest.forget_to(state.base);
+            *state == rest && state.end() == whole.end()
+        }
+        None => state == whole,
+        Some(lost) => {
+            (state.replica, state.hard_state) == (whole.replica, whole.hard_state)
+                && lost.from <= state.end().next()
+                && lost.to >= Some(whole.end())
+        }
+    };
+    story.history[places].iter().any(|whole| {
+        found.keys().eq(whole.keys()) && found.iter().all(|(of, one)| covers(one, &whole[of]))
+    })
+}
+
+/// A byte has rotted unnoticed. Then the power fails, spoils the block with the last seal, and may
+/// leave the watermark behind.
+#[test]
+fn d3_rot_and_a_torn_block_together_hide_no_loss() {
+    let (mut suspect, mut refused) = (0, 0);
+    for seed in 0..3000 {
+        let mut random = Rng::new(seed);
+        let sizes = Sizes {
+            segment: [600, u64::MAX][random.below(2) as usize],
+            ..SMALL
+        };
+        let story = Story::new(seed, 3, 8, false);
+        let done = 2 + random.below(story.steps.len() as u64 - 2) as usize;
+        let files = MemFiles::default();
+        let (mut wal, _) = open(&files, sizes).expect("a new log");
+        // The watermark after each step, and where its seal is.
+        let (mut watermarks, mut seals) = (Vec::new(), Vec::new());
+        for step in &story.steps[..done] {
+            step.perform(&mut wal).expect("no fault");
+            watermarks.push(files.bytes(WATERMARK));
+            let seal = records(&files.bytes(&wal.name)).pop().expect("a seal");
+            seals.push((wal.name.clone(), seal.0));
+        }
+        let names = log_files(&files);
+        let name = names[random.below(names.len() as u64) as usize].clone();
+        let at = random.below(files.bytes(&name).len() as u64) as usize;
+        files.fail_after(random.below(2));
+        story.steps[done].perform(&mut wal).expect_err("it fails");
+
+        let block = sizes.block as usize;
+        let after = files.crash(Crash::Garble { seed, block });
+        let mut bytes = after.bytes(&name);
+        bytes[at] ^= 1 << random.below(8);
+        after.set_bytes(&name, bytes);
+        let lag = random.below(3).min(done as u64 - 1) as usize;
+        after.set_bytes(WATERMARK, watermarks[done - 1 - lag].clone());
+
+        // If the last batch itself is damaged, and neither the watermark nor a later record calls it
+        // synced, the bytes are those of a batch that was never finished.
+        let is_unprovable = lag > 0 && (name, at) >= seals[done - 2];
+        let places = story.marks[done - usize::from(is_unprovable)]..=story.marks[done + 1];
+        match groups(&after, sizes) {
+            Ok(found) => {
+                assert!(is_covered(&story, &found, places), "{seed}: {found:?}");
+                suspect += usize::from(found.values().any(|one| one.suspicion.is_some()));
+            }
+            Err(WalError::Suspect { .. }) => refused += 1,
+            Err(other) => panic!("{seed}: {other}"),
+        }
+    }
+    assert!(suspect > 300 && refused > 0, "{suspect}, {refused}");
 }
 
 /// That is why batches are padded.
