@@ -5,7 +5,8 @@
 //! there too; then `log` holds only a mark.
 //!
 //! The conversion writes all groups to `log`, removes the mark and `ranges.json`, and last of all the
-//! nested log. Nothing else is written until then, so after a crash it simply begins again.
+//! nested log. Nothing else is written until then, so after a crash it simply begins again. It
+//! never keeps two copies, so room for one is enough.
 
 #[cfg(test)]
 mod tests;
@@ -14,7 +15,7 @@ use crate::identity::{RANGES, applied};
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
 use crate::wal::{
     DirFiles, Files, Groups, MAIN, Sizes, State, Wal, WalError, free_reserve, io_error, rewrite,
-    segment_name, sync_dir,
+    segment_name, segment_number, sync_dir,
 };
 use raftwerk_core::{EntryBody, HardState, Index, LogId};
 use raftwerk_wire::record::{self, Change, Opening, Replica};
@@ -129,7 +130,10 @@ fn merge<F: Files + Clone>(root: &F, log: &F, old: &F, opening: Opening) -> Resu
         return Err(WalError::Unconvertible(why));
     }
     let mut groups = nested.log.groups;
-    if !nested.holds_main {
+    if nested.holds_main {
+        remove_all_but_the_mark(log)?;
+        rewrite(log, opening, Sizes::default(), &groups)?;
+    } else {
         // Its own log counts for `main`, and for whatever an earlier attempt has put there.
         let (own, _) = Wal::open(log.clone(), opening, Sizes::default())?;
         groups.extend(own.groups().map(|(group, state)| (group, state.clone())));
@@ -137,8 +141,10 @@ fn merge<F: Files + Clone>(root: &F, log: &F, old: &F, opening: Opening) -> Resu
             let why = "the log of main is empty: its files were deleted";
             return Err(WalError::Unconvertible(why));
         }
+        if groups.len() > own.groups().count() {
+            rewrite(log, opening, Sizes::default(), &groups)?;
+        }
     }
-    rewrite(log, opening, Sizes::default(), &groups)?;
     applied::add(root, &nested.applied).map_err(io_error("writing what is applied"))?;
     for (files, name) in [(log, segment_name(MARK)), (root, PROOF.to_string())] {
         if has(files, &name)? {
@@ -148,6 +154,17 @@ fn merge<F: Files + Clone>(root: &F, log: &F, old: &F, opening: Opening) -> Resu
         sync_dir(files)?;
     }
     Ok(())
+}
+
+/// Makes room. While the mark is there, no other file of that log counts.
+fn remove_all_but_the_mark<F: Files>(log: &F) -> Result<(), WalError> {
+    for name in log.names().map_err(io_error("reading a directory"))? {
+        if segment_number(&name).is_some_and(|first| first != MARK) {
+            let what = io_error(format!("removing {name}"));
+            log.remove(&name).map_err(what)?;
+        }
+    }
+    sync_dir(log)
 }
 
 fn has<F: Files>(files: &F, name: &str) -> Result<bool, WalError> {

@@ -153,6 +153,31 @@ fn any_call_fails_and_the_next_start_converts_everything() {
 }
 
 #[test]
+fn d7_room_for_one_copy_is_enough_however_often_it_is_interrupted() {
+    for has_moved in [false, true] {
+        let ([root, log, old], groups) = directory(has_moved);
+        let before = log.calls();
+        merge(&root, &log, &old, OPENING).expect("no fault");
+        let (space, calls) = (log.used(), log.calls() - before);
+        for call in 0..calls {
+            for how in [Crash::Process, Crash::Lose, Crash::Tear(call)] {
+                let (mut all, _) = directory(has_moved);
+                all[1].set_space(Some(space));
+                for _ in 0..2 {
+                    all[1].fail_after(call);
+                    // The second attempt may need fewer calls, and succeed.
+                    let _ = merge(&all[0], &all[1], &all[2], OPENING);
+                    all = all.each_ref().map(|files| files.crash(how));
+                }
+                let done = merge(&all[0], &all[1], &all[2], OPENING);
+                done.unwrap_or_else(|why| panic!("{has_moved}, call {call}, {how:?}: {why}"));
+                assert_eq!(opened(&all[1]), groups, "call {call}, {how:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn what_is_damaged_or_incomplete_is_not_converted() {
     let refusal = |[root, log, old]: &[MemFiles; 3]| {
         let why = merge(root, log, old, OPENING).expect_err("it is refused");
