@@ -6,15 +6,12 @@
 
 use super::content::Content;
 use super::encoder::Encoder;
-use super::segment::{segment_name, segment_number};
+use super::segment::{segment_name, segment_number, write_whole};
 use super::{
     Files, Groups, LogFile, Sizes, WATERMARK, WalError, io_error, names, sync_dir, sync_error,
     watermark,
 };
 use raftwerk_wire::record::{Change, FORMAT, Head, Opening, Start};
-
-/// The new file while it is being written.
-const DRAFT: &str = "rewritten.new";
 
 /// Makes these groups the log in a directory.
 pub(crate) fn rewrite<F: Files>(
@@ -33,15 +30,7 @@ pub(crate) fn rewrite<F: Files>(
     let mut encoder = encode(&name, first, opening, groups);
     let synced = encoder.seal(0, sizes.block);
 
-    let failed = || io_error(format!("writing {DRAFT}"));
-    if names.iter().any(|name| name == DRAFT) {
-        files.remove(DRAFT).map_err(failed())?;
-    }
-    let mut draft = files.create(DRAFT).map_err(failed())?;
-    draft.write_at(0, &encoder.buffer).map_err(failed())?;
-    let what = sync_error(format!("syncing {DRAFT}"));
-    draft.sync().map_err(what)?;
-    files.rename(DRAFT, &name).map_err(failed())?;
+    write_whole(files, &name, &encoder.buffer)?;
     sync_dir(files)?;
 
     // From now on, damage in the new file is not taken for an unfinished write.

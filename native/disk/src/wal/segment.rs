@@ -2,6 +2,9 @@
 
 use super::{Files, LogFile, WalError, io_error, names, sync_error};
 
+/// A file that [`write_whole`] has not finished.
+const DRAFT: &str = "rewritten.new";
+
 /// One file of the log, and its content.
 pub(super) struct Segment<F> {
     pub first: u64,
@@ -59,17 +62,41 @@ pub(super) fn read_segments<F: Files>(
     Ok(segments)
 }
 
-/// Keeps bytes under a name that is not read again, for people who want to examine them. The name is
-/// not durable yet.
+/// Keeps bytes under a name that is not read again, for people who want to examine them, unless an
+/// earlier attempt has done so. The name is not durable yet.
 pub(super) fn keep_copy<F: Files>(files: &F, name: &str, bytes: &[u8]) -> Result<(), WalError> {
     let names = names(files)?;
+    let holds_them = |copy: &str| {
+        let kept = files.open(copy).and_then(|mut file| file.read());
+        kept.is_ok_and(|kept| kept == bytes)
+    };
     let mut copies = (1..).map(|number| format!("damaged-{number}-{name}"));
     let copy = copies
-        .find(|copy| !names.contains(copy))
+        .find(|copy| !names.contains(copy) || holds_them(copy))
         .expect("there are numbers enough");
-    let what = || io_error(format!("keeping a copy of {name}"));
-    let mut copy = files.create(&copy).map_err(what())?;
-    copy.write_at(0, bytes).map_err(what())?;
-    copy.sync()
-        .map_err(sync_error(format!("syncing a copy of {name}")))
+    if names.contains(&copy) {
+        return Ok(());
+    }
+    write_whole(files, &copy, bytes)
+}
+
+/// Writes a file that gets its name only when it is complete and on disk. A failure leaves no part of
+/// it, because the disk may be full. The name is not durable yet.
+pub(super) fn write_whole<F: Files>(files: &F, name: &str, bytes: &[u8]) -> Result<(), WalError> {
+    let failed = || io_error(format!("writing {name}"));
+    if names(files)?.iter().any(|name| name == DRAFT) {
+        files.remove(DRAFT).map_err(failed())?;
+    }
+    let write = || {
+        let mut draft = files.create(DRAFT).map_err(failed())?;
+        draft.write_at(0, bytes).map_err(failed())?;
+        draft
+            .sync()
+            .map_err(sync_error(format!("syncing {name}")))?;
+        files.rename(DRAFT, name).map_err(failed())
+    };
+    write().inspect_err(|_| {
+        // If this fails too, the next attempt removes it.
+        let _ = files.remove(DRAFT);
+    })
 }

@@ -116,6 +116,32 @@ fn a_repair_may_be_cut_off_anywhere() {
     is_honest(&expected, &all);
 }
 
+/// However often a repair fails for lack of space, it leaves at most one whole copy of each file.
+#[test]
+fn d7_a_repair_that_does_not_fit_does_not_fill_the_disk() {
+    let writes = script(14);
+    let files = written(SMALL, &writes);
+    let names = log_files(&files);
+    let mut bad = files.bytes(&names[1]);
+    let middle = records(&bad)[2].0;
+    bad[middle + record::HEADER_BYTES] ^= 1;
+    files.set_bytes(&names[1], bad);
+    let (before, used) = (files.names().expect("no fault"), files.used());
+    for room in (0..2 * used).step_by(50) {
+        files.set_space(Some(used + room));
+        match open(&files, SMALL) {
+            Ok((_, found)) => return is_honest(&found, &states(&writes)),
+            Err(error) => assert!(error.is_full(), "{error}"),
+        }
+        let now = files.names().expect("no fault");
+        for name in now.iter().filter(|name| !before.contains(name)) {
+            let original = name.strip_prefix("damaged-1-").expect(name);
+            assert!(files.bytes(name) == files.bytes(original), "{name}");
+        }
+    }
+    panic!("there was room for the copies and a new log");
+}
+
 /// More is damaged before the node has recovered everything.
 #[test]
 fn rot_while_suspect_widens_what_may_be_lost() {
