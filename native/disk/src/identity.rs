@@ -41,10 +41,13 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Layout version of a new directory. Once the log contains something that the first release does
-/// not understand, the layout gets the number of that feature level (`native/peers`), so that no
-/// older version opens the directory.
-pub const FORMAT: u32 = 1;
+/// Layout version of a new directory, and the lowest of any whose log has format 3. The first release
+/// opens only layout 1, and would call such a log foreign or damaged; later ones see that it is newer.
+///
+/// Once the log contains entries that the first release does not understand, the layout gets the
+/// number of that feature level (`native/peers`), so that no older version opens the directory. The
+/// format of the log must not raise it that far, or the node would refuse its older peers.
+pub const FORMAT: u32 = FIRST_LEVEL as u32;
 
 /// The newest layout that this version can read.
 pub const NEWEST: u32 = LEVEL as u32;
@@ -260,6 +263,23 @@ impl DataDir {
         self.write("identity.json", identity)
     }
 
+    /// Raises the layout to this version; returns whether it was lower.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn raise_layout(&self, identity: &mut Identity, to: u32) -> io::Result<bool> {
+        if identity.format >= to {
+            return Ok(false);
+        }
+        let raised = Identity {
+            format: to,
+            ..identity.clone()
+        };
+        replace(&self.path, "identity.json", &raised)?;
+        *identity = raised;
+        Ok(true)
+    }
+
     /// Reads a small file; `None` if it does not exist.
     pub fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, DataError> {
         let path = self.path.join(name);
@@ -351,6 +371,20 @@ mod tests {
             node: 2,
             disk,
             founders: vec![1, 2, 3],
+        }
+    }
+
+    #[test]
+    fn the_layout_of_the_first_release_is_raised_and_none_is_lowered() {
+        let place = tempfile::tempdir().expect("a folder");
+        let dir = DataDir::lock(place.path()).expect("free");
+        for (before, after) in [(1, 2), (5, 5)] {
+            let mut found = identity();
+            found.format = before;
+            dir.write_identity(&found).expect("writable");
+            let raised = dir.raise_layout(&mut found, FORMAT).expect("writable");
+            assert_eq!((raised, found.format), (before < after, after));
+            assert_eq!(dir.identity().expect("readable"), Some(found));
         }
     }
 

@@ -258,6 +258,12 @@ impl<F: Files> Wal<F> {
         state.expect("the group has a replica")
     }
 
+    /// The format in which the next record is written.
+    #[must_use]
+    pub fn format(&self) -> u16 {
+        self.opening.format
+    }
+
     /// Performs writes, each for its group, and syncs once. When this returns, all of it is on disk.
     ///
     /// # Errors

@@ -27,7 +27,7 @@
 use super::{Link, Peers};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_core::{Entry, EntryBody, Members, NodeId, Payload};
-use raftwerk_disk::identity::{FIRST_LEVEL, Levels};
+use raftwerk_disk::identity::{self, FIRST_LEVEL, Levels};
 use raftwerk_kv::{REQUEST_VERSION, Request, Store, TRANSACTION_VERSION};
 use raftwerk_wire::newer::LEVEL;
 use std::sync::atomic::Ordering::SeqCst;
@@ -196,6 +196,15 @@ impl Peers {
              not understand them can no longer take part in the cluster or open this data \
              directory");
         Ok(())
+    }
+
+    /// Keeps the first release from opening the data directory, before a range raises the format of
+    /// the log. Entries have done that already, unless the map came in a snapshot.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn note_ranges(&self) -> std::io::Result<()> {
+        self.disks.raise_layout(identity::FORMAT).map(drop)
     }
 
     /// The last known level of each peer.

@@ -10,9 +10,7 @@ pub use used_ids::UsedIds;
 use crate::admission::{Admission, refusal};
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::Membership;
-use raftwerk_disk::identity::{
-    Addresses, DataDir, FIRST_LEVEL, FORGOT, FORMAT, Identity, Levels, replace,
-};
+use raftwerk_disk::identity::{Addresses, DataDir, FIRST_LEVEL, FORGOT, FORMAT, Identity, Levels};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
@@ -79,18 +77,10 @@ impl PeerDisks {
     /// # Errors
     /// The file cannot be written.
     pub(crate) fn raise_layout(&self, to: u32) -> io::Result<bool> {
-        let mut identity = self.identity();
-        let lower = identity.as_ref().filter(|found| found.format < to);
-        let Some(lower) = lower else {
-            return Ok(false);
-        };
-        let raised = Identity {
-            format: to,
-            ..lower.clone()
-        };
-        replace(self.dir.path(), "identity.json", &raised)?;
-        *identity = Some(raised);
-        Ok(true)
+        match self.identity().as_mut() {
+            Some(identity) => self.dir.raise_layout(identity, to),
+            None => Ok(false),
+        }
     }
 
     fn identity(&self) -> MutexGuard<'_, Option<Identity>> {

@@ -15,7 +15,7 @@ use begin::begin;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::{Condition, HardState, NodeId};
 use raftwerk_disk::boot::Others;
-use raftwerk_disk::identity::{DataDir, Identity};
+use raftwerk_disk::identity::{self, DataDir, Identity};
 use raftwerk_disk::older_versions;
 use raftwerk_disk::recover::switch;
 use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, State, TornTail, Wal, WalError, free_reserve};
@@ -64,7 +64,7 @@ impl Disk {
             dir.check(found, &expected)?;
         }
         let (urls, moved) = urls(&dir, checked)?;
-        let (identity, mut wal, torn) = open_log(options, found, expected, &dir)?;
+        let (mut identity, mut wal, torn) = open_log(options, found, expected, &dir)?;
         let others = Others {
             me: NodeId(options.id),
             noted: dir.members(),
@@ -72,7 +72,15 @@ impl Disk {
         };
         let log = wal.group(MAIN).clone();
         let repair = |how| wal.repair(MAIN, how);
-        let main = GroupDisk::load(options, MAIN, log, torn, &others, repair)?;
+        let main = GroupDisk::load(options, MAIN, log, torn, &others, repair);
+        // Also if the start ends here, since a repair may have raised the format. It only decides how
+        // the first release words its refusal, so a full disk must not keep the node from starting.
+        if wal.format() == FORMAT
+            && let Err(error) = dir.raise_layout(&mut identity, identity::FORMAT)
+        {
+            warn!("cannot note the format of the log in identity.json: {error}");
+        }
+        let main = main?;
         let durable = &main.loaded.durable;
         let is_new = durable.hard_state == HardState::default() && durable.snapshot.is_none();
         let founders = identity.founders.iter().copied();

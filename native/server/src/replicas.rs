@@ -153,6 +153,8 @@ impl Replicas {
         entries: Vec<Entry>,
     ) -> Result<(), NodeError> {
         let set = self.blocking(move |host| {
+            let noted = host.peers.note_ranges();
+            noted.map_err(|why| NodeError::disk(&why.to_string()))?;
             let log = &host.writers.log;
             let set = log.call(move |wal| wal.set_replica(group, replica, entries));
             set.map_err(|why| NodeError::disk(&why.to_string()))
