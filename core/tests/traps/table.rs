@@ -61,12 +61,7 @@ const ROOMS: &[&str] = &[
 fn tests_of(rooms: &[&str]) -> BTreeSet<String> {
     let mut files = Vec::new();
     for room in rooms {
-        for part in ["src", "tests"] {
-            let folder = root().join(room).join(part);
-            if folder.is_dir() {
-                sources(&folder, &mut files);
-            }
-        }
+        sources(&root().join(room), &mut files);
     }
     let mut tests = BTreeSet::new();
     for file in files {
