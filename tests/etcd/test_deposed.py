@@ -8,14 +8,16 @@ from client import eventually, refused
 from cluster import roles
 
 
-def test_L16_a_new_leader_gives_every_lease_its_full_time(start):
+@pytest.mark.unlike_etcd("its new leader gives every lease its full time")
+def test_L16_a_new_leader_goes_on_counting_the_time_of_a_lease(start):
     leader, follower, _ = roles(start(3).nodes)
+    before_grant = time.monotonic()
     lease = leader.grant(60)
-    eventually(lambda: leader.LeaseTimeToLive(ID=lease).TTL < 58)
-    began = time.monotonic()
+    eventually(lambda: leader.LeaseTimeToLive(ID=lease).TTL < 57)
     leader.MoveLeader(targetID=follower.member_id())
     eventually(lambda: follower.put(b"a"))
-    assert follower.LeaseTimeToLive(ID=lease).TTL >= int(60 - (time.monotonic() - began))
+    left = follower.LeaseTimeToLive(ID=lease).TTL
+    assert int(60 - (time.monotonic() - before_grant)) <= left < 58
 
 
 @pytest.fixture(scope="module")
