@@ -3,6 +3,7 @@
 mod browse;
 mod etcd;
 mod moving;
+mod released;
 mod routing;
 mod sharing;
 mod survivor;

@@ -8,14 +8,17 @@ use std::process::Stdio;
 
 /// The released commits, and the tests for each. Their nodes work together with those of this build,
 /// and this build reads their data. Only one of a lower feature level must stay out afterwards.
-const RELEASED: [(&str, &str); 2] = [
-    ("698b3daa5077c1258e4ca4f50ab603b2c02a97ef", "upgrade::"),
-    ("e3c4c09bea57fccdaaec41e63361d4394ac9f176", "upgrade::with_"),
+const RELEASED: [(&str, &[&str]); 2] = [
+    ("698b3daa5077c1258e4ca4f50ab603b2c02a97ef", &["upgrade::"]),
+    (
+        "e3c4c09bea57fccdaaec41e63361d4394ac9f176",
+        &["upgrade::with_", "ranges::released::"],
+    ),
 ];
 
 /// Upgrades a cluster from each released program, node by node and under load.
 pub fn run(workspace: &Workspace) -> Result<Outcome> {
-    for (commit, filter) in RELEASED {
+    for (commit, filters) in RELEASED {
         if !has_commit(workspace, commit)? {
             let why = format!(
                 "the commit {commit} is not in this clone, so the released program cannot be built: \
@@ -29,7 +32,9 @@ pub fn run(workspace: &Workspace) -> Result<Outcome> {
         let released = build(workspace, commit)?;
         let mut tests = workspace.cargo();
         tests.arg("test").args(SERVER.split(' '));
-        tests.args(["--test", "processes", "--", "--ignored", filter]);
+        tests
+            .args(["--test", "processes", "--", "--ignored"])
+            .args(filters);
         must(tests.env("RAFTWERK_RELEASED", released))?;
     }
     Ok(Outcome::Passed)

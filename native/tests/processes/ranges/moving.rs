@@ -6,7 +6,7 @@ use raftwerk_wire::ranges::RangesView;
 use rustix::process::Signal;
 
 /// Each writer has a range; the sessions are in `main`. New replicas need a snapshot.
-const FLAGS: [&str; 3] = [
+pub(super) const FLAGS: [&str; 3] = [
     "--ranges=one=w1..w2,two=w2..w3,three=w3..w4,idle=x..",
     "--autopilot-stable-ms=500",
     "--snapshot-entries=50",
