@@ -37,6 +37,7 @@ use raftwerk_channels::leadership;
 use raftwerk_channels::leadership::{Leadership, Leaderships};
 use raftwerk_core::Refusal;
 use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// How one attempt ended.
@@ -229,6 +230,12 @@ pub async fn again<F: Future<Output = Result<ReadOutcome, ApiError>>>(
                 if ended.is_some() {
                     tokio::time::sleep(crate::limits::RETRY_DELAY / 20).await;
                 }
+            }
+            // The request is not at fault, so the client must be free to ask another node.
+            Refusal::UnknownMember => {
+                let why = "this node is not a member: it was removed, or has not finished joining. \
+                           Ask another node";
+                return Err(ApiError::new(ErrorKind::Removed, why));
             }
             _ => return Err(error(why)),
         }

@@ -4,7 +4,6 @@ use super::*;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_core::{NodeId, Term};
-use raftwerk_wire::problem::ErrorKind;
 use std::cell::RefCell;
 use tokio::sync::watch;
 
@@ -52,6 +51,16 @@ async fn a_read_without_its_answer_is_asked_for_again_without_a_new_leader() {
     assert_eq!(asked(&news, says).await, (Err(ErrorKind::Overloaded), 1));
     let says = vec![no(Refusal::TimedOut), no(Refusal::Fenced), found()];
     assert_eq!(asked(&news, says).await, (Err(ErrorKind::Fenced), 1));
+}
+
+#[tokio::test]
+async fn a_node_that_is_not_a_member_sends_the_client_to_another_one() {
+    let (news, _) = watch::channel(Leadership {
+        term: 1,
+        leader: Some(2),
+    });
+    let says = vec![Ok(ReadOutcome::Refused(Refusal::UnknownMember)), found()];
+    assert_eq!(asked(&news, says).await, (Err(ErrorKind::Removed), 1));
 }
 
 #[tokio::test]
