@@ -125,7 +125,7 @@ impl Peers {
         }
     }
 
-    /// Records the addresses of all peers, for the next start.
+    /// Records the addresses of the peers that are served, for the next start.
     pub(super) fn keep_addresses(self: &Arc<Self>) {
         let peers = Arc::clone(self);
         self.in_background(move || peers.disks.keep_urls(|| peers.addresses()));
@@ -162,6 +162,16 @@ mod tests {
         assert!(place.claims(&url(1)) && place.reached(&url(1)));
         let mut learned = PeerAddress::new(url(1), Some(url(7)));
         assert_eq!(learned.after(&url(1)), url(7));
+    }
+
+    /// The file is written in the background, so a removed node may have greeted again by then.
+    #[tokio::test]
+    async fn the_address_of_a_removed_node_is_not_recorded_while_it_is_answered() {
+        let peers = &crate::bulk::tests::rig().peers;
+        peers.serve_only([1, 2].into());
+        peers.learn(4, &url(1)).expect("there is room");
+        assert_eq!(peers.url(4), Some(url(1)));
+        assert_eq!(peers.addresses().into_keys().collect::<Vec<_>>(), [2]);
     }
 
     /// However many addresses others name, every second try is for the known one.

@@ -344,10 +344,12 @@ impl Peers {
         Ok(())
     }
 
-    /// The addresses of all peers.
+    /// The addresses of the peers that are served. The others are forgotten when their connections
+    /// end, and nothing would take them out of the file then.
     fn addresses(&self) -> Addresses {
         let learned = self.all().into_iter();
         learned
+            .filter(|link| self.serves(link.id))
             .map(|link| (link.id, link.url().to_string()))
             .collect()
     }
