@@ -2,8 +2,8 @@
 
 use super::damage::until;
 use super::rig::Rig;
+use raftwerk_launcher::Port;
 use raftwerk_wire::client::{MemberStatus, Status};
-use std::net::{Ipv4Addr, TcpListener};
 use std::time::{Duration, Instant};
 
 fn member(status: &Status, id: u64) -> &MemberStatus {
@@ -33,9 +33,8 @@ async fn a_node_may_come_back_at_another_address() {
     let flags_of_one = rig.options(1);
     let mut moved = rig.options(2);
     rig.stop(2).await;
-    let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
-    moved.listen = free.local_addr().expect("bound");
-    drop(free);
+    let port = Port::of_node();
+    moved.listen.set_port(port.number);
     let url = format!("http://{}", moved.listen);
     moved.advertise = Some(url.clone());
     rig.start_with(moved).expect("it starts");

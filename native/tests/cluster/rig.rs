@@ -3,6 +3,7 @@
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method};
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
+use raftwerk_launcher::Port;
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
 use raftwerk_server::Node;
 use raftwerk_server::options::NodeOptions;
@@ -18,6 +19,8 @@ static RIGS: AtomicU64 = AtomicU64::new(0);
 pub struct Rig {
     pub path: PathBuf,
     pub urls: Vec<(u64, String)>,
+    /// No other test gets these while a node is stopped.
+    ports: Vec<Port>,
     listeners: Vec<Option<TcpListener>>,
     nodes: Vec<Option<Node>>,
     client: Client,
@@ -33,14 +36,17 @@ impl Rig {
         let mut rig = Rig {
             path,
             urls: Vec::new(),
+            ports: Vec::new(),
             listeners: Vec::new(),
             nodes: Vec::new(),
             client: Client::default(),
         };
         for id in 1..=count as u64 {
-            let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+            let port = Port::of_node();
+            let listener = TcpListener::bind(("127.0.0.1", port.number)).expect("a free port");
             let address = listener.local_addr().expect("bound");
             rig.urls.push((id, format!("http://{address}")));
+            rig.ports.push(port);
             rig.listeners.push(Some(listener));
             rig.nodes.push(None);
         }

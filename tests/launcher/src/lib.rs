@@ -9,5 +9,5 @@ mod ports;
 mod process;
 
 pub use cluster::Cluster;
-pub use ports::free_port;
+pub use ports::{Port, free_port};
 pub use process::{Process, Signal, kill_other};

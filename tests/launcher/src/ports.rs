@@ -12,7 +12,8 @@ const COUNT: u16 = 9_000;
 
 /// A free TCP port. It cannot be held, since the server has to bind it. The UDP port of the same number
 /// is held instead, which tests in other processes notice as well.
-pub(crate) struct Port {
+pub struct Port {
+    /// Its number.
     pub number: u16,
     _claim: UdpSocket,
 }
