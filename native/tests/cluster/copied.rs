@@ -1,17 +1,20 @@
 //! Copies of a data directory: one that runs beside the original, and an old one that is put back.
 
-use super::damage::{folder, until};
+use super::damage::{contents, folder, until};
 use super::rig::Rig;
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_server::Node;
 use raftwerk_wire::client::Status;
 use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
+/// Not by `cp`: until it has started, a child process holds the locks and sockets of all tests' nodes.
 fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-r").args([from, to]).status();
-    assert!(copied.expect("a program").success());
+    for (path, bytes) in contents(from) {
+        let path = to.join(path.strip_prefix(from).expect("it is below"));
+        std::fs::create_dir_all(path.parent().expect("a folder")).expect("writable");
+        std::fs::write(path, bytes).expect("writable");
+    }
 }
 
 fn trouble(status: &Status, id: u64) -> &str {
@@ -65,8 +68,13 @@ async fn an_old_directory_that_is_put_back_is_noticed() {
     let (data, kept) = (folder(&rig, old), rig.path.join("old"));
     copy(&data, &kept);
     rig.start(old).expect("it starts");
+    rig.leader().await;
+    // Without the third node, the leader can commit the write only by the acknowledgement of this one.
+    let third = old % 3 + 1;
+    rig.stop(third).await;
     assert_eq!(rig.put(leader, "x", b"1").await.status, 200);
-    until(&rig, old, "has it", |status| status.revision == 2).await;
+    rig.start(third).expect("it starts");
+    rig.leader().await;
     rig.stop(old).await;
     std::fs::remove_dir_all(&data).expect("it was there");
     std::fs::rename(&kept, &data).expect("it is put back");

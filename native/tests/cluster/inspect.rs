@@ -30,15 +30,23 @@ async fn a_directory_is_shown_as_it_is() {
     for n in 10..40 {
         assert_eq!(rig.put(1, &format!("key{n}"), b"value").await.status, 200);
     }
-    rig.leader().await;
-    assert!(inspect(&folder(&rig, 1), None).expect("readable").in_use);
-    let status = rig.status(1).await;
-    for id in 1..=3 {
+    // Only the leader is certain to have voted, and to have all entries.
+    let leader = rig.leader().await;
+    assert!(
+        inspect(&folder(&rig, leader), None)
+            .expect("readable")
+            .in_use
+    );
+    let status = rig.status(leader).await;
+    for id in [leader % 3 + 1, (leader + 1) % 3 + 1, leader] {
         rig.stop(id).await;
     }
-    let found = look(&rig, 1, Some(1..=1));
+    let found = look(&rig, leader, Some(1..=1));
     let identity = found.identity.as_ref().expect("there");
-    assert_eq!((identity.node, &identity.founders[..]), (1, &[1, 2, 3][..]));
+    assert_eq!(
+        (identity.node, &identity.founders[..]),
+        (leader, &[1, 2, 3][..])
+    );
     assert!(!found.in_use && !found.removed && found.suspect.is_none());
     assert!(
         found.damage.is_empty() && found.kept.is_empty(),
@@ -54,7 +62,7 @@ async fn a_directory_is_shown_as_it_is() {
     assert_eq!((&members.voters[..], members.index), (&[1, 2, 3][..], 1));
     assert_eq!(found.entries.len(), 1);
     assert_eq!(found.entries[0].kind, "members");
-    let all = look(&rig, 1, Some(0..=u64::MAX));
+    let all = look(&rig, leader, Some(0..=u64::MAX));
     assert_eq!(all.entries.len() as u64, all.log.last);
     let texts: Vec<&str> = all.entries.iter().map(|one| one.text.as_str()).collect();
     assert!(texts.contains(&"put key10=value"), "{texts:?}");

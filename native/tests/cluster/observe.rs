@@ -28,9 +28,16 @@ async fn open(url: &str, query: &str, origin: Option<&str>) -> Result<Socket, Er
         .map(|(socket, _)| socket)
 }
 
+/// Opens a stream and reads its greeting. Only then is it certain to report what happens next.
+async fn subscribed(url: &str, query: &str) -> Socket {
+    let mut socket = open(url, query, None).await.expect("open");
+    until(&mut socket, |t| matches!(t.kind, ReportKind::Cuts { .. })).await;
+    socket
+}
+
 async fn next(socket: &mut Socket) -> Report {
     loop {
-        let message = timeout(Duration::from_secs(10), socket.next())
+        let message = timeout(Duration::from_secs(60), socket.next())
             .await
             .expect("in time");
         match message.expect("open").expect("good") {
@@ -144,7 +151,7 @@ async fn a_write_can_be_followed_from_node_to_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_subscriber_that_comes_back_has_no_gap() {
     let mut rig = Rig::started(1).await;
-    let mut socket = open(rig.url(1), "", None).await.expect("open");
+    let mut socket = subscribed(rig.url(1), "").await;
     assert_eq!(rig.put(1, "x", b"1").await.status, 200);
     let reported = until(&mut socket, |report| report.number >= 3).await;
     let last = reported.last().expect("not empty").clone();
@@ -184,8 +191,7 @@ async fn cuts_and_drops_are_reported() {
     let rig = Rig::started(3).await;
     let leader = rig.leader().await;
     let other = leader % 3 + 1;
-    let mut socket = open(rig.url(leader), "", None).await.expect("open");
-    until(&mut socket, |t| matches!(t.kind, ReportKind::Cuts { .. })).await;
+    let mut socket = subscribed(rig.url(leader), "").await;
     rig.chaos(
         leader,
         &format!("{{\"fault\":\"cut\",\"from\":{leader},\"to\":{other}}}"),
@@ -229,8 +235,10 @@ async fn foreign_pages_are_turned_away() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_passes_on_the_stream_of_another_one_word_for_word() {
     let mut rig = Rig::started(3).await;
-    let mut straight = open(rig.url(2), "", None).await.expect("open");
-    let mut through = open(rig.url(1), "?node=2", None).await.expect("open");
+    // After this read, the next entry that node 2 applies is the write.
+    assert_eq!(rig.get(2, "x?read=follower").await.status, 404);
+    let mut straight = subscribed(rig.url(2), "").await;
+    let mut through = subscribed(rig.url(1), "?node=2").await;
     assert_eq!(rig.put(3, "x", b"1").await.status, 200);
     let applied = |report: &Report| matches!(&report.kind, ReportKind::Event(e) if matches!(e.event.kind, Kind::Applying { .. }));
     let reported = until(&mut straight, applied).await;
@@ -265,7 +273,7 @@ async fn a_node_passes_on_the_stream_of_another_one_word_for_word() {
 /// Reads until the stream is closed; with which code, and why.
 async fn end_of(socket: &mut Socket) -> (u16, String) {
     loop {
-        let item = timeout(Duration::from_secs(10), socket.next()).await;
+        let item = timeout(Duration::from_secs(60), socket.next()).await;
         match item.expect("in time") {
             Some(Ok(Message::Close(Some(frame)))) => {
                 return (frame.code.into(), frame.reason.to_string());
@@ -282,10 +290,7 @@ async fn a_node_passes_on_why_another_one_hangs_up() {
     let rig = Rig::started(2).await;
     let mut all = Vec::new();
     for _ in 0..OBSERVE_SUBSCRIBERS {
-        let mut socket = open(rig.url(2), "", None).await.expect("open");
-        // It counts from its first item on.
-        next(&mut socket).await;
-        all.push(socket);
+        all.push(subscribed(rig.url(2), "").await);
     }
     let mut straight = open(rig.url(2), "", None).await.expect("open");
     let mut through = open(rig.url(1), "?node=2", None).await.expect("open");

@@ -1,5 +1,6 @@
 //! What happened before anybody watched: kept by the nodes, collected by the one that is asked.
 
+use super::damage::until;
 use super::rig::Rig;
 use axum::http::Method;
 use raftwerk_core::trace::Kind;
@@ -39,6 +40,9 @@ async fn every_leader_is_there_although_nobody_watched() {
     let first = rig.leader().await;
     for key in 0..50 {
         assert_eq!(rig.put(first, &key.to_string(), b"1").await.status, 200);
+    }
+    for node in 1..=3 {
+        until(&rig, node, "applied", |status| status.revision == 51).await;
     }
     let other = first % 3 + 1;
     let reported = past(&rig, other, "").await;

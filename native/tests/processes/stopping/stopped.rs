@@ -65,12 +65,17 @@ async fn a_stopped_leader_hands_over_and_no_write_ends_unknown() {
     }
 }
 
-/// Sends the head of a write and half of its body.
+/// Sends the head of a write, and half of its body when the node has asked for it.
 fn begin_write(url: &str) -> TcpStream {
     let mut stream = TcpStream::connect(&url["http://".len()..]).unwrap();
     stream.set_read_timeout(Some(BOUND)).unwrap();
-    let head = "PUT /v1/kv/slow HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 4\r\n\r\nha";
+    let head = "PUT /v1/kv/slow HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: 4\r\n\
+                Expect: 100-continue\r\n\r\n";
     stream.write_all(head.as_bytes()).unwrap();
+    let mut go_on = [0; 25];
+    stream.read_exact(&mut go_on).unwrap();
+    assert_eq!(&go_on, b"HTTP/1.1 100 Continue\r\n\r\n");
+    stream.write_all(b"ha").unwrap();
     stream
 }
 
@@ -79,8 +84,6 @@ async fn a_request_under_way_is_finished_and_a_second_signal_does_not_wait() {
     let mut fleet = Fleet::start(1, &["--disk-reserve", "0"]);
     fleet.leader_of(&[1]).await;
     let mut stream = begin_write(&fleet.url(1));
-    // The node has it when it answers something that was asked later.
-    assert!(fleet.status(1).await.is_some());
     fleet.signal(1, Signal::TERM);
     wait_for("its first words", async || {
         log(&fleet, 1).contains("received SIGTERM")
@@ -99,7 +102,6 @@ async fn a_request_under_way_is_finished_and_a_second_signal_does_not_wait() {
     fleet.restart(1);
     fleet.leader_of(&[1]).await;
     let _never_finished = begin_write(&fleet.url(1));
-    assert!(fleet.status(1).await.is_some());
     fleet.signal(1, Signal::INT);
     wait_for("its first words", async || {
         log(&fleet, 1).contains("received SIGINT")
