@@ -345,6 +345,7 @@ async fn lease_reads_are_served_by_the_leader_where_they_are_switched_on() {
     for id in [1, 2, 3] {
         let mut options = rig.options(id);
         options.lease_reads = true;
+        (options.election_ms_min, options.election_ms_max) = (Some(1_000), Some(1_500));
         rig.start_with(options).expect("it starts");
     }
     let leader = rig.leader().await;

@@ -43,10 +43,14 @@ async fn a_cut_off_leader_says_so_and_the_rest_goes_on() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_of_a_cut_off_follower_are_answered_when_it_hears_the_same_leader_again() {
-    let rig = Rig::started(3).await;
+    let mut rig = Rig::started(3).await;
     let leader = rig.leader().await;
-    assert_eq!(rig.put(leader, "x", b"1").await.status, 200);
     let lonely = leader % 3 + 1;
+    // A restarted node has the short timeouts.
+    rig.stop(lonely).await;
+    rig.start(lonely).expect("it starts");
+    rig.leader().await;
+    assert_eq!(rig.put(leader, "x", b"1").await.status, 200);
     let rest: Vec<u64> = [1, 2, 3].into_iter().filter(|id| *id != lonely).collect();
     let json = format!("{{\"fault\":\"partition\",\"groups\":[[{lonely}],{rest:?}]}}");
     for id in [1, 2, 3] {

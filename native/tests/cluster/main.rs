@@ -17,3 +17,5 @@ mod peers;
 mod rig;
 mod survivor;
 mod users;
+#[path = "../common/wait.rs"]
+mod wait;

@@ -1,5 +1,6 @@
 //! Nodes of one cluster inside the test process, on real sockets and real directories.
 
+use crate::wait::{BOUND, wait_for};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method};
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
@@ -53,11 +54,24 @@ impl Rig {
         rig
     }
 
-    /// A cluster with all nodes started and a leader.
+    /// A cluster with all nodes started, and a leader that a busy machine does not unseat.
     pub async fn started(count: usize) -> Rig {
         let mut rig = Rig::new(count);
-        for id in 1..=count as u64 {
-            rig.start(id).expect("it starts");
+        let last = count as u64;
+        for id in 1..=last {
+            let mut options = rig.options(id);
+            (options.election_ms_min, options.election_ms_max) = (Some(1_500), Some(2_000));
+            rig.start_with(options).expect("it starts");
+        }
+        // The first election need not wait for that long a timeout.
+        let has_met_all = async || {
+            let status = rig.status(last).await;
+            status.members.iter().all(|member| member.connected)
+        };
+        wait_for("the nodes are connected", has_met_all).await;
+        if rig.status(last).await.leader.is_none() {
+            let time_out = format!(r#"{{"fault":"time_out","node":{last}}}"#);
+            rig.chaos(last, &time_out).await;
         }
         rig.leader().await;
         rig
@@ -171,7 +185,7 @@ impl Rig {
     }
 
     pub async fn leader_of(&self, nodes: &[u64]) -> u64 {
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + BOUND;
         loop {
             let mut leaders = Vec::new();
             for id in nodes {

@@ -50,19 +50,9 @@ async fn enable(rig: &Rig, node: u64) {
     }
 }
 
-/// Three nodes whose leader a busy machine does not unseat. Returns it, and the followers.
+/// Three nodes. Returns their leader, and the followers.
 async fn three() -> (Rig, [u64; 3]) {
-    with_election_timeouts([1_500; 3]).await
-}
-
-/// The same with a shortest election timeout for each node, in milliseconds.
-async fn with_election_timeouts(shortest: [u64; 3]) -> (Rig, [u64; 3]) {
-    let mut rig = Rig::new(3);
-    for (id, ms) in (1..).zip(shortest) {
-        let mut options = rig.options(id);
-        (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
-        rig.start_with(options).expect("it starts");
-    }
+    let rig = Rig::started(3).await;
     let leader = rig.leader().await;
     (rig, [leader, leader % 3 + 1, (leader + 1) % 3 + 1])
 }
@@ -210,7 +200,13 @@ async fn streams_end_with_the_right() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_has_missed_the_change_admits_nobody() {
     // However long the change takes, node 3 goes on believing in its leader.
-    let (rig, [leader, ..]) = with_election_timeouts([1_500, 1_500, 30_000]).await;
+    let mut rig = Rig::new(3);
+    for (id, ms) in [(1, 1_500), (2, 1_500), (3, 30_000)] {
+        let mut options = rig.options(id);
+        (options.election_ms_min, options.election_ms_max) = (Some(ms), Some(2 * ms));
+        rig.start_with(options).expect("it starts");
+    }
+    let leader = rig.leader().await;
     let behind = 3;
     done(&rig, behind, "", "PUT /v1/kv/b").await;
     let cut = json!({"fault": "cut", "from": leader, "to": behind});

@@ -28,3 +28,5 @@ mod stopping;
 mod storm;
 mod together;
 mod upgrade;
+#[path = "../common/wait.rs"]
+mod wait;

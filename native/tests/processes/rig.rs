@@ -1,5 +1,6 @@
 //! A cluster of processes of this build, and the requests that tests send to its nodes.
 
+pub use crate::wait::{BOUND, wait_for};
 use hyper::http::{HeaderMap, HeaderName, HeaderValue, Method};
 use raftwerk_launcher::Cluster;
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
@@ -8,8 +9,6 @@ use std::ops::{Deref, DerefMut};
 use std::time::{Duration, Instant};
 
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_raftwerk");
-/// Longest wait for anything.
-pub const BOUND: Duration = Duration::from_secs(60);
 
 /// A [`Cluster`], and a client of its nodes.
 pub struct Fleet {
@@ -151,16 +150,7 @@ pub async fn ask(
         .await
 }
 
-/// Looks again and again until something holds, for at most [`BOUND`].
-pub async fn wait_for(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let end = Instant::now() + BOUND;
-    while !holds().await {
-        assert!(Instant::now() < end, "waited in vain until: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
-/// The same for tests that block; returns what was found.
+/// As [`wait_for`], for tests that block; returns what was found.
 pub fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     let end = Instant::now() + BOUND;
     loop {
