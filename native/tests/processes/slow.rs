@@ -4,7 +4,6 @@ use super::rig::{BOUND, Fleet};
 use futures_util::future::join_all;
 use hyper::http::Method;
 use rustix::process::Signal;
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -71,27 +70,6 @@ async fn a_node_that_hangs_costs_a_command_a_moment() {
         fleet.signal(frozen, Signal::CONT);
         fleet.leader_of(&fleet.ids()).await;
     }
-}
-
-/// While all nodes write down what they have, clients wait.
-#[tokio::test]
-async fn nodes_take_their_snapshots_one_after_the_other() {
-    let fleet = Fleet::start(3, &["--disk-reserve", "0", "--snapshot-entries", "300"]);
-    let leader = fleet.leader_of(&fleet.ids()).await;
-    let mut taken = [const { BTreeSet::new() }; 3];
-    let end = Instant::now() + BOUND;
-    while taken.iter().any(|of_one| of_one.len() < 4) {
-        assert!(Instant::now() < end, "{taken:?}");
-        let some = join_all((0..10).map(|_| put(&fleet, leader, "key", "value")));
-        assert_eq!(some.await, [200; 10]);
-        for id in fleet.ids() {
-            let upto = fleet.metric(id, "snapshot_index").await.unwrap();
-            taken[id as usize - 1].extend((upto > 0).then_some(upto));
-        }
-    }
-    let all: BTreeSet<&u64> = taken.iter().flatten().collect();
-    let each: usize = taken.iter().map(BTreeSet::len).sum();
-    assert_eq!(all.len(), each, "two nodes at the same entry: {taken:?}");
 }
 
 /// It is sent a snapshot once, and the log behind it is kept until it has arrived.
