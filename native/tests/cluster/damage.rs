@@ -146,6 +146,12 @@ async fn one_of_three_voters_is_helped_although_it_knows_no_address() {
     until(&rig, victim, "trusted", |status| status.suspect.is_none()).await;
     rig.leader().await;
     assert_eq!(rig.get(victim, "k59?read=follower").await.body, large());
+    let is_kept = |path: &str| path.contains("damaged-");
+    until_there(&folder(&rig, victim).join("snapshots"), is_kept).await;
+    rig.stop(victim).await;
+    rig.start_with(options(&rig, victim, &first))
+        .expect("it starts");
+    assert_eq!(rig.status(victim).await.disk, "clean");
 }
 
 /// And this one knows a learner's address, who cannot help.
@@ -175,7 +181,13 @@ fn is_refused_and_unchanged(rig: &mut Rig) {
     for _ in 0..2 {
         let again = options(rig, 1, &[1]);
         let why = rig.start_with(again).expect_err("it does not start");
-        assert!(why.to_string().contains("no other voter"), "{why}");
+        for words in [
+            "cannot be used",
+            "no other voter",
+            "Restore the data directory",
+        ] {
+            assert!(why.to_string().contains(words), "{why}");
+        }
         assert_eq!(contents(&folder(rig, 1)), before, "nothing was changed");
     }
 }

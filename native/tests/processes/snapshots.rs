@@ -1,5 +1,5 @@
-//! Snapshots in real servers (paper 7): logs stay bounded, whoever is too far behind for the log
-//! is sent one, and a damaged one is never used.
+//! Snapshots in real servers (paper 7): logs stay bounded, and a node that is too far behind for the log
+//! is sent one.
 
 use super::load::digests;
 use super::rig::{BOUND, Fleet};
@@ -81,24 +81,6 @@ fn bytes_in(folder: &Path) -> u64 {
     let logs = files(folder).into_iter().filter(|p| !p.ends_with(RESERVE));
     let sizes = logs.filter_map(|p| p.metadata().ok());
     sizes.map(|meta| meta.len()).sum()
-}
-
-/// Files that a start does not remove: one that was being written when the process was killed is none.
-fn finished(folder: &Path) -> Vec<PathBuf> {
-    let unfinished = |path: &PathBuf| path.extension().is_some_and(|end| end == "new");
-    let all = files(folder).into_iter();
-    all.filter(|path| !unfinished(path)).collect()
-}
-
-/// Writes until a node's log does not reach back to the beginning: how many snapshots that takes is
-/// a matter of when they are done. The core has forgotten those entries before the file goes.
-async fn fill_until_trimmed(fleet: &Fleet, leader: u64, id: u64) {
-    let first = fleet.data(id).join("log/log-0000000000000001.rwl");
-    let end = Instant::now() + BOUND;
-    while first.exists() {
-        assert!(Instant::now() < end, "node {id}: {} stays", first.display());
-        fill(fleet, leader, 0, 50).await;
-    }
 }
 
 /// What a node itself has, whoever leads.
@@ -188,87 +170,5 @@ async fn whoever_is_too_far_behind_is_sent_a_snapshot() {
     for id in fleet.ids() {
         let snapshots = files(&fleet.data(id).join("snapshots"));
         assert!(snapshots.len() <= 3, "{snapshots:?}");
-    }
-}
-
-/// A damaged snapshot is never used: the node says what it lost, and gets it back.
-#[tokio::test]
-async fn a_damaged_snapshot_is_set_aside_and_the_others_give_it_back() {
-    let mut fleet = Fleet::start(3, &FLAGS);
-    let leader = fleet.leader_of(&[1, 2, 3]).await;
-    let victim = leader % 3 + 1;
-    fill(&fleet, leader, 0, 260).await;
-    until(&fleet, victim, "snapshot_index", |index| index > 200).await;
-    // Whoever leads later must send a snapshot, too.
-    for id in [1, 2, 3] {
-        fill_until_trimmed(&fleet, leader, id).await;
-    }
-    fleet.kill(victim);
-    damage(&fleet.data(victim).join("snapshots"));
-    fleet.restart(victim);
-    let said = fleet.condition_of(victim).await;
-    assert!(said.contains("suspect"), "{said}");
-    until(&fleet, victim, "snapshots_installed_total", |count| {
-        count > 0
-    })
-    .await;
-    until(&fleet, victim, "suspect", |suspect| suspect == 0).await;
-    fill(&fleet, leader, 260, 300).await;
-    let all = digests(&fleet).await;
-    assert!(all.iter().all(|one| *one == all[0]), "{all:?}");
-    let names = files(&fleet.data(victim).join("snapshots"));
-    let kept = |path: &PathBuf| path.to_string_lossy().contains("damaged-");
-    assert!(names.iter().any(kept), "{names:?}");
-    fleet.kill(victim);
-    fleet.restart(victim);
-    assert_eq!(fleet.condition_of(victim).await, "clean");
-}
-
-/// Nobody could give it back to an only node: it does not start, and changes nothing.
-#[tokio::test]
-async fn an_only_node_whose_snapshot_is_damaged_does_not_start() {
-    let mut fleet = Fleet::start(1, &FLAGS);
-    fleet.leader_of(&[1]).await;
-    fill(&fleet, 1, 0, 260).await;
-    until(&fleet, 1, "snapshot_index", |index| index > 200).await;
-    fill_until_trimmed(&fleet, 1, 1).await;
-    fleet.kill(1);
-    // Without the damage it starts, and has everything.
-    fleet.restart(1);
-    fleet.leader_of(&[1]).await;
-    fill(&fleet, 1, 260, 261).await;
-    for key in [0, 150, 259, 260] {
-        assert_eq!(read_here(&fleet, 1, key).await, value(key));
-    }
-    fleet.kill(1);
-    damage(&fleet.data(1).join("snapshots"));
-    let before = (
-        files(&fleet.data(1).join("log")),
-        finished(&fleet.data(1).join("snapshots")),
-    );
-    for _ in 0..2 {
-        fleet.restart(1);
-        let words = fleet.last_words(1).await;
-        assert!(
-            words.contains("cannot be used") && words.contains("Restore the data directory"),
-            "{words}"
-        );
-    }
-    let after = (
-        files(&fleet.data(1).join("log")),
-        finished(&fleet.data(1).join("snapshots")),
-    );
-    assert_eq!(before, after);
-}
-
-/// Flips a bit in the middle of every snapshot.
-fn damage(folder: &Path) {
-    let snapshots = finished(folder);
-    assert!(!snapshots.is_empty());
-    for path in snapshots {
-        let mut bytes = std::fs::read(&path).unwrap();
-        let middle = bytes.len() / 2;
-        bytes[middle] ^= 1;
-        std::fs::write(path, bytes).unwrap();
     }
 }
