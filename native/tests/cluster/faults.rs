@@ -223,8 +223,13 @@ async fn a_data_directory_is_guarded() {
     let mut bytes = std::fs::read(&log).expect("the log");
     bytes[HEADER_BYTES] ^= 1;
     std::fs::write(&log, &bytes).expect("writable");
-    let why = rig.start(1).expect_err("rot").to_string();
-    assert!(why.contains("no other voter"), "{why}");
+    for _ in 0..2 {
+        let why = rig.start(1).expect_err("rot").to_string();
+        assert!(
+            why.contains("no other voter") && why.contains("damaged-"),
+            "{why}"
+        );
+    }
     let kept = log.with_file_name("damaged-1-log-0000000000000001.rwl");
     assert_eq!(std::fs::read(&kept).expect("a copy"), bytes);
 
@@ -318,24 +323,6 @@ async fn a_node_whose_log_rotted_keeps_its_vote_until_it_has_everything_again() 
     assert_eq!(rig.status(victim).await.suspect, None);
     rig.leader().await;
     assert_eq!(rig.get(victim, "after").await.body, "1");
-}
-
-/// The only voter has nobody to ask: it says so instead of waiting for ever.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_only_voter_whose_log_rotted_says_that_nobody_can_help() {
-    let mut rig = Rig::started(1).await;
-    for n in 0..20 {
-        assert_eq!(rig.put(1, &format!("k{n}"), b"v").await.status, 200);
-    }
-    rig.stop(1).await;
-    rot(&rig, 1);
-    for _ in 0..2 {
-        let why = rig.start(1).expect_err("it does not start").to_string();
-        assert!(
-            why.contains("no other voter") && why.contains("damaged-"),
-            "{why}"
-        );
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
