@@ -1,90 +1,37 @@
-//! A lease ends by itself, and its keys with it.
+//! The routes of leases. How long a lease lasts is checked by the storm `service`.
 
 use crate::rig::{Rig, problem};
 use axum::http::Method;
 use raftwerk_net::client::Response;
-use std::time::{Duration, Instant};
-use tokio::time::sleep;
-
-/// The time of a short lease.
-const TIME: Duration = Duration::from_secs(2);
-
-/// Waits are counted in pauses, so that a stall of the machine does not use them up.
-const PAUSE: Duration = Duration::from_millis(50);
-const TRIES: u32 = 400;
 
 async fn send(rig: &Rig, node: u64, method: Method, path: &str, body: &str) -> Response {
     let sent = rig.send(node, method, path, &[], body.as_bytes());
     sent.await.expect("answers")
 }
 
-/// Repeats a request while the cluster cannot answer it: a stall of the machine causes elections.
-async fn answer(rig: &Rig, node: u64, method: Method, path: &str, body: &str) -> Response {
-    for _ in 0..TRIES {
-        match rig
-            .send(node, method.clone(), path, &[], body.as_bytes())
-            .await
-        {
-            Ok(answer) if !answer.status.is_server_error() => return answer,
-            _ => sleep(PAUSE).await,
-        }
-    }
-    panic!("no answer to {method} {path}");
-}
-
-/// Grants a lease with two keys, and keeps it alive for twice its time. Returns when the last renewal
-/// was sent. `None`: the machine has stalled, so the lease has rightly ended or was granted twice.
-async fn keep_alive(rig: &Rig, id: u32) -> Option<Instant> {
-    let mut renewed = Instant::now();
-    let new = format!(r#"{{"seconds":2,"id":{id}}}"#);
-    let granted = answer(rig, 1, Method::POST, "/v1/leases", &new).await;
-    if granted.status == 409 {
-        return None;
-    }
-    assert_eq!(granted.status, 201);
-    assert_eq!(granted.body, format!(r#"{{"lease":{id},"seconds":2}}"#));
-    let put = |key| format!(r#"{{"do":"put","key":"{key}","lease":{id}}}"#);
-    let puts = format!(r#"{{"then":[{},{}]}}"#, put("a"), put("b"));
-    let (path, start) = (format!("/v1/leases/{id}"), Instant::now());
-    let mut last = answer(rig, 2, Method::POST, "/v1/txn", &puts).await;
-    while last.status == 200 && renewed < start + 2 * TIME {
-        sleep(6 * PAUSE).await;
-        let sent = Instant::now();
-        // Any node passes it on to the leader.
-        last = answer(rig, 3, Method::POST, &path, "").await;
-        if last.status == 200 {
-            renewed = sent;
-            last = answer(rig, 1, Method::GET, "/v1/kv/a", "").await;
-        }
-    }
-    assert!(
-        last.status == 200 || renewed.elapsed() >= TIME,
-        "it ended too early: {last:?}"
-    );
-    (last.status == 200).then_some(renewed)
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lease_lasts_while_it_is_kept_alive() {
+async fn a_follower_passes_on_the_grant_the_renewal_and_the_end_of_a_lease() {
     let rig = Rig::started(3).await;
-    let mut id = 1;
-    let renewed = loop {
-        if let Some(renewed) = keep_alive(&rig, id).await {
-            break renewed;
-        }
-        assert!(id < 20, "no lease outlasts its first time");
-        id += 1;
-    };
-    let mut tries = 0..TRIES;
-    while answer(&rig, 1, Method::GET, "/v1/kv/a", "").await.status == 200 {
-        assert!(tries.next().is_some(), "it does not end");
-        sleep(PAUSE).await;
-    }
-    assert!(renewed.elapsed() >= TIME, "it ended too early");
-    let other = answer(&rig, 1, Method::GET, "/v1/kv/b", "").await;
-    assert_eq!(other.status, 404);
+    let follower = rig.leader().await % 3 + 1;
+    let ask = async |method, path, body| send(&rig, follower, method, path, body).await;
+    let lease = r#"{"lease":7,"seconds":900}"#;
+    let granted = ask(Method::POST, "/v1/leases", r#"{"seconds":900,"id":7}"#).await;
+    assert!(
+        granted.status == 201 && granted.body == lease,
+        "{granted:?}"
+    );
+    let put = r#"{"then":[{"do":"put","key":"a","lease":7}]}"#;
+    assert_eq!(ask(Method::POST, "/v1/txn", put).await.status, 200);
+    assert_eq!(ask(Method::POST, "/v1/leases/7", "").await.body, lease);
+    assert!(
+        ask(Method::DELETE, "/v1/leases/7", "")
+            .await
+            .status
+            .is_success()
+    );
+    assert_eq!(rig.get(follower, "a").await.status, 404);
     for method in [Method::POST, Method::DELETE] {
-        let late = answer(&rig, 2, method, &format!("/v1/leases/{id}"), "").await;
+        let late = ask(method, "/v1/leases/7", "").await;
         assert_eq!(problem(&late).kind, "unknown_lease");
     }
 }
