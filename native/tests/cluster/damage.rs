@@ -172,22 +172,27 @@ async fn an_only_voter_is_not_helped_by_a_learner() {
     rig.stop(2).await;
     rig.stop(1).await;
     damage_snapshots(&rig, 1);
-    is_refused_and_unchanged(&mut rig);
+    is_refused_and_unchanged(&mut rig, LOST_SNAPSHOT);
 }
 
+/// What a node says that has lost its snapshot, or a command, and has no other voter.
+const LOST_SNAPSHOT: &[&str] = &[
+    "cannot be used",
+    "no other voter",
+    "Restore the data directory",
+];
+const LOST_COMMAND: &[&str] = &["is not what was proposed"];
+
 /// Node 1 does not start, however often it is tried, and nothing on its disk changes.
-fn is_refused_and_unchanged(rig: &mut Rig) {
+fn is_refused_and_unchanged(rig: &mut Rig, words: &[&str]) {
     let before = contents(&folder(rig, 1));
     for _ in 0..2 {
         let again = options(rig, 1, &[1]);
-        let why = rig.start_with(again).expect_err("it does not start");
-        for words in [
-            "cannot be used",
-            "no other voter",
-            "Restore the data directory",
-        ] {
-            assert!(why.to_string().contains(words), "{why}");
-        }
+        let why = rig
+            .start_with(again)
+            .expect_err("it does not start")
+            .to_string();
+        assert!(words.iter().all(|words| why.contains(words)), "{why}");
         assert_eq!(contents(&folder(rig, 1)), before, "nothing was changed");
     }
 }
@@ -282,12 +287,7 @@ async fn an_only_voter_with_a_damaged_command_does_not_start() {
     }
     rig.stop(1).await;
     damage_command(&rig, 1, "key20");
-    let before = contents(&folder(&rig, 1));
-    for _ in 0..2 {
-        let why = rig.start(1).expect_err("it does not start").to_string();
-        assert!(why.contains("is not what was proposed"), "{why}");
-        assert_eq!(contents(&folder(&rig, 1)), before, "nothing was changed");
-    }
+    is_refused_and_unchanged(&mut rig, LOST_COMMAND);
 }
 
 /// Puts an entry behind all that a stopped node's log holds: a second voter, of whom that node never
@@ -333,12 +333,7 @@ async fn a_voter_that_is_named_behind_a_damaged_command_cannot_help() {
     rig.stop(1).await;
     append_second_voter(&rig, 1);
     damage_command(&rig, 1, "key20");
-    let before = contents(&folder(&rig, 1));
-    for _ in 0..2 {
-        let why = rig.start(1).expect_err("it does not start").to_string();
-        assert!(why.contains("is not what was proposed"), "{why}");
-        assert_eq!(contents(&folder(&rig, 1)), before, "nothing was changed");
-    }
+    is_refused_and_unchanged(&mut rig, LOST_COMMAND);
 }
 
 /// And so where the snapshot is lost.
@@ -350,7 +345,7 @@ async fn a_voter_that_is_named_behind_a_lost_snapshot_cannot_help() {
     rig.stop(1).await;
     append_second_voter(&rig, 1);
     damage_snapshots(&rig, 1);
-    is_refused_and_unchanged(&mut rig);
+    is_refused_and_unchanged(&mut rig, LOST_SNAPSHOT);
 }
 
 /// What the snapshot covers nobody needs any more, damaged or not.

@@ -1,10 +1,12 @@
 //! Restarts, partitions, wrong neighbours, damaged disks.
 
+use super::damage::until;
 use super::rig::{Rig, number, problem};
+use super::wait::wait_for;
 use axum::http::Method;
 use raftwerk_core::ClusterId;
+use raftwerk_wire::client::{MemberStatus, Status};
 use raftwerk_wire::record::{HEADER_BYTES, Header};
-use std::time::{Duration, Instant};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cut_off_leader_says_so_and_the_rest_goes_on() {
@@ -130,24 +132,21 @@ async fn strangers_are_refused_and_named() {
     confused.initial_cluster.pop();
     confused.initial_cluster[1] = (3, rig.url(3).to_string());
     rig.start_with(confused).expect("it starts");
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        let status = rig.status(1).await;
-        let trouble = |id| {
-            let member = status
-                .members
-                .iter()
-                .find(|m| m.id == id)
-                .expect("a member");
-            assert!(!member.connected);
-            member.trouble.clone().unwrap_or_default()
-        };
-        if trouble(2).contains("wrong cluster") && trouble(3).contains("initial-cluster") {
-            break;
-        }
-        assert!(Instant::now() < deadline, "{status:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let names_both = |status: &Status| {
+        is_refused(status, 2, "wrong cluster") && is_refused(status, 3, "initial-cluster")
+    };
+    until(&rig, 1, "both are named", names_both).await;
+}
+
+/// Whether a node gives this reason why it has no connection to another, which it must not have.
+fn is_refused(status: &Status, id: u64, reason: &str) -> bool {
+    let member = status.members.iter().find(|member| member.id == id);
+    let member = member.expect("a member");
+    assert!(!member.connected, "{status:?}");
+    member
+        .trouble
+        .as_ref()
+        .is_some_and(|why| why.contains(reason))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -157,21 +156,17 @@ async fn a_wiped_node_is_not_taken_for_the_old_one() {
     rig.stop(3).await;
     std::fs::remove_dir_all(rig.path.join("node-3")).expect("it was there");
     rig.start(3).expect("it starts");
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        let status = rig.status(3).await;
+    let is_out = |status: &Status| {
         assert_eq!(status.leader, None, "nobody may talk to it");
-        let has_trouble = |m: &raftwerk_wire::client::MemberStatus| {
-            m.trouble
-                .as_deref()
-                .is_some_and(|t| t.contains("empty disk"))
+        let knows = |member: &&MemberStatus| {
+            member
+                .trouble
+                .as_ref()
+                .is_some_and(|why| why.contains("empty disk"))
         };
-        if status.members.iter().filter(|m| has_trouble(m)).count() == 2 {
-            break;
-        }
-        assert!(Instant::now() < deadline, "{status:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        status.members.iter().filter(knows).count() == 2
+    };
+    until(&rig, 3, "both others refuse it", is_out).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -291,22 +286,15 @@ async fn a_node_whose_log_rotted_keeps_its_vote_until_it_has_everything_again() 
     rig.start(second).expect("it starts");
     let refused =
         format!("raftwerk_messages_sent_total{{node=\"{victim}\",kind=\"PreVoteReply\"}}");
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while metric(&rig, victim, &refused).await < 3 {
-        assert!(Instant::now() < deadline, "nobody asks for a vote");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let has_refused = async || metric(&rig, victim, &refused).await >= 3;
+    wait_for("it is asked for its vote", has_refused).await;
     for id in [victim, second] {
         assert_eq!(rig.status(id).await.leader, None, "node {id}");
     }
 
     rig.start(third).expect("it starts");
     rig.leader().await;
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while rig.status(victim).await.suspect.is_some() {
-        assert!(Instant::now() < deadline, "it stays suspect");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    until(&rig, victim, "trusted", |status| status.suspect.is_none()).await;
     let disk = rig.status(victim).await.disk;
     assert!(disk.ends_with("recovered everything since"), "{disk}");
     for n in 0..20 {
@@ -346,12 +334,8 @@ async fn one_node_passes_a_fault_on_to_those_whom_it_concerns() {
     // A split of all from all leaves no leader, and healing one.
     let split = "{\"fault\":\"partition\",\"groups\":[[1],[2],[3]]}";
     assert_eq!(everywhere(&rig, split).await.status, 204);
-    let deadline = Instant::now() + Duration::from_secs(60);
     for id in [1, 2, 3] {
-        while rig.status(id).await.leader.is_some() {
-            assert!(Instant::now() < deadline, "node {id} keeps a leader");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        until(&rig, id, "no leader", |status| status.leader.is_none()).await;
     }
     assert_eq!(everywhere(&rig, "{\"fault\":\"heal\"}").await.status, 204);
     rig.leader().await;

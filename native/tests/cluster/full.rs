@@ -2,7 +2,7 @@
 
 use super::faults::metric;
 use super::rig::{Rig, number};
-use std::time::{Duration, Instant};
+use super::wait::wait_for;
 
 /// A full disk is the leader's reason to refuse a write, and nobody else's: a follower passes it on
 /// (trap D7). This one wants more in reserve than its disk has, so it is full to it.
@@ -17,11 +17,8 @@ async fn d7_a_follower_without_space_passes_writes_on() {
     (full.election_ms_min, full.election_ms_max) = (Some(30_000), Some(60_000));
     rig.start_with(full).expect("it starts");
     rig.leader().await;
-    let end = Instant::now() + Duration::from_secs(60);
-    while metric(&rig, 3, "raftwerk_disk_low").await != 1 {
-        assert!(Instant::now() < end, "it is low");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let is_low = async || metric(&rig, 3, "raftwerk_disk_low").await == 1;
+    wait_for("the disk is low", is_low).await;
     assert!(rig.status(3).await.disk_full && !rig.status(1).await.disk_full);
     let put = rig.put(3, "key", b"value").await;
     assert_eq!(put.status, 200, "{:?}", put.body);

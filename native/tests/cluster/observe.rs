@@ -1,12 +1,12 @@
 //! The observe stream: complete, resumable, and closed to foreign pages.
 
 use super::rig::Rig;
+use super::wait::BOUND;
 use futures_util::StreamExt;
 use raftwerk_channels::limits::OBSERVE_SUBSCRIBERS;
 use raftwerk_core::trace::{Cause, Kind};
 use raftwerk_wire::observe::{Report, ReportKind};
 use std::cell::Cell;
-use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -37,9 +37,7 @@ async fn subscribed(url: &str, query: &str) -> Socket {
 
 async fn next(socket: &mut Socket) -> Report {
     loop {
-        let message = timeout(Duration::from_secs(60), socket.next())
-            .await
-            .expect("in time");
+        let message = timeout(BOUND, socket.next()).await.expect("in time");
         match message.expect("open").expect("good") {
             Message::Text(text) => return serde_json::from_str(&text).expect("a report"),
             Message::Ping(_) | Message::Pong(_) => {}
@@ -273,7 +271,7 @@ async fn a_node_passes_on_the_stream_of_another_one_word_for_word() {
 /// Reads until the stream is closed; with which code, and why.
 async fn end_of(socket: &mut Socket) -> (u16, String) {
     loop {
-        let item = timeout(Duration::from_secs(60), socket.next()).await;
+        let item = timeout(BOUND, socket.next()).await;
         match item.expect("in time") {
             Some(Ok(Message::Close(Some(frame)))) => {
                 return (frame.code.into(), frame.reason.to_string());

@@ -2,8 +2,8 @@
 
 use super::damage::{folder, until};
 use super::rig::{Rig, problem};
+use super::wait::wait_for;
 use axum::http::Method;
-use std::time::{Duration, Instant};
 
 /// All stop, and one comes back: it can be read as it was, though stale, but for a directory of the
 /// first released version, which does not say what was committed: then it waits for a leader.
@@ -40,9 +40,6 @@ async fn the_last_node_of_a_majority_can_be_read_as_it_was() {
     rig.start(2).expect("it starts");
     rig.leader_of(&[1, 2]).await;
     until(&rig, 1, "applied", |status| status.revision == 6).await;
-    let end = Instant::now() + Duration::from_secs(60);
-    while rig.get(1, "cfg/3?read=stale").await.status != 200 {
-        assert!(Instant::now() < end, "it knows its leader");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    let is_readable = async || rig.get(1, "cfg/3?read=stale").await.status == 200;
+    wait_for("it serves stale reads", is_readable).await;
 }

@@ -2,17 +2,15 @@
 
 use crate::faults::metric;
 use crate::rig::{Rig, problem};
+use crate::wait::BOUND;
 use axum::http::{HeaderMap, header::AUTHORIZATION};
 use futures_util::StreamExt;
 use raftwerk_net::client::stream::begin;
 use raftwerk_net::client::{Limits, Response};
 use serde_json::{Value, json};
 use std::cell::Cell;
-use std::time::Duration;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
-
-const BOUND: Duration = Duration::from_secs(60);
 
 /// root:pw and ada:pw.
 const ROOT: &str = "Basic cm9vdDpwdw==";

@@ -2,11 +2,12 @@
 //!
 //! The nodes may open few files, so that few clients are many.
 
+use super::joined::put;
 use super::rig::{BOUND, Fleet, problem, wait_for};
 use futures_util::future::join_all;
 use hyper::http::Method;
 use raftwerk_net::client::Client;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -53,20 +54,6 @@ async fn get(fleet: &Fleet, id: u64, path: &str) -> u16 {
     answer.unwrap().status.as_u16()
 }
 
-/// Waits until a node takes writes.
-async fn until_written(fleet: &Fleet, id: u64) {
-    let end = Instant::now() + BOUND;
-    let put = async || {
-        fleet
-            .send(id, Method::PUT, "/v1/kv/key", &[], "value")
-            .await
-    };
-    while put().await.unwrap().status != 200 {
-        assert!(Instant::now() < end, "no write at node {id}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
 #[tokio::test]
 async fn idle_connections_shut_nobody_out() {
     let mut fleet = start(3, FILES).await;
@@ -86,7 +73,7 @@ async fn idle_connections_shut_nobody_out() {
     fleet.restart(1);
     fleet.leader_of(&fleet.ids()).await;
     for id in fleet.ids() {
-        until_written(&fleet, id).await;
+        put(&fleet, id, "key", "value").await;
     }
 }
 
@@ -104,7 +91,7 @@ async fn busy_clients_leave_room_for_probes_and_are_refused_when_there_is_none()
     assert_eq!(refused.headers["retry-after"], "1");
     assert_eq!(get(&fleet, 1, "/healthz").await, 200);
     drop(held);
-    until_written(&fleet, 1).await;
+    put(&fleet, 1, "key", "value").await;
 }
 
 #[tokio::test]

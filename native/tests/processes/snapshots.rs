@@ -1,6 +1,7 @@
 //! Snapshots in real servers (paper 7): logs stay bounded, and a node that is too far behind for the log
 //! is sent one.
 
+use super::joined::{self, TIMING};
 use super::load::digests;
 use super::rig::{BOUND, Fleet};
 use futures_util::future::join_all;
@@ -10,18 +11,7 @@ use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-const FLAGS: [&str; 10] = [
-    "--heartbeat-ms",
-    "50",
-    "--election-ms-min",
-    "300",
-    "--election-ms-max",
-    "600",
-    "--snapshot-entries",
-    "100",
-    "--snapshot-keep",
-    "10",
-];
+const FLAGS: [&str; 2] = ["--snapshot-entries=100", "--snapshot-keep=10"];
 
 /// Bytes of each value.
 const VALUE: usize = 8 << 10;
@@ -32,22 +22,10 @@ const WIDE: u64 = 25;
 async fn fill(fleet: &Fleet, id: u64, from: u64, to: u64) {
     for start in (from..to).step_by(WIDE as usize) {
         let some = start..to.min(start + WIDE);
-        join_all(some.map(|key| put(fleet, id, key))).await;
-    }
-}
-
-async fn put(fleet: &Fleet, id: u64, key: u64) {
-    let (path, value) = (format!("/v1/kv/key{key}"), value(key));
-    let end = Instant::now() + BOUND;
-    loop {
-        let answer = fleet.send(id, Method::PUT, &path, &[], &value).await;
-        match answer.map(|answer| answer.status.as_u16()) {
-            Ok(200) => return,
-            Ok(503 | 504) | Err(_) => {}
-            Ok(other) => panic!("{path}: {other}"),
-        }
-        assert!(Instant::now() < end, "{path}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        join_all(
+            some.map(async |key| joined::put(fleet, id, &format!("key{key}"), &value(key)).await),
+        )
+        .await;
     }
 }
 
@@ -126,7 +104,7 @@ async fn open_session(fleet: &Fleet, id: u64) -> u64 {
 /// a new one. In the end all have the same state, sessions included, and logs of bounded length.
 #[tokio::test]
 async fn whoever_is_too_far_behind_is_sent_a_snapshot() {
-    let mut fleet = Fleet::start(3, &FLAGS);
+    let mut fleet = Fleet::start(3, &[&TIMING[..], &FLAGS].concat());
     let leader = fleet.leader_of(&[1, 2, 3]).await;
     let (away, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     fill(&fleet, leader, 0, 30).await;

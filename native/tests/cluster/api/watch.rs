@@ -1,6 +1,8 @@
 //! `GET /v1/watch`: what it sends, where it resumes, and when it ends.
 
+use crate::faults::metric;
 use crate::rig::{Rig, problem};
+use crate::wait::BOUND;
 use axum::http::{HeaderMap, Method};
 use raftwerk_net::client::events::{EventReader, WatchEvent};
 use raftwerk_net::client::stream::{ResponseStream, begin};
@@ -8,9 +10,7 @@ use raftwerk_net::client::{Limits, Response};
 use raftwerk_wire::watch::{WatchChange, WatchUpdate};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
-use std::time::{Duration, Instant};
-
-const BOUND: Duration = Duration::from_secs(60);
+use std::time::Instant;
 
 struct Watch(ResponseStream, EventReader, VecDeque<WatchEvent>);
 
@@ -188,7 +188,7 @@ async fn at_a_node_that_is_cut_off_only_a_stale_watch_stays_and_it_survives_a_sn
     }
     assert_eq!(fresh.revision().await, Err("no_leader".into()));
     let end = Instant::now() + BOUND;
-    while !has_metric(&rig, leader, "snapshots_taken_total", 2).await {
+    while metric(&rig, leader, "raftwerk_snapshots_taken_total").await < 2 {
         assert!(Instant::now() < end, "the leader takes no snapshots");
         rig.put(leader, "a", b"").await;
     }
@@ -198,17 +198,7 @@ async fn at_a_node_that_is_cut_off_only_a_stale_watch_stays_and_it_survives_a_sn
     for revision in 3..=rig.status(leader).await.revision {
         assert_eq!(stale.revision().await, Ok(revision));
     }
-    while !has_metric(&rig, follower, "snapshots_installed_total", 1).await {
+    while metric(&rig, follower, "raftwerk_snapshots_installed_total").await == 0 {
         assert!(Instant::now() < end, "the follower installs no snapshot");
     }
-}
-
-async fn has_metric(rig: &Rig, node: u64, name: &str, at_least: u64) -> bool {
-    let answer = rig.send(node, Method::GET, "/metrics", &[], b"").await;
-    let text = String::from_utf8_lossy(&answer.expect("answers").body).into_owned();
-    let start = format!("raftwerk_{name}{{node=\"{node}\"}} ");
-    let value = text
-        .lines()
-        .find_map(|line| line.strip_prefix(&start)?.parse().ok());
-    value >= Some(at_least)
 }
