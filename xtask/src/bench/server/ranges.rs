@@ -1,7 +1,4 @@
 //! `cargo xtask bench ranges`: what more ranges and more nodes cost.
-//!
-//! `RAFTWERK_BASELINE` may name another build, which is compared with this one on a cluster without ranges.
-//! That result is only printed: it helps to judge a change, and says nothing to a user.
 
 use super::{Bench, Results};
 use crate::bench::cluster::{Cluster, System, request};
@@ -10,7 +7,6 @@ use crate::workspace::Workspace;
 use crate::{page, server};
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -44,10 +40,6 @@ pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
             text += &format!("| {} |\n", row.map(|cell| format!("{cell:.0}")).join(" | "));
             rows.push(row);
         }
-    }
-    if let Some(baseline) = std::env::var_os("RAFTWERK_BASELINE") {
-        let share = 100.0 * bench.beside(Path::new(&baseline))?;
-        eprintln!("Without ranges: {share:.1} % of the baseline's writes.");
     }
     if !quick {
         page::fill_section(
@@ -109,25 +101,6 @@ impl Bench {
             memory,
             killed.elapsed().as_secs_f64() * 1e3,
         ])
-    }
-
-    /// The writes of this build, as a share of those of another. The difference is small, so it needs many turns.
-    fn beside(&self, baseline: &Path) -> Result<f64> {
-        let mut sums = [0.0; 2];
-        for turn in [0, 1, 1, 0].repeat(5) {
-            let cluster = Cluster::start(
-                System::Raftwerk,
-                3,
-                [&self.raftwerk, baseline][turn],
-                self.folder.clone(),
-            )?;
-            for api in ["etcd", "http"] {
-                sums[turn] += number(
-                    &self.measure(&cluster, &format!("--seconds 2 --api {api}"))?["per_second"],
-                )?;
-            }
-        }
-        Ok(sums[0] / sums[1])
     }
 }
 
