@@ -228,11 +228,6 @@ impl Browser {
         self.act(input::mouse_path(points)?).await
     }
 
-    /// Drags with a finger.
-    pub async fn swipe(&self, from: (f64, f64), to: (f64, f64)) -> Result<()> {
-        self.act(input::finger_path(&input::line(from, to))?).await
-    }
-
     /// The middle of the element in the window, after scrolling it into view.
     pub async fn middle(&self, css: &str) -> Result<(f64, f64)> {
         let element = self.find(css).await?;
