@@ -12,7 +12,7 @@ use crate::image;
 use crate::workspace::{Workspace, must};
 
 /// Files and whole folders next to the program.
-pub const CONTENT: [&str; 10] = [
+pub const CONTENT: [&str; 12] = [
     "README.md",
     "ARCHITECTURE.md",
     "CONTRIBUTING.md",
@@ -20,6 +20,8 @@ pub const CONTENT: [&str; 10] = [
     "core/tests/traps/TRAPS.md",
     "docs",
     "fuzz/README.md",
+    "lab/FIGURES.md",
+    "lab/figures",
     "lab/SABOTAGE.md",
     "LICENSE-APACHE",
     "LICENSE-MIT",
