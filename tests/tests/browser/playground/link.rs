@@ -1,11 +1,12 @@
 //! The link that a failing storm prints: the page opens it and stands at the event where the
 //! check failed, in the state that the simulator was in; and a link that is damaged says so.
 
+use super::visit::opened_at;
 use anyhow::{Context, Result};
 use raftwerk_lab::sabotage::plans;
 use raftwerk_lab::{Effort, replay, storm_in};
 use raftwerk_sim::{Claim, IN_ADDRESS, Run, Setup, World, shrink};
-use raftwerk_tests::{Browser, FileServer, Viewport, artifact, dist};
+use raftwerk_tests::{Browser, FileServer, Viewport, artifact};
 
 /// A storm on disks that lie, which fails.
 fn failing() -> Result<Run> {
@@ -29,12 +30,11 @@ fn failing() -> Result<Run> {
 }
 
 async fn opened(word: &str) -> Result<(Browser, FileServer)> {
-    let server = FileServer::start(&dist())?;
-    let browser = Browser::open(Viewport::DESK).await?;
-    let url = format!("{}?mode=playground{IN_ADDRESS}{word}", server.url());
-    browser.goto(&url).await?;
-    browser.find("[data-node='1']").await?;
-    Ok((browser, server))
+    opened_at(
+        Viewport::DESK,
+        &format!("?mode=playground{IN_ADDRESS}{word}"),
+    )
+    .await
 }
 
 #[tokio::test]

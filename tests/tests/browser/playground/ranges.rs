@@ -1,13 +1,11 @@
 //! The screen of ranges over a simulated cluster.
 
-use super::visit::{hash, opened, position, set, text};
+use super::visit::{hash, loaded, opened, position, set, text};
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, FileServer, Viewport, artifact, dist, until};
+use raftwerk_tests::{Browser, FileServer, Viewport, artifact, until};
 
 async fn at(query: &str) -> Result<(Browser, FileServer)> {
-    let server = FileServer::start(&dist())?;
-    let browser = Browser::open(Viewport::DESK).await?;
-    browser.goto(&format!("{}?{query}", server.url())).await?;
+    let (browser, server) = loaded(Viewport::DESK, &format!("?{query}")).await?;
     browser.find("#ranges").await?;
     Ok((browser, server))
 }

@@ -1,8 +1,9 @@
 //! Links that a released page made inside a lesson, or to a broken rule, go on opening there.
 
 use super::lessons::to_the_end;
+use super::visit::loaded;
 use anyhow::Result;
-use raftwerk_tests::{Browser, FileServer, Viewport, dist};
+use raftwerk_tests::Viewport;
 
 /// At the candidate's stop, which is one event later now, with a wrong answer chosen.
 const COLD_START: &str = "#run=2BQFTeyJjbGllbnRzIjowLCJzd2l0Y2hlcyI6eyJjaGVja19xdW9ydW0iOmZhbHNlLCJwcmVfdm90ZSI6ZmFsc2\
@@ -25,17 +26,10 @@ const BROKEN_RULE: &str = "#run=2A72Sq7cDlwF7ImNsaWVudHMiOjEsIm5ldHdvcmsiOnsiZGV
     ZhbHNlLCJzdGlja2luZXNzIjpmYWxzZX19AQAAAAUAAQS6wgqK2smnDwEPRWxlY3Rpb24gc2FmZXR5HVMyIGFuZCBTMy\
     Bib3RoIGxlYWQgaW4gdGVybSAxBZ7YuOyMzq6QFAAlLRvr";
 
-async fn opened(link: &str) -> Result<(Browser, FileServer)> {
-    let server = FileServer::start(&dist())?;
-    let browser = Browser::open(Viewport::DESK).await?;
-    browser.goto(&format!("{}{link}", server.url())).await?;
-    Ok((browser, server))
-}
-
 #[tokio::test]
 async fn a_link_into_a_lesson_that_has_changed_opens_in_that_lesson() -> Result<()> {
     let chosen = "#lesson .ask [aria-pressed='true']";
-    let (mut browser, server) = opened(COLD_START).await?;
+    let (mut browser, server) = loaded(Viewport::DESK, COLD_START).await?;
     browser.wait_for_text(chosen, "Two").await?;
     to_the_end(&browser).await?;
     browser.goto(&format!("{}{FIGURE_8}", server.url())).await?;
@@ -50,7 +44,7 @@ async fn a_link_into_a_lesson_that_has_changed_opens_in_that_lesson() -> Result<
 
 #[tokio::test]
 async fn a_link_to_what_a_search_found_leads_to_its_harm() -> Result<()> {
-    let (mut browser, _server) = opened(BROKEN_RULE).await?;
+    let (mut browser, _server) = loaded(Viewport::DESK, BROKEN_RULE).await?;
     browser.click("#rule-harm").await?;
     browser
         .wait_for_text("#banner-violation", "is violated")

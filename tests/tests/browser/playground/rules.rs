@@ -1,9 +1,9 @@
 //! Break a rule: the cards, each run up to its harm, and the same run with the rule.
 
 use super::lessons::{to_text, to_the_end};
-use super::visit::text;
+use super::visit::{loaded, text};
 use anyhow::{Result, ensure};
-use raftwerk_tests::{Browser, FileServer, Viewport, artifact, dist};
+use raftwerk_tests::{Browser, Viewport, artifact};
 
 /// What the page says, but for its source code.
 const WORDS: &str = "const page = document.getElementById('app').cloneNode(true); \
@@ -11,13 +11,6 @@ const WORDS: &str = "const page = document.getElementById('app').cloneNode(true)
 /// A sheet scrolls by itself, so the document alone would not show that it is too wide.
 const FITS: &str = "return [document.documentElement, document.querySelector('main')] \
     .every(part => part.scrollWidth <= part.clientWidth)";
-
-async fn opened(viewport: Viewport, query: &str) -> Result<(Browser, FileServer)> {
-    let server = FileServer::start(&dist())?;
-    let browser = Browser::open(viewport).await?;
-    browser.goto(&format!("{}{query}", server.url())).await?;
-    Ok((browser, server))
-}
 
 /// Waits until the three nodes show this value.
 async fn all_show(browser: &Browser, value: &str) -> Result<()> {
@@ -30,7 +23,7 @@ async fn all_show(browser: &Browser, value: &str) -> Result<()> {
 
 #[tokio::test]
 async fn a_confirmed_write_is_seen_to_be_lost_and_the_rule_saves_it() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK, "?break").await?;
+    let (mut browser, _server) = loaded(Viewport::DESK, "?break").await?;
     let motto = "Delete one line of Raft, and watch it lose your data.";
     browser.wait_for_text("#rules h1", motto).await?;
     browser.wait_for_text("#rules del", "theirs < mine").await?;
@@ -66,7 +59,7 @@ async fn a_confirmed_write_is_seen_to_be_lost_and_the_rule_saves_it() -> Result<
 
 #[tokio::test]
 async fn every_card_leads_to_a_check_that_fails() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::PHONE, "?break").await?;
+    let (mut browser, _server) = loaded(Viewport::PHONE, "?break").await?;
     browser.find("#rules").await?;
     let rules = "return [...document.querySelectorAll('#rules a')].map(link => link.search)";
     let rules: Vec<String> = serde_json::from_value(browser.script(rules).await?)?;
@@ -96,7 +89,7 @@ async fn every_card_leads_to_a_check_that_fails() -> Result<()> {
 
 #[tokio::test]
 async fn a_link_opens_its_rule_also_in_german() -> Result<()> {
-    let (mut browser, server) = opened(Viewport::PHONE, "?break=no-such-rule").await?;
+    let (mut browser, server) = loaded(Viewport::PHONE, "?break=no-such-rule").await?;
     browser.find("#rules").await?;
     browser.wait_for_text(".toast", "no rule of that").await?;
     let cut = format!("{}?break=r14-half#run=2BA", server.url());
@@ -123,7 +116,7 @@ async fn a_link_opens_its_rule_also_in_german() -> Result<()> {
 /// The two sides disagree about who the members are, and that is the harm.
 #[tokio::test]
 async fn each_side_of_a_partition_is_counted_by_its_own_members() -> Result<()> {
-    let (mut browser, _server) = opened(Viewport::DESK, "?break").await?;
+    let (mut browser, _server) = loaded(Viewport::DESK, "?break").await?;
     browser.click("[data-rule='m4-direct']").await?;
     let focused = "return document.activeElement.matches('#lesson h2')";
     browser.wait_for(focused).await?;

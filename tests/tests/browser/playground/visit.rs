@@ -15,10 +15,16 @@ pub async fn opened_with(viewport: Viewport, more: &str) -> Result<(Browser, Fil
 
 /// Any address that shows a stage.
 pub async fn opened_at(viewport: Viewport, query: &str) -> Result<(Browser, FileServer)> {
+    let (browser, server) = loaded(viewport, query).await?;
+    browser.find("[data-node='1']").await?;
+    Ok((browser, server))
+}
+
+/// Any address, without waiting for what it shows.
+pub async fn loaded(viewport: Viewport, query: &str) -> Result<(Browser, FileServer)> {
     let server = FileServer::start(&dist())?;
     let browser = Browser::open(viewport).await?;
     browser.goto(&(server.url() + query)).await?;
-    browser.find("[data-node='1']").await?;
     Ok((browser, server))
 }
 
