@@ -4,8 +4,9 @@
 //! | file        | content                                                                 |
 //! |-------------|-------------------------------------------------------------------------|
 //! | `commands`  | the world's own clients send transactions and compactions               |
-//! | `owners`    | clients that keep leases, attach keys and take a lock                   |
+//! | `owners`    | clients that keep leases, attach keys and list them                     |
 //! | `leases`    | what was promised to those clients, and whether it is kept              |
+//! | `lockers`   | clients that take a lock; `lock_calls`: their calls at the nodes        |
 //! | `watchers`  | clients that watch keys; `model`: what they and lists must get          |
 //! | `abandoned` | after healing: leases that nobody renews, while the leader changes      |
 //!
@@ -14,6 +15,8 @@
 mod abandoned;
 mod commands;
 mod leases;
+mod lock_calls;
+mod lockers;
 mod model;
 mod owners;
 #[cfg(test)]
@@ -23,6 +26,8 @@ mod watchers;
 use crate::storm::{rage, settle};
 use commands::Commands;
 use leases::LeaseJudge;
+use lock_calls::FIRST_REQUEST;
+use lockers::Lockers;
 use model::Model;
 use owners::Owner;
 use raftwerk_sim::{Churn, NodeEvent, Purpose, Setup, Stream, Watch, World};
@@ -55,6 +60,7 @@ struct Clients {
     /// `None` once the random phase is over.
     commands: Option<Commands>,
     owners: Vec<Owner>,
+    lockers: Lockers,
     watchers: Watchers,
     leases: LeaseJudge,
     model: Model,
@@ -66,6 +72,7 @@ impl Clients {
         Clients {
             commands: Some(Commands::new(seed)),
             owners: (0..OWNERS).map(|number| Owner::new(seed, number)).collect(),
+            lockers: Lockers::new(seed),
             watchers: Watchers::new(world.setup()),
             leases: LeaseJudge::default(),
             model: Model::default(),
@@ -76,6 +83,7 @@ impl Clients {
         rage(world, steps, self);
         self.commands = None;
         self.owners.iter_mut().for_each(Owner::rest);
+        self.lockers.rest(world);
         settle(world, self);
         if world.violation().is_none() {
             abandoned::play(world, self);
@@ -93,17 +101,23 @@ impl Clients {
         self.model.follow(world);
         for (node, event, store) in events {
             match &event {
+                NodeEvent::Replied(call @ FIRST_REQUEST.., reply) => {
+                    self.lockers.calls.replied(world, *call, reply, &store);
+                    continue;
+                }
                 NodeEvent::Replied(call, reply) => {
                     let owner = &mut self.owners[(call % OWNERS) as usize];
                     owner.replied(world, *call, reply, &store);
                     continue;
                 }
                 NodeEvent::Applied(..) => self.leases.applied(world, &store),
-                NodeEvent::Started | NodeEvent::Installed => {}
+                NodeEvent::Started => self.lockers.calls.lose(node),
+                NodeEvent::Installed => {}
             }
             self.watchers.observe(world.setup(), node, &event, store);
         }
         self.watchers.publish();
+        self.lockers.check(world, self.leases.newest());
     }
 }
 
@@ -118,6 +132,10 @@ impl Watch for Clients {
             if self.owners[at].look(world, &mut self.leases, &self.model) {
                 self.observe(world);
             }
+        }
+        self.lockers.look(world, self.leases.newest(), &self.model);
+        while self.lockers.calls.deliver(world) {
+            self.observe(world);
         }
         if let Some(commands) = &mut self.commands {
             commands.look(world);

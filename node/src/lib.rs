@@ -12,6 +12,7 @@
 //! | `waiting`   | the callers that wait, by ticket                                   |
 //! | `gathering` | writes that wait in order to share a round                         |
 //! | `leases`    | when leases end                                                    |
+//! | `locks`     | what a call of a lock or an election reads, writes and watches     |
 //! | `schedule`  | when a member takes a snapshot that is due                         |
 //! | `members`   | what a requested change makes of the members                       |
 //! | `watches`   | which watches a change concerns, and the store that each one reads |
@@ -37,6 +38,7 @@ pub mod access;
 mod gathering;
 mod host;
 mod leases;
+pub mod locks;
 pub mod members;
 mod replica;
 mod request;

@@ -14,7 +14,7 @@ const fn planted(fault: Fault, name: &'static str, what: &'static str) -> Plante
     Planted { fault, name, what }
 }
 
-pub(super) const PLANTED: [Planted; 21] = [
+pub(super) const PLANTED: [Planted; 26] = [
     planted(
         Fault::NoWaitForSync,
         "ack-before-sync",
@@ -119,5 +119,30 @@ pub(super) const PLANTED: [Planted; 21] = [
         Fault::NotesOncePerTurn,
         "watch-once-a-turn",
         "Watches learn of changes once a turn, so a compaction in the same turn ends them.",
+    ),
+    planted(
+        Fault::CleansUpLaterWrite,
+        "lock-late-cleanup",
+        "The cleanup of an abandoned waiter removes a lock that a later call holds.",
+    ),
+    planted(
+        Fault::CleansUpFirstKey,
+        "lock-cleanup-of-holder",
+        "A holder that asks again and gives up loses the lock.",
+    ),
+    planted(
+        Fault::LocksWithoutKey,
+        "lock-without-key",
+        "A waiter takes the lock although its own key is gone.",
+    ),
+    planted(
+        Fault::LocksWithoutClaim,
+        "lock-without-claim",
+        "A waiter takes the lock although another call, which may yet clean up, has written its key last.",
+    ),
+    planted(
+        Fault::UnlocksAnyTurn,
+        "lock-late-unlock",
+        "An unlock that arrives late removes the key of the next turn.",
     ),
 ];

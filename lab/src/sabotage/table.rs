@@ -201,6 +201,11 @@ watch-repeats all service the_storm_notices_every_planted_fault
 watch-silent-gap all service a_reader_that_stalls_holds_no_copy_for_good
 watch-overtaken all service a_compaction_takes_nothing_from_a_watch_that_had_caught_up
 watch-once-a-turn all service a_compaction_takes_nothing_from_a_watch_that_had_caught_up
+lock-late-cleanup all service a_late_cleanup_leaves_the_lock_that_another_call_was_granted
+lock-cleanup-of-holder all service a_holder_that_asks_again_and_gives_up_keeps_the_lock
+lock-without-key all service a_waiter_whose_key_is_gone_gets_no_lock
+lock-without-claim all service a_late_cleanup_leaves_the_lock_that_another_call_was_granted
+lock-late-unlock all service a_late_unlock_misses_the_next_turn
 ";
 
 /// The plan for every rule, in the order of the core's table; then the optional ones.

@@ -15,7 +15,6 @@ pub(super) struct LeaseCounts {
     pub expired: u64,
     /// Requests whose answer was that the lease is gone.
     pub gone: u64,
-    pub locks: u64,
 }
 
 /// See the module.
@@ -30,8 +29,6 @@ pub(super) struct LeaseJudge {
     /// Until when a lease must last, unless its owner has asked to revoke it; and when it ended.
     promised: BTreeMap<i64, u64>,
     ended: BTreeMap<i64, u64>,
-    /// The lease of the client that got the lock last, until it begins to give it up.
-    holder: Option<i64>,
 }
 
 impl LeaseJudge {
@@ -47,6 +44,11 @@ impl LeaseJudge {
             shown - std::mem::replace(before, shown)
         });
         self.now += passed.max().unwrap_or(0);
+    }
+
+    /// The newest store of any node.
+    pub fn newest(&self) -> &Store {
+        &self.newest
     }
 
     /// The leases that exist.
@@ -103,24 +105,5 @@ impl LeaseJudge {
                 "S{node} says that the living lease {lease} is gone"
             ));
         }
-    }
-
-    /// The owner of a lease has seen that its key is the first of the lock. It relies on that for
-    /// as long as its lease is promised.
-    pub fn locks(&mut self, world: &mut World, lease: i64) {
-        if self.time_left(lease) == 0 {
-            return;
-        }
-        self.counts.locks += 1;
-        if let Some(other) = self.holder.replace(lease)
-            && self.time_left(other) > 0
-        {
-            world.report_lease(format!("the leases {other} and {lease} both hold the lock"));
-        }
-    }
-
-    /// The owner of a lease is about to remove its key from the lock.
-    pub fn unlocks(&mut self, lease: i64) {
-        self.holder.take_if(|holder| *holder == lease);
     }
 }

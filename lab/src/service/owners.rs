@@ -1,8 +1,8 @@
-//! Clients that grant, renew, revoke and abandon leases, attach keys to them, and take a lock.
+//! Clients that grant, renew, revoke and abandon leases, attach keys to them, and list keys.
 //!
 //! They act like etcd's clients. They have no session, and repeat a request at another node until it
-//! has an answer. For the lock, each puts a key under its lease and lists the keys: the oldest one
-//! holds it. Their requests and replies are delayed and lost as the world's are, but never doubled.
+//! has an answer. Their requests and replies are delayed and lost as the world's are, but never
+//! doubled.
 
 use super::OWNERS;
 use super::leases::LeaseJudge;
@@ -30,10 +30,7 @@ enum Ask {
     Renew,
     Revoke,
     Attach,
-    /// Put its key into the queue of the lock, list the queue, and remove the key.
-    Enter,
     List,
-    Leave,
 }
 
 /// One attempt.
@@ -69,10 +66,6 @@ pub(super) struct Owner {
     wake: u64,
     rests: bool,
     lease: Option<Lease>,
-    /// Its key in the queue, and whether that was seen to be the first. Each turn has a new key, or
-    /// a late removal could take the lock from the next turn.
-    key: Option<String>,
-    holds: bool,
     /// The leader that renewed its lease last, until that leader is replaced.
     renewer: Option<u64>,
     /// The revision of its newest answer.
@@ -90,8 +83,6 @@ impl Owner {
             wake: 0,
             rests: false,
             lease: None,
-            key: None,
-            holds: false,
             renewer: None,
             revision: 0,
         }
@@ -115,7 +106,7 @@ impl Owner {
     }
 
     fn abandon(&mut self) {
-        (self.lease, self.key, self.holds) = (None, None, false);
+        self.lease = None;
         self.plan.clear();
     }
 
@@ -163,7 +154,7 @@ impl Owner {
                         self.written(world, judge, ask, sent, &write.answer);
                     }
                     Reply::Read(Ok(_)) if ask == Ask::List => {
-                        self.listed(world, judge, model, floor, &store);
+                        self.listed(world, model, floor, &store);
                     }
                     Reply::Read(Ok(_)) => self.renewed(world, judge, sent, &store),
                     Reply::Write(WriteOutcome::Refused(why))
@@ -205,7 +196,7 @@ impl Owner {
         let Some(lease) = self.lease else {
             return Some(Ask::Grant(self.draw.within(1, LONGEST_SECONDS)));
         };
-        Some(match self.draw.below(24) {
+        Some(match self.draw.below(18) {
             0 | 1 => Ask::Revoke,
             2 => {
                 // It renews at the moment at which the leader ends the lease.
@@ -216,8 +207,6 @@ impl Owner {
             }
             3..=10 => Ask::Renew,
             11 | 12 => Ask::Attach,
-            _ if self.key.is_none() => Ask::Enter,
-            _ if self.holds => Ask::Leave,
             _ => Ask::List,
         })
     }
@@ -266,14 +255,6 @@ impl Owner {
                 Command::RevokeLeases { leases }
             }
             Ask::Attach => create(&format!("{UNRECORDED}own/{}", self.number), lease),
-            Ask::Enter => {
-                let new = || format!("{}{}", lock(), self.number);
-                create(self.key.get_or_insert_with(new), lease)
-            }
-            Ask::Leave => {
-                judge.unlocks(lease);
-                Command::delete(self.key.as_deref().expect("it holds the lock"))
-            }
         };
         Request::Write(raftwerk_kv::Request::from(command).encode().into())
     }
@@ -293,11 +274,10 @@ impl Owner {
                 self.lease = Some(lease);
             }
             (Ask::Revoke, Answer::LeasesRevoked { .. }) => self.abandon(),
-            (Ask::Attach | Ask::Enter, Answer::Transaction { .. }) => {}
-            (Ask::Attach | Ask::Enter, Answer::Refused(StoreError::NoSuchLease)) => {
+            (Ask::Attach, Answer::Transaction { .. }) => {}
+            (Ask::Attach, Answer::Refused(StoreError::NoSuchLease)) => {
                 self.gone(world, judge);
             }
-            (Ask::Leave, Answer::Deleted { .. }) => (self.key, self.holds) = (None, false),
             _ => world.report_history(format!("{ask:?} is answered with {answer:?}")),
         }
     }
@@ -320,38 +300,25 @@ impl Owner {
         self.abandon();
     }
 
-    fn listed(
-        &mut self,
-        world: &mut World,
-        judge: &mut LeaseJudge,
-        model: &Model,
-        floor: u64,
-        store: &Store,
-    ) {
-        let (keys, revision) = (Keys::prefix(lock().as_bytes()), store.revision());
-        let queue = store.read(&Range::of(keys.clone()));
-        let queue = queue.expect("the newest revision can be read").items;
+    fn listed(&mut self, world: &mut World, model: &Model, floor: u64, store: &Store) {
+        let (keys, revision) = (Keys::prefix(UNRECORDED.as_bytes()), store.revision());
+        let listed = store.read(&Range::of(keys.clone()));
+        let listed = listed.expect("the newest revision can be read").items;
         let right = model.list(&keys, revision);
-        if revision < floor || queue != right {
+        if revision < floor || listed != right {
             return world.report_history(format!(
-                "after revision {floor}, S{} lists {queue:?} at {revision}; it was {right:?}",
+                "after revision {floor}, S{} lists {listed:?} at {revision}; it was {right:?}",
                 self.node
             ));
         }
         self.revision = revision;
-        let first = queue.iter().min_by_key(|item| item.create_revision);
-        if let Some(first) = first
-            && self.key.as_ref().map(String::as_bytes) == Some(&first.key[..])
-        {
-            judge.locks(world, first.lease);
-            self.holds = true;
-        }
     }
 }
 
-/// The prefix of the keys in the queue.
-fn lock() -> String {
-    format!("{UNRECORDED}lock/")
+/// The number of the client that has asked for a lease; `None` if it is one of the world's.
+pub(super) fn owner_of(lease: i64) -> Option<u64> {
+    let call = lease.cast_unsigned();
+    (call >= FIRST_CALL).then_some(call % OWNERS)
 }
 
 /// Puts a key under a lease, unless it exists.

@@ -3,36 +3,34 @@
 use super::*;
 
 #[test]
-fn clients_go_through_expiry_locks_compaction_crashes_and_snapshots() {
-    let mut totals = [0; 9];
+fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
+    let mut totals = [0; 14];
     for seed in 0..20 {
         let mut world = World::new(&setup(seed));
         let mut clients = Clients::new(&world);
         clients.play(&mut world, 8_000);
         assert_eq!(world.violation(), None, "seed {seed}");
         let (leases, watches) = (clients.leases.counts, clients.watchers.counts);
+        let struck = |class| world.struck().each().find(|one| one.0 == class).unwrap().1;
         let counts = [
             leases.promises,
             leases.expired,
             leases.gone,
-            leases.locks,
+            clients.lockers.granted,
+            clients.lockers.calls.cleanups[0],
+            clients.lockers.calls.cleanups[1],
             watches.events,
             watches.fragments,
             watches.resumed,
             watches.compacted,
             world.counts().installs,
+            struck("freeze"),
+            struck("disk hangs"),
+            struck("disk low on space"),
         ];
         (0..counts.len()).for_each(|at| totals[at] += counts[at]);
     }
     assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
-}
-
-/// In this seed a node is elected while it is still loading a snapshot.
-#[test]
-fn a_leader_that_loads_a_snapshot_ends_no_lease_early() {
-    let mut world = World::new(&setup(659));
-    play(&mut world, 20_000);
-    assert_eq!(world.violation(), None);
 }
 
 /// In this seed a batch of the store mostly takes longer than clients wait.
@@ -51,20 +49,6 @@ fn a_seed_replays() {
         (world.events(), world.hash())
     });
     assert_eq!(first, second);
-}
-
-#[test]
-fn a_second_holder_of_the_lock_is_noticed() {
-    let (mut world, mut judge) = (World::new(&setup(0)), LeaseJudge::default());
-    for id in 1..=3 {
-        judge.acknowledged(&mut world, raftwerk_kv::Lease { id, seconds: 1 }, 0);
-    }
-    judge.locks(&mut world, 1);
-    judge.unlocks(1);
-    judge.locks(&mut world, 2);
-    assert_eq!(world.violation(), None);
-    judge.locks(&mut world, 3);
-    assert!(world.violation().unwrap().detail.contains("both hold"));
 }
 
 #[test]

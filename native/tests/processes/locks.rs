@@ -1,4 +1,5 @@
-//! Locks and elections of etcd's API when clients hang up, run out of time, or ask again.
+//! Locks and elections of etcd's API when clients hang up or run out of time. What calls that overlap
+//! may do to each other is covered by the storm `service`.
 
 pub mod client;
 
@@ -121,38 +122,6 @@ async fn a_watch_of_the_http_api_goes_on_for_a_client_that_has_only_finished_sen
 }
 
 #[tokio::test]
-async fn the_late_cleanup_of_a_first_call_leaves_what_a_second_was_granted() {
-    // The second call comes while the first one waits, or when its turn has already come.
-    for (paths, is_released_first) in [(LOCK, false), (CAMPAIGN, true)] {
-        let (fleet, nodes) = held(3).await;
-        let [leader, frozen, other] = [0, 1, 2].map(|at| Client::new(&fleet, nodes[at]));
-        let first = frozen.begin(Face::Grpc, paths, 2, "b").await;
-        let watches = async || fleet.metric(frozen.node, "watches").await;
-        until(watches, |count| *count > Some(0)).await;
-        fleet.signal(frozen.node, Signal::STOP);
-        drop(first);
-        if is_released_first {
-            leader.unlock(1).await;
-        }
-        let second = other.begin(Face::Gateway, paths, 2, "b").await;
-        if !is_released_first {
-            leader.sees(&[HOLDER, (2, 2)]).await;
-            leader.unlock(1).await;
-        }
-        assert_eq!(second.code().await, OK);
-        let commit = async || fleet.status(leader.node).await.unwrap().commit;
-        let before = commit().await;
-        fleet.signal(frozen.node, Signal::CONT);
-        until(commit, |now| *now > before).await;
-        let queue = leader.queue().await.unwrap();
-        assert!(
-            matches!(&queue[..], [own] if own.key == "cc/2"),
-            "{queue:?}"
-        );
-    }
-}
-
-#[tokio::test]
 async fn calls_that_a_frozen_node_reads_after_their_client_has_gone_change_nothing() {
     let (fleet, nodes) = held(3).await;
     let [leader, frozen] = [0, 1].map(|at| Client::new(&fleet, nodes[at]));
@@ -180,43 +149,17 @@ async fn calls_that_a_frozen_node_reads_after_their_client_has_gone_change_nothi
 }
 
 #[tokio::test]
-async fn of_two_calls_with_one_lease_either_may_give_up() {
+async fn a_waiter_is_woken_by_the_key_ahead_and_by_its_own() {
     let (fleet, _) = held(1).await;
     let client = Client::new(&fleet, 1);
-    let begin = async |queue: &[(i64, u64)]| {
-        let call = client.begin(Face::Grpc, LOCK, 2, "").await;
-        client.sees(queue).await;
-        has_watches(&fleet, 2 * queue[1].1).await;
-        call
-    };
-    // The key leaves with the last of them.
-    drop((
-        begin(&[HOLDER, (2, 1)]).await,
-        begin(&[HOLDER, (2, 2)]).await,
-    ));
-    client.sees(&[HOLDER]).await;
-    has_watches(&fleet, 0).await;
-    // The later one takes the key along, and the earlier one enters again.
-    let earlier = begin(&[HOLDER, (2, 1)]).await;
-    drop(begin(&[HOLDER, (2, 2)]).await);
+    let second = client.begin(Face::Grpc, LOCK, 2, "").await;
     client.sees(&[HOLDER, (2, 1)]).await;
-    // The later ones keep the place of the earlier one, and both are granted the lock.
-    let later = [
-        begin(&[HOLDER, (2, 2)]).await,
-        begin(&[HOLDER, (2, 3)]).await,
-    ];
-    let next = client.begin(Face::Grpc, LOCK, 3, "").await;
-    client.sees(&[HOLDER, (2, 3), (3, 1)]).await;
-    drop(earlier);
-    has_watches(&fleet, 6).await;
+    let third = client.begin(Face::Gateway, LOCK, 3, "").await;
+    has_watches(&fleet, 4).await;
     client.unlock(1).await;
-    for call in later {
-        assert_eq!(call.code().await, OK);
-    }
-    assert_eq!(client.queue().await.unwrap()[0].key, "cc/2");
-    // A key that its client removes does not come back.
+    assert_eq!(second.code().await, OK);
     client.unlock(3).await;
-    assert_eq!(next.code().await, UNKNOWN);
+    assert_eq!(third.code().await, UNKNOWN);
 }
 
 #[tokio::test]

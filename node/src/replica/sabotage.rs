@@ -58,6 +58,16 @@ pub enum Fault {
     CompactionOvertakes,
     /// Watches are told of changes once a turn, not after each entry.
     NotesOncePerTurn,
+    /// The cleanup of an abandoned waiter removes a key that a later call has written.
+    CleansUpLaterWrite,
+    /// An abandoned waiter removes a key that was first in the queue before it came.
+    CleansUpFirstKey,
+    /// A waiter with no key ahead takes the lock although its own key is gone.
+    LocksWithoutKey,
+    /// A waiter takes the lock although another call has written its key last.
+    LocksWithoutClaim,
+    /// An unlock removes the key without conditions.
+    UnlocksAnyTurn,
 }
 
 /// Swaps the callers of the next two committed writes.

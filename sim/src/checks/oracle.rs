@@ -187,7 +187,9 @@ impl Oracle {
         let answers = operations.iter().map(|operation| match operation {
             Operation::Put(put) => {
                 let lease = put.lease.unwrap_or(0);
-                let previous = self.change(index, next, &put.key, put.value.as_ref(), lease);
+                let kept = || self.item(&put.key).map(|item| item.value.clone());
+                let value = put.value.clone().or_else(kept);
+                let previous = self.change(index, next, &put.key, value.as_ref(), lease);
                 OperationAnswer::Put {
                     revision: self.revision,
                     previous: previous.filter(|_| put.previous),
@@ -227,6 +229,12 @@ impl Oracle {
                 found.is_some_and(|found| found.value == *value)
             }
             (Target::Version(0), Relation::Equal) => found.is_none(),
+            (Target::CreateRevision(at), Relation::Equal) if LABORATORY => {
+                found.map_or(0, |found| found.create_revision) == at.cast_unsigned()
+            }
+            (Target::ModRevision(at), Relation::Equal) if LABORATORY => {
+                found.map_or(0, |found| found.mod_revision) == at.cast_unsigned()
+            }
             other => panic!("no client of the simulator compares {other:?}"),
         }
     }
