@@ -87,7 +87,7 @@ pub trait Host {
     /// # Errors
     /// That is not possible: names the oldest member.
     fn in_common_form(
-        &self,
+        &mut self,
         command: Payload,
         _members: &Members,
         _store: &Store,

@@ -18,6 +18,7 @@
 //! | `watches`   | which watches a change concerns, and the store that each one reads |
 //! | `settings`  | what a cluster agrees on beside its keys, and which entries apply  |
 //! | `access`    | users and roles, and what a caller may do                          |
+//! | `admission` | which nodes form a cluster, and which may take part in it          |
 //! | `unapplied` | the entries that a backup without a leader may have to include     |
 
 /// Whether a [`Fault`] is planted. Without the feature `sabotage` this is the constant `false`.
@@ -35,6 +36,7 @@ macro_rules! broken {
 }
 
 pub mod access;
+pub mod admission;
 mod gathering;
 mod host;
 mod leases;

@@ -5,6 +5,7 @@ use super::uplinks::{Uplink, Uplinks};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::Stages;
 use raftwerk_node::access::{Caller, Rights};
+use raftwerk_node::admission::Outside;
 use raftwerk_node::settings::Settings;
 use raftwerk_peers::Peers;
 use raftwerk_wire::access::AccessError;
@@ -95,7 +96,7 @@ impl LocalNode {
         match self.peers.outside() {
             None => Ok(()),
             Some(_) if forwarded => Err(ApiError::not_leader()),
-            Some(why) => Err(why.error()),
+            Some(why) => Err(outside_error(&why)),
         }
     }
 
@@ -124,4 +125,12 @@ impl LocalNode {
             && changes.changed().await.is_ok()
         {}
     }
+}
+
+/// The error for a request to a node that takes no part in its cluster.
+pub(crate) fn outside_error(why: &Outside) -> ApiError {
+    ApiError::new(
+        why.kind(),
+        format!("{why}. Nothing was done; ask another node"),
+    )
 }

@@ -13,7 +13,7 @@
 //! | `addresses.json` | the address of each peer                                    |
 //! | `levels.json`    | the last known feature level of each peer                   |
 //! | `removed.json`   | whether this node knows that it was removed                 |
-//! | `forgot.json`    | nodes that say that this one lost its data (see `admission`) |
+//! | `forgot.json`    | nodes that say that this one lost its data (see `raftwerk_node::admission`) |
 //! | `used.json`      | ids that nodes ever had, so that no new node gets them      |
 //! | `members.json`   | the newest committed members, for when log and snapshot are damaged |
 //! | `joining.json`   | how a node without `--id` got its id (see `node::join`)     |
@@ -47,7 +47,7 @@ use std::path::{Path, PathBuf};
 /// Once the log contains entries that the first release does not understand, the layout gets the
 /// number of that feature level (`native/peers`), so that no older version opens the directory. The
 /// format of the log must not raise it that far, or the node would refuse its older peers.
-pub const FORMAT: u32 = FIRST_LEVEL as u32;
+pub const FORMAT: u32 = 2;
 
 /// The newest layout that this version can read.
 pub const NEWEST: u32 = LEVEL as u32;
@@ -101,9 +101,6 @@ pub type Addresses = BTreeMap<u64, String>;
 
 /// The last known feature level of peers, by id.
 pub type Levels = BTreeMap<u64, u8>;
-
-/// The feature level of the first release, which did not record or send levels.
-pub const FIRST_LEVEL: u8 = 2;
 
 impl Identity {
     /// The cluster id as a number; `None` if it is damaged.

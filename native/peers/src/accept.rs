@@ -8,12 +8,12 @@
 
 use super::Peers;
 use super::contacts::Presence;
-use super::greet::{REFUSED, read_hello, short};
-use crate::admission::says_forgot;
+use super::greet::{REFUSED, close_code, read_hello, short};
 use crate::limits::PEER_CONNECT;
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
 use axum::http::HeaderMap;
-use raftwerk_core::{Body, Term};
+use raftwerk_core::Body;
+use raftwerk_node::admission::Refusal;
 use raftwerk_wire::entries::damaged;
 use raftwerk_wire::frame::{self, Chunk, Frame, Got, Incoming, PeerHello};
 use raftwerk_wire::ranges::{LeaderReport, MAX_RANGES};
@@ -26,13 +26,13 @@ use tracing::{error, warn};
 /// Serves one incoming connection until it ends. `headers` are those of its request.
 pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket) {
     let Ok(_permit) = peers.incoming.try_acquire() else {
-        return refuse(&mut socket, "too many connections").await;
+        return refuse(&mut socket, REFUSED, "too many connections").await;
     };
     let theirs = match timeout(PEER_CONNECT, read_greeting(&mut socket)).await {
         Ok(Some(Ok(theirs))) => theirs,
         Ok(Some(Err(why))) => {
             warn!(parent: &peers.span, "refused a connection to /v1/peer: {why}");
-            return refuse(&mut socket, &why).await;
+            return refuse(&mut socket, REFUSED, &why).await;
         }
         Ok(None) | Err(_) => return,
     };
@@ -41,10 +41,10 @@ pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket
     let accepted = accepted.and_then(|()| peers.note_level(theirs.node.0, &headers));
     if let Err(why) = accepted {
         peers.log_refusal(theirs.node.0, &why);
-        if peers.has_other_founders(&theirs) {
+        if theirs.founders != peers.hello.founders {
             await_refusal(peers, &theirs, &headers, &mut socket).await;
         }
-        return refuse(&mut socket, &why).await;
+        return refuse(&mut socket, close_code(&why, &headers), &why.to_string()).await;
     }
     presence.greeted(theirs.boot);
     peers.compare_flags(theirs.node.0, &headers);
@@ -59,12 +59,12 @@ impl Peers {
     /// Notes why an incoming connection was refused, and logs each reason once. If the node with
     /// that id is connected, the reason does not concern it: another process has greeted with its
     /// id.
-    fn log_refusal(&self, node: u64, why: &str) {
+    fn log_refusal(&self, node: u64, why: &Refusal) {
         let link = self.find(node).filter(|link| !link.up.load(SeqCst));
         if let Some(link) = link {
-            return self.refuse(&link, why);
+            return self.refuse(&link, &why.to_string());
         }
-        let line = if self.find(node).is_some() && says_forgot(why, node) {
+        let line = if self.find(node).is_some() && matches!(why, Refusal::OtherDisk(_)) {
             // The usual advice would have the user remove a healthy node.
             format!(
                 "refused a process that claims to be node {node}, which is connected: the process \
@@ -110,8 +110,8 @@ fn peer_closed(
     headers: &HeaderMap,
     close: Option<CloseFrame>,
 ) {
-    if let Some(close) = close.filter(|close| close.code == REFUSED) {
-        peers.handle_refusal(theirs.node.0, &close.reason, headers);
+    if let Some(close) = close {
+        peers.handle_close(theirs.node.0, close.code, &close.reason, headers);
     }
 }
 
@@ -143,7 +143,7 @@ async fn listen(
             Ok(None | Some(Err(_))) => return,
             Ok(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, theirs) {
                 Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, theirs.node.0, frame),
-                Ok(_) if !peers.admission().is_open() => {}
+                Ok(_) if !peers.is_open() => {}
                 Ok(PeerFrame::Leaders(reports)) => {
                     for report in reports {
                         peers.note_report(theirs.node.0, report);
@@ -228,12 +228,10 @@ impl Receiver {
     /// its commands is damaged, or if this node does not take part in the cluster yet.
     fn deliver(&mut self, peers: &Peers, node: u64, frame: Box<Frame>) {
         let kind = frame.message.body.name();
-        let admission = peers.admission();
-        if !admission.is_open() {
-            // The first vote raises the term, and without votes there is no leader.
-            if frame.message.term > Term(0) {
-                admission.note_begun();
-            }
+        if !peers.is_open() {
+            peers
+                .disks
+                .update(|admission| admission.note_dropped(frame.message.term));
             return peers.metrics.dropped.count_name(kind);
         }
         if let Body::Append { entries, .. } = &frame.message.body
@@ -265,9 +263,9 @@ impl Receiver {
     }
 }
 
-async fn refuse(socket: &mut WebSocket, why: &str) {
+async fn refuse(socket: &mut WebSocket, code: u16, why: &str) {
     let close = CloseFrame {
-        code: REFUSED,
+        code,
         reason: short(why).into(),
     };
     let _ = timeout(PEER_CONNECT, socket.send(Ws::Close(Some(close)))).await;
@@ -315,7 +313,7 @@ mod tests {
     #[tokio::test]
     async fn who_uses_the_id_of_a_connected_node_is_no_trouble_of_that_node() {
         let rig = rig();
-        let (before, why) = (rig.peers.state(2), "it came back with an empty disk");
+        let (before, why) = (rig.peers.state(2), &Refusal::OtherDisk(2));
         rig.peers.log_refusal(2, why);
         assert_eq!(rig.peers.state(2), before);
         rig.peers.find(2).expect("known").up.store(false, SeqCst);

@@ -9,8 +9,8 @@
 //! member, or it may have been away when it was removed, and asks for votes.
 
 use super::Peers;
-use crate::records::UsedIds;
 use raftwerk_core::Members;
+use raftwerk_node::admission::UsedIds;
 use raftwerk_wire::frame::PeerHello;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};

@@ -5,7 +5,7 @@
 //! TCP itself may take many minutes to notice a dead one, and its retries then lie up to two
 //! minutes apart, even after the network works again.
 
-use super::greet::{REFUSED, read_hello, short};
+use super::greet::{OTHER_DISK, REFUSED, close_code, read_hello, short};
 use super::queue::Outgoing;
 use super::{Link, Peers};
 use crate::limits::{PEER_CONNECT, PEER_REFUSED_PAUSE, PEER_WRITE_BATCH};
@@ -26,9 +26,6 @@ use tokio_tungstenite::tungstenite::{Bytes, Message as Ws};
 use tracing::warn;
 
 type Socket = WebSocketStream<Stream>;
-
-/// Precedes the reason that a peer gives for a refusal.
-const REFUSES: &str = "it refuses: ";
 
 /// Longest pause after this node has rejected the peer.
 const REJECTED_PAUSE: Duration = Duration::from_secs(10);
@@ -67,13 +64,13 @@ impl Pause {
     /// is tried next.
     fn after(&mut self, end: &End, at_known: bool) -> Duration {
         match end {
-            End::Refused(_) if at_known => PEER_REFUSED_PAUSE,
+            End::Refused(..) | End::Unfit(_) if at_known => PEER_REFUSED_PAUSE,
             End::Rejected(_) if at_known => {
                 let pause = self.rejected;
                 self.rejected = (pause * 2).min(REJECTED_PAUSE);
                 pause
             }
-            End::Refused(_) | End::Rejected(_) | End::Lost(_) => self.take(),
+            _ => self.take(),
         }
     }
 }
@@ -82,17 +79,21 @@ impl Pause {
 enum End {
     /// The network failed, or the peer is down: try again soon.
     Lost(String),
-    /// The peer refuses this node, or is the wrong one. That will last.
-    Refused(String),
+    /// The peer refuses this node, with the code and the reason of its close frame. That will last.
+    Refused(u16, String),
+    /// The peer is the wrong one, or too old. That will last too.
+    Unfit(String),
     /// This node rejects the peer. It repeats that soon at first, since a peer that came back with
     /// an empty disk has to learn it before it could lead (trap D9).
     Rejected(String),
 }
 
 impl End {
-    fn why(&self) -> &str {
-        let (End::Lost(why) | End::Refused(why) | End::Rejected(why)) = self;
-        why
+    fn why(&self) -> String {
+        match self {
+            End::Refused(_, reason) => format!("it refuses: {reason}"),
+            End::Lost(why) | End::Unfit(why) | End::Rejected(why) => why.clone(),
+        }
     }
 }
 
@@ -116,27 +117,27 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
                 peers.went_up(link);
                 pause = Pause::new(&peers.timing);
                 let end = converse(peers, link, socket).await;
-                peers.went_down(link, end.why());
+                peers.went_down(link, &end.why());
                 end
             }
         };
         let at_known = url == link.url();
         let why = end.why();
-        if let Some(reason) = why.strip_prefix(REFUSES) {
-            peers.handle_refusal(link.id, reason, &HeaderMap::new());
+        if let End::Refused(code, reason) = &end {
+            peers.handle_close(link.id, *code, reason, &HeaderMap::new());
         }
         if at_known {
             match &end {
-                End::Lost(why) if link.known_level().is_none() => {
+                End::Lost(why) if peers.level(link.id).is_none() => {
                     peers.refuse(link, &format!("not met yet: {why}"));
                 }
-                _ => peers.refuse(link, why),
+                _ => peers.refuse(link, &why),
             }
         } else if elsewhere != why {
             // Each problem is logged once, although the two addresses fail in turn, for different
             // reasons.
             warn!(parent: &peers.span, "node {} at {url}: {why}", link.id);
-            elsewhere = why.to_string();
+            elsewhere = why;
         }
         tokio::time::sleep(pause.after(&end, at_known)).await;
         url = link.url_after(&url);
@@ -184,9 +185,10 @@ async fn admit(
     place: &PeerUrl,
     mut answer: Handshake,
 ) -> Result<Socket, End> {
-    if let Err(why) = peers.judge(&answer.theirs).await {
+    if let Err(refusal) = peers.judge(&answer.theirs).await {
+        let why = refusal.to_string();
         let reason = CloseFrame {
-            code: REFUSED.into(),
+            code: close_code(&refusal, &answer.headers).into(),
             reason: short(&why).into(),
         };
         let _ = timeout(PEER_CONNECT, answer.socket.close(Some(reason))).await;
@@ -195,10 +197,10 @@ async fn admit(
     let node = answer.theirs.node.0;
     if node != link.id {
         let why = format!("node {node} answers at {place}");
-        return Err(End::Refused(why));
+        return Err(End::Unfit(why));
     }
     let noted = peers.note_level(link.id, &answer.headers);
-    noted.map_err(End::Refused)?;
+    noted.map_err(|why| End::Unfit(why.to_string()))?;
     Ok(answer.socket)
 }
 
@@ -229,7 +231,7 @@ async fn greet(
         .map_err(|error| lost(&error))?;
     let answer = socket.next().await;
     let theirs = match answer {
-        Some(Ok(Ws::Binary(bytes))) => read_hello(&bytes).map_err(End::Refused)?,
+        Some(Ok(Ws::Binary(bytes))) => read_hello(&bytes).map_err(End::Unfit)?,
         other => return Err(ended(other)),
     };
     Ok(Handshake {
@@ -318,11 +320,13 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
 /// Why the connection has ended, by the last thing that was read.
 fn ended(last: Option<Result<Ws, tokio_tungstenite::tungstenite::Error>>) -> End {
     match last {
-        Some(Ok(Ws::Close(Some(close)))) if u16::from(close.code) == REFUSED => {
-            End::Refused(format!("{REFUSES}{}", close.reason))
+        Some(Ok(Ws::Close(Some(close))))
+            if matches!(u16::from(close.code), REFUSED | OTHER_DISK) =>
+        {
+            End::Refused(close.code.into(), close.reason.to_string())
         }
         Some(Ok(Ws::Close(_))) | None => End::Lost("it closed the connection".to_string()),
-        Some(Ok(_)) => End::Refused("it sent an unexpected frame".to_string()),
+        Some(Ok(_)) => End::Unfit("it sent an unexpected frame".to_string()),
         Some(Err(error)) => End::Lost(error.to_string()),
     }
 }
@@ -358,7 +362,7 @@ mod tests {
         let (mut lost, mut both) = (Pause::new(&timing), Pause::new(&timing));
         let end = |refused| {
             if refused {
-                End::Refused("node 1 answers there".to_string())
+                End::Unfit("node 1 answers there".to_string())
             } else {
                 End::Lost("cannot connect".to_string())
             }

@@ -1,22 +1,25 @@
-//! The rules of the handshake: which nodes may talk to each other (traps D9, M10, D10).
+//! The handshake of a connection, by the rules of `raftwerk_node::admission`.
 //!
-//! Both sides greet, and both check the other's greeting. A refusal closes the connection with a
-//! reason, which both sides log and show in `/v1/cluster`. A node whose data directory is new waits
-//! for the greetings of others (`admission`).
+//! A refusal closes the connection with a code and a reason. Both sides log the reason and show it
+//! in `/v1/cluster`.
 
 use super::Peers;
-use crate::admission::{Admission, Outside, refusal, says_forgot};
+use crate::{level, older_versions};
 use hyper::http::{HeaderMap, HeaderValue};
+use raftwerk_channels::clock;
 use raftwerk_channels::inbox::Urgent;
 use raftwerk_core::NodeId;
+use raftwerk_node::admission::{Outside, Refusal, check_greeting};
 use raftwerk_wire::frame::{self, Incoming, PeerHello};
-use raftwerk_wire::peer_url::PeerUrl;
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
-/// Status of the close frame of a refusal.
+/// Code of the close frame of a refusal.
 pub const REFUSED: u16 = 4_001;
+
+/// Code of the close frame of [`Refusal::OtherDisk`], which the refused node has to act on.
+pub const OTHER_DISK: u16 = 4_002;
 
 /// Longest reason in a close frame (RFC 6455 allows 123 bytes).
 const MAX_REASON: usize = 120;
@@ -35,92 +38,60 @@ impl Peers {
     }
 
     /// Checks that this node may talk to a node that has answered its greeting.
-    pub async fn judge(self: &Arc<Self>, theirs: &PeerHello) -> Result<(), String> {
+    pub async fn judge(self: &Arc<Self>, theirs: &PeerHello) -> Result<(), Refusal> {
         self.judge_sender(theirs).await?;
         // It would not have answered if it remembered this node with another disk.
-        if self.admission().greeted(theirs.node.0) {
+        if self
+            .disks
+            .update(|admission| admission.greeted(theirs.node.0))
+        {
             info!(parent: &self.span, "takes part in the cluster: every other first member has greeted it");
         }
         Ok(())
     }
 
     /// Checks that this node may talk to the sender of a greeting.
-    pub(crate) async fn judge_sender(self: &Arc<Self>, theirs: &PeerHello) -> Result<(), String> {
-        let (ours, node) = (&self.hello, theirs.node.0);
-        if theirs.cluster != ours.cluster {
-            return Err(format!(
-                "wrong cluster: node {node} is of {}, node {} of {}",
-                theirs.cluster, ours.node.0, ours.cluster
-            ));
-        }
-        if theirs.to != ours.node {
-            return Err(format!(
-                "wrong address: node {node} looked for node {} and found node {}",
-                theirs.to.0, ours.node.0
-            ));
-        }
-        if theirs.node == ours.node {
-            return Err(format!("two nodes have the id {node}"));
-        }
-        let url = PeerUrl::parse(&theirs.url)
-            .map_err(|why| format!("node {node} sent an invalid address of its own: {why}"))?;
+    pub(crate) async fn judge_sender(self: &Arc<Self>, theirs: &PeerHello) -> Result<(), Refusal> {
+        let (node, url) = (theirs.node.0, check_greeting(&self.hello, theirs)?);
         if !self.is_only(theirs).await {
-            return Err(format!(
-                "node {node} is already connected: another process runs with its id. Stop one of \
-                 them"
-            ));
+            return Err(Refusal::AlreadyConnected(node));
         }
         // The disk of a stranger is recorded only if there is room for it: strangers must not be
         // able to fill this node's memory.
-        self.has_room_for(node)?;
+        self.has_room_for(node).map_err(Refusal::Failed)?;
         // The first greeting of a peer is written to disk, which may take its time. Nothing else in
         // the network may wait for that.
         let (peers, known) = (Arc::clone(self), theirs.clone());
-        let met = spawn_blocking(move || peers.meet(&known));
-        met.await.map_err(|error| error.to_string())??;
-        self.learn(node, &url)?;
+        let met = spawn_blocking(move || {
+            peers
+                .disks
+                .meet(&peers.hello, &known, |id| peers.serves(id))
+        });
+        met.await
+            .map_err(|error| Refusal::Failed(error.to_string()))??;
+        self.learn(node, &url).map_err(Refusal::Failed)?;
         self.claims(node, &url);
         Ok(())
     }
 
-    /// Checks that a node has the disk with which it was first met, and was started with the same
-    /// first members. The disk comes first: a node that lost its data has to learn that, whatever
-    /// it was started with.
-    fn meet(&self, theirs: &PeerHello) -> Result<(), String> {
-        let node = theirs.node.0;
-        if self.disks.has_other(node, theirs.disk) {
-            return Err(refusal(node));
-        }
-        if self.has_other_founders(theirs) {
-            return Err(format!(
-                "nodes {node} and {} were started with different --initial-cluster",
-                self.hello.node.0
-            ));
-        }
-        let needed = |peer| self.serves(peer);
-        self.disks.meet(node, theirs.disk, needed)
-    }
-
-    /// Whether a node was started with other first members than this one.
-    pub(super) fn has_other_founders(&self, theirs: &PeerHello) -> bool {
-        theirs.founders != self.hello.founders
-    }
-
-    /// Whether this node may take part in the cluster.
-    pub(super) fn admission(&self) -> &Admission {
-        &self.disks.admission
+    /// Whether this node accepts Raft messages.
+    pub(super) fn is_open(&self) -> bool {
+        self.disks.takes_part() || self.disks.admission().is_open()
     }
 
     /// Why this node does not take part in its cluster; `None` if it does.
     #[must_use]
     pub fn outside(&self) -> Option<Outside> {
-        self.admission().outside(|| self.disks.forgot_path())
+        if self.disks.takes_part() {
+            return None;
+        }
+        self.disks.admission().outside(|| self.disks.forgot_path())
     }
 
     /// Whether this node stays out because it has lost its data.
     #[must_use]
     pub fn has_forgotten(&self) -> bool {
-        self.admission().has_forgotten()
+        !self.disks.takes_part() && self.disks.admission().has_forgotten()
     }
 
     /// Adds a header to a request if this node leads.
@@ -130,11 +101,23 @@ impl Peers {
         }
     }
 
-    /// Handles the refusal of a peer; `headers` are those of its request. If the peer remembers
+    /// Handles the close frame of a peer; `headers` are those of its request. If the peer remembers
     /// this node with another disk, this node stops taking part.
-    pub(super) fn handle_refusal(self: &Arc<Self>, peer: u64, why: &str, headers: &HeaderMap) {
-        let leads = headers.contains_key(LEADS);
-        if !says_forgot(why, self.hello.node.0) || !self.admission().note_forgot(peer, leads) {
+    pub(super) fn handle_close(
+        self: &Arc<Self>,
+        peer: u64,
+        code: u16,
+        reason: &str,
+        headers: &HeaderMap,
+    ) {
+        let says_forgot = code == OTHER_DISK
+            || (code == REFUSED && older_versions::says_forgot(reason, self.hello.node.0));
+        let (now, leads) = (clock::now(), headers.contains_key(LEADS));
+        if !says_forgot
+            || !self
+                .disks
+                .update(|admission| admission.note_forgot(now, peer, leads))
+        {
             return;
         }
         self.inbox.urgent(Urgent::Forgot);
@@ -142,6 +125,15 @@ impl Peers {
         self.contacts().served = None;
         let peers = Arc::clone(self);
         self.in_background(move || peers.disks.keep_forgot());
+    }
+}
+
+/// The code of the close frame for a refusal of the peer that sent these headers.
+pub fn close_code(refusal: &Refusal, headers: &HeaderMap) -> u16 {
+    let knows_codes = older_versions::knows_close_codes(level::named_in(headers));
+    match refusal {
+        Refusal::OtherDisk(_) if knows_codes => OTHER_DISK,
+        _ => REFUSED,
     }
 }
 
@@ -169,11 +161,29 @@ pub fn short(reason: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::bulk::tests::rig;
-    use raftwerk_core::NodeId;
     use raftwerk_disk::identity::Addresses;
-    use raftwerk_wire::frame::PeerHello;
-    use std::sync::{Arc, mpsc};
+    use std::sync::mpsc;
+
+    /// An older peer gets and sends only the words; a newer one needs none.
+    #[tokio::test]
+    async fn peers_of_every_version_say_that_a_disk_was_lost() {
+        let refusal = Refusal::OtherDisk(1);
+        let words = refusal.to_string();
+        for (level, code, reason) in [(5u16, REFUSED, &*words), (6, OTHER_DISK, "")] {
+            let (rig, mut headers) = (rig(), HeaderMap::new());
+            headers.insert("raftwerk-level", HeaderValue::from(level));
+            headers.insert(LEADS, HeaderValue::from(1));
+            assert_eq!(close_code(&refusal, &headers), code);
+            assert_eq!(close_code(&Refusal::SameId(1), &headers), REFUSED);
+            rig.peers
+                .handle_close(2, REFUSED, "two nodes have the id 1", &headers);
+            assert!(!rig.peers.has_forgotten());
+            rig.peers.handle_close(2, code, reason, &headers);
+            assert!(rig.peers.has_forgotten() && !rig.peers.is_open());
+        }
+    }
 
     /// A disk that hangs while a peer is met for the first time holds up nothing else.
     #[tokio::test]

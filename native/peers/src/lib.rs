@@ -20,19 +20,18 @@
 //! | `cuts`         | links that are cut on purpose                              |
 //! | `dial`         | the outgoing connection: handshake, sending, back-off      |
 //! | `accept`       | the incoming connections                                   |
-//! | `greet`        | the rules of the handshake: which nodes may talk           |
+//! | `greet`        | the handshake, by the rules of `raftwerk_node::admission`  |
 //! | `address`      | the address of a peer                                      |
 //! | `cluster_flags`| flags that must be the same at all nodes                   |
-//! | `level`        | what nodes of different versions understand                |
+//! | `level`        | the feature levels of peers, and that of the log           |
 //! | `contacts`     | which nodes are remembered, and which are forgotten        |
 //! | `seek`         | asks other nodes for members that cannot be reached        |
 //! | `seeds`        | the nodes that `--join` names, also through DNS            |
-//! | `admission`    | whether a node with a new data directory may take part     |
 //! | `records`      | what the data directory records about the other nodes      |
+//! | `older_versions`| what only earlier releases need                           |
 
 pub mod accept;
 mod address;
-pub mod admission;
 mod bulk;
 mod cluster_flags;
 mod contacts;
@@ -42,6 +41,7 @@ mod greet;
 pub mod groups;
 mod level;
 pub mod limits;
+mod older_versions;
 mod queue;
 pub mod records;
 pub mod seeds;
@@ -59,11 +59,13 @@ use raftwerk_core::{Membership, Message, Timing};
 use raftwerk_disk::identity::Addresses;
 use raftwerk_disk::snapshots::ChunkQueue;
 use raftwerk_net::client::Client;
+use raftwerk_node::admission::Levels;
 use raftwerk_wire::frame::PeerHello;
+use raftwerk_wire::newer::LEVEL;
 use raftwerk_wire::observe::ReportKind;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -96,8 +98,8 @@ pub struct Peers {
     /// Where chunks of snapshots go, once the snapshot thread runs.
     chunks: OnceLock<ChunkQueue>,
     disks: PeerDisks,
-    /// The highest feature level of the entries in the log.
-    held: Mutex<u8>,
+    /// The feature levels of the nodes in `links`, and that of the log.
+    levels: Mutex<Levels>,
     inbox: Arc<Inbox>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
@@ -134,8 +136,6 @@ pub struct Link {
     logged: Mutex<BTreeSet<String>>,
     /// How its flags differ from this node's, if they do.
     other_flags: Mutex<Option<String>>,
-    /// Its last known feature level; 0 if none is known.
-    level: AtomicU8,
 }
 
 /// The arguments of [`Peers::new`].
@@ -179,11 +179,12 @@ impl Peers {
             metrics,
         } = parts;
         let me = hello.node.0;
-        let levels = disks.levels();
+        let mut known = disks.levels();
+        known.retain(|id, _| urls.contains_key(id));
+        // The layout of a directory is the level of the entries in its log.
+        let held = u8::try_from(disks.layout()).unwrap_or(LEVEL);
         let link = |(id, url): (u64, PeerUrl)| {
             let link = Link::new(id, PeerAddress::new(url, moved.remove(&id)));
-            let level = levels.get(&id).copied().unwrap_or_default();
-            link.level.store(level, SeqCst);
             (id, Arc::new(link))
         };
         let links = urls
@@ -207,7 +208,7 @@ impl Peers {
             groups: groups::Groups::default(),
             chunks: OnceLock::new(),
             settings: Default::default(),
-            held: Mutex::new(level::of_layout(disks.layout())),
+            levels: Mutex::new(Levels::new(me, LEVEL, known, held)),
             disks,
             inbox,
             observer,
@@ -275,6 +276,8 @@ impl Peers {
     /// Stops dialing these nodes. Returns those that were known.
     fn drop_links(&self, ids: &[u64]) -> Vec<u64> {
         let gone: Vec<Arc<Link>> = {
+            let mut levels = self.levels();
+            ids.iter().for_each(|id| levels.forget(*id));
             let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
             ids.iter().filter_map(|id| links.remove(id)).collect()
         };
@@ -422,7 +425,7 @@ impl Peers {
             return (false, Some(why.to_string()));
         };
         let (up, error) = (link.up.load(SeqCst), link.error().clone());
-        let error = error.or_else(|| match (up, link.known_level()) {
+        let error = error.or_else(|| match (up, self.level(id)) {
             (true, _) => link.other_flags(),
             (false, Some(_)) => Some("not connected yet".to_string()),
             (false, None) => Some("not met yet".to_string()),
@@ -499,7 +502,6 @@ impl Link {
             error: Mutex::default(),
             logged: Mutex::default(),
             other_flags: Mutex::default(),
-            level: AtomicU8::new(0),
         }
     }
 

@@ -3,30 +3,26 @@
 //!
 //! There is one write at a time, and each file is replaced as a whole.
 
-mod used_ids;
-
-pub use used_ids::UsedIds;
-
-use crate::admission::{Admission, refusal};
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::Membership;
-use raftwerk_disk::identity::{Addresses, DataDir, FIRST_LEVEL, FORGOT, FORMAT, Identity, Levels};
-use std::collections::BTreeMap;
+use raftwerk_disk::identity::{Addresses, DataDir, FORGOT, FORMAT, Identity, Levels};
+use raftwerk_node::admission::{Admission, Refusal, UsedIds};
+use raftwerk_wire::frame::PeerHello;
 use std::io;
-use std::path::PathBuf;
+use std::ops::Deref;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-
-/// How many peers are remembered with their disks. Each takes some 35 bytes, so the file stays
-/// short enough to be read again.
-const MAX_MET: usize = 1_024;
 
 /// What is recorded about the peers, above all the disk on which each was first met (`peers.json`).
 #[derive(Debug)]
 pub struct PeerDisks {
     dir: DataDir,
-    disks: Mutex<BTreeMap<u64, String>>,
-    /// Whether this node may take part, or its peers may know it with another disk.
-    pub admission: Admission,
+    /// Held while a file is written.
+    writing: Mutex<()>,
+    /// Never locked during a write, since the event loop asks it.
+    admission: Mutex<Admission>,
+    /// A copy of [`Admission::takes_part`], so that messages and requests usually need no lock.
+    takes_part: AtomicBool,
     identity: Mutex<Option<Identity>>,
 }
 
@@ -36,17 +32,39 @@ impl PeerDisks {
     /// # Errors
     /// A file exists but cannot be parsed.
     pub fn new(dir: DataDir) -> Result<PeerDisks, NodeError> {
-        let disks = dir.read("peers.json")?.unwrap_or_default();
-        let admission = Admission::default();
-        admission.note_removed(dir.removed()?);
-        admission.recall_forgot(dir.forgot()?);
+        let met = dir.read("peers.json")?.unwrap_or_default();
+        let admission = Admission::new(met, dir.forgot()?, dir.removed()?);
         let identity = dir.identity()?;
         Ok(PeerDisks {
             dir,
-            disks: Mutex::new(disks),
-            admission,
+            writing: Mutex::default(),
+            takes_part: AtomicBool::new(admission.takes_part()),
+            admission: Mutex::new(admission),
             identity: Mutex::new(identity),
         })
+    }
+
+    /// Whether this node is open, and was not removed.
+    pub(crate) fn takes_part(&self) -> bool {
+        self.takes_part.load(SeqCst)
+    }
+
+    /// The admission of this node, to read it.
+    pub(crate) fn admission(&self) -> impl Deref<Target = Admission> {
+        self.admission
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Passes something to the admission of this node.
+    pub fn update<T>(&self, change: impl FnOnce(&mut Admission) -> T) -> T {
+        let mut admission = self
+            .admission
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let result = change(&mut admission);
+        self.takes_part.store(admission.takes_part(), SeqCst);
+        result
     }
 
     /// Releases the lock of the data directory.
@@ -60,7 +78,7 @@ impl PeerDisks {
     /// # Errors
     /// The file cannot be written.
     pub(crate) fn keep_urls(&self, urls: impl FnOnce() -> Addresses) -> Result<(), String> {
-        let _one_at_a_time = self.disks.lock();
+        let _one_at_a_time = self.writing.lock();
         let kept = self.dir.write("addresses.json", &urls());
         kept.map_err(|error| error.to_string())
     }
@@ -87,17 +105,34 @@ impl PeerDisks {
         self.identity.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The disk on which each peer was first met.
-    fn met(&self) -> MutexGuard<'_, BTreeMap<u64, String>> {
-        self.disks.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The first members.
+    pub(crate) fn founders(&self) -> Vec<u64> {
+        let identity = self.identity();
+        identity
+            .as_ref()
+            .map_or_else(Vec::new, |of| of.founders.clone())
     }
 
-    /// The last known feature level of each peer that was met. The first release did not record
-    /// levels; the peers that it met had its own level.
-    #[must_use]
-    pub fn levels(&self) -> Levels {
+    /// The used ids on record.
+    pub(crate) fn used(&self) -> UsedIds {
+        let noted = self.dir.read("used.json").ok().flatten();
+        noted.unwrap_or_else(|| self.unrecorded_ids())
+    }
+
+    /// Writes the used ids. `used` is called when no other write is under way.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub(crate) fn keep_used(&self, used: impl FnOnce() -> UsedIds) -> Result<(), String> {
+        let _one_at_a_time = self.writing.lock();
+        let kept = self.dir.write("used.json", &used());
+        kept.map_err(|error| error.to_string())
+    }
+
+    /// The last known feature level of each peer that was met.
+    pub(crate) fn levels(&self) -> Levels {
         let noted = self.dir.read("levels.json").ok().flatten();
-        noted.unwrap_or_else(|| self.met().keys().map(|id| (*id, FIRST_LEVEL)).collect())
+        noted.unwrap_or_else(|| self.unrecorded_levels())
     }
 
     /// Writes the last known feature level of each peer. `levels` is called when no other write is
@@ -106,7 +141,7 @@ impl PeerDisks {
     /// # Errors
     /// The file cannot be written.
     pub(crate) fn keep_levels(&self, levels: impl FnOnce() -> Levels) -> Result<(), String> {
-        let _one_at_a_time = self.disks.lock();
+        let _one_at_a_time = self.writing.lock();
         let kept = self.dir.write("levels.json", &levels());
         kept.map_err(|error| error.to_string())
     }
@@ -116,8 +151,8 @@ impl PeerDisks {
     /// # Errors
     /// The file cannot be written.
     pub(crate) fn keep_removed(&self, removed: bool) -> Result<(), String> {
-        self.admission.note_removed(removed);
-        let _one_at_a_time = self.disks.lock();
+        self.update(|admission| admission.note_removed(removed));
+        let _one_at_a_time = self.writing.lock();
         let kept = self.dir.write("removed.json", &removed);
         kept.map_err(|error| error.to_string())
     }
@@ -127,16 +162,18 @@ impl PeerDisks {
     /// # Errors
     /// The file cannot be written.
     pub(crate) fn keep_forgot(&self) -> Result<(), String> {
-        let _one_at_a_time = self.disks.lock();
-        let kept = self.dir.write_forgot(&self.admission.forgot());
+        let _one_at_a_time = self.writing.lock();
+        let forgot = self.admission().forgot();
+        let kept = self.dir.write_forgot(&forgot);
         kept.map_err(|error| error.to_string())
     }
 
     /// The file that names them.
     #[must_use]
-    pub(crate) fn forgot_path(&self) -> PathBuf {
+    pub(crate) fn forgot_path(&self) -> String {
         let path = self.dir.path().join(FORGOT);
-        std::path::absolute(&path).unwrap_or(path)
+        let path = std::path::absolute(&path).unwrap_or(path);
+        path.display().to_string()
     }
 
     /// Records the members, unless newer ones are on record.
@@ -144,7 +181,7 @@ impl PeerDisks {
     /// # Errors
     /// The file cannot be written.
     pub(crate) fn keep_members(&self, members: &Membership) -> Result<(), String> {
-        let _one_at_a_time = self.disks.lock();
+        let _one_at_a_time = self.writing.lock();
         let noted = self.dir.members();
         if noted.is_some_and(|noted| noted.index() >= members.index()) {
             return Ok(());
@@ -153,42 +190,21 @@ impl PeerDisks {
         kept.map_err(|error| error.to_string())
     }
 
-    /// Whether a peer has another disk than when it was first met, and must not have.
-    #[must_use]
-    pub(crate) fn has_other(&self, peer: u64, disk: u64) -> bool {
-        let disks = self.met();
-        let first = disks.get(&peer);
-        first.is_some_and(|first| *first != format!("{disk:016x}")) && !self.admission.forgives()
-    }
-
-    /// Accepts a peer that has the disk on which it was first met, or any disk as long as the
-    /// cluster has not begun. A new peer is recorded, durably, before this node listens to it. If
-    /// there are too many, the lowest id that is not `needed` is forgotten: new ids are always
-    /// higher, and none is used again.
-    ///
-    /// # Errors
-    /// Why this node must not listen to the peer.
-    pub fn meet(&self, peer: u64, disk: u64, needed: impl Fn(u64) -> bool) -> Result<(), String> {
-        let disk = format!("{disk:016x}");
-        let mut disks = self.met();
-        match disks.get(&peer) {
-            Some(first) if *first == disk => Ok(()),
-            Some(_) if !self.admission.forgives() => Err(refusal(peer)),
-            _ => {
-                let mut more = disks.clone();
-                while more.len() >= MAX_MET {
-                    let old = more.keys().copied().find(|id| !needed(*id));
-                    let old = old.ok_or("this node remembers too many other nodes")?;
-                    more.remove(&old);
-                }
-                more.insert(peer, disk);
-                self.dir
-                    .write("peers.json", &more)
-                    .map_err(|error| error.to_string())?;
-                *disks = more;
-                Ok(())
-            }
+    /// Checks a peer by [`Admission::meet`]. A new one is on record, durably, when this returns.
+    pub(crate) fn meet(
+        &self,
+        ours: &PeerHello,
+        theirs: &PeerHello,
+        needed: impl Fn(u64) -> bool,
+    ) -> Result<(), Refusal> {
+        let _one_at_a_time = self.writing.lock();
+        let more = self.admission().meet(ours, theirs, needed)?;
+        if let Some(met) = more {
+            let kept = self.dir.write("peers.json", &met);
+            kept.map_err(|error| Refusal::Failed(error.to_string()))?;
+            self.update(|admission| admission.recorded(met));
         }
+        Ok(())
     }
 }
 
@@ -197,52 +213,34 @@ mod tests {
     use super::*;
     use raftwerk_core::{LogId, Members, NodeId};
     use raftwerk_disk::identity::MAX_FILE_BYTES;
+    use raftwerk_node::admission::{Disks, MAX_MET};
 
+    /// However many nodes come and go, the files can be read at the next start.
     #[test]
-    fn a_peer_is_known_by_the_disk_on_which_it_was_first_met() {
-        let place = tempfile::tempdir().expect("a folder");
-        let path = place.path().to_path_buf();
-        let dir = DataDir::lock(&path).expect("free");
-        let disks = PeerDisks::new(dir).expect("readable");
-        let all = |_| true;
-        assert!(disks.meet(1, 5, all).is_ok() && disks.meet(1, 5, all).is_ok());
-        assert!(
-            disks
-                .meet(1, 6, all)
-                .is_err_and(|why| why.contains("empty disk"))
-        );
+    fn the_longest_records_outlive_the_process() {
+        let place = tempfile::tempdir().unwrap();
+        let open = || PeerDisks::new(DataDir::lock(place.path()).unwrap()).unwrap();
+        let ids = ((1 << 53) - 4_000..1 << 53).step_by(2);
+        let met = ids
+            .clone()
+            .take(MAX_MET)
+            .map(|id| (id, format!("{id:016x}")));
+        let mut used = UsedIds::default();
+        used.add(ids.map(|id| [id, id]));
+        let disks = open();
+        disks
+            .dir
+            .write("peers.json", &met.collect::<Disks>())
+            .unwrap();
+        disks.keep_used(|| used.clone()).unwrap();
+        disks.keep_levels(|| Levels::from([(2, 3)])).unwrap();
+        let long = Addresses::from([(1, "x".repeat(MAX_FILE_BYTES as usize))]);
+        assert!(disks.keep_urls(|| long).unwrap_err().contains("too long"));
         drop(disks);
-        let disks = PeerDisks::new(DataDir::lock(&path).expect("free again")).expect("readable");
-        assert!(disks.meet(1, 5, all).is_ok() && disks.meet(1, 6, all).is_err());
-        drop(disks);
-    }
-
-    /// However many peers are met, the file can be read at the next start.
-    #[test]
-    fn what_is_remembered_of_peers_is_bounded() {
-        let path = std::env::temp_dir().join(format!("raftwerk-met-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&path);
-        let most = MAX_MET as u64;
-        let met: BTreeMap<u64, String> = (1..=most).map(|id| (id, format!("{:016x}", 5))).collect();
-        let dir = DataDir::lock(&path).expect("free");
-        dir.write("peers.json", &met).expect("short enough");
-        let disks = PeerDisks::new(dir).expect("readable");
-        // Node 1 is a member, node 2 no longer is.
-        assert!(disks.meet(most + 1, 7, |id| id == 1).is_ok());
-        assert!(disks.meet(most + 2, 7, |_| true).is_err(), "all are needed");
-        drop(disks);
-        let disks = PeerDisks::new(DataDir::lock(&path).expect("free")).expect("readable");
-        assert!(disks.meet(1, 6, |_| true).is_err() && disks.meet(most + 1, 8, |_| true).is_err());
-        assert!(disks.meet(2, 6, |id| id != 3).is_ok(), "forgotten");
-        let long = "x".repeat(MAX_FILE_BYTES as usize);
-        let urls = Addresses::from([(1, long)]);
-        assert!(
-            disks
-                .keep_urls(|| urls)
-                .is_err_and(|why| why.contains("too long"))
-        );
-        assert!(disks.dir.addresses().expect("as before").is_empty());
-        std::fs::remove_dir_all(&path).expect("clean up");
+        let disks = open();
+        assert_eq!(disks.admission().met().count(), MAX_MET);
+        assert_eq!((disks.used(), disks.levels()), (used, [(2, 3)].into()));
+        assert!(disks.dir.addresses().unwrap().is_empty());
     }
 
     #[test]

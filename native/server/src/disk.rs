@@ -13,12 +13,13 @@ pub use group::{Booted, GroupDisk, Writers};
 use crate::options::{NodeOptions, ValidOptions};
 use begin::begin;
 use raftwerk_channels::error::NodeError;
-use raftwerk_core::{Condition, HardState, NodeId};
+use raftwerk_core::NodeId;
 use raftwerk_disk::boot::Others;
 use raftwerk_disk::identity::{self, DataDir, Identity};
 use raftwerk_disk::older_versions;
 use raftwerk_disk::recover::switch;
 use raftwerk_disk::wal::{DirFiles, MAIN, Sizes, State, TornTail, Wal, WalError, free_reserve};
+use raftwerk_node::admission::Start;
 use raftwerk_wire::frame::{PeerHello, founders_sum};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::record::{FORMAT, Opening};
@@ -44,11 +45,8 @@ pub struct Disk {
     pub moved: BTreeMap<u64, PeerUrl>,
     /// An earlier run learned that the node was removed from the cluster.
     pub removed: bool,
-    /// Nodes that must greet this one before it takes part: all other first members, if this is a
-    /// first member that has promised nothing yet.
-    pub asks: Vec<u64>,
-    /// It has promised nothing yet, as far as it knows.
-    pub is_blank: bool,
+    /// Whether it may have lost an earlier life.
+    pub start: Start,
 }
 
 impl Disk {
@@ -81,26 +79,20 @@ impl Disk {
             warn!("cannot note the format of the log in identity.json: {error}");
         }
         let main = main?;
-        let durable = &main.loaded.durable;
-        let is_new = durable.hard_state == HardState::default() && durable.snapshot.is_none();
-        let founders = identity.founders.iter().copied();
-        let asks: Vec<u64> = founders.filter(|id| is_new && *id != options.id).collect();
-        if is_new && !options.join.is_empty() && identity.founders.contains(&options.id) {
+        let start = Start::of(options.id, &identity.founders, &main.loaded.durable);
+        if start.is_new && !options.join.is_empty() && identity.founders.contains(&options.id) {
             return Err(NodeError::Data(format!(
                 "{} was created by a start with --initial-cluster and holds no data: delete it, \
                  then start the node with --join again",
                 options.data.display()
             )));
         }
-        if is_new && dir.forgot()?.is_empty() {
-            info!("{}", begins(&options.data, &asks));
+        if start.is_new && dir.forgot()?.is_empty() {
+            info!("{}", begins(&options.data, &start.asks));
         }
-        let is_empty = durable.snapshot.is_none() && durable.entries.is_empty();
-        let is_suspect = matches!(durable.condition, Condition::Suspect(_));
         Ok(Disk {
             removed: dir.removed()?,
-            asks,
-            is_blank: is_new || (is_empty && !is_suspect),
+            start,
             dir,
             identity,
             wal,

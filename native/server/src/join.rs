@@ -6,12 +6,11 @@
 //! asks for it.
 //!
 //! A node without `--id` first gets one (`assign`). When it is removed (`removal`), it sets its data
-//! `aside` and begins again.
+//! `aside` and begins again. The decisions are those of `raftwerk_node::admission::joining`.
 
 pub mod address;
 pub mod aside;
 pub mod assign;
-mod founding;
 mod lobby;
 pub mod record;
 pub mod removal;
@@ -22,8 +21,8 @@ use crate::options::{ClusterInfo, NodeOptions};
 use axum::http::Method;
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::client::Client;
+use raftwerk_node::admission::joining::check_id;
 use raftwerk_peers::Peers;
-use raftwerk_peers::records::UsedIds;
 use raftwerk_peers::seeds::{self, Seed};
 use raftwerk_wire::client::{MemberChange, Problem, Status};
 use raftwerk_wire::problem::ErrorKind;
@@ -103,33 +102,15 @@ fn cluster_info(
             status.cluster
         )]));
     }
-    if let Some(why) = taken(options, &status) {
-        return Err(NodeError::Options(vec![why]));
-    }
+    let own_url = options.advertise.as_deref().unwrap_or_default();
+    let free = check_id(options.id, own_url, &status);
+    free.map_err(|why| NodeError::Options(vec![why.to_string()]))?;
     let members = status.members.into_iter();
     let members = members.filter(|member| member.id != options.id && !member.url.is_empty());
     Ok(ClusterInfo {
         founders: status.founders,
         urls: members.map(|member| (member.id, member.url)).collect(),
     })
-}
-
-/// Why a new node cannot use its id: another node has or had it. If this node was added by hand
-/// before its start, the cluster already knows it, under its own URL.
-fn taken(options: &NodeOptions, status: &Status) -> Option<String> {
-    let id = options.id;
-    let own = options.advertise.as_deref().unwrap_or_default();
-    let known = status.members.iter().find(|member| member.id == id);
-    let new_id = "a new node needs an --id that was never used";
-    match known.map(|member| member.url.as_str()) {
-        Some("") => None,
-        Some(url) if url == own.trim_end_matches('/') => None,
-        Some(url) => Some(format!("id {id} belongs to the node at {url}; {new_id}")),
-        None if UsedIds(status.used_ids.clone()).contains(id) => Some(format!(
-            "id {id} belonged to a node that was removed from the cluster; {new_id}"
-        )),
-        None => None,
-    }
 }
 
 /// Asks to be added as a learner, until this node is a member.

@@ -15,18 +15,18 @@ use crate::placer::Placer;
 use crate::publisher::Publisher;
 use crate::replicas::{Host, Replicas};
 use raftwerk_api::{Api, Shared};
+use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
-use raftwerk_core::NodeId;
 use raftwerk_disk::identity::new_id;
 use raftwerk_net::client::Client;
 use raftwerk_net::listener::Listener;
 use raftwerk_net::shutdown::{ShutdownPhase, Stages};
+use raftwerk_node::admission::{REMOVED, asks_to_join};
 use raftwerk_peers::Peers;
-use raftwerk_peers::admission::REMOVED;
 use raftwerk_peers::records::PeerDisks;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::PeerHello;
@@ -34,7 +34,6 @@ use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
-use std::time::Instant;
 use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tracing::{Instrument, Span, info, warn};
@@ -91,8 +90,7 @@ impl Node {
         // A removed node connects to no other node; it only answers.
         let urls = if removed { BTreeMap::new() } else { disk.urls };
         let disks = PeerDisks::new(disk.dir)?;
-        let new = disk.is_blank.then(Instant::now);
-        disks.admission.ask(&disk.asks, new);
+        disks.update(|admission| admission.begin(clock::now(), &disk.start));
         let peers = common.peers(&checked, hello, urls, disk.moved, disks);
         // An earlier run may have ended right after it synced these entries.
         let noted = peers.note_entries(&disk.main.loaded.durable.entries);
@@ -103,12 +101,7 @@ impl Node {
         let held = held.collect();
         let writers = Writers::start(&options, disk.wal, Arc::clone(&common.metrics));
         let main = disk.main.boot(config, &writers, &common.inbox, &peers)?;
-        let raft = &main.raft;
-        // A node that was removed on purpose does not ask to join again.
-        let membership = raft.view().membership();
-        let me = NodeId(options.id);
-        let is_member = membership.is_some_and(|now| now.members.contains(me));
-        let joins = !options.join.is_empty() && !removed && !is_member && !raft.view().is_leaving();
+        let joins = !options.join.is_empty() && asks_to_join(&main.raft, removed);
         let host = Host {
             options: options.clone(),
             boot,

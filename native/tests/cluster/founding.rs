@@ -1,5 +1,6 @@
 //! Which nodes may begin a cluster, and what a node says that takes no part in one: an empty directory
-//! must not become a second cluster beside the one that it forgot (trap D9).
+//! must not become a second cluster beside the one that it forgot (trap D9). These tests are about
+//! connections, files and answers; the rules have a storm (`lab/src/joining.rs`).
 
 use super::damage::{folder, joining, options, until};
 use super::faults::metric;
@@ -136,20 +137,17 @@ async fn a_majority_of_emptied_disks_founds_no_second_cluster() {
     }
 }
 
-/// Three voters and a key; only these are the first members, the others have joined them.
-async fn grown(first: &[u64]) -> Rig {
+/// Three voters and a key. Node 1 is the only first member, and the others have joined it.
+async fn grown() -> Rig {
     let mut rig = Rig::new(3);
-    for id in first {
-        rig.start_with(options(&rig, *id, first))
-            .expect("it starts");
-    }
-    rig.leader_of(first).await;
-    for id in (1..=3).filter(|id| !first.contains(id)) {
+    rig.start_with(options(&rig, 1, &[1])).expect("it starts");
+    rig.leader_of(&[1]).await;
+    for id in [2, 3] {
         let cluster_info = ClusterInfo {
-            founders: first.to_vec(),
+            founders: vec![1],
             urls: rig.urls[..id as usize - 1].to_vec(),
         };
-        let options = joining(&rig, id, first, Some(cluster_info));
+        let options = joining(&rig, id, &[1], Some(cluster_info));
         rig.start_with(options).expect("it starts");
         let promote = format!("{{\"do\":\"promote\",\"id\":{id}}}");
         let end = Instant::now() + Duration::from_secs(60);
@@ -171,7 +169,7 @@ async fn grown(first: &[u64]) -> Rig {
 /// The others are no first members, so it does not know them: they say that they know it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_only_first_member_with_an_emptied_disk_founds_no_second_cluster() {
-    let mut rig = grown(&[1]).await;
+    let mut rig = grown().await;
     empty(&mut rig, 1).await;
     rig.start_with(options(&rig, 1, &[1])).expect("it starts");
     until_out(&rig, 1, "met it with other data").await;
@@ -186,7 +184,7 @@ async fn an_only_first_member_with_an_emptied_disk_founds_no_second_cluster() {
 /// and an operator can decide for it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_second_cluster_ends_when_the_first_one_is_back() {
-    let mut rig = grown(&[1]).await;
+    let mut rig = grown().await;
     for id in [2, 3] {
         rig.stop(id).await;
     }
@@ -220,23 +218,6 @@ async fn a_second_cluster_ends_when_the_first_one_is_back() {
     assert_eq!(rig.get(1, "second").await.body, "1");
 }
 
-/// All first members are emptied, and greet each other; a node that joined them knows better.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn emptied_first_members_found_no_second_cluster_beside_who_joined() {
-    let mut rig = grown(&[1, 2]).await;
-    for id in [1, 2] {
-        empty(&mut rig, id).await;
-    }
-    for id in [1, 2] {
-        rig.start_with(options(&rig, id, &[1, 2]))
-            .expect("it starts");
-    }
-    for id in [1, 2] {
-        until_out(&rig, id, "node 3 met it").await;
-        serves_nobody(&rig, id, "empty_disk", "node 3").await;
-    }
-}
-
 /// They are told to begin without the node that knows them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn emptied_disks_with_other_first_members_found_no_second_cluster() {
@@ -268,18 +249,6 @@ async fn a_node_that_does_not_know_the_members_says_so() {
     let answer = answer.expect("answers");
     assert_eq!(answer.status, 503);
     assert_eq!(problem(&answer).kind, "starting");
-}
-
-/// One of three has lost its directory: it stays out, and the others go on.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_single_emptied_disk_stays_out_of_a_cluster_that_goes_on() {
-    let mut rig = Rig::started(3).await;
-    empty(&mut rig, 3).await;
-    rig.start(3).expect("it starts");
-    until_out(&rig, 3, "with other data").await;
-    rig.leader_of(&[1, 2]).await;
-    assert_eq!(rig.put(1, "x", b"1").await.status, 200);
-    serves_nobody(&rig, 3, "empty_disk", "start a new one").await;
 }
 
 /// The first start needs all first members, at whatever time each comes, and may be repeated with an
@@ -320,26 +289,6 @@ async fn a_cluster_begins_when_all_first_members_have_met() {
     }
     rig.leader().await;
     assert_eq!(rig.get(1, "x").await.status, 404);
-}
-
-/// A cluster of the first released version may have begun without one of its first members. It is let
-/// in when it comes at last: nobody has met it before.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_first_member_that_comes_late_is_let_in() {
-    let mut rig = Rig::started(3).await;
-    assert_eq!(rig.put(1, "x", b"1").await.status, 200);
-    for id in 1..=3 {
-        rig.stop(id).await;
-    }
-    for id in [1, 2] {
-        std::fs::remove_file(folder(&rig, id).join("peers.json")).expect("it was there");
-    }
-    std::fs::remove_dir_all(folder(&rig, 3)).expect("it was there");
-    for id in 1..=3 {
-        rig.start(id).expect("it starts");
-    }
-    rig.leader().await;
-    assert_eq!(rig.get(3, "x?read=follower").await.body, "1");
 }
 
 /// A node that was removed says that, not "try again shortly".

@@ -68,6 +68,16 @@ pub enum Fault {
     LocksWithoutClaim,
     /// An unlock removes the key without conditions.
     UnlocksAnyTurn,
+    /// New nodes found a cluster although other nodes of `--join` do not answer.
+    FoundsBesideSilent,
+    /// A first member with a new disk takes part before the others have greeted it.
+    WaitsForNobody,
+    /// A peer is admitted with another disk than the one on which it was first met.
+    AnyDisk,
+    /// A leader adds a node under the id of a former member.
+    UsedIdAgain,
+    /// A leader proposes whatever it understands itself.
+    AboveLowestLevel,
 }
 
 /// Swaps the callers of the next two committed writes.

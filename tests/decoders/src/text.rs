@@ -8,7 +8,7 @@ use raftwerk_disk::identity::{Addresses, Identity, Levels};
 use raftwerk_native::play::Cluster;
 use raftwerk_net::client::events::EventReader;
 use raftwerk_net::proxy::take_node;
-use raftwerk_peers::records::UsedIds;
+use raftwerk_node::admission::UsedIds;
 use raftwerk_sim::scenario::File;
 use raftwerk_sim::{Recording, World};
 use raftwerk_wire::client::{

@@ -24,7 +24,7 @@ impl Group {
             && self.node.peers.has_forgotten()
         {
             // It would list the members of a new cluster.
-            return Err(why.error());
+            return Err(crate::local_node::outside_error(&why));
         }
         if status.members.is_empty() {
             let why =

@@ -17,18 +17,13 @@ use std::sync::Arc;
 pub async fn reserve(State(main): State<Arc<Group>>) -> Answer {
     let members = main.status_with_members().await?.members;
     let next = |settings: &mut Settings| {
-        // People may have chosen ids, too.
-        let mut used = main.node.peers.used();
-        let known = members
-            .iter()
-            .map(|member| member.id)
-            .chain(main.node.peers.ids());
-        used.add(known.map(|id| [id, id]).chain([[0, settings.last_id]]));
-        let free = used.0.first().map(|[_, last]| last.saturating_add(1));
-        settings.last_id = free
-            .filter(|id| *id <= MAX_NODE_ID)
-            .ok_or_else(|| ApiError::new(ErrorKind::NotPossible, "all ids were used"))?;
-        Ok::<_, ApiError>(settings.last_id)
+        let peers = &main.node.peers;
+        let known = members.iter().map(|member| member.id).chain(peers.ids());
+        settings.last_id = peers.used().next_free(known, settings.last_id);
+        if settings.last_id > MAX_NODE_ID {
+            return Err(ApiError::new(ErrorKind::NotPossible, "all ids were used"));
+        }
+        Ok(settings.last_id)
     };
     Ok(json(StatusCode::OK, &main.change_settings(next).await?))
 }

@@ -3,8 +3,8 @@
 
 use raftwerk_core::quorum::reached;
 use raftwerk_core::{Members, NodeId};
+use raftwerk_node::admission::UsedIds;
 use raftwerk_node::members::{Objection, target};
-use raftwerk_peers::records::UsedIds;
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::view::{ChangeView, NodeView};
 

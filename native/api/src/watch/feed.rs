@@ -106,7 +106,7 @@ impl Feed {
     /// Checks that this node still learns of changes.
     async fn check_node(&self) -> Result<(), ApiError> {
         if let Some(why) = self.group.node.peers.outside() {
-            return Err(why.error());
+            return Err(crate::local_node::outside_error(&why));
         }
         if self.until == Until::LeaderIsLost {
             let mut news = self.group.leader.clone();

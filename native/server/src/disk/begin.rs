@@ -3,9 +3,10 @@
 use super::words::NO_IDENTITY;
 use crate::options::NodeOptions;
 use raftwerk_channels::error::NodeError;
-use raftwerk_core::{Durable, HardState, Members, NodeId, Term, Write, WriteSeq};
+use raftwerk_core::{Write, WriteSeq};
 use raftwerk_disk::identity::{FORMAT, Identity, new_id};
 use raftwerk_disk::wal::{DirFiles, MAIN, State, Wal};
+use raftwerk_node::admission::first_log;
 
 /// The identity that the options describe.
 pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Identity, NodeError> {
@@ -30,26 +31,11 @@ pub fn identity(options: &NodeOptions, found: Option<&Identity>) -> Result<Ident
     })
 }
 
-/// The first state of a new node. A first member starts with the list of first members, which is
-/// the same on all of them. A node that joins starts with only a term, which distinguishes a new
-/// log from a deleted one.
 fn first_state(options: &NodeOptions, identity: &Identity) -> State {
-    if !options.join.is_empty() {
-        let (term, vote) = (Term(1), None);
-        return State {
-            hard_state: HardState { term, vote },
-            ..State::default()
-        };
-    }
-    let members = Members::of_voters(identity.founders.iter().copied().map(NodeId));
-    let Durable {
-        hard_state,
-        entries,
-        ..
-    } = Durable::bootstrap(&members);
+    let log = first_log(!options.join.is_empty(), &identity.founders);
     State {
-        hard_state,
-        entries,
+        hard_state: log.hard_state,
+        entries: log.entries,
         ..State::default()
     }
 }

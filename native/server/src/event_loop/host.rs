@@ -60,7 +60,7 @@ impl Host for ServerHost {
     }
 
     fn in_common_form(
-        &self,
+        &mut self,
         command: Payload,
         members: &Members,
         store: &Store,

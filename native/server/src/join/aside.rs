@@ -3,7 +3,7 @@
 //! Only the data before the last removal is kept. While the folder [`DRAFT`] exists, the move is
 //! unfinished, and the next start continues it.
 
-use super::record::Record;
+use super::record;
 use raftwerk_channels::error::NodeError;
 use raftwerk_disk::identity::{DataDir, check_layout, read_small};
 use std::fs::{self, File};
@@ -39,7 +39,7 @@ pub fn set_aside_if_removed(
     check_layout(data).map_err(NodeError::Newer)?;
     schedule(data)?;
     move_all(data, needed).map_err(|why| cannot_move(data, &why))?;
-    Record::new(true)?.write(data)?;
+    record::write(&record::new(true)?, data)?;
     let finished = fs::rename(data.join(DRAFT), data.join(OLD)).and_then(|()| sync(data));
     finished.map_err(|why| cannot_move(data, &why))?;
     Ok(Some(data.join(OLD)))
@@ -102,6 +102,6 @@ mod tests {
             old.join("log/1").exists() && !old.join("ranges").exists() && !old.join(OLD).exists()
         );
         assert!(config.exists() && data.join("tls/ca.pem").exists());
-        assert!(Record::read(data).unwrap().unwrap().was_member);
+        assert!(record::read(data).unwrap().unwrap().was_member);
     }
 }

@@ -1,9 +1,7 @@
-//! Gets an id and a cluster for a node without `--id`: from a cluster that it sees, or else by
-//! `founding` one. Afterwards the node starts as if flags had named them.
+//! Gets an id and a cluster for a node without `--id`, by driving a [`Search`]. Afterwards the node
+//! starts as if flags had named them.
 
-use super::founding::{self, Newcomer, Plan, Step};
-use super::lobby::{self, Survey};
-use super::record::{Assignment, Record};
+use super::{lobby, record};
 use crate::limits::JOIN;
 use crate::logging;
 use crate::options::{ClusterInfo, NodeOptions};
@@ -12,6 +10,8 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{DataDir, new_id};
 use raftwerk_net::client::Client;
+use raftwerk_node::admission::Newcomer;
+use raftwerk_node::admission::joining::{Assignment, Decision, Search};
 use raftwerk_peers::seeds::Seed;
 use raftwerk_wire::client::{Problem, Status};
 use raftwerk_wire::problem::ErrorKind;
@@ -30,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The data directory cannot be used, or a node without `--expect` finds no cluster in time.
 pub async fn complete(options: &mut NodeOptions, socket: &TcpListener) -> Result<(), NodeError> {
     let is_new = options.id == 0;
-    let assignment = match Record::read(&options.data)?.and_then(|record| record.assignment) {
+    let assignment = match record::read(&options.data)?.and_then(|record| record.assignment) {
         Some(assignment) => assignment,
         None if is_new => obtain(options, socket).await?,
         None => return Ok(()),
@@ -73,53 +73,46 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     let tls = with_id
         .certificates(&checked)?
         .filter(|_| options.listen_tls);
-    let record = Record::read(&options.data)?.map_or_else(|| Record::new(false), Ok)?;
-    record.write(&options.data)?;
-    let may_found = options.names.any_cluster && !record.was_member;
-    let (shown, state) = watch::channel(Newcomer {
-        token: record.token,
-        url: options.advertise.clone().unwrap_or_default(),
-        expect: options.placement.expect.filter(|_| may_found),
-        plan: record.plan.clone(),
-    });
-    let client = Client::of_node(tls.clone());
+    let record = record::read(&options.data)?.map_or_else(|| record::new(false), Ok)?;
+    record::write(&record, &options.data)?;
     let search = Search {
-        options,
-        client,
         record,
+        url: options.advertise.clone().unwrap_or_default(),
+        expect: options.placement.expect,
+        cluster: (!options.names.any_cluster).then_some(options.cluster),
+    };
+    let (shown, state) = watch::channel(search.shown());
+    let driver = Driver {
+        options,
+        client: Client::of_node(tls.clone()),
+        search,
         shown,
     };
     tokio::select! {
-        assignment = search.run() => assignment,
+        assignment = driver.run() => assignment,
         Err(why) = lobby::serve(socket, tls, state) => Err(NodeError::Listen(format!("cannot listen: {why}"))),
     }
 }
 
-/// A node that looks for its cluster.
-struct Search<'a> {
+/// Gives a search its network and its disk.
+struct Driver<'a> {
     options: &'a NodeOptions,
     client: Client,
-    record: Record,
+    search: Search,
     shown: watch::Sender<Newcomer>,
 }
 
 /// The result of a round, or what the node waits for.
 type Round = Result<Assignment, String>;
 
-impl Search<'_> {
+impl Driver<'_> {
     async fn run(mut self) -> Result<Assignment, NodeError> {
         let (until, mut logged) = (Instant::now() + JOIN, String::new());
         loop {
-            let survey = Survey::take(self.options, &self.client).await;
-            let round = if survey.members.is_empty() {
-                self.found(survey)?
-            } else {
-                self.join(survey.members).await
-            };
-            match round {
+            match self.round().await? {
                 Ok(assignment) => {
-                    self.record.assignment = Some(assignment.clone());
-                    self.record.write(&self.options.data)?;
+                    self.search.record.assignment = Some(assignment.clone());
+                    record::write(&self.search.record, &self.options.data)?;
                     let span = logging::node(assignment.id);
                     info!(parent: &span, "got its id in cluster {}", assignment.cluster);
                     return Ok(assignment);
@@ -139,73 +132,40 @@ impl Search<'_> {
         }
     }
 
-    fn found(&mut self, mut survey: Survey) -> Result<Round, NodeError> {
-        survey
-            .newcomers
-            .retain(|other| other.token != self.record.token);
-        let step = founding::step(&self.shown.borrow(), &survey.newcomers, &survey.silent);
-        let (plan, line) = match step {
-            Step::Wait(why) => return Ok(Err(why)),
-            Step::Found(plan) => {
-                let url = |other: Newcomer| Some((plan.id_of(other.token)?, other.url));
-                return Ok(Ok(Assignment {
-                    id: 1,
-                    urls: survey.newcomers.into_iter().filter_map(url).collect(),
-                    founders: (1..=plan.founders.len() as u64).collect(),
-                    cluster: plan.cluster,
-                }));
+    async fn round(&mut self) -> Result<Round, NodeError> {
+        let (survey, seeds) = lobby::survey(self.options, &self.client).await;
+        let drawn = ClusterId(new_id().map_err(NodeError::Fenced)?.into());
+        Ok(match self.search.decide(&survey, drawn) {
+            Decision::Wait(why) => Err(why),
+            Decision::Plan(plan, line) => {
+                self.search.record.plan = plan;
+                record::write(&self.search.record, &self.options.data)?;
+                self.shown.send_replace(self.search.shown());
+                Err(line.to_string())
             }
-            Step::Propose(founders) => {
-                let cluster = ClusterId(new_id().map_err(NodeError::Fenced)?.into()).to_string();
-                (Some(Plan { cluster, founders }), founding::PROPOSED)
+            Decision::AskForId(members) => {
+                let members = members.into_iter();
+                let members = members.map(|at| (&seeds[at], &survey.members[at]));
+                self.ask_for_id(members.collect()).await
             }
-            Step::Accept(plan) => (Some(plan), founding::AGREED),
-            Step::DropPlan => (None, "begins again: the nodes have changed"),
-        };
-        // On disk before any other node sees it.
-        self.record.plan.clone_from(&plan);
-        self.record.write(&self.options.data)?;
-        self.shown.send_modify(|me| me.plan = plan);
-        Ok(Err(line.to_string()))
+            Decision::Start(assignment) => Ok(assignment),
+        })
     }
 
-    async fn join(&self, mut members: Vec<(Seed, Status)>) -> Round {
-        if let Some(plan) = &self.record.plan
-            && let Some(id) = plan.id_of(self.record.token)
-            && let Some((_, status)) = members
-                .iter()
-                .find(|(_, status)| status.cluster == plan.cluster)
-        {
-            return Ok(assignment(id, status));
-        }
-        let given = self.options.cluster.to_string();
-        members.retain(|(_, status)| self.options.names.any_cluster || status.cluster == given);
-        let Some((_, first)) = members.first() else {
-            return Err(format!(
-                "found only nodes of another cluster than {given}: check --cluster"
-            ));
-        };
-        if let Some((_, other)) = members
-            .iter()
-            .find(|(_, other)| other.cluster != first.cluster)
-        {
-            return Err(format!(
-                "found the clusters {} and {}: choose one with --cluster",
-                first.cluster, other.cluster
-            ));
-        }
-        let mut why = "it has no leader".to_string();
-        // One after the other, since each answer uses up an id.
-        for (seed, status) in members.iter().filter(|(_, status)| status.leader.is_some()) {
+    async fn ask_for_id(&self, members: Vec<(&Seed, &Status)>) -> Round {
+        let mut why = String::new();
+        for (seed, status) in members {
             match self.reserve_id(seed).await {
-                Ok(id) => return Ok(assignment(id, status)),
-                Err(error) => why = format!("{seed}: {error}"),
+                Ok(id) => return Ok(Assignment::new(id, status)),
+                Err(error) => {
+                    why = format!(
+                        "waits for an id from cluster {}: {seed}: {error}",
+                        status.cluster
+                    );
+                }
             }
         }
-        Err(format!(
-            "waits for an id from cluster {}: {why}",
-            first.cluster
-        ))
+        Err(why)
     }
 
     async fn reserve_id(&self, seed: &Seed) -> Result<u64, String> {
@@ -220,20 +180,5 @@ impl Search<'_> {
             Err(_) => serde_json::from_slice(&answer.body)
                 .map_err(|_| format!("it answered {} without an id", answer.status)),
         }
-    }
-}
-
-fn assignment(id: u64, status: &Status) -> Assignment {
-    let known = status
-        .members
-        .iter()
-        .filter(|member| !member.url.is_empty());
-    Assignment {
-        id,
-        cluster: status.cluster.clone(),
-        founders: status.founders.clone(),
-        urls: known
-            .map(|member| (member.id, member.url.clone()))
-            .collect(),
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! It answers 503 with its state in a header. So one request distinguishes it from a member.
 
-use super::founding::Newcomer;
 use crate::options::NodeOptions;
 use axum::Router;
 use axum::http::Method;
@@ -14,8 +13,9 @@ use raftwerk_net::listener::ListenerPolicy;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_net::tls::Tls;
+use raftwerk_node::admission::Newcomer;
+use raftwerk_node::admission::joining::Survey;
 use raftwerk_peers::seeds::{self, Seed, read_status};
-use raftwerk_wire::client::Status;
 use raftwerk_wire::problem::ErrorKind;
 use std::io;
 use std::net::TcpListener;
@@ -53,50 +53,41 @@ pub async fn serve(
     Ok(())
 }
 
-/// The nodes behind `--join`.
-#[derive(Default)]
-pub struct Survey {
-    /// Those that have a cluster.
-    pub members: Vec<(Seed, Status)>,
-    pub newcomers: Vec<Newcomer>,
-    /// Names and addresses without a usable answer, each with the reason.
-    pub silent: Vec<String>,
-}
-
-impl Survey {
-    /// Asks all of them side by side.
-    pub async fn take(options: &NodeOptions, client: &Client) -> Survey {
-        let (seeds, silent) = seeds::resolve(&options.seeds(), options.listen_tls).await;
-        let mut survey = Survey {
-            silent,
-            ..Survey::default()
-        };
-        let questions = seeds
-            .iter()
-            .map(|seed| seed.ask(client, Method::GET, "/v1/cluster", &[]));
-        let own_family = |seed: &Seed| seed.address.is_ipv4() == options.listen.is_ipv4();
-        for (seed, answer) in seeds.iter().zip(join_all(questions).await) {
-            let header = answer
-                .as_ref()
-                .ok()
-                .and_then(|answer| answer.headers.get(HEADER));
-            if let Some(newcomer) =
-                header.and_then(|json| serde_json::from_slice(json.as_bytes()).ok())
-            {
-                survey.newcomers.push(newcomer);
-                continue;
-            }
-            // A name may list each node with IPv4 and IPv6, although nodes listen on only one.
-            let is_spare = !own_family(seed)
-                && seeds
-                    .iter()
-                    .any(|other| other.url == seed.url && own_family(other));
-            match answer.and_then(|answer| read_status(&answer)) {
-                Ok(status) => survey.members.push((seed.clone(), status)),
-                Err(_) if is_spare => {}
-                Err(why) => survey.silent.push(format!("{seed}: {why}")),
-            }
+/// Asks all nodes behind `--join`, side by side. Also returns where each of the members has answered.
+pub async fn survey(options: &NodeOptions, client: &Client) -> (Survey, Vec<Seed>) {
+    let (seeds, silent) = seeds::resolve(&options.seeds(), options.listen_tls).await;
+    let mut survey = Survey {
+        silent,
+        ..Survey::default()
+    };
+    let mut members = Vec::new();
+    let questions = seeds
+        .iter()
+        .map(|seed| seed.ask(client, Method::GET, "/v1/cluster", &[]));
+    let own_family = |seed: &Seed| seed.address.is_ipv4() == options.listen.is_ipv4();
+    for (seed, answer) in seeds.iter().zip(join_all(questions).await) {
+        let header = answer
+            .as_ref()
+            .ok()
+            .and_then(|answer| answer.headers.get(HEADER));
+        if let Some(newcomer) = header.and_then(|json| serde_json::from_slice(json.as_bytes()).ok())
+        {
+            survey.newcomers.push(newcomer);
+            continue;
         }
-        survey
+        // A name may list each node with IPv4 and IPv6, although nodes listen on only one.
+        let is_spare = !own_family(seed)
+            && seeds
+                .iter()
+                .any(|other| other.url == seed.url && own_family(other));
+        match answer.and_then(|answer| read_status(&answer)) {
+            Ok(status) => {
+                survey.members.push(status);
+                members.push(seed.clone());
+            }
+            Err(_) if is_spare => {}
+            Err(why) => survey.silent.push(format!("{seed}: {why}")),
+        }
     }
+    (survey, members)
 }

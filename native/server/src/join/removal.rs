@@ -7,7 +7,7 @@ use crate::options::NodeOptions;
 use axum::http::Method;
 use futures_util::future::join_all;
 use raftwerk_net::client::Client;
-use raftwerk_peers::records::UsedIds;
+use raftwerk_node::admission::joining::{has_removed, is_committed};
 use raftwerk_peers::seeds::{self, Seed};
 use raftwerk_wire::client::Status;
 use std::collections::BTreeSet;
@@ -60,13 +60,6 @@ async fn statuses(options: &NodeOptions, client: &Client, urls: &[String]) -> Ve
         .collect()
 }
 
-/// Whether this is a leader in whose log a former member is missing.
-fn has_removed(status: &Status, id: u64) -> bool {
-    status.leader == Some(status.node)
-        && UsedIds(status.used_ids.clone()).contains(id)
-        && status.members.iter().all(|member| member.id != id)
-}
-
 /// Whether a majority still follows that leader, and the log that it had is committed.
 async fn confirms(leader: &Seed, client: &Client, before: &Status) -> bool {
     let ready = leader.ask(client, Method::GET, "/readyz", &[]).await;
@@ -75,7 +68,6 @@ async fn confirms(leader: &Seed, client: &Client, before: &Status) -> bool {
     }
     // Under load, the end of the log is always a little ahead of the commit.
     sleep(PAUSE / 4).await;
-    leader.status(client).await.is_ok_and(|now| {
-        (now.node, now.term) == (before.node, before.term) && now.commit >= before.last
-    })
+    let now = leader.status(client).await;
+    now.is_ok_and(|now| is_committed(before, &now))
 }

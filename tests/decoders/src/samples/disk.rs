@@ -6,7 +6,7 @@ use raftwerk_core::*;
 use raftwerk_disk::identity::{Addresses, Identity, Levels};
 use raftwerk_disk::older_versions::note::Note;
 use raftwerk_disk::wal::{MAIN, Wal};
-use raftwerk_peers::records::UsedIds;
+use raftwerk_node::admission::UsedIds;
 use raftwerk_wire::record::{self, Change, Kind, Record, Replica, Start};
 use raftwerk_wire::snapshot::{Head, sign};
 use std::sync::OnceLock;

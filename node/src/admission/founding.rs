@@ -27,6 +27,7 @@ pub struct Plan {
 
 impl Plan {
     /// The id of a node, if it is a first member.
+    #[must_use]
     pub fn id_of(&self, token: u64) -> Option<u64> {
         let mut ids = self.founders.iter().zip(1..);
         ids.find(|(founder, _)| **founder == token)
@@ -39,6 +40,7 @@ impl Plan {
 pub struct Newcomer {
     /// A random number that stays with its data directory.
     pub token: u64,
+    /// Its URL.
     pub url: String,
     /// `None`: it only joins a cluster that exists.
     pub expect: Option<u8>,

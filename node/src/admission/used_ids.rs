@@ -2,9 +2,8 @@
 //!
 //! A new node with an old id would count for votes and entries that it never promised to keep. The
 //! log does not contain all ids, since it is trimmed. So every node records the members that it
-//! sees committed, and a node that may have missed some asks the others (`seek`).
+//! sees committed, and a node that may have missed some asks the others.
 
-use super::PeerDisks;
 use serde::{Deserialize, Serialize};
 
 /// How many ranges are kept. Each takes some 50 bytes, so the file stays short enough to be read
@@ -45,42 +44,19 @@ impl UsedIds {
         self.0 = apart;
         news
     }
-}
 
-impl PeerDisks {
-    /// The used ids on record. A directory of the first release has no such file; then they are the
-    /// first members and every peer that was met. They are written at once, since a node that is
-    /// met later may never become a member.
+    /// The id for a node without `--id`: the lowest that is unused and above `last_reserved`. People
+    /// may have chosen ids too, so it is none of the `known` nodes either.
     #[must_use]
-    pub fn used(&self) -> UsedIds {
-        if let Ok(Some(used)) = self.dir.read("used.json") {
-            return used;
-        }
-        let founders = self.identity().as_ref().map(|of| of.founders.clone());
-        let met: Vec<u64> = self.met().keys().copied().collect();
-        let mut used = UsedIds::default();
-        let ids = founders.into_iter().flatten().chain(met);
-        used.add(ids.map(|id| [id, id]));
-        // If this fails, the next start does it again.
-        let _ = self.keep_used(|| used.clone());
-        used
-    }
-
-    /// Writes the used ids. `used` is called when no other write is under way.
-    ///
-    /// # Errors
-    /// The file cannot be written.
-    pub(crate) fn keep_used(&self, used: impl FnOnce() -> UsedIds) -> Result<(), String> {
-        let _one_at_a_time = self.disks.lock();
-        let kept = self.dir.write("used.json", &used());
-        kept.map_err(|error| error.to_string())
+    pub fn next_free(mut self, known: impl Iterator<Item = u64>, last_reserved: u64) -> u64 {
+        self.add(known.map(|id| [id, id]).chain([[0, last_reserved]]));
+        self.0[0][1].saturating_add(1)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftwerk_disk::identity::{DataDir, MAX_FILE_BYTES};
 
     #[test]
     fn ids_are_kept_as_ranges() {
@@ -92,25 +68,17 @@ mod tests {
         assert!(used.contains(2) && used.contains(9) && !used.contains(4));
     }
 
-    /// Node 4 was removed before the upgrade, and the log no longer mentions it.
     #[test]
-    fn a_directory_of_the_first_release_knows_the_nodes_that_were_met() {
-        let place = tempfile::tempdir().expect("a folder");
-        let open = || PeerDisks::new(DataDir::lock(place.path()).expect("free")).expect("readable");
-        let identity = r#"{"format":1,"cluster":"ab","node":1,"disk":"1","founders":[1,2,3]}"#;
-        std::fs::write(place.path().join("identity.json"), identity).expect("writable");
-        std::fs::write(place.path().join("peers.json"), r#"{"2":"5","4":"6"}"#).expect("writable");
-        assert_eq!(open().used().0, [[1, 4]]);
-        open().meet(9, 7, |_| true).expect("writable");
-        assert_eq!(open().used().0, [[1, 4]], "node 9 only greeted");
+    fn the_next_id_is_neither_used_nor_known_nor_reserved() {
+        let next = |known: &[u64], last| {
+            UsedIds(vec![[1, 3], [6, 6]]).next_free(known.iter().copied(), last)
+        };
+        assert_eq!([next(&[], 0), next(&[4], 0), next(&[5], 4)], [4, 5, 7]);
     }
 
     /// However the ids were chosen, the file can be read at the next start.
     #[test]
     fn no_used_id_is_forgotten_when_there_are_too_many_ranges() {
-        let path = std::env::temp_dir().join(format!("raftwerk-used-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&path);
-        let disks = PeerDisks::new(DataDir::lock(&path).expect("free")).expect("readable");
         let base = (1 << 53) - 4_000;
         let ids = (base..base + 4_000).step_by(2);
         let mut used = UsedIds::default();
@@ -118,10 +86,5 @@ mod tests {
         assert_eq!(used.0.len(), MAX_RANGES);
         assert!(ids.clone().all(|id| used.contains(id)));
         assert!(!used.contains(base + 3_997) && !used.contains(base - 1));
-        disks.keep_used(|| used.clone()).expect("short enough");
-        assert_eq!(disks.used(), used);
-        let long = std::fs::metadata(path.join("used.json")).expect("there");
-        assert!(long.len() < MAX_FILE_BYTES);
-        std::fs::remove_dir_all(&path).expect("clean up");
     }
 }

@@ -1,0 +1,132 @@
+//! The rules of the handshake: which nodes may talk to each other (traps D9, M10, D10).
+//!
+//! Both sides greet, and both check the other's greeting: first with [`check_greeting`], then with
+//! [`Admission::meet`](super::Admission::meet) and [`Levels::note`](super::Levels::note).
+
+use raftwerk_core::ClusterId;
+use raftwerk_wire::frame::PeerHello;
+use raftwerk_wire::peer_url::PeerUrl;
+use std::fmt;
+
+/// Why a node does not talk to a peer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// The two belong to different clusters.
+    WrongCluster {
+        /// The peer and its cluster.
+        theirs: (u64, ClusterId),
+        /// This node and its cluster.
+        ours: (u64, ClusterId),
+    },
+    /// The peer looked for another node.
+    WrongAddress {
+        /// The peer.
+        node: u64,
+        /// The node that it looked for.
+        wanted: u64,
+        /// This node.
+        found: u64,
+    },
+    /// Both have this id.
+    SameId(u64),
+    /// The peer's own URL is invalid, for this reason.
+    BadUrl(u64, String),
+    /// Another process is connected with the id of the peer.
+    AlreadyConnected(u64),
+    /// The peer was met with another disk, so it has lost its data.
+    OtherDisk(u64),
+    /// The peer and this node were started with different first members.
+    OtherFounders(u64, u64),
+    /// There is no room to remember the disk of the peer.
+    TooManyMet,
+    /// The peer cannot read the log.
+    TooOld {
+        /// The peer.
+        node: u64,
+        /// Its feature level.
+        level: u8,
+        /// The level of the entries in the log.
+        needed: u8,
+    },
+    /// No rule is against the peer, but the driver has failed to take it on, for this reason.
+    Failed(String),
+}
+
+/// Checks what needs no records. Returns the URL of the peer.
+///
+/// # Errors
+/// Why the two must not talk.
+pub fn check_greeting(ours: &PeerHello, theirs: &PeerHello) -> Result<PeerUrl, Refusal> {
+    let (me, node) = (ours.node.0, theirs.node.0);
+    if theirs.cluster != ours.cluster {
+        return Err(Refusal::WrongCluster {
+            theirs: (node, theirs.cluster),
+            ours: (me, ours.cluster),
+        });
+    }
+    if theirs.to != ours.node {
+        return Err(Refusal::WrongAddress {
+            node,
+            wanted: theirs.to.0,
+            found: me,
+        });
+    }
+    if node == me {
+        return Err(Refusal::SameId(node));
+    }
+    PeerUrl::parse(&theirs.url).map_err(|why| Refusal::BadUrl(node, why))
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Refusal::WrongCluster {
+                theirs: (node, theirs),
+                ours: (me, ours),
+            } => write!(
+                f,
+                "wrong cluster: node {node} is of {theirs}, node {me} of {ours}"
+            ),
+            Refusal::WrongAddress {
+                node,
+                wanted,
+                found,
+            } => write!(
+                f,
+                "wrong address: node {node} looked for node {wanted} and found node {found}"
+            ),
+            Refusal::SameId(node) => write!(f, "two nodes have the id {node}"),
+            Refusal::BadUrl(node, why) => {
+                write!(f, "node {node} sent an invalid address of its own: {why}")
+            }
+            Refusal::AlreadyConnected(node) => write!(
+                f,
+                "node {node} is already connected: another process runs with its id. Stop one of \
+                 them"
+            ),
+            // Older versions look for the beginning of this sentence.
+            Refusal::OtherDisk(node) => write!(
+                f,
+                "node {node} came back with an empty disk; it may have forgotten a vote. Remove it \
+                 and add it under a new id"
+            ),
+            Refusal::OtherFounders(node, me) => {
+                write!(
+                    f,
+                    "nodes {node} and {me} were started with different --initial-cluster"
+                )
+            }
+            Refusal::TooManyMet => f.write_str("this node remembers too many other nodes"),
+            Refusal::TooOld {
+                node,
+                level,
+                needed,
+            } => write!(
+                f,
+                "upgrade node {node}: the log contains entries of feature level {needed}, and it \
+                 understands only {level}"
+            ),
+            Refusal::Failed(why) => f.write_str(why),
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Why a node takes no part in its cluster, in words for its operator.
+
+use raftwerk_wire::problem::ErrorKind;
+use std::fmt;
+
+/// What to do with a node that was removed.
+pub const REMOVED: &str = "this node was removed from the cluster and no longer takes part in it; \
+                           stop it. To use this machine again, start a new node on it, with an id \
+                           that was never used, an empty --data and --join";
+
+/// Why a node does not take part in its cluster, and serves no requests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outside {
+    /// It was removed.
+    Removed,
+    /// It has lost its data.
+    EmptyDisk {
+        /// These nodes have met it with another disk.
+        by: Vec<u64>,
+        /// The file that keeps it out.
+        note: String,
+    },
+    /// Its directory is new, and these first members have not greeted it yet.
+    Waiting(Vec<u64>),
+}
+
+impl Outside {
+    /// The kind of the error for a request to this node.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Outside::Removed => ErrorKind::Removed,
+            Outside::EmptyDisk { .. } => ErrorKind::EmptyDisk,
+            Outside::Waiting(_) => ErrorKind::WaitingForMembers,
+        }
+    }
+}
+
+impl fmt::Display for Outside {
+    /// What happened, and what to do.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let nodes = |ids: &[u64]| {
+            let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
+            let name = if ids.len() == 1 { "node" } else { "nodes" };
+            format!("{name} {}", ids.join(", "))
+        };
+        match self {
+            Outside::Removed => f.write_str(REMOVED),
+            Outside::EmptyDisk { by, note } => write!(
+                f,
+                "this node takes no part in the cluster: its data directory was empty when it \
+                 started, but {} met it with other data before. If --data was wrong, start the \
+                 node with the right one. If the data is lost, remove this node from the cluster, \
+                 and start a new one with an id that was never used, an empty --data and --join. \
+                 Only if that cluster is no longer needed: stop its nodes, delete {note} and start \
+                 this node again",
+                nodes(by)
+            ),
+            Outside::Waiting(silent) => write!(
+                f,
+                "this node does not take part in the cluster yet: its data directory is new, so \
+                 every other first member must first confirm that it has not met this node with \
+                 other data. This node waits for {}: start the ones that are down; `raftwerk \
+                 status` shows which cannot be reached. If one is gone for good and the cluster \
+                 runs, remove this node too, and start a new one with an id that was never used \
+                 and --join",
+                nodes(silent)
+            ),
+        }
+    }
+}
