@@ -285,6 +285,9 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
     let batch: Vec<Outgoing> = link.queue().take(PEER_WRITE_BATCH);
     let more = batch.len() == PEER_WRITE_BATCH;
     let (bulk, more) = if more { (None, true) } else { link.next_bulk() };
+    // The level of the log may have risen since the peer greeted.
+    let readable = peers.levels().check(link.id);
+    readable.map_err(|why| End::Unfit(why.to_string()))?;
     if more {
         link.filled.notify_one();
     }
