@@ -29,6 +29,6 @@ pub use founding::{Newcomer, Plan};
 pub use greeting::{Refusal, check_greeting};
 pub use levels::{FIRST_LEVEL, Levels, level_of};
 pub use outside::{Outside, REMOVED};
-pub use start::{Start, asks_to_join, first_log};
+pub use start::{Joining, Start, asks_to_join, first_log};
 pub use takes_part::{Admission, Disks, MAX_MET};
 pub use used_ids::UsedIds;

@@ -21,6 +21,7 @@ use crate::options::{ClusterInfo, NodeOptions};
 use axum::http::Method;
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::client::Client;
+use raftwerk_node::admission::Joining;
 use raftwerk_node::admission::joining::check_id;
 use raftwerk_peers::Peers;
 use raftwerk_peers::seeds::{self, Seed};
@@ -117,7 +118,7 @@ fn cluster_info(
 ///
 /// # Errors
 /// It can never be a member with this id.
-pub async fn enter(options: NodeOptions, peers: &Peers) -> Result<(), NodeError> {
+pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Result<(), NodeError> {
     let (client, mut said) = (&peers.client, BTreeMap::new());
     let change = MemberChange::Add {
         id: options.id,
@@ -148,6 +149,10 @@ pub async fn enter(options: NodeOptions, peers: &Peers) -> Result<(), NodeError>
                 Ok((Ok(()), _)) => {
                     info!("is a member of the cluster");
                     return wait_for_leader(&options, peers).await;
+                }
+                // It has moved or was removed since, and a leader will contact it.
+                Ok((Err(Refusal::Permanent(_)), _)) if joining == Joining::Unconfirmed => {
+                    return Ok(());
                 }
                 Ok((Err(Refusal::Permanent(why)), _)) if !options.names.assigned_id => {
                     return Err(NodeError::Data(format!("cannot join: {why}")));

@@ -101,7 +101,7 @@ impl Node {
         let held = held.collect();
         let writers = Writers::start(&options, disk.wal, Arc::clone(&common.metrics));
         let main = disk.main.boot(config, &writers, &common.inbox, &peers)?;
-        let joins = !options.join.is_empty() && asks_to_join(&main.raft, removed);
+        let joins = asks_to_join(&main.raft, removed).filter(|_| !options.join.is_empty());
         let host = Host {
             options: options.clone(),
             boot,
@@ -136,12 +136,12 @@ impl Node {
         tokio::spawn(warning::warn(options.clone(), inbox, Arc::clone(&peers)).in_current_span());
         let (refuse, refused) = oneshot::channel();
         let join_peers = Arc::clone(&peers);
-        let enter = async move {
-            if let Err(why) = join::enter(options, &join_peers).await {
+        let enter = |joining| async move {
+            if let Err(why) = join::enter(options, &join_peers, joining).await {
                 let _ = refuse.send(why);
             }
         };
-        let joining = joins.then(|| tokio::spawn(enter.in_current_span()));
+        let joining = joins.map(|joining| tokio::spawn(enter(joining).in_current_span()));
         for url in &listens {
             info!("listens on {url}");
         }

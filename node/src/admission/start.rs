@@ -44,12 +44,31 @@ impl Start {
     }
 }
 
+/// Why a node asks to be added.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Joining {
+    /// Its log has never named it. If its id is refused, it can never be a member.
+    New,
+    /// Its log names it as a learner, but that entry may have been lost with its leader, and then no
+    /// other node would ever contact this one. If its id is refused, it was added after all.
+    Unconfirmed,
+}
+
 /// Whether a node with `--join` that has just booted asks to be added. One that was removed on
 /// purpose does not ask again.
 #[must_use]
-pub fn asks_to_join(raft: &Raft, removed: bool) -> bool {
+pub fn asks_to_join(raft: &Raft, removed: bool) -> Option<Joining> {
     let view = raft.view();
-    let membership = view.membership();
-    let is_member = membership.is_some_and(|now| now.members.contains(view.id()));
-    !removed && !is_member && !view.is_leaving()
+    if removed || view.is_leaving() {
+        return None;
+    }
+    let Some(now) = view
+        .membership()
+        .filter(|now| now.members.contains(view.id()))
+    else {
+        return Some(Joining::New);
+    };
+    // A node is promoted only after the entry that added it is committed.
+    let is_certain = now.members.is_voter(view.id()) || now.index() <= view.commit();
+    (!is_certain).then_some(Joining::Unconfirmed)
 }
