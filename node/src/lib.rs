@@ -2,13 +2,15 @@
 //! threads, and it can be cloned. The server drives it, and so does the simulator.
 //!
 //! A [`Replica`] is one member of one Raft group: the core, the store, and the callers that wait for
-//! them. Its documentation has the loop that a driver runs.
+//! them. Its documentation has the loop that a driver runs. A [`node::Node`] is what a node does
+//! beside its replicas: it follows the map of ranges, and carries out their placement.
 //!
 //! | file        | content                                                            |
 //! |-------------|--------------------------------------------------------------------|
 //! | `request`   | what callers ask for, and what they get back                       |
 //! | `host`      | what a replica needs to know from its driver, and its options      |
 //! | `replica`   | the machine; beside it writes, reads, admin requests and snapshots |
+//! | `node`      | the other machine: which replicas a node has, and where they move  |
 //! | `waiting`   | the callers that wait, by ticket                                   |
 //! | `gathering` | writes that wait in order to share a round                         |
 //! | `leases`    | when leases end                                                    |
@@ -42,6 +44,7 @@ mod host;
 mod leases;
 pub mod locks;
 pub mod members;
+pub mod node;
 mod replica;
 mod request;
 mod schedule;

@@ -5,7 +5,7 @@
 //! the settings: a new field needs a feature level.
 
 use crate::access::Access;
-use raftwerk_kv::{Command, Request, Store, TRANSACTION_VERSION};
+use raftwerk_kv::{Command, Keys, Request, Store, TRANSACTION_VERSION};
 use raftwerk_wire::ranges::{RangeMap, keys_of};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,20 +80,27 @@ impl Settings {
         }
     }
 
-    /// Whether the store of `main`, whose settings these are, may apply an entry. It must not touch the
-    /// keys of a range, nor add a range where keys exist: both would hide a write that was acknowledged.
+    /// Whether the store of `main`, whose settings these are, may apply an entry: see [`admits`].
     #[must_use]
     pub fn admit(&self, entry: &[u8], store: &Store) -> bool {
         let map = &self.ranges;
         if map.ranges.is_empty() && Request::version_of(entry) <= TRANSACTION_VERSION {
             return true;
         }
+        let admits = |effect: Effect| {
+            admits(
+                map,
+                effect,
+                store,
+                #[cfg(feature = "sabotage")]
+                None,
+            )
+        };
         match Request::decode(entry).map(|request| request.command) {
             Ok(Command::SetSettings { value, .. }) => {
-                let mut after = Settings::read(0, &value).ranges.ranges.into_iter();
-                after.all(|range| map.group(range.group).is_some() || !range.hides_keys_of(store))
+                admits(Effect::Map(&Settings::read(0, &value).ranges))
             }
-            Ok(command) => map.claims(&keys_of(&command)).is_none(),
+            Ok(command) => admits(Effect::Keys(&keys_of(&command))),
             Err(_) => true,
         }
     }
@@ -108,4 +115,35 @@ impl Settings {
             ..serde_json::from_slice(json).unwrap_or(closed)
         }
     }
+}
+
+/// What an entry of `main` does, as far as the ranges are concerned.
+#[derive(Clone, Copy, Debug)]
+pub enum Effect<'a> {
+    /// It replaces the map.
+    Map(&'a RangeMap),
+    /// It may read or change these keys.
+    Keys(&'a [Keys]),
+}
+
+/// Whether the store of `main` may apply an entry under this map. The entry must not touch the keys of a
+/// range, nor add a range where keys exist: both would hide a write that was acknowledged.
+#[must_use]
+pub fn admits(
+    map: &RangeMap,
+    effect: Effect,
+    store: &Store,
+    #[cfg(feature = "sabotage")] fault: Option<crate::Fault>,
+) -> bool {
+    match effect {
+        Effect::Map(next) => !hides_keys(map, next, store) || broken!(fault, RangeHidesKeys),
+        Effect::Keys(keys) => map.claims(keys).is_none() || broken!(fault, WritesByOldMap),
+    }
+}
+
+/// Whether the `next` map has a new range where the store of `main` has keys.
+#[must_use]
+pub fn hides_keys(map: &RangeMap, next: &RangeMap, store: &Store) -> bool {
+    let mut ranges = next.ranges.iter();
+    ranges.any(|range| map.group(range.group).is_none() && range.hides_keys_of(store))
 }

@@ -5,8 +5,8 @@
 //! range: then `main` refuses the request (`keys`). Or it may name replicas that are gone: their ids
 //! are never used again, so nobody answers for them.
 //!
-//! Server and simulator run the same rules: the leader of `main` changes the map (`placement`,
-//! `scaling`), and the leader of each range follows it (`steps`).
+//! The leader of `main` changes the map (`placement`, `scaling`), and the leader of each range follows
+//! it (`steps`). These are only the rules; `raftwerk_node::node` applies them.
 
 mod decision;
 mod health;
@@ -196,6 +196,12 @@ impl RangeMap {
         }
     }
 
+    /// Whether this map may replace another: it was decided by that one.
+    #[must_use]
+    pub fn follows(&self, other: &RangeMap) -> bool {
+        self.generation == other.generation + 1
+    }
+
     /// Whether the map has no use in this cluster so far.
     #[must_use]
     pub fn is_unused(&self) -> bool {
@@ -208,6 +214,13 @@ impl KeyRange {
     #[must_use]
     pub fn on(&self, node: u64) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.node == node)
+    }
+
+    /// Its replica on a node, if that serves the node's clients. One that is arriving or leaving may lag
+    /// for long.
+    #[must_use]
+    pub fn serving_on(&self, node: u64) -> Option<&Replica> {
+        self.on(node).filter(|own| !own.arriving && !own.leaving)
     }
 
     /// The node of a replica.

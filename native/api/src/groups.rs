@@ -79,9 +79,7 @@ impl Groups {
     /// The group of a range. A replica that is arriving or leaving may lag for long, so it gets only the
     /// requests that other nodes have chosen it for.
     pub fn of_range(&self, range: &KeyRange, forwarded: bool) -> Arc<Group> {
-        let stays = range
-            .on(self.node.id)
-            .is_some_and(|own| !own.arriving && !own.leaving);
+        let stays = range.serving_on(self.node.id).is_some();
         let replica = self
             .node
             .peers

@@ -75,6 +75,7 @@ pub mod websocket;
 #[doc(hidden)]
 pub use kv::session;
 
+pub use groups::old_map;
 pub use options::{ApiOptions, PageFn};
 pub use ranges::Ranges;
 
@@ -243,7 +244,7 @@ impl Api {
         Api {
             etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), &options)),
             console: Arc::new(Console::new(&options)),
-            ranges: Arc::new(Ranges::new(&main, options.unseen)),
+            ranges: Arc::new(Ranges::new(&main)),
             sampler: Arc::new(Sampler::new(
                 groups.clone(),
                 users.clone(),

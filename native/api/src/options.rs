@@ -5,7 +5,6 @@ use axum::response::Response;
 use raftwerk_core::ClusterId;
 use raftwerk_net::guard::Guard;
 use raftwerk_wire::peer_url::PeerUrl;
-use raftwerk_wire::ranges::HealthTracker;
 use std::path::PathBuf;
 
 /// Serves one file of the embedded page: called with the path of the URL (such as `/` or
@@ -48,6 +47,4 @@ pub struct ApiOptions {
     pub range_ports: Vec<(u16, String)>,
     /// `--expect` is given: the cluster chooses its learners by itself.
     pub scales: bool,
-    /// The health of a node that was not seen yet, with the times after which it is steady or dead.
-    pub unseen: HealthTracker,
 }

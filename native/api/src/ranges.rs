@@ -39,7 +39,7 @@ pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -
             "from is not the id of a node",
         ));
     }
-    ranges.change(&change).await?;
+    ranges.change(change.clone()).await?;
     // The client may want to write to it next.
     if let RangeChange::Add { name, .. } = &change
         && let Some(range) = ranges.node.settings().ranges.named(name)

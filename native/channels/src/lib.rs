@@ -10,6 +10,7 @@
 //! | `leadership`         | the leader, as the loop believes                            |
 //! | `progress`           | what it has applied, and its role                           |
 //! | `settings`           | the settings that it has applied                            |
+//! | `node`               | the machine that follows the map of ranges, behind a lock   |
 //! | `watches`            | the open watches, and the copies of the store that they read |
 //! | `observe`, `past`    | its events for the page, as they happen and for ten minutes |
 //! | `metrics`, `figures` | its numbers, for Prometheus and for the console             |
@@ -24,6 +25,7 @@ pub mod leadership;
 pub mod limits;
 pub mod members;
 pub mod metrics;
+pub mod node;
 pub mod observe;
 pub mod past;
 mod progress;

@@ -4,7 +4,6 @@
 //! any more, is dropped as a network would drop it.
 
 use super::Peers;
-use crate::limits::RANGE_REPORTS;
 use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
@@ -15,15 +14,11 @@ use raftwerk_wire::frame;
 use raftwerk_wire::ranges::{LeaderReport, MAX_RANGES};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
-use tokio::sync::{Notify, watch};
-use tokio::time::timeout;
+use tokio::sync::watch;
 
 /// What this node knows about all groups but `main`.
 pub(super) struct Groups {
     all: Vec<Group>,
-    /// A replica of this node has begun to lead.
-    elected: Notify,
 }
 
 /// What this node knows about one.
@@ -39,7 +34,6 @@ struct GroupState {
     replica: Option<Arc<LocalReplica>>,
     /// The newest replica on each node, from the map and from messages: either may come first.
     replicas: BTreeMap<u64, u64>,
-    report: Option<(Instant, LeaderReport)>,
 }
 
 /// A replica that runs on this node.
@@ -62,7 +56,6 @@ impl Default for Groups {
     fn default() -> Groups {
         Groups {
             all: (0..MAX_RANGES).map(|_| Group::default()).collect(),
-            elected: Notify::new(),
         }
     }
 }
@@ -127,54 +120,21 @@ impl Peers {
     /// Notes the report of a leader on this node or another.
     pub fn note_report(&self, node: u64, report: LeaderReport) {
         let (group, term) = (self.group(report.group), report.term);
-        let mut state = group.state();
-        let known = state.report.as_ref().map_or(0, |(_, old)| old.term);
-        if term < known {
-            return;
-        }
-        state.report = Some((Instant::now(), report));
-        drop(state);
-        group.believe(Leadership {
-            term,
-            leader: Some(node),
-        });
-        if term > known && node == self.hello.node.0 {
-            self.groups.elected.notify_one();
+        if self.node.with(|own, now| own.hear(now, node, report)) {
+            let leader = Some(node);
+            group.believe(Leadership { term, leader });
         }
     }
 
-    /// The reports of the leaders that were heard within an election timeout.
+    /// The reports of the leaders that were heard lately.
     pub fn reports(&self) -> Vec<LeaderReport> {
-        let limit = Duration::from_micros(self.timing.election_min.0).max(4 * RANGE_REPORTS);
-        let all = self
-            .groups
-            .all
-            .iter()
-            .filter_map(|group| group.state().report.clone());
-        all.filter(|(heard, _)| heard.elapsed() < limit)
-            .map(|(_, report)| report)
-            .collect()
+        self.node.with(|node, now| node.reports(now).to_vec())
     }
 
-    /// Sends the reports of this node's leaders to all others, for ever.
-    pub async fn report_leaders(&self) {
-        self.groups.elected.notified().await;
-        loop {
-            let mut own = self.reports();
-            let leader = Some(self.hello.node.0);
-            own.retain(|report| {
-                *self.group(report.group).leader.borrow()
-                    == Leadership {
-                        term: report.term,
-                        leader,
-                    }
-            });
-            if !own.is_empty() {
-                let frame = frame::encode_leaders(&own);
-                self.ids().for_each(|to| self.send_leaders(to, &frame));
-            }
-            let _ = timeout(RANGE_REPORTS, self.groups.elected.notified()).await;
-        }
+    /// Sends the reports of this node's leaders to all others.
+    pub fn send_reports(&self, reports: &[LeaderReport]) {
+        let frame = frame::encode_leaders(reports);
+        self.ids().for_each(|to| self.send_leaders(to, &frame));
     }
 
     /// Only the newest reports wait for a connection.

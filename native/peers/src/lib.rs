@@ -54,6 +54,7 @@ use contacts::Contacts;
 use queue::{Outgoing, Queue};
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::{Membership, Message, Timing};
 use raftwerk_disk::identity::Addresses;
@@ -84,6 +85,8 @@ pub struct Peers {
     pub client: Client,
     /// The settings of the cluster, as far as this node knows them.
     pub settings: raftwerk_channels::settings::LocalSettings,
+    /// What this node knows about ranges and their leaders.
+    pub node: SharedNode,
     /// This node's greeting; `to` is set for each peer.
     hello: PeerHello,
     /// This node's flags that must be the same at all nodes.
@@ -142,6 +145,8 @@ pub struct Link {
 pub struct Parts {
     /// Connects to other nodes.
     pub client: Client,
+    /// Receives the reports of the leaders of ranges.
+    pub node: SharedNode,
     /// This node's greeting.
     pub hello: PeerHello,
     /// Timing of the core, from which pauses and limits are taken.
@@ -168,6 +173,7 @@ impl Peers {
     pub fn new(parts: Parts) -> Peers {
         let Parts {
             client,
+            node,
             hello,
             timing,
             urls,
@@ -205,6 +211,7 @@ impl Peers {
             cuts,
             contacts,
             streams: Mutex::default(),
+            node,
             groups: groups::Groups::default(),
             chunks: OnceLock::new(),
             settings: Default::default(),

@@ -37,6 +37,3 @@ pub(crate) const SNAPSHOT_RESTARTS: u32 = 3;
 
 /// Frames that wait behind the messages to a peer: chunks, and answers to chunks.
 pub(crate) const PEER_BULK_FRAMES: usize = 8;
-
-/// How often a node reports the ranges that it leads, and looks whether placement has work to do.
-pub const RANGE_REPORTS: Duration = Duration::from_millis(100);

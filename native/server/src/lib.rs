@@ -5,7 +5,7 @@
 //! leadership, and requests in progress are finished (`start::stop`). A node may also be killed at
 //! any moment, so there is nothing to save at the end.
 //!
-//! Reading order: `options`, [`run`], `start`, `event_loop`; for ranges, `replicas` and `placer`.
+//! Reading order: `options`, [`run`], `start`, `event_loop`; for ranges, `driver` and `replicas`.
 //!
 //! | work      | runs in                         | owns                                |
 //! |-----------|---------------------------------|-------------------------------------|
@@ -16,12 +16,12 @@
 //! | log lines | a thread of `logging`           | standard error                      |
 
 mod disk;
+mod driver;
 mod event_loop;
 mod join;
 mod limits;
 pub mod logging;
 pub mod options;
-mod placer;
 mod publisher;
 mod replicas;
 mod report;

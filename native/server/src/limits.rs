@@ -33,6 +33,9 @@ pub const JOIN: Duration = Duration::from_secs(60);
 /// Pause before a node that joins asks again.
 pub const JOIN_PAUSE: Duration = Duration::from_millis(500);
 
+/// How often a node reports the ranges that it leads, and looks whether placement has work to do.
+pub const RANGE_REPORTS: Duration = Duration::from_millis(100);
+
 /// A node with `--leave` waits this long for one move; then it stops as a member.
 pub const LEAVE: Duration = Duration::from_secs(80);
 

@@ -1,8 +1,7 @@
-//! Keeps the replicas of this node as the map wants them, and reports those that lead to all nodes.
+//! Creates, starts and destroys the replicas of ranges on this node, as the machine `Node` says.
 //!
 //! Each replica is an event loop like that of `main` (`boot`). They all share the log and the
-//! connections of the node. After a start the map may be older than the log, so the log decides: a
-//! replica is never made twice, and one that the map does not know yet waits.
+//! connections of the node.
 
 mod boot;
 
@@ -13,14 +12,13 @@ use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_core::{Durable, Entry, Members, NodeId};
 use raftwerk_disk::identity::snapshots_folder;
 use raftwerk_net::shutdown::{ShutdownPhase, Stages, reached};
+use raftwerk_node::node::ReplicaStep;
 use raftwerk_peers::Peers;
-use raftwerk_peers::limits::RANGE_REPORTS;
 use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::record::Replica;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::task::{JoinHandle, spawn_blocking};
-use tokio::time::sleep;
 use tracing::info;
 
 /// What the replicas share with `main`.
@@ -35,45 +33,37 @@ pub struct Host {
 /// See the module.
 pub struct Replicas {
     host: Arc<Host>,
-    /// The last replica that each group had on this node, as the log has it.
-    held: BTreeMap<u32, Replica>,
     event_loops: BTreeMap<u32, JoinHandle<()>>,
 }
 
 impl Replicas {
-    /// Starts no replica yet. `held`: those in the log.
-    pub fn new(host: Host, held: BTreeMap<u32, Replica>) -> Replicas {
+    /// Starts no replica yet.
+    pub fn new(host: Host) -> Replicas {
         Replicas {
             host: Arc::new(host),
-            held,
             event_loops: BTreeMap::new(),
         }
     }
 
-    /// Runs until the node stops. If a replica cannot go on, neither does the node.
-    pub async fn run(mut self, phases: Stages) {
-        let host = Arc::clone(&self.host);
-        tokio::select! {
-            followed = self.follow_map(phases) => if let Err(why) = followed {
-                host.main.urgent(Urgent::Fail(why));
-            },
-            () = host.peers.report_leaders() => {}
-        }
-        while let Some(group) = self.event_loops.keys().next().copied() {
-            self.stop(group).await;
-        }
-        // That waits for the log thread.
-        let _ = spawn_blocking(|| drop((self, host))).await;
-    }
-
-    async fn follow_map(&mut self, phases: Stages) -> Result<(), NodeError> {
-        let (mut changes, mut followed) = (self.host.peers.settings.changes(), 0);
+    /// Passes each map to the machine and carries out its steps, until the node stops.
+    pub async fn follow_map(&mut self, phases: Stages) -> Result<(), NodeError> {
+        let peers = Arc::clone(&self.host.peers);
+        let mut changes = peers.settings.changes();
         loop {
             let settings = Arc::clone(&changes.borrow_and_update());
-            if std::mem::replace(&mut followed, settings.ranges.generation) != followed {
-                for range in &settings.ranges.ranges {
-                    let named = |why| NodeError::Data(format!("range {}: {why}", range.name));
-                    self.follow(range).await.map_err(named)?;
+            peers.node.with(|node, _| node.set_map(&settings.ranges));
+            let ranges = &settings.ranges.ranges;
+            ranges.iter().for_each(|range| self.locate(range));
+            while let Some((range, step)) = peers.node.with(|node, now| node.next_replica_step(now))
+            {
+                let done = self.carry_out(&range, step).await;
+                done.map_err(|why| of_range(&range, &why))?;
+            }
+            for range in ranges {
+                // Also those that a crash has left behind.
+                if !peers.node.with(|node, _| node.holds(range.group)) {
+                    let removed = self.remove_snapshots(range.group).await;
+                    removed.map_err(|why| of_range(range, &why))?;
                 }
             }
             tokio::select! {
@@ -83,71 +73,62 @@ impl Replicas {
         }
     }
 
-    async fn follow(&mut self, range: &KeyRange) -> Result<(), NodeError> {
-        let (host, group) = (Arc::clone(&self.host), range.group);
-        for replica in &range.replicas {
-            host.peers.group(group).locate(replica.id, replica.node);
-        }
-        let wanted = range.on(host.options.id).map(|replica| replica.id);
-        let last = self.held.get(&group).map_or(0, |replica| replica.id);
-        if self.live(group).is_some() && range.has_retired(last) {
+    /// Returns when no replica runs, and the log has finished its work.
+    pub async fn stop_all(mut self) {
+        while let Some(group) = self.event_loops.keys().next().copied() {
             self.stop(group).await;
-            let gone = Replica {
-                id: last,
-                destroyed: true,
-            };
-            self.set_replica(group, gone, Vec::new()).await?;
-            info!("has given up its replica of range {}", range.name);
         }
-        let snapshots = host.options.data.join(snapshots_folder(group));
-        if self.live(group).is_none() && snapshots.exists() {
-            let failed = |why| NodeError::Data(format!("cannot remove its snapshots: {why}"));
-            self.blocking(move |_| std::fs::remove_dir_all(snapshots).map_err(failed))
-                .await?;
-        }
-        let Some(wanted) = wanted else {
-            return Ok(());
-        };
-        if wanted > last {
-            let new = Replica {
-                id: wanted,
-                destroyed: false,
-            };
-            self.set_replica(group, new, first_entries(range, wanted))
-                .await?;
-        }
-        if self.live(group) == Some(wanted) && !self.event_loops.contains_key(&group) {
-            let range = range.clone();
-            let started = self
-                .blocking(move |host| host.start(&range, wanted))
-                .await?;
-            self.event_loops.insert(group, started);
-        }
-        // In a new range, the replica that should lead only waits for the others to start.
-        if wanted > last
-            && wanted <= range.founders
-            && wanted == range.preferred
-            && let Some(own) = host.peers.group(group).replica()
-        {
-            tokio::spawn(async move {
-                sleep(RANGE_REPORTS).await;
-                if own.inbox.progress().term() == 0 {
-                    own.inbox.urgent(Urgent::TimeOut);
-                }
-            });
+        let _ = spawn_blocking(|| drop(self)).await;
+    }
+
+    async fn carry_out(&mut self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
+        let group = range.group;
+        match step {
+            ReplicaStep::Create(id) => {
+                self.remove_snapshots(group).await?;
+                let destroyed = false;
+                self.set_replica(group, Replica { id, destroyed }, first_entries(range, id))
+                    .await?;
+            }
+            ReplicaStep::Start(id) => {
+                // The machine may have a newer map than the one that is being followed.
+                self.locate(range);
+                let range = range.clone();
+                let started = self.blocking(move |host| host.start(&range, id)).await?;
+                self.event_loops.insert(group, started);
+            }
+            ReplicaStep::Destroy(id) => {
+                self.stop(group).await;
+                let destroyed = true;
+                self.set_replica(group, Replica { id, destroyed }, Vec::new())
+                    .await?;
+                info!("has given up its replica of range {}", range.name);
+            }
         }
         Ok(())
     }
 
-    /// The id of the replica that a group has on this node, whether it runs or not.
-    fn live(&self, group: u32) -> Option<u64> {
-        let held = self.held.get(&group).filter(|replica| !replica.destroyed);
-        held.map(|replica| replica.id)
+    /// Tells the connections where the replicas of a range are.
+    fn locate(&self, range: &KeyRange) {
+        let group = self.host.peers.group(range.group);
+        for replica in &range.replicas {
+            group.locate(replica.id, replica.node);
+        }
+    }
+
+    async fn remove_snapshots(&self, group: u32) -> Result<(), NodeError> {
+        let folder = self.host.options.data.join(snapshots_folder(group));
+        if !folder.exists() {
+            return Ok(());
+        }
+        let failed = |why| NodeError::Data(format!("cannot remove its snapshots: {why}"));
+        self.blocking(move |_| std::fs::remove_dir_all(folder).map_err(failed))
+            .await
     }
 
     /// Replaces the log of a group that does not run, and waits for the disk.
     async fn set_replica(
-        &mut self,
+        &self,
         group: u32,
         replica: Replica,
         entries: Vec<Entry>,
@@ -159,9 +140,7 @@ impl Replicas {
             let set = log.call(move |wal| wal.set_replica(group, replica, entries));
             set.map_err(|why| NodeError::disk(&why.to_string()))
         });
-        set.await?;
-        self.held.insert(group, replica);
-        Ok(())
+        set.await
     }
 
     /// Returns when nothing of the replica runs, so that no snapshot can arrive in its folder any more.
@@ -184,6 +163,10 @@ impl Replicas {
         let done = spawn_blocking(move || work(&host)).await;
         done.unwrap_or_else(|_| Err(super::start::bug()))
     }
+}
+
+fn of_range(range: &KeyRange, why: &NodeError) -> NodeError {
+    NodeError::Data(format!("range {}: {why}", range.name))
 }
 
 /// The first voters all begin with the same entry. A later replica gets its log from a leader.

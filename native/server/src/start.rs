@@ -7,21 +7,23 @@ mod warning;
 pub use listeners::listen;
 
 use crate::disk::{Booted, Disk, Writers};
+use crate::driver;
 use crate::event_loop::{EventLoop, Parts};
 use crate::join;
 use crate::logging;
 use crate::options::{ListenUrl, NodeOptions, ValidOptions};
-use crate::placer::Placer;
 use crate::publisher::Publisher;
-use crate::replicas::{Host, Replicas};
+use crate::replicas::Host;
 use raftwerk_api::{Api, Shared};
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::observe::Observer;
 use raftwerk_disk::identity::new_id;
+use raftwerk_disk::wal::MAIN;
 use raftwerk_net::client::Client;
 use raftwerk_net::listener::Listener;
 use raftwerk_net::shutdown::{ShutdownPhase, Stages};
@@ -49,8 +51,8 @@ pub struct Node {
     /// Receives the reason if this node can never be a member.
     refused: oneshot::Receiver<NodeError>,
     server: JoinHandle<()>,
-    placer: Arc<Placer>,
-    replicas: JoinHandle<()>,
+    /// Ends after the replicas of all ranges.
+    driver: JoinHandle<()>,
     phase: watch::Sender<ShutdownPhase>,
     span: Span,
 }
@@ -91,14 +93,17 @@ impl Node {
         let urls = if removed { BTreeMap::new() } else { disk.urls };
         let disks = PeerDisks::new(disk.dir)?;
         disks.update(|admission| admission.begin(clock::now(), &disk.start));
-        let peers = common.peers(&checked, hello, urls, disk.moved, disks);
+        let mut node = raftwerk_node::node::Node::new(options.for_placement(&checked));
+        for (group, log) in disk.wal.groups().filter(|(group, _)| *group != MAIN) {
+            node.restore(group, log.replica);
+        }
+        let node = SharedNode::new(node);
+        let peers = common.peers(&checked, node, hello, urls, disk.moved, disks);
         // An earlier run may have ended right after it synced these entries.
         let noted = peers.note_entries(&disk.main.loaded.durable.entries);
         noted.map_err(|error| NodeError::Data(format!("cannot write identity.json: {error}")))?;
         let mut config = checked.config.clone();
         config.seed = seed;
-        let held = disk.wal.groups().map(|(group, log)| (group, log.replica));
-        let held = held.collect();
         let writers = Writers::start(&options, disk.wal, Arc::clone(&common.metrics));
         let main = disk.main.boot(config, &writers, &common.inbox, &peers)?;
         let joins = asks_to_join(&main.raft, removed).filter(|_| !options.join.is_empty());
@@ -109,7 +114,6 @@ impl Node {
             main: Arc::clone(&common.inbox),
             writers,
         };
-        let replicas = Replicas::new(host, held);
         let (leader, leaderships) = watch::channel(Leadership::default());
         let parts = common.parts(main, &peers, leader, status);
         if peers.has_forgotten() {
@@ -120,18 +124,10 @@ impl Node {
         peers.dial_all(options.seeds());
         let (event_loop, end) = start_loop(parts);
         let (phase, phases) = watch::channel(ShutdownPhase::default());
-        let replicas = tokio::spawn(replicas.run(phases.clone()).in_current_span());
-        let shared = common.shared(&peers, leaderships.clone(), phases);
+        let shared = common.shared(&peers, leaderships, phases.clone());
         let api = Arc::new(Api::new(options.for_api(&checked), shared));
-        let placer = Arc::new(Placer::new(
-            &options,
-            api.ranges(),
-            Arc::clone(&peers),
-            Arc::clone(&common.inbox),
-            leaderships,
-        ));
-        let server =
-            tokio::spawn(serve(api, Arc::clone(&placer), listeners, dns).in_current_span());
+        let driver = tokio::spawn(driver::run(host, api.ranges(), phases).in_current_span());
+        let server = tokio::spawn(serve(api, listeners, dns).in_current_span());
         let inbox = Arc::clone(&common.inbox);
         tokio::spawn(warning::warn(options.clone(), inbox, Arc::clone(&peers)).in_current_span());
         let (refuse, refused) = oneshot::channel();
@@ -157,8 +153,7 @@ impl Node {
             joining,
             refused,
             server,
-            placer,
-            replicas,
+            driver,
             phase,
             span,
         })
@@ -206,12 +201,14 @@ impl Common {
     fn peers(
         &self,
         checked: &ValidOptions,
+        node: SharedNode,
         hello: PeerHello,
         urls: BTreeMap<u64, PeerUrl>,
         moved: BTreeMap<u64, PeerUrl>,
         disks: PeerDisks,
     ) -> Arc<Peers> {
         Arc::new(Peers::new(raftwerk_peers::Parts {
+            node,
             hello,
             timing: checked.config.timing,
             urls,
@@ -268,17 +265,9 @@ impl Common {
     }
 }
 
-/// Serves clients and keeps the placement, until the node stops.
-async fn serve(
-    api: Arc<Api>,
-    placer: Arc<Placer>,
-    listeners: Vec<Listener>,
-    dns: Option<raftwerk_api::dns::Sockets>,
-) {
-    tokio::select! {
-        () = Arc::clone(&api).serve(listeners, dns) => {}
-        () = placer.keep_placement() => {}
-    }
+/// Serves clients until the node stops.
+async fn serve(api: Arc<Api>, listeners: Vec<Listener>, dns: Option<raftwerk_api::dns::Sockets>) {
+    Arc::clone(&api).serve(listeners, dns).await;
     api.finish().await;
 }
 

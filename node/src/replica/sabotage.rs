@@ -1,4 +1,4 @@
-//! Rules that a replica can be made to break, to prove that the simulator's checks notice.
+//! Rules that a replica or a node can be made to break, to prove that the simulator's checks notice.
 
 use super::Replica;
 use crate::request::Subject;
@@ -78,6 +78,18 @@ pub enum Fault {
     UsedIdAgain,
     /// A leader proposes whatever it understands itself.
     AboveLowestLevel,
+    /// `main` executes a write to the keys of a range.
+    WritesByOldMap,
+    /// `main` accepts a new range although it has keys there.
+    RangeHidesKeys,
+    /// After a restart, a node creates the replicas of its log again.
+    BornAgain,
+    /// The leader of a range takes steps by a map that was not confirmed.
+    StepsUnconfirmed,
+    /// A replica is destroyed as soon as a move begins to remove it.
+    DestroysLeaving,
+    /// A replica is destroyed if the map lacks it, however old that map is.
+    DestroysUnknown,
 }
 
 /// Swaps the callers of the next two committed writes.

@@ -34,6 +34,23 @@ impl RangesView {
         ))
     }
 
+    /// Takes the leadership of `main` from a node whose disk is full, if there are ranges. It goes to the
+    /// next voter in the order of ids, so that it passes every other full disk once.
+    #[must_use]
+    pub fn relieve(&self, full: u64) -> Option<Decision> {
+        if self.leader != Some(full) || self.map.ranges.is_empty() {
+            return None;
+        }
+        let able = self.nodes.iter().filter(|node| {
+            let label = self.map.label(node.id);
+            node.id != full && node.voter && node.health.is_alive() && label.serves() && !label.full
+        });
+        let to = able.min_by_key(|node| node.id < full)?.id;
+        Action::HandOver(to).because(format!(
+            "Node {to} becomes the leader of main: node {full} has a full disk."
+        ))
+    }
+
     fn adjust_voters(&self, floor: usize) -> Option<Decision> {
         let stays =
             |node: &&NodeState| node.health != Health::Dead && !self.map.label(node.id).leaving;

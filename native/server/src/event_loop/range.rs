@@ -1,8 +1,8 @@
 //! What only the event loop of a range does.
 
 use super::EventLoop;
+use crate::limits::RANGE_REPORTS;
 use raftwerk_core::{Span, Time};
-use raftwerk_peers::limits::RANGE_REPORTS;
 use raftwerk_wire::ranges::LeaderReport;
 
 impl EventLoop {

@@ -4,13 +4,11 @@ use super::{ListenUrl, NodeOptions, ValidOptions};
 use raftwerk_api::ApiOptions;
 use raftwerk_net::guard::Guard;
 use raftwerk_wire::peer_url::PeerUrl;
-use raftwerk_wire::ranges::{HealthTracker, REPLICAS};
 
 impl NodeOptions {
     /// See the module. The listeners must have their ports by now.
     pub(crate) fn for_api(&self, checked: &ValidOptions) -> ApiOptions {
         let own_url = checked.urls[&self.id].clone();
-        let policy = self.policy(REPLICAS as u64, &checked.config.timing);
         ApiOptions {
             id: self.id,
             cluster: self.cluster,
@@ -29,7 +27,6 @@ impl NodeOptions {
             max_concurrent_streams: self.max_concurrent_streams,
             range_ports: self.placement.etcd_range.clone(),
             scales: self.placement.expect.is_some(),
-            unseen: HealthTracker::new(policy.stable_after, policy.dead_after),
         }
     }
 

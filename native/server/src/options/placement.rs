@@ -1,7 +1,13 @@
 //! The flags about ranges, and about a cluster that grows and shrinks by itself.
 
+use super::{NodeOptions, ValidOptions};
+use crate::limits::{LEAVE, LEAVE_BLOCKED, RANGE_REPORTS, TAKE_OVER};
 use clap::Args;
-use raftwerk_wire::ranges::{RangeChange, check_name};
+use raftwerk_api::limits::REQUEST;
+use raftwerk_core::Span;
+use raftwerk_node::node::{Options, Timing};
+use raftwerk_wire::ranges::{REPLICAS, RangeChange, check_name};
+use std::time::Duration;
 
 /// See the module.
 #[derive(Clone, Debug, Default, Args)]
@@ -24,6 +30,31 @@ pub struct PlacementOptions {
     /// The range that a port of --etcd-listen serves, such as 2380=users [default: main].
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = port)]
     pub etcd_range: Vec<(u16, String)>,
+}
+
+impl NodeOptions {
+    /// The options of the machine that carries out placement.
+    pub(crate) fn for_placement(&self, checked: &ValidOptions) -> Options {
+        let span = |duration: Duration| Span(duration.as_micros() as u64);
+        let timing = &checked.config.timing;
+        let policy = self.policy(REPLICAS as u64, timing);
+        Options {
+            id: self.id,
+            zone: self.placement.zone.clone().unwrap_or_default(),
+            floor: self.placement.expect.map(usize::from),
+            ranges: self.placement.ranges.clone(),
+            timing: Timing {
+                round: span(RANGE_REPORTS),
+                report_lifetime: timing.election_min.max(span(4 * RANGE_REPORTS)),
+                stable_after: policy.stable_after,
+                dead_after: policy.dead_after,
+                return_after: span(TAKE_OVER),
+                retry: span(REQUEST),
+                leave: span(LEAVE),
+                leave_blocked: span(LEAVE_BLOCKED),
+            },
+        }
+    }
 }
 
 /// The name of a range or a zone.

@@ -20,7 +20,7 @@ use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest};
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{Instrument, info, warn};
+use tracing::{info, warn};
 
 /// Pause between two checks of something that sends no notification.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -28,7 +28,16 @@ const PAUSE: Duration = Duration::from_millis(5);
 impl Node {
     /// `--leave`: returns when this node has left the cluster, or cannot.
     pub async fn leave(&self) {
-        self.placer.leave().instrument(self.span.clone()).await;
+        let removed = async {
+            while self.peers.outside().is_none() {
+                sleep(PAUSE).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = removed => {}
+            _ = self.peers.node.ask(|node, now| node.leave(now)) => {}
+        }
     }
 
     /// Stops the node; see the module.
@@ -47,7 +56,7 @@ impl Node {
             let _ = task.await;
         }
         self.inbox.urgent(Urgent::Stop);
-        match timeout(STOP, join(&mut self.event_loop, &mut self.replicas)).await {
+        match timeout(STOP, join(&mut self.event_loop, &mut self.driver)).await {
             Ok(_) => {
                 // A client that does not hang up holds on to the node for a moment.
                 self.peers.unlock();

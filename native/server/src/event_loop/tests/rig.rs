@@ -101,6 +101,7 @@ pub fn start_with(command: Option<Payload>) -> Rig {
     };
     let url = PeerUrl::parse("http://127.0.0.1:1").expect("good");
     let peers = Arc::new(Peers::new(raftwerk_peers::Parts {
+        node: Default::default(),
         client: raftwerk_net::client::Client::default(),
         hello,
         timing: config.timing,

@@ -1,0 +1,170 @@
+//! What a node knows about the cluster: the map that it has applied, which members answer, and what
+//! the leaders of ranges report. Any of it may be old.
+
+use super::{MemberState, Node, Output, of_group};
+use raftwerk_core::Time;
+use raftwerk_wire::ranges::{Health, HealthTracker, LeaderReport, NodeState, RangeMap, RangesView};
+
+/// The last report of a range.
+#[derive(Clone, Default)]
+pub(super) struct Heard {
+    /// It outlasts the report, so that a deposed leader is not believed again.
+    term: u64,
+    until: Time,
+    /// It came from a replica on this node that still leads.
+    is_own: bool,
+}
+
+/// Where a request for a key goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Route {
+    /// The group; 0 is `main`.
+    pub group: u32,
+    /// Its replica on this node, if that serves clients.
+    pub own: Option<u64>,
+    /// The replica that is most likely to get a write to the leader.
+    pub leader: u64,
+}
+
+impl Node {
+    /// The cluster as this node saw it last.
+    #[must_use]
+    pub fn view(&self) -> &RangesView {
+        &self.view
+    }
+
+    /// The replica of `main` on this node has applied this map. An older one is ignored.
+    pub fn set_map(&mut self, map: &RangeMap) {
+        if map.generation <= self.view.map.generation {
+            return;
+        }
+        if !self.has_rounds() {
+            // Looks from time to time say nothing about the time between them.
+            self.health.clear();
+        }
+        self.view.map = map.clone();
+        self.knows_members = false;
+    }
+
+    /// The leader and the members of `main`, in the order of their ids. They must have been read after
+    /// the map of this `generation`: then a node in the map that is not a member was really removed.
+    pub fn set_members(
+        &mut self,
+        now: Time,
+        generation: u64,
+        leader: Option<u64>,
+        members: &[MemberState],
+    ) {
+        if generation < self.view.map.generation && self.knows_members {
+            return;
+        }
+        let timing = self.options.timing;
+        let unseen = HealthTracker::new(timing.stable_after, timing.dead_after);
+        let before = std::mem::take(&mut self.health);
+        self.view.nodes.clear();
+        for &MemberState { id, voter, answers } in members {
+            let known = before.iter().find(|(node, _)| *node == id);
+            let mut tracker = known.map_or(unseen, |(_, tracker)| *tracker);
+            let mut health = tracker.look(now, answers);
+            if self.view.map.label(id).full {
+                health = health.max(Health::Alive);
+            }
+            self.health.push((id, tracker));
+            self.view.nodes.push(NodeState { id, voter, health });
+        }
+        self.view.leader = leader;
+        self.knows_members = generation == self.view.map.generation;
+        self.expire_reports(now);
+    }
+
+    /// Whether the disk of this node refuses writes of clients.
+    pub fn set_disk_full(&mut self, full: bool) {
+        self.is_disk_full = full;
+    }
+
+    /// The report of a leader on this node or another. Returns false if a later term is known.
+    pub fn hear(&mut self, now: Time, node: u64, report: LeaderReport) -> bool {
+        let heard = of_group(&mut self.heard, report.group);
+        if report.term < heard.term {
+            return false;
+        }
+        let is_own = node == self.options.id;
+        if is_own && report.term > heard.term {
+            // The other nodes wait for a leader to send their requests to.
+            self.next_round = now;
+        }
+        *heard = Heard {
+            term: report.term,
+            until: now + self.options.timing.report_lifetime,
+            is_own,
+        };
+        let reports = &mut self.view.reports;
+        let at = reports.partition_point(|old| old.group < report.group);
+        match reports.get_mut(at) {
+            Some(old) if old.group == report.group => *old = report,
+            _ => reports.insert(at, report),
+        }
+        true
+    }
+
+    /// The replica of a range on this node does not lead, so its last report is not sent again.
+    pub fn stop_reporting(&mut self, group: u32) {
+        of_group(&mut self.heard, group).is_own = false;
+    }
+
+    /// The reports of the leaders that were heard lately, in the order of their groups.
+    pub fn reports(&mut self, now: Time) -> &[LeaderReport] {
+        self.expire_reports(now);
+        &self.view.reports
+    }
+
+    /// Whether no leader has waited for a replica of this node, at some time since its start. Until
+    /// then, a rolling restart must not stop the next node.
+    pub fn has_caught_up(&mut self, now: Time) -> bool {
+        self.expire_reports(now);
+        self.has_caught_up |= self.view.reports.iter().all(|report| {
+            let range = self.view.map.group(report.group);
+            let own = range.and_then(|range| range.on(self.options.id));
+            own.is_none_or(|own| !report.behind.contains(&own.id))
+        });
+        self.has_caught_up
+    }
+
+    /// Where this node sends a request for a key.
+    #[must_use]
+    pub fn route(&self, key: &[u8]) -> Route {
+        let id = self.options.id;
+        let Some(range) = self.view.map.range_of(key) else {
+            return Route {
+                group: 0,
+                own: Some(id),
+                leader: id,
+            };
+        };
+        let report = self.view.report(range.group);
+        Route {
+            group: range.group,
+            own: range.serving_on(id).map(|replica| replica.id),
+            leader: report.map_or(range.replicas[0].id, |report| report.replica),
+        }
+    }
+
+    /// The reports of the ranges that this node leads.
+    pub(super) fn own_reports(&self) -> Vec<LeaderReport> {
+        let is_own = |report: &&LeaderReport| self.heard[report.group as usize - 1].is_own;
+        self.view.reports.iter().filter(is_own).cloned().collect()
+    }
+
+    pub(super) fn send_reports(&mut self, now: Time) {
+        self.expire_reports(now);
+        let own = self.own_reports();
+        if !own.is_empty() {
+            self.outputs.push(Output::Reports(own));
+        }
+    }
+
+    fn expire_reports(&mut self, now: Time) {
+        let counts = |report: &LeaderReport| now < self.heard[report.group as usize - 1].until;
+        self.view.reports.retain(counts);
+    }
+}
