@@ -1,28 +1,32 @@
 //! A partitioned store: machines that come and go, and one [`World`] for each Raft group on them.
 //!
-//! The worlds run in lock step, with all their checks. Between two ticks each machine does what a server
-//! does, by the rules of `raftwerk_wire::ranges` and by what it knows itself: its map may be old, and
-//! reports get lost. A fault of a machine strikes all its replicas at once. Unlike in the server, each
-//! replica has a disk of its own, and a group has only so many ids in its life ([`Cluster::with_more_ids`]).
+//! The worlds run in lock step, with all their checks. Between two ticks each machine drives the `Node`
+//! that a server drives, which acts by what it knows itself: its map may be old, and reports get lost. A
+//! fault of a machine strikes all its replicas at once. Unlike in the server, each replica has a disk of
+//! its own, and a group has only so many ids in its life ([`Cluster::with_more_ids`]).
 //!
-//! | file      | content                                                    |
-//! |-----------|------------------------------------------------------------|
-//! | `event`   | what a person can do to the cluster                        |
-//! | `machine` | what one node knows                                        |
-//! | `group`   | one world, whose replicas follow their machines            |
-//! | `catalog` | the state machine of `main`: the maps, and what it refuses |
-//! | `leaders` | what the leaders of `main` and of the ranges do            |
-//! | `writers` | clients, which route by the map of any node                |
-//! | `checks`  | what must hold across groups                               |
-//! | `start`   | clusters to begin with                                     |
+//! | file      | content                                                  |
+//! |-----------|----------------------------------------------------------|
+//! | `event`   | what a person can do to the cluster                      |
+//! | `machine` | one computer, with its `Node`                            |
+//! | `driver`  | the inputs and outputs of that `Node`                    |
+//! | `tasks`   | what it asks of `main`                                   |
+//! | `group`   | one world, whose replicas share the fate of machines     |
+//! | `maps`    | the maps that `main` has committed, and what it refuses  |
+//! | `callers` | operators and new machines, which ask `main`'s leader    |
+//! | `writers` | clients, which route by the map of any node              |
+//! | `checks`  | what must hold across groups                             |
+//! | `start`   | clusters to begin with                                   |
 
-mod catalog;
+mod callers;
 mod checks;
+mod driver;
 mod event;
 mod group;
-mod leaders;
 mod machine;
+mod maps;
 mod start;
+mod tasks;
 mod writers;
 
 pub use event::Event;
@@ -30,10 +34,10 @@ pub use start::RANGES;
 pub use writers::Receipt;
 
 use crate::{Intervention, MAX_NODES, Op, Purpose, Run, Setup, Stream, World};
-use catalog::Catalog;
 use group::Group;
-use leaders::Proposal;
 use machine::Machine;
+use maps::Maps;
+use raftwerk_node::node::{JobId, Route};
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use writers::Writers;
@@ -71,10 +75,11 @@ pub struct Cluster {
     machines: Vec<Machine>,
     /// By their numbers: `main` first.
     groups: Vec<Group>,
-    catalog: Catalog,
+    maps: Maps,
     /// What operators wait for.
     requests: Vec<RangeChange>,
-    proposal: Option<Proposal>,
+    /// The node that works on the first of them.
+    asked: Option<(u64, JobId)>,
     writers: Writers,
     luck: Stream,
     totals: Totals,
@@ -91,22 +96,26 @@ impl Cluster {
     #[must_use]
     pub fn new(mut setup: Setup, zones: u64) -> Cluster {
         setup.clients = setup.clients.max(OWN_CLIENTS);
-        Cluster {
+        let mut cluster = Cluster {
             zones,
             ids: MAX_NODES,
             now: 0,
-            machines: (1..=setup.nodes).map(Machine::new).collect(),
+            machines: (1..=setup.nodes)
+                .map(|id| Machine::new(id, zones, &setup))
+                .collect(),
             groups: vec![Group::new(&setup, 0, setup.nodes, 0)],
-            catalog: Catalog::new(),
+            maps: Maps::new(),
             requests: Vec::new(),
-            proposal: None,
+            asked: None,
             writers: Writers::default(),
             luck: Stream::new(setup.seed, Purpose::Ranges, 0),
             totals: Totals::default(),
             refusal: None,
             violation: None,
             setup,
-        }
+        };
+        cluster.plan_replicas();
+        cluster
     }
 
     /// Gives each later range all ids that a world's sets of nodes have bits for. The page cannot show
@@ -126,14 +135,12 @@ impl Cluster {
         self.groups
             .iter_mut()
             .for_each(|group| group.run_until(self.now));
-        self.catalog.follow(&self.groups[0].world);
-        self.learn_maps();
+        self.maps.follow(&self.groups[0].world);
+        self.plan_replicas();
+        self.drive_machines();
         self.arrange_replicas();
-        self.exchange_reports();
-        self.lead_main();
-        self.lead_ranges();
         self.write();
-        self.violation = self.check().err();
+        self.violation = self.violation.take().or_else(|| self.check().err());
     }
 
     /// Plays until a condition holds; false if it does not within a simulated minute.
@@ -153,13 +160,13 @@ impl Cluster {
     /// The newest committed map.
     #[must_use]
     pub fn map(&self) -> &RangeMap {
-        self.catalog.at(u64::MAX)
+        self.maps.at(u64::MAX)
     }
 
     /// The map of a node that has applied the log of `main` up to an index.
     #[must_use]
     pub fn map_at(&self, index: u64) -> &RangeMap {
-        self.catalog.at(index)
+        self.maps.at(index)
     }
 
     /// The cluster as one node sees it.
@@ -168,7 +175,16 @@ impl Cluster {
     /// If there is no such node.
     #[must_use]
     pub fn view_of(&self, node: u64) -> &RangesView {
-        &self.machine(node).view
+        self.machine(node).view()
+    }
+
+    /// Where a node sends a request for a key.
+    ///
+    /// # Panics
+    /// If there is no such node.
+    #[must_use]
+    pub fn route(&self, node: u64, key: &str) -> Route {
+        self.machine(node).node.route(key.as_bytes())
     }
 
     /// A client asks a replica; false if it is busy. Callers use those after the [`OWN_CLIENTS`].
@@ -183,13 +199,18 @@ impl Cluster {
     #[must_use]
     pub fn view(&self) -> &RangesView {
         let leader = self.groups[0].world.newest_leader();
-        let rank = |one: &&Machine| (one.is_up(), Some(one.id) == leader, one.view.map.generation);
-        &self
-            .machines
+        let rank = |one: &&Machine| {
+            (
+                one.is_up(),
+                Some(one.id) == leader,
+                one.view().map.generation,
+            )
+        };
+        self.machines
             .iter()
             .max_by_key(rank)
             .unwrap_or(&self.machines[0])
-            .view
+            .view()
     }
 
     /// The nodes that have not left, and whether they run.
@@ -219,7 +240,10 @@ impl Cluster {
     /// Totals so far.
     #[must_use]
     pub fn totals(&self) -> Totals {
-        self.totals
+        Totals {
+            moves: self.maps.moves,
+            ..self.totals
+        }
     }
 
     /// Why the leader of `main` has turned down a request since the last call, if it has.

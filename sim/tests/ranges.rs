@@ -93,6 +93,9 @@ fn vote_and_term_survive_a_power_cut_at_any_moment_of_a_change_of_ranges() {
         (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
         cluster.heal();
         cluster.tick();
+        let has_forgotten = cluster.view().map.ranges.len() < 2;
+        // A replica waits until the map of its node has its range again.
+        until(&mut cluster, |it| promises(it).iter().all(Option::is_some));
         for (before, after) in before.iter().zip(promises(&cluster)) {
             // Requests for votes that were on their way may have arrived since.
             let (before, after) = (before.unwrap_or_default(), after.unwrap_or_default());
@@ -100,7 +103,7 @@ fn vote_and_term_survive_a_power_cut_at_any_moment_of_a_change_of_ranges() {
             assert!(after.term > before.term || (after.term == before.term && same_vote));
         }
         let has_voted = before.iter().flatten().any(|state| state.vote.is_some());
-        votes += u64::from(has_voted && cluster.view().map.ranges.len() < 2);
+        votes += u64::from(has_voted && has_forgotten);
         cluster.finish().unwrap();
     }
     assert!(
@@ -195,7 +198,7 @@ fn a_write_just_before_a_new_range_is_not_hidden_by_it() {
         Event::add("s", "g", "m"),
     ]);
     cluster.finish().unwrap();
-    assert!(cluster.take_refusal().unwrap().contains("main has keys"));
+    assert!(cluster.take_refusal().unwrap().contains("keys exist"));
     assert_eq!(cluster.map().ranges.len(), 1);
 }
 

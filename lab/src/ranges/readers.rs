@@ -84,15 +84,8 @@ impl Readers {
         let Some(at) = self.waiting.iter().position(Option::is_none) else {
             return;
         };
-        let view = cluster.view_of(node);
-        let (group, replica) = view
-            .map
-            .range_of(key.as_bytes())
-            .map_or((0, node), |range| {
-                let own = range.on(node).map(|replica| replica.id);
-                let leader = view.report(range.group).map(|report| report.replica);
-                (range.group, own.or(leader).unwrap_or(range.replicas[0].id))
-            });
+        let route = cluster.route(node, &key);
+        let (group, replica) = (route.group, route.own.unwrap_or(route.leader));
         let owner = cluster.map().range_of(key.as_bytes());
         let written = cluster.receipt(&key).map(|it| (it.group, it.revision));
         let read = Read {

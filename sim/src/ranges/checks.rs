@@ -1,9 +1,11 @@
 //! What must hold across groups, beside the checks of each world.
 //!
-//! Always: an acknowledged write is in the group to which the newest map sends its readers, and no voter
-//! is destroyed. At rest: every replica has every acknowledged write, and placement has reached its goals.
+//! Always: an acknowledged write is in the group to which the newest map sends its readers, no voter is
+//! destroyed, and no range is steered by a map that has long been replaced (`driver`).
+//! At rest: every replica has every acknowledged write, and placement has reached its goals.
 
 use super::group::Stage;
+use super::tasks::CLIENT;
 use super::writers::Receipt;
 use super::{Cluster, FLOOR, Machine};
 use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
@@ -49,14 +51,15 @@ impl Cluster {
             } else {
                 Health::Dead
             };
-            view.health(machine.id) == health && !machine.is_stopping
+            let is_busy = machine.is_stopping || (machine.is_up() && !machine.node.is_idle());
+            view.health(machine.id) == health && !is_busy
         };
         let rests = |range: &KeyRange| {
             let report = view.report(range.group).filter(|report| report.settled);
             range.moving == 0 && report.is_some_and(|report| view.next_step(report).is_none())
         };
         self.requests.is_empty()
-            && self.proposal.is_none()
+            && self.world(0).is_idle(CLIENT)
             && view
                 .leader
                 .is_some_and(|leader| self.free_leader(leader).is_some())
@@ -72,14 +75,11 @@ impl Cluster {
     /// The violation.
     pub fn finish(&mut self) -> Result<(), String> {
         self.heal();
-        let unanswered = |it: &Cluster| {
-            let waits = |one: &&Machine| one.is_stopping && !it.map().label(one.id).leaving;
-            it.machines.iter().filter(waits).count()
-        };
+        let stopping = |it: &Cluster| it.machines.iter().filter(|one| one.is_stopping).count();
         // A node that may not leave just stops, and the next one may need it for a majority.
-        while let before @ 1.. = unanswered(self) {
-            self.wait("stopping nodes get no answer", &|it| {
-                unanswered(it) < before
+        while let before @ 1.. = stopping(self) {
+            self.wait("a node neither leaves nor stops", &|it| {
+                stopping(it) < before
             })?;
             self.heal();
         }
@@ -143,18 +143,23 @@ impl Cluster {
             .map(|(id, _)| id)
             .filter(|id| map.label(*id).serves())
             .collect();
+        // A range does not grow from one replica to two on a learner.
+        let learners = self.world(0).members().learners;
+        let is_learner_second =
+            serving.len() == 2 && learners.iter().any(|id| serving.contains(&id.0));
         let is_placed = |range: &KeyRange| {
             let holders = serving
                 .iter()
                 .filter(|node| range.on(**node).is_some())
                 .count();
             let voters = self.world(range.group).members().voters;
-            holders == REPLICAS.min(serving.len())
+            (holders == REPLICAS.min(serving.len()) || (holders == 1 && is_learner_second))
                 && range.replicas.len() == holders.max(1)
                 && voters.iter().map(|id| id.0).eq(range.target())
         };
         let loads = || serving.iter().map(|node| map.held_by(*node).count());
-        let is_free = self.zones == 0 && map.ranges.iter().all(|range| !range.pinned);
+        let may_move = |range: &KeyRange| !range.pinned && range.replicas.len() > 1;
+        let is_free = self.zones == 0 && map.ranges.iter().all(may_move);
         let voters = self.world(0).members().voters.len();
         let wrong = if !map.ranges.iter().all(is_placed) {
             "a range has the wrong replicas"

@@ -2,6 +2,7 @@
 
 use super::{Cluster, Machine};
 use crate::MAX_NODES;
+use raftwerk_core::Time;
 use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
 
@@ -58,10 +59,21 @@ impl Cluster {
                 if id > MAX_NODES {
                     return Err("The simulator has no more ids for nodes. Start again.");
                 }
-                self.machines.push(Machine::new(id));
+                self.machines
+                    .push(Machine::new(id, self.zones, &self.setup));
+                self.plan_replicas();
             }
-            Event::Stop(node) => self.running(node)?.is_stopping = true,
-            Event::Crash(node) => self.existing(node)?.crash(),
+            Event::Stop(node) => {
+                let now = Time(self.now);
+                let machine = self.running(node)?;
+                if !std::mem::replace(&mut machine.is_stopping, true) {
+                    machine.node.leave(now);
+                }
+            }
+            Event::Crash(node) => {
+                self.existing(node)?.crash();
+                self.asked.take_if(|(asked, _)| *asked == node);
+            }
             Event::Freeze(node) => self.running(node)?.condition = Frozen,
             Event::Start(node) => self.existing(node)?.condition = Up,
             Event::CutOff(nodes) => {

@@ -1,10 +1,11 @@
 //! One Raft group: a world whose nodes are replicas, and share the fate of their machines.
 //!
-//! A replica that its machine has not created yet, or has destroyed, is a node that is down. Everything
+//! A replica that its machine has not started yet, or has destroyed, is a node that is down. Everything
 //! is done by interventions, so the journal of the world is an ordinary run.
 
 use super::{Cluster, Machine};
 use crate::{Intervention, Setup, World};
+use raftwerk_node::node::ReplicaStep;
 use raftwerk_wire::ranges::LeaderReport;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
 
@@ -12,7 +13,9 @@ use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
     Planned,
+    /// It has a log, and does not run.
     Created,
+    Started,
     Destroyed,
 }
 
@@ -81,6 +84,23 @@ impl Group {
         (model.loss_per_million, model.reorder_per_million) = (0, 0);
     }
 
+    /// A machine creates, starts or destroys its replica.
+    pub fn carry_out(&mut self, step: ReplicaStep) {
+        let (id, stage) = match step {
+            ReplicaStep::Create(id) => (id, Stage::Created),
+            ReplicaStep::Start(id) => (id, Stage::Started),
+            ReplicaStep::Destroy(id) => (id, Stage::Destroyed),
+        };
+        let at = id as usize - 1;
+        // A world gives each of its nodes a new log by itself, but only once.
+        #[cfg(feature = "sabotage")]
+        if stage == Stage::Created && self.seats[at].stage != Stage::Planned {
+            let new = crate::node::Node::new(&self.world.first, id);
+            self.world.nodes[at].disk = new.disk;
+        }
+        self.seats[at].stage = stage;
+    }
+
     /// Notes the node of a replica, if it is the next new one.
     fn seat(&mut self, id: u64, node: u64, stage: Stage) {
         if id == self.seats.len() as u64 + 1 {
@@ -97,17 +117,14 @@ impl Group {
         for at in 0..self.seats.len() {
             let (id, seat) = (at as u64 + 1, &mut self.seats[at]);
             let machine = &machines[seat.node as usize - 1];
-            if let Some(range) = machine.view.map.group(self.number) {
-                if range.has_retired(id) {
-                    seat.stage = Stage::Destroyed;
-                } else if seat.stage == Stage::Planned && range.node_of(id).is_some() {
-                    seat.stage = Stage::Created;
-                }
+            // After a restart, only `main` starts by itself.
+            if self.number > 0 && seat.stage == Stage::Started && machine.condition == Crashed {
+                seat.stage = Stage::Created;
             }
             if machine.is_cut_off {
                 cut_off.push(id);
             }
-            let wanted = if seat.stage == Stage::Created {
+            let wanted = if seat.stage == Stage::Started {
                 machine.condition
             } else {
                 Crashed
@@ -131,12 +148,12 @@ impl Group {
 }
 
 impl Cluster {
-    /// Makes every world match the machines and their maps.
-    pub(super) fn arrange_replicas(&mut self) {
+    /// Gives every range of the newest map a world, and every replica a node in it.
+    pub(super) fn plan_replicas(&mut self) {
         for machine in &self.machines {
-            self.groups[0].seat(machine.id, machine.id, Stage::Created);
+            self.groups[0].seat(machine.id, machine.id, Stage::Started);
         }
-        let map = self.catalog.at(u64::MAX);
+        let map = self.maps.at(u64::MAX);
         while let Some(new) = map.group(self.groups.len() as u32) {
             let mut group = Group::new(&self.setup, new.group, new.founders, self.now);
             group.world.most_nodes = self.ids;
@@ -147,6 +164,10 @@ impl Cluster {
                 self.groups[range.group as usize].seat(replica.id, replica.node, Stage::Planned);
             }
         }
+    }
+
+    /// Makes every world match the machines.
+    pub(super) fn arrange_replicas(&mut self) {
         self.groups
             .iter_mut()
             .for_each(|group| group.follow(&self.machines));

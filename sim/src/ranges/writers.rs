@@ -1,7 +1,7 @@
 //! Clients of the whole store. Each write is routed by the map of one node, however old that is.
 
 use super::Cluster;
-use super::catalog::MAP_KEY;
+use super::maps::MAP_KEY;
 use crate::{Ending, Op};
 use raftwerk_kv::Answer;
 use raftwerk_wire::ranges::DNS_PREFIX;
@@ -63,14 +63,8 @@ impl Cluster {
             .iter()
             .position(Option::is_none)
             .filter(|_| key != MAP_KEY)?;
-        let view = &self.machine(node).view;
-        let (group, node) = view
-            .map
-            .range_of(key.as_bytes())
-            .map_or((0, node), |range| {
-                let leader = view.report(range.group).map(|report| report.replica);
-                (range.group, leader.unwrap_or(range.replicas[0].id))
-            });
+        let route = self.route(node, &key);
+        let (group, node) = (route.group, route.leader);
         let (client, value) = (at as u64 + 1, (self.now / 1_000).to_string());
         let op = Op::Put { key, value };
         let asked = self.ask(group, client, node, op);
@@ -86,7 +80,7 @@ impl Cluster {
             return None;
         };
         let key = last.op.key().to_string();
-        if group == 0 && self.catalog.refused.contains(&revision) {
+        if group == 0 && self.maps.refused.contains(&revision) {
             self.totals.misrouted += 1;
             // The node that has refused it knows the range.
             return self.begin_write(last.node, key);

@@ -77,6 +77,7 @@ const GERMAN: &[(&str, &str)] = &[
         "* has been silent for too long",
         "* schweigt schon zu lange",
     ),
+    ("* takes load again", "* übernimmt wieder Last"),
     ("* has left the cluster", "* hat den Cluster verlassen"),
     (
         "* has * replicas, while * has *",
