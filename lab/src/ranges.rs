@@ -19,9 +19,18 @@ const LETTERS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 /// # Errors
 /// The violation.
 pub fn range_storm(seed: u64) -> Result<(Cluster, Readers), String> {
+    range_storm_with(seed, |_| {})
+}
+
+/// The same with a changed setup.
+pub(crate) fn range_storm_with(
+    seed: u64,
+    change: impl FnOnce(&mut Setup),
+) -> Result<(Cluster, Readers), String> {
     let mut draw = Stream::new(seed, Purpose::Ranges, 1);
     let zones = [0, 0, 2, 3][draw.below(4) as usize];
-    let setup = setup(seed, &mut draw);
+    let mut setup = setup(seed, &mut draw);
+    change(&mut setup);
     let modes = &LINEARIZABLE[usize::from(!setup.switches.lease_reads)..];
     let mut readers = Readers::new(seed, modes);
     let mut cluster = Cluster::new(setup, zones).with_more_ids();

@@ -8,6 +8,7 @@
 mod fourteen;
 pub mod page;
 mod planted;
+mod ranges;
 mod table;
 
 use crate::courses::Course;

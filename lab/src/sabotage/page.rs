@@ -140,6 +140,7 @@ pub fn write(found: &[RuleReport], lessons: &[Lesson]) -> String {
     table(&mut page, found, true, "core's own test");
     page += OF_HOSTS;
     table(&mut page, found, false, "test");
+    page += &super::ranges::section();
     page += LESSONS;
     for lesson in lessons {
         page += &lesson_row(lesson);
