@@ -19,6 +19,7 @@ use super::{Action, Decision, Health, KeyRange, NodeLabel, REPLICAS, RangesView}
 pub(super) struct Host {
     pub label: NodeLabel,
     health: Health,
+    pub is_voter: bool,
     replicas: usize,
     pub leads: usize,
 }
@@ -87,6 +88,7 @@ impl<'a> Placement<'a> {
         let hosts = view.nodes.iter().map(|node| Host {
             label: view.map.label(node.id),
             health: node.health,
+            is_voter: node.voter,
             replicas: 0,
             leads: 0,
         });
@@ -181,12 +183,22 @@ impl<'a> Placement<'a> {
             return None;
         }
         let to = self.best(range, None, Health::Steady)?;
+        if count == 1 && !to.is_voter && !self.has_nodes_for_all(Health::Steady) {
+            return None;
+        }
         self.shift(
             range,
             None,
             Some(to),
             &format!("it has only {count} of {REPLICAS} replicas"),
         )
+    }
+
+    /// Whether there are nodes for all replicas of a range. If not, the range needs each replica that it
+    /// has. Then it does not grow onto a learner of `main`, which may be stopped at will.
+    pub fn has_nodes_for_all(&self, worst: Health) -> bool {
+        let able = |host: &&Host| host.health <= worst && host.label.serves();
+        self.hosts.iter().filter(able).take(REPLICAS).count() == REPLICAS
     }
 
     fn separate(&self, range: &KeyRange) -> Option<Decision> {
@@ -262,6 +274,7 @@ impl<'a> Placement<'a> {
 
     /// The best node for another replica, if the one on `from` goes.
     pub fn best(&self, range: &KeyRange, from: Option<u64>, worst: Health) -> Option<&Host> {
+        let is_enough = self.has_nodes_for_all(worst);
         let free = self.hosts.iter().filter(|host| {
             host.health <= worst && host.label.serves() && range.on(host.label.node).is_none()
         });
@@ -269,6 +282,7 @@ impl<'a> Placement<'a> {
             (
                 host.label.full,
                 self.neighbours(range, from, host),
+                !is_enough && !host.is_voter,
                 host.replicas,
             )
         })
@@ -287,11 +301,11 @@ impl<'a> Placement<'a> {
             .count()
     }
 
-    /// The nodes of a range, if it may be moved without need.
+    /// The nodes of a range, if it may be moved without need. A single replica waits for more.
     fn calm(&self, range: &KeyRange) -> Option<Vec<&Host>> {
         let hosts: Vec<&Host> = self.holders(range).collect();
         let steady = hosts.iter().all(|host| host.health == Health::Steady);
-        (steady && !range.pinned).then_some(hosts)
+        (steady && !range.pinned && hosts.len() > 1).then_some(hosts)
     }
 
     /// The node that leads a range, or is about to.

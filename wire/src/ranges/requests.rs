@@ -81,6 +81,9 @@ impl RangesView {
         let (placement, mut fewest) = (Placement::new(self), usize::MAX);
         while range.replicas.len() < REPLICAS
             && let Some(host) = placement.best(&range, None, Health::Alive)
+            && (range.replicas.is_empty()
+                || host.is_voter
+                || placement.has_nodes_for_all(Health::Alive))
         {
             let id = range.founders + 1;
             (range.founders, range.last_replica) = (id, id);

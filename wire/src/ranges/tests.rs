@@ -90,6 +90,22 @@ fn only_a_leaving_leader_hands_over_to_a_drained_node() {
 }
 
 #[test]
+fn no_range_depends_on_a_learner_until_there_are_three_nodes() {
+    let mut view = cluster(1);
+    add(&mut view, "a", "b");
+    add(&mut view, "b", "c");
+    join(&mut view);
+    view.nodes[1].voter = false;
+    add(&mut view, "c", "d");
+    settle(&mut view);
+    assert_eq!([1, 2].map(|node| view.map.held_by(node).count()), [3, 0]);
+    join(&mut view);
+    view.nodes[2].voter = false;
+    settle(&mut view);
+    assert!(view.map.ranges.iter().all(|it| it.replicas.len() == 3));
+}
+
+#[test]
 fn ranges_take_turns_in_moving() {
     let mut view = cluster(3);
     for from in ["a", "b", "c", "d"] {
