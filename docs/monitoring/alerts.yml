@@ -35,6 +35,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports an alarm. See `etcdctl alarm list`."
 
+      # Only nodes with --backup-dir have this metric. Adapt the limit to --backup-interval.
+      - alert: RaftwerkOldBackup
+        expr: raftwerk_backup_age_seconds > 3 * 3600
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has written no backup for three hours. Its log says why."
+
       - alert: RaftwerkDamagedCommand
         expr: increase(raftwerk_damaged_total[1h]) > 0
         labels: { severity: critical }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::command::{Detail, Payload};
+use crate::limits::MAX_FIRST_REVISION;
 use crate::transaction::OperationAnswer;
 
 /// A key in its current state, with its revisions (names and rules of etcd v3).
@@ -28,6 +29,21 @@ impl KeyValue {
     pub(crate) fn bytes(&self) -> u64 {
         self.key.len() as u64 + self.value.len() as u64
     }
+
+    /// The first write makes revision 2, and every write of a key has its own revision.
+    pub(crate) fn has_possible_numbers(&self) -> bool {
+        let sound = match self.mod_revision.checked_sub(self.create_revision) {
+            None => false,
+            Some(0) => self.version == 1,
+            Some(room) => self.version >= 2 && self.version - 1 <= room,
+        };
+        sound && self.create_revision >= 2
+    }
+
+    /// Whether an import accepts its revisions and its version.
+    pub fn can_be_imported(&self) -> bool {
+        self.has_possible_numbers() && self.mod_revision < MAX_FIRST_REVISION
+    }
 }
 
 /// Why the store refuses a request. Nothing was changed.
@@ -50,6 +66,14 @@ pub enum StoreError {
     NoSuchLease,
     /// There is already a lease with this id.
     LeaseExists,
+    /// An import is in progress, so nothing can be written.
+    Importing,
+    /// An import cannot begin, since the store has keys.
+    NotEmpty,
+    /// This import has not begun, or another one has replaced it, or it was aborted.
+    NoSuchImport,
+    /// An import cannot be finished, since it has another number of keys than expected.
+    IncompleteImport,
 }
 
 impl fmt::Display for StoreError {
@@ -68,6 +92,10 @@ impl fmt::Display for StoreError {
             Self::NoSuchKey => write!(f, "the key whose value or lease is kept does not exist"),
             Self::NoSuchLease => write!(f, "there is no such lease"),
             Self::LeaseExists => write!(f, "there is already a lease with this id"),
+            Self::Importing => write!(f, "a backup is being restored"),
+            Self::NotEmpty => write!(f, "the store has keys"),
+            Self::NoSuchImport => write!(f, "the restore was aborted, or another one has begun"),
+            Self::IncompleteImport => write!(f, "pieces of the backup are missing"),
         }
     }
 }
@@ -129,6 +157,13 @@ pub enum Answer {
         count: u64,
         /// The revision of the store afterwards: a new one if a key was removed.
         revision: u64,
+    },
+    /// The step of an import is done.
+    Imported {
+        /// The revision of the store afterwards.
+        revision: u64,
+        /// Whether this entry has replaced all keys and leases of the store.
+        replaced: bool,
     },
     /// The request was refused.
     Refused(StoreError),

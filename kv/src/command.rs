@@ -6,6 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::import::ImportStep;
 use crate::lease_note::LeaseNote;
 use crate::limits::{
     MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES, MAX_OPERATIONS,
@@ -92,6 +93,13 @@ pub enum Command {
         expect: u64,
         /// The new settings.
         value: Payload,
+    },
+    /// Take a step of an import.
+    Import {
+        /// Tells this import from others; its client chooses it, and it is not 0.
+        id: u64,
+        /// The step.
+        step: ImportStep,
     },
 }
 
@@ -208,7 +216,8 @@ impl Command {
         }
     }
 
-    /// Checks that the command respects the limits. A host calls this before it proposes.
+    /// Checks that the command respects the limits. A host calls this before it proposes. The pieces
+    /// of an import have further rules, which only [`Request::decode`] checks.
     pub fn validate(&self) -> Result<(), CommandError> {
         match self {
             Self::Put { key, value } => {
@@ -232,7 +241,19 @@ impl Command {
             | Self::CloseSession { .. }
             | Self::Compact { .. }
             | Self::GrantLease { .. }
-            | Self::RevokeLeases { .. } => Ok(()),
+            | Self::RevokeLeases { .. }
+            | Self::Import { .. } => Ok(()),
+        }
+    }
+
+    /// Length of the longest key that it reads or changes; 0 for a command that is not about keys.
+    pub(crate) fn longest_key(&self) -> usize {
+        match self {
+            Self::Put { key, .. } | Self::Delete { key } | Self::CompareAndSet { key, .. } => {
+                key.len()
+            }
+            Self::Transaction(transaction) => transaction.longest_key(),
+            _ => 0,
         }
     }
 }
@@ -290,6 +311,7 @@ impl Request {
             },
             // They contain secrets.
             Command::SetSettings { .. } => "change settings".to_owned(),
+            Command::Import { .. } => "restore a backup".to_owned(),
         }
     }
 }

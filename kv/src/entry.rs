@@ -16,6 +16,7 @@
 //! request is executed. The checksums of records and frames detect only damage on a disk or a link.
 
 mod answer;
+mod import;
 mod transaction;
 
 use crate::codec::{DecodeError, Reader, Sink};
@@ -23,12 +24,16 @@ use crate::command::{
     Command, Detail, Expect, Payload, Request, SessionTag, check_key, check_value,
 };
 use crate::digest::Digest;
-use crate::limits::{MAX_OPERATIONS, MAX_VALUE_BYTES};
+use crate::limits::{MAX_OPERATIONS, MAX_SHORT_KEY_BYTES, MAX_VALUE_BYTES};
 pub(crate) use answer::{Form, read_answer, read_key_value, write_answer, write_key_value};
+pub(crate) use import::{read_piece, write_piece};
+use import::{read_step, write_step};
 use transaction::{read_transaction, write_transaction};
 
-/// The newest version of the request format: settings, and values above [`MAX_VALUE_BYTES`].
-pub const REQUEST_VERSION: u8 = 5;
+/// The newest version of the request format: imports, and keys above [`MAX_SHORT_KEY_BYTES`].
+pub const REQUEST_VERSION: u8 = 6;
+/// The version with settings, and values above [`MAX_VALUE_BYTES`].
+pub const SETTINGS_VERSION: u8 = 5;
 /// The version with transactions, leases and compaction. From the first request of this or a later
 /// version on, the store keeps past versions.
 pub const TRANSACTION_VERSION: u8 = 4;
@@ -51,6 +56,8 @@ impl Request {
     /// The same for an entry whose answer has this detail.
     pub fn encode_with(&self, detail: Detail) -> Vec<u8> {
         let version = match (&self.command, detail) {
+            (Command::Import { .. }, _) => REQUEST_VERSION,
+            (command, _) if command.longest_key() > MAX_SHORT_KEY_BYTES => REQUEST_VERSION,
             (
                 Command::Transaction(_)
                 | Command::Compact { .. }
@@ -58,14 +65,17 @@ impl Request {
                 | Command::RevokeLeases { .. },
                 _,
             ) => TRANSACTION_VERSION,
-            (Command::SetSettings { .. }, _) => REQUEST_VERSION,
+            (Command::SetSettings { .. }, _) => SETTINGS_VERSION,
             (_, Detail::Unbounded) => UNBOUNDED_VERSION,
             _ => DETAIL_VERSION,
         };
         let entry = self.encode_as(version, detail);
         // The decoder finds a value that is too long for this version, wherever it lies.
-        if entry.len() > MAX_VALUE_BYTES && Request::decode(&entry).is_err() {
-            return self.encode_as(REQUEST_VERSION, detail);
+        if version < SETTINGS_VERSION
+            && entry.len() > MAX_VALUE_BYTES
+            && Request::decode(&entry).is_err()
+        {
+            return self.encode_as(SETTINGS_VERSION, detail);
         }
         entry
     }
@@ -180,8 +190,9 @@ impl Request {
             DETAIL_VERSION.. => read_detail(&mut from, version)?,
             _ => Detail::Unbounded,
         };
-        let needs_newest = from.long_value || matches!(command, Command::SetSettings { .. });
-        if needs_newest && version < REQUEST_VERSION {
+        if (from.long_value && version < SETTINGS_VERSION)
+            || (from.long_key && version < REQUEST_VERSION)
+        {
             return Err(DecodeError::Inconsistent("format version"));
         }
         from.end()?;
@@ -254,6 +265,11 @@ fn write_command(out: &mut impl Sink, command: &Command) {
             out.number(*expect);
             out.string(value);
         }
+        Command::Import { id, step } => {
+            out.byte(11);
+            out.number(*id);
+            write_step(out, step);
+        }
     }
 }
 
@@ -311,9 +327,13 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
             }
             Command::RevokeLeases { leases }
         }
-        10 if version >= REQUEST_VERSION => Command::SetSettings {
+        10 if version >= SETTINGS_VERSION => Command::SetSettings {
             expect: from.number()?,
             value: read_value(from)?,
+        },
+        11 if version >= REQUEST_VERSION => Command::Import {
+            id: from.number()?,
+            step: read_step(from)?,
         },
         found => {
             return Err(DecodeError::Choice {
@@ -341,6 +361,7 @@ fn read_detail(from: &mut Reader, version: u8) -> Result<Detail, DecodeError> {
 pub(crate) fn read_key(from: &mut Reader) -> Result<Payload, DecodeError> {
     let key = from.string()?;
     check_key(key)?;
+    from.long_key |= key.len() > MAX_SHORT_KEY_BYTES;
     Ok(key.into())
 }
 

@@ -6,6 +6,7 @@
 //! which starts counting again. The other hosts learn what they need from [`crate::LeaseNote`]s.
 
 use crate::command::Payload;
+use crate::limits::MAX_LEASE_SECONDS;
 use crate::table::{Row, Table};
 
 /// A lease.
@@ -16,6 +17,13 @@ pub struct Lease {
     pub id: i64,
     /// How long it lasts after it was granted or kept alive.
     pub seconds: u64,
+}
+
+impl Lease {
+    /// Whether a store can have granted it.
+    pub fn is_possible(&self) -> bool {
+        self.id != 0 && (1..=MAX_LEASE_SECONDS).contains(&self.seconds)
+    }
 }
 
 /// A lease, or a key under it. A lease itself has an empty key, which no key can be, so it comes

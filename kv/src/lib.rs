@@ -9,8 +9,8 @@
 //! hashed or encoded.
 //!
 //! Reading order: [`Command`] and [`Request`] (the content of an entry), [`Transaction`], [`Answer`]
-//! (the result), [`Range`] (reads), [`Store`] (the rules), [`Watch`] (changes), then the helpers:
-//! versions, leases, sessions, snapshot, table, codec, digest.
+//! (the result), [`Range`] (reads), [`Store`] (the rules), [`Watch`] (changes), [`ImportStep`]
+//! (restoring), then the helpers: versions, leases, sessions, snapshot, table, codec, digest.
 //!
 //! **The past.** A revision is one entry that changed something. Every version can be read, and every
 //! change watched, back to the compaction revision, which [`Command::Compact`] raises and the store
@@ -37,6 +37,7 @@ mod command;
 mod digest;
 mod entry;
 mod history;
+mod import;
 mod lease_note;
 mod leases;
 mod limits;
@@ -56,14 +57,15 @@ pub use codec::DecodeError;
 pub const SABOTAGE: bool = cfg!(feature = "sabotage");
 
 pub use command::{Command, CommandError, Detail, Expect, Payload, Request, SessionTag};
-pub use entry::{REQUEST_VERSION, TRANSACTION_VERSION};
+pub use entry::{REQUEST_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION};
 pub use history::{Change, Changes, Compacted};
+pub use import::ImportStep;
 pub use lease_note::LeaseNote;
 pub use leases::Lease;
 pub use limits::{
     MAX_ALL_OPERATIONS, MAX_HISTORY_BYTES, MAX_HISTORY_CHANGES, MAX_KEPT_BYTES, MAX_KEPT_CHANGES,
     MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES, MAX_OPERATIONS, MAX_REMEMBERED_BYTES,
-    MAX_SESSIONS, MAX_TRANSACTION_BYTES, MAX_VALUE_BYTES,
+    MAX_SESSIONS, MAX_SHORT_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_VALUE_BYTES,
 };
 pub use range::{Keys, Order, Range, RangeResult};
 pub use session::SessionInfo;

@@ -1,8 +1,11 @@
 //! Every limit of the state machine. All replicas must agree on them, because they decide what an
 //! entry does. Changing one is a change of the entry format.
 
-/// Longest key, in bytes. A key has at least one byte.
-pub const MAX_KEY_BYTES: usize = 1024;
+/// Longest key from request format 6 on, in bytes: 16 KiB. A key has at least one byte.
+pub const MAX_KEY_BYTES: usize = 16 << 10;
+
+/// Longest key that every request format allows.
+pub const MAX_SHORT_KEY_BYTES: usize = 1024;
 
 /// Longest value that every request format allows, in bytes: 1 MiB. A value may be empty.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
@@ -22,6 +25,10 @@ pub const MAX_TRANSACTION_BYTES: usize = 2 << 20;
 
 /// Longest time to live of a lease, in seconds, as in etcd.
 pub const MAX_LEASE_SECONDS: u64 = 9_000_000_000;
+
+/// Highest revision at which a store goes on after an import. It leaves room to count in signed
+/// numbers, as etcd does.
+pub const MAX_FIRST_REVISION: u64 = 1 << 62;
 
 /// Most sessions open at once. Opening one more closes the session whose last use lies furthest
 /// back in the log; its client then gets [`crate::Answer::UnknownSession`]. Each session keeps one
@@ -52,4 +59,4 @@ pub const MAX_HISTORY_CHANGES: usize = 1024;
 pub const MAX_HISTORY_BYTES: u64 = 8 << 20;
 
 // The newest change must always fit, otherwise a write could compact itself.
-const _: () = assert!((MAX_KEY_BYTES + MAX_VALUE_BYTES) as u64 <= MAX_HISTORY_BYTES);
+const _: () = assert!((MAX_SHORT_KEY_BYTES + MAX_VALUE_BYTES) as u64 <= MAX_HISTORY_BYTES);

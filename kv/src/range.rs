@@ -150,6 +150,14 @@ impl Keys {
         }
     }
 
+    /// Length of the longer of the keys that name it.
+    pub(crate) fn longest_key(&self) -> usize {
+        match self {
+            Keys::One(key) | Keys::From(key) => key.len(),
+            Keys::Between(first, end) => first.len().max(end.len()),
+        }
+    }
+
     pub(crate) fn validate(&self) -> Result<(), CommandError> {
         let bound = |key: &Payload| match key.len() {
             bytes if bytes > MAX_KEY_BYTES => Err(CommandError::KeyTooLong { bytes }),

@@ -4,13 +4,14 @@
 //! **To change the format**: older members load the snapshots of newer ones, so a new version may
 //! be written only when all members can read it. That is so once the store has met a request of
 //! format 4, which is proposed only when all members understand it. Until then, version 1 is written.
-//! Version 3 follows the first request of format 5 in the same way.
+//! Versions 3 and 4 follow the first requests of formats 5 and 6 in the same way.
 //!
 //! | version | after applied, time, revision and digest                | file       |
 //! |---------|----------------------------------------------------------|------------|
 //! | 1       | keys, sessions, latest changes                           | `latest`   |
 //! | 2       | sessions, leases, state at the compaction, changes since | `versions` |
 //! | 3       | settings, then as 2, with positions and longer values    | `versions` |
+//! | 4       | the state of imports, then as 3, with longer keys        | `versions` |
 //!
 //! All in ascending order, sessions with their kept answers. Guarantees: equal stores give equal
 //! bytes. Decoding accepts only bytes that are encoded to the same bytes again, checks that the parts
@@ -21,7 +22,8 @@ mod versions;
 
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::digest::Digest;
-use crate::entry::{Form, read_answer, read_value, write_answer};
+use crate::entry::{Form, read_answer, read_piece, read_value, write_answer, write_piece};
+use crate::import::{Imports, Staged};
 use crate::limits::MAX_SESSIONS;
 use crate::session::{Session, SessionInfo, Sessions};
 use crate::store::{Past, Store};
@@ -32,6 +34,8 @@ const LATEST_VERSION: u8 = 1;
 const VERSIONS_VERSION: u8 = 2;
 /// Version of a store that has settings, too.
 const SETTINGS_VERSION: u8 = 3;
+/// Version of a store that knows imports, too.
+const IMPORTS_VERSION: u8 = 4;
 
 /// No store gets this far: etcd counts revisions in signed numbers. The limit keeps forged bytes
 /// from preparing an overflow.
@@ -71,7 +75,7 @@ impl Store {
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut from = Reader::new(bytes);
         let version = from.byte()?;
-        if !(LATEST_VERSION..=SETTINGS_VERSION).contains(&version) {
+        if !(LATEST_VERSION..=IMPORTS_VERSION).contains(&version) {
             return Err(DecodeError::Version { found: version });
         }
         let mut store = Self::new();
@@ -79,20 +83,29 @@ impl Store {
         store.time = from.number()?;
         let revision = from.number()?;
         store.digest = from.number()?;
+        if version == IMPORTS_VERSION {
+            store.imports = Some(read_imports(&mut from)?);
+        }
         // Every entry makes at most one revision.
-        let revisions = 1..=store.applied.saturating_add(1).min(MAX_REVISION);
+        let first = store.origin().max(1);
+        let revisions = first..=store.applied.saturating_add(first).min(MAX_REVISION);
         if !revisions.contains(&revision) {
             return Err(DecodeError::Inconsistent("revision of the store"));
         }
-        if version == SETTINGS_VERSION {
+        if version >= SETTINGS_VERSION {
             store.settings = Some((from.number()?, read_value(&mut from)?));
         }
         match version {
             LATEST_VERSION => store.read_latest(&mut from, revision)?,
             _ => store.read_versions(&mut from, revision)?,
         }
-        if from.long_value && version < SETTINGS_VERSION {
+        if (from.long_value && version < SETTINGS_VERSION)
+            || (from.long_key && version < IMPORTS_VERSION)
+        {
             return Err(DecodeError::Inconsistent("format version"));
+        }
+        if store.is_importing() && (store.keys() > 0 || store.leases().next().is_some()) {
+            return Err(DecodeError::Inconsistent("keys during an import"));
         }
         from.end()?;
         Ok(store)
@@ -101,6 +114,7 @@ impl Store {
     fn write(&self, out: &mut impl Sink) {
         out.byte(match self.past {
             Past::Changes(_) => LATEST_VERSION,
+            Past::Versions(_) if self.imports.is_some() => IMPORTS_VERSION,
             Past::Versions(_) if self.settings.is_some() => SETTINGS_VERSION,
             Past::Versions(_) => VERSIONS_VERSION,
         });
@@ -108,6 +122,9 @@ impl Store {
         out.number(self.time);
         out.number(self.revision);
         out.number(self.digest);
+        if let Some(imports) = &self.imports {
+            write_imports(out, imports);
+        }
         if let Some((revision, value)) = &self.settings {
             out.number(*revision);
             out.string(value);
@@ -136,6 +153,25 @@ impl Sink for Pieces<'_> {
         }
         self.piece.extend_from_slice(bytes);
     }
+}
+
+fn write_imports(out: &mut impl Sink, imports: &Imports) {
+    out.number(imports.id);
+    out.number(imports.origin);
+    out.flag(imports.staged.is_some());
+    if let Some(staged) = &imports.staged {
+        write_piece(out, &mut staged.leases.iter(), &mut staged.keys.iter());
+    }
+}
+
+fn read_imports(from: &mut Reader) -> Result<Imports, DecodeError> {
+    let (id, origin, mut staged) = (from.number()?, from.number()?, None);
+    if from.flag("import flag")? {
+        let (leases, items) = read_piece(from)?;
+        let added = staged.insert(Staged::new()).add(leases, items);
+        added.map_err(|_| DecodeError::Inconsistent("a key without its lease"))?;
+    }
+    Ok(Imports { id, origin, staged })
 }
 
 fn write_sessions(out: &mut impl Sink, sessions: &Sessions, form: Form) {

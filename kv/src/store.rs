@@ -19,8 +19,9 @@ use crate::answer::{Answer, KeyValue, StoreError};
 use crate::codec::Sink;
 use crate::command::{Command, Detail, Expect, Payload, Request};
 use crate::digest::Digest;
-use crate::entry::{Form, REQUEST_VERSION, TRANSACTION_VERSION, write_answer};
+use crate::entry::{Form, REQUEST_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION, write_answer};
 use crate::history::{Change, History};
+use crate::import::Imports;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_REMEMBERED_BYTES;
 use crate::session::{SessionInfo, Sessions};
@@ -41,6 +42,8 @@ pub struct Store {
     pub(crate) leases: Leases,
     pub(crate) past: Past,
     pub(crate) settings: Option<(u64, Payload)>,
+    /// `None` until the first request of format 6.
+    pub(crate) imports: Option<Imports>,
 }
 
 /// What the store knows about the past.
@@ -95,6 +98,7 @@ impl Store {
             leases: Leases::new(),
             past: Past::Changes(History::new(0)),
             settings: None,
+            imports: None,
         }
     }
 
@@ -114,8 +118,11 @@ impl Store {
                 if Request::version_of(entry) >= TRANSACTION_VERSION {
                     self.keep_versions();
                 }
-                if Request::version_of(entry) >= REQUEST_VERSION {
+                if Request::version_of(entry) >= SETTINGS_VERSION {
                     self.settings.get_or_insert_default();
+                }
+                if Request::version_of(entry) >= REQUEST_VERSION {
+                    self.imports.get_or_insert_default();
                 }
                 self.answer(index, request, detail)
             }
@@ -193,6 +200,16 @@ impl Store {
         matches!(self.past, Past::Versions(_))
     }
 
+    /// The request format that a node must know to load a snapshot of this store; 0: any.
+    pub fn request_version(&self) -> u8 {
+        match self.past {
+            _ if self.imports.is_some() => REQUEST_VERSION,
+            _ if self.settings.is_some() => SETTINGS_VERSION,
+            Past::Versions(_) => TRANSACTION_VERSION,
+            Past::Changes(_) => 0,
+        }
+    }
+
     /// The same store without its sessions: what a snapshot would contain if it left them out
     /// (thesis 6.3).
     #[cfg(feature = "sabotage")]
@@ -217,6 +234,10 @@ impl Store {
     }
 
     fn answer(&mut self, index: u64, request: Request, detail: Detail) -> Answer {
+        // Before the session, which would repeat the refusal to a client that tries again.
+        if self.is_importing() && waits_for_import(&request.command) {
+            return Answer::Refused(StoreError::Importing);
+        }
         let Some(tag) = request.session else {
             return self.execute(index, request.command).with(detail);
         };
@@ -292,6 +313,7 @@ impl Store {
                     current: None,
                 }
             }
+            Command::Import { id, step } => self.import(id, step).unwrap_or_else(Answer::Refused),
         };
         self.end(batch);
         // A snapshot without settings has no place for them, and replicas must not differ.
@@ -414,8 +436,9 @@ impl Store {
     fn grant(&mut self, index: u64, id: i64, seconds: u64) -> Result<Answer, StoreError> {
         let mut lease = id;
         if id == 0 {
-            // An index is used only once, but a client may have chosen the same number.
-            lease = i64::try_from(index).unwrap_or(i64::MAX);
+            // An index is used only once, but a client may have chosen the same number. The origin
+            // keeps clear of the leases that a restore has lost, which their clients still renew.
+            lease = i64::try_from(index.saturating_add(self.origin())).unwrap_or(i64::MAX);
             while self.leases.get(lease).is_some() {
                 lease = lease.checked_add(1).unwrap_or(1);
             }
@@ -454,6 +477,17 @@ impl Batch {
             changes: Vec::new(),
         }
     }
+}
+
+/// Whether a command may make a key or a lease, which the end of an import would destroy.
+fn waits_for_import(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Put { .. }
+            | Command::CompareAndSet { .. }
+            | Command::Transaction(_)
+            | Command::GrantLease { .. }
+    )
 }
 
 fn is_as_expected(found: Option<&KeyValue>, expect: &Expect) -> bool {

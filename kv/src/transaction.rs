@@ -161,6 +161,24 @@ impl Put {
 }
 
 impl Transaction {
+    /// Length of the longest key that it names.
+    pub(crate) fn longest_key(&self) -> usize {
+        let mut longest = 0;
+        for compare in &self.compares {
+            longest = longest.max(compare.keys.longest_key());
+        }
+        for operation in self.success.iter().chain(&self.failure) {
+            longest = longest.max(match operation {
+                Operation::Range(Range { keys, .. }) | Operation::Delete { keys, .. } => {
+                    keys.longest_key()
+                }
+                Operation::Put(put) => put.key.len(),
+                Operation::Transaction(inner) => inner.longest_key(),
+            });
+        }
+        longest
+    }
+
     /// Checks the limits, and that no key can be changed twice.
     ///
     /// # Errors

@@ -141,16 +141,16 @@ enum Verb {
     /// Show or change users and roles.
     #[command(after_help = access::HELP)]
     Access(access::AccessFlags),
-    /// Show what a node's data directory holds and what is damaged, without changing it.
+    /// Show what a node's data directory or a backup holds and what is damaged, without changing it.
     ///
     /// Stop the node first: data that a running node is writing may look incomplete, and the output
     /// says so. While this command runs, no node can start on the directory.
     Inspect(inspect::InspectFlags),
-    /// Write all keys and values of one revision to a file, while the cluster is running.
+    /// Write the keys, leases and users of one revision to a file, while the cluster is running.
     Backup(backup::BackupFlags),
     /// Write what happened in the last ten minutes to a file that the page opens.
     Record(record::RecordFlags),
-    /// Restore the keys of a backup to a running cluster.
+    /// Restore a backup to a running cluster.
     #[command(after_help = restore::HELP)]
     Restore(restore::RestoreFlags),
     /// Turn the last data directory that is left into a new cluster of one node.

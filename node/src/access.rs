@@ -55,14 +55,26 @@ impl fmt::Debug for Secret {
 }
 
 /// The salted hash of a password.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Password {
-    /// Rounds of PBKDF2.
-    pub rounds: NonZeroU32,
-    /// Random bytes of this password alone.
-    pub salt: Secret,
-    /// The result.
-    pub hash: Secret,
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Password {
+    /// One that was set here.
+    Pbkdf2 {
+        /// The number of rounds.
+        rounds: NonZeroU32,
+        /// Random bytes of this password alone.
+        salt: Secret,
+        /// The result.
+        hash: Secret,
+    },
+    /// One from etcd, in the text form of bcrypt. Only a restore brings it, which needs feature level 6.
+    Bcrypt(String),
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(password)")
+    }
 }
 
 /// A change of users and roles.

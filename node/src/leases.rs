@@ -153,6 +153,7 @@ impl Deadlines {
             Answer::LeaseGranted { lease, .. } => self.grant(*lease, store, now),
             Answer::LeasesRevoked { .. } => self.revoke(command, store),
             Answer::UnknownSession => self.read_note(command, now),
+            Answer::Imported { replaced: true, .. } => self.replace(store, now),
             _ => {}
         }
     }
@@ -164,6 +165,15 @@ impl Deadlines {
         {
             self.granted.insert(id.cast_unsigned(), store.applied());
             self.start(lease, now);
+        }
+    }
+
+    /// The leases of the store are all new, even if they have the ids of earlier ones.
+    fn replace(&mut self, store: &Store, now: Time) {
+        (self.ends, self.granted, self.renewed) = Default::default();
+        self.leader.order.clear();
+        for lease in store.leases() {
+            self.grant(lease.id, store, now);
         }
     }
 

@@ -6,7 +6,7 @@
     target/etcd/bin/pytest tests/etcd -k random --seeds 50
 
 A case has an id: Range, Put, Delete, Txn, Watch, Lease, Compaction, Hash, Alarm, Nodes, Users,
-Faults.
+Snapshots, Faults.
 """
 
 from contextlib import ExitStack, contextmanager

@@ -16,6 +16,8 @@ pub const HEADER_TERM: &str = "raftwerk-term";
 /// For stale reads: the answer covers everything that was finished so many milliseconds ago. It
 /// is not sent when that is not known.
 pub const HEADER_AGE: &str = "raftwerk-age-ms";
+/// For watches and leases: the id of the cluster. Only that cluster serves a request that has it.
+pub const HEADER_CLUSTER: &str = "raftwerk-cluster";
 /// For backups: how many entries in the log of the node are not in it, although they may be committed.
 pub const HEADER_OMITTED: &str = "raftwerk-omitted-entries";
 /// Session of an exactly-once request.

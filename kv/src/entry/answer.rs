@@ -65,14 +65,7 @@ pub(crate) fn read_key_value(from: &mut Reader, form: Form) -> Result<KeyValue, 
             0
         },
     };
-    // The first write makes revision 2, and every write of a key has its own revision.
-    let writes_after_first = item.mod_revision.checked_sub(item.create_revision);
-    let sound = match writes_after_first {
-        None => false,
-        Some(0) => item.version == 1,
-        Some(room) => item.version >= 2 && item.version - 1 <= room,
-    };
-    if !sound || item.create_revision < 2 {
+    if !item.has_possible_numbers() {
         return Err(DecodeError::Inconsistent("revisions of a key"));
     }
     Ok(item)
@@ -157,6 +150,11 @@ pub(crate) fn write_answer(out: &mut impl Sink, answer: &Answer, form: Form) {
             out.byte(13);
             write_error(out, *error);
         }
+        Answer::Imported { revision, replaced } => {
+            out.byte(14);
+            out.number(*revision);
+            out.flag(*replaced);
+        }
     }
 }
 
@@ -173,6 +171,10 @@ fn write_error(out: &mut impl Sink, error: StoreError) {
         StoreError::NoSuchKey => out.byte(2),
         StoreError::NoSuchLease => out.byte(3),
         StoreError::LeaseExists => out.byte(4),
+        StoreError::Importing => out.byte(5),
+        StoreError::NotEmpty => out.byte(6),
+        StoreError::NoSuchImport => out.byte(7),
+        StoreError::IncompleteImport => out.byte(8),
     }
 }
 
@@ -187,6 +189,10 @@ fn read_error(from: &mut Reader) -> Result<StoreError, DecodeError> {
         2 => StoreError::NoSuchKey,
         3 => StoreError::NoSuchLease,
         4 => StoreError::LeaseExists,
+        5 => StoreError::Importing,
+        6 => StoreError::NotEmpty,
+        7 => StoreError::NoSuchImport,
+        8 => StoreError::IncompleteImport,
         found => return Err(DecodeError::Choice { of: "error", found }),
     })
 }
@@ -232,6 +238,10 @@ pub(crate) fn read_answer(from: &mut Reader, form: Form) -> Result<Answer, Decod
             revision: from.number()?,
         },
         13 if form != Form::First => Answer::Refused(read_error(from)?),
+        14 if form != Form::First => Answer::Imported {
+            revision: from.number()?,
+            replaced: from.flag("import result")?,
+        },
         found => {
             return Err(DecodeError::Choice {
                 of: "answer",

@@ -8,6 +8,7 @@ use super::{read_key, read_value};
 use crate::answer::KeyValue;
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::command::Payload;
+use crate::limits::MAX_SHORT_KEY_BYTES;
 use crate::range::{Keys, Order, Range, RangeResult};
 use crate::transaction::{
     Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction, room_inside,
@@ -181,6 +182,7 @@ fn read_keys(from: &mut Reader) -> Result<Keys, DecodeError> {
         found => return choice("interval", found),
     };
     keys.validate()?;
+    from.long_key |= keys.longest_key() > MAX_SHORT_KEY_BYTES;
     Ok(keys)
 }
 

@@ -10,7 +10,6 @@ use crate::command::Payload;
 use crate::entry::{Form, read_key, read_key_value, read_value, write_key_value};
 use crate::history::Change;
 use crate::leases::{KeySet, Lease};
-use crate::limits::MAX_LEASE_SECONDS;
 use crate::store::{Batch, Past, Store};
 use crate::table::Table;
 use crate::versions::{KeyChange, Position, Revision, Versions};
@@ -84,7 +83,7 @@ impl Store {
         self.sessions = read_sessions(from, self.applied, Form::Leases)?;
         self.read_leases(from)?;
         let compacted = from.number()?;
-        if compacted > revision {
+        if compacted > revision || compacted < self.origin() {
             return Err(DecodeError::Inconsistent("compaction revision"));
         }
         let mut positions = Table::new();
@@ -113,12 +112,12 @@ impl Store {
         let mut last = None;
         for _ in 0..from.number()? {
             let (id, seconds) = (from.signed()?, from.number()?);
-            let sound = id != 0 && (1..=MAX_LEASE_SECONDS).contains(&seconds);
-            if !sound || last >= Some(id) {
+            let lease = Lease { id, seconds };
+            if !lease.is_possible() || last >= Some(id) {
                 return Err(DecodeError::Inconsistent("leases"));
             }
             last = Some(id);
-            self.leases.insert(Lease { id, seconds });
+            self.leases.insert(lease);
         }
         Ok(())
     }
@@ -166,8 +165,8 @@ impl Store {
             }
             keys.push(key);
         }
-        // Only the first revision changes nothing.
-        if changed > 0 || keys.is_empty() != (compacted == 1) {
+        // Only the first revision changes nothing, and one to which the store has skipped.
+        if changed > 0 || keys.is_empty() != (compacted == self.origin().max(1)) {
             return Err(DecodeError::Inconsistent("the changes at the compaction"));
         }
         Ok(keys)

@@ -5,11 +5,13 @@ use crate::history::Change;
 use crate::range::Keys;
 
 impl Store {
-    /// The length of all keys and values, with the past versions that can be read.
+    /// The length of all keys and values, with the past versions that can be read, and with what an
+    /// import has staged.
     pub fn bytes(&self) -> u64 {
+        let staged = self.staged().map_or(0, |staged| staged.bytes);
         match &self.past {
             Past::Changes(_) => self.bytes,
-            Past::Versions(versions) => self.bytes + versions.bytes(),
+            Past::Versions(versions) => self.bytes + versions.bytes() + staged,
         }
     }
 

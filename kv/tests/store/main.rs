@@ -5,6 +5,7 @@ mod etcd;
 mod forged;
 mod golden;
 mod history;
+mod import;
 mod model;
 mod past;
 mod plain;

@@ -396,7 +396,9 @@ impl Plain {
                     }
                 }
             }
-            Command::SetSettings { .. } => unreachable!("not among the generated commands"),
+            Command::SetSettings { .. } | Command::Import { .. } => {
+                unreachable!("not among the generated commands")
+            }
             Command::Compact { revision } => {
                 let (newest, compacted) = (self.revision(), self.compacted);
                 if *revision > newest {

@@ -18,6 +18,7 @@ export class Client {
   #nodes = [location.origin];
   #login;
   #token = "none";
+  #cluster;
   #session;
   #sequence;
   #lastWrite = Promise.resolve();
@@ -106,6 +107,13 @@ export class Client {
     let timer = countSilence();
     try {
       const response = await this.#send(node, `/v1/watch?${query}`, { signal: stop.signal });
+      const [known, cluster] = [this.#cluster, response.headers.get("Raftwerk-Cluster")];
+      this.#cluster = cluster ?? known;
+      if (known && known !== this.#cluster) {
+        // Revisions and sessions of the old cluster mean nothing in this one.
+        this.#session = null;
+        throw new Refusal({ kind: "compacted", detail: "the cluster was replaced" });
+      }
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
       for (let rest = ""; ; ) {
         const { done, value } = await reader.read();

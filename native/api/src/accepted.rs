@@ -13,7 +13,7 @@ use axum::body::{Body, HttpBody};
 use axum::http::Request;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::request_body;
-use raftwerk_wire::client::HEADER_FORWARDED;
+use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_FORWARDED};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
 
@@ -94,7 +94,8 @@ fn check_headers(request: &Request<Body>, takes: impl Fn(&str) -> bool) -> Resul
 fn is_implied(request: &Request<Body>, name: &str) -> bool {
     let path = request.uri().path();
     match name {
-        supervisor::HEADER => true,
+        // `layer` has checked it.
+        supervisor::HEADER | HEADER_CLUSTER => true,
         // Commands probe their endpoints here, with the headers of the request that follows.
         HEADER_RANGE if path == "/v1/cluster" => true,
         HEADER_RANGE => path.starts_with("/v1/cluster/") && request.headers()[name] == MAIN,

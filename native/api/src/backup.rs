@@ -1,7 +1,11 @@
-//! `GET /v1/backup`: all keys and values of one revision, from the store of the node asked.
+//! `GET /v1/backup`: the keys, leases and users of one revision, from the store of the node asked.
 //!
 //! Guarantees: the node keeps working meanwhile; at most [`BACKUPS`] are made at a time, since each
 //! holds on to overwritten values until it ends; a client that stops reading is disconnected.
+
+mod schedule;
+
+pub use schedule::{BackupSchedule, Backups, keep_schedule};
 
 use super::group::{Group, ServedBy};
 use super::groups::Groups;
@@ -16,11 +20,13 @@ use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_disk::backup::{Copy, Head};
 use raftwerk_kv::{Keys, Payload, Store};
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::{Access, Secret};
+use raftwerk_node::settings::Settings;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_wire::client::HEADER_OMITTED;
 use raftwerk_wire::problem::ErrorKind;
 use std::convert::Infallible;
-use std::ops::ControlFlow;
+use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -36,8 +42,9 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// So is one that has not read everything by then.
 const LONGEST: Duration = Duration::from_secs(3_600);
 
-/// Pieces that wait for the client, a quarter of a MiB each unless a value is longer.
+/// Pieces that wait for the client, and the length of each.
 const PIECES: usize = 4;
+const PIECE_BYTES: usize = 256 << 10;
 
 static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
 
@@ -116,10 +123,10 @@ pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     }
     let omitted = HeaderValue::from(source.unapplied.count());
     let copy = copy(&group, source, prefix).await?;
-    let (length, revision) = (copy.length(), copy.revision());
+    let (length, revision) = (copy.length(), copy.store().revision());
     let body = match call.method {
         Method::HEAD => Body::empty(),
-        _ => Body::from_stream(stream(copy, place)),
+        _ => Body::from_stream(stream(place, move |to| copy.write(to))),
     };
     let mut response = Response::new(body);
     let form = HeaderValue::from_static("application/octet-stream");
@@ -142,7 +149,7 @@ pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
     })
 }
 
-/// Prepares a backup of the keys with a prefix.
+/// Prepares a backup of the keys with a prefix. Only one of all keys has the users.
 pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Result<Copy, ApiError> {
     let Source { store, unapplied } = source;
     let head = Head {
@@ -154,34 +161,64 @@ pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Resu
         last_index: unapplied.last().map(|last| last.index.0),
         ..Head::default()
     };
-    let copy = tokio::task::spawn_blocking(move || Copy::new(store, prefix, head)).await;
-    copy.map_err(|_| ApiError::stopping())
+    let copy = tokio::task::spawn_blocking(move || {
+        let access = prefix.is_empty().then(|| Settings::of(&store).access);
+        Copy::new(store, prefix, head, users(access.unwrap_or_default()))
+    });
+    copy.await.map_err(|_| ApiError::stopping())
 }
 
-/// The pieces of a backup, made no faster than the client reads them.
+/// Users and roles as a backup has them: without the secret, with which its reader could forge tokens.
+pub(super) fn users(mut access: Access) -> Vec<u8> {
+    if access.users.is_empty() && access.roles.is_empty() {
+        return Vec::new();
+    }
+    access.secret = Secret::default();
+    serde_json::to_vec(&access).expect("all keys are texts")
+}
+
+/// What `write` writes, in pieces that are made no faster than the client reads them.
 pub(super) fn stream(
-    copy: Copy,
     place: SemaphorePermit<'static>,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> impl futures_util::Stream<Item = Result<Bytes, Infallible>> {
     let (give, pieces) = mpsc::channel(PIECES);
-    let runtime = Handle::current();
+    let client = Client {
+        give,
+        runtime: Handle::current(),
+        end: Instant::now() + LONGEST,
+    };
     tokio::task::spawn_blocking(move || {
-        let end = Instant::now() + LONGEST;
-        copy.write(|piece| {
-            let piece = Bytes::from(piece);
-            let end = end.min(Instant::now() + PATIENCE);
-            let given = runtime.block_on(timeout_at(end, give.send(piece)));
-            match given {
-                Ok(Ok(())) => ControlFlow::Continue(()),
-                // The client is gone, or does not read. The body ends early, which a client can
-                // detect.
-                Ok(Err(_)) | Err(_) => ControlFlow::Break(()),
-            }
-        });
-        drop(place);
+        // If the client is gone or does not read, the body ends early, which a client can detect.
+        let mut to = BufWriter::with_capacity(PIECE_BYTES, client);
+        let _ = write(&mut to);
+        drop((to.into_parts(), place));
     });
     futures_util::stream::unfold(pieces, |mut pieces| async {
         let piece = pieces.recv().await?;
         Some((Ok(piece), pieces))
     })
+}
+
+/// The way to a client, for a thread that may block.
+struct Client {
+    give: mpsc::Sender<Bytes>,
+    runtime: Handle,
+    end: Instant,
+}
+
+impl Write for Client {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let length = bytes.len().min(PIECE_BYTES);
+        let given = self.give.send(Bytes::copy_from_slice(&bytes[..length]));
+        let end = self.end.min(Instant::now() + PATIENCE);
+        match self.runtime.block_on(timeout_at(end, given)) {
+            Ok(Ok(())) => Ok(length),
+            Ok(Err(_)) | Err(_) => Err(io::ErrorKind::BrokenPipe.into()),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }

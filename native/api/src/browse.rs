@@ -52,7 +52,7 @@ pub async fn browse(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     let bad = |why: &str| ApiError::new(ErrorKind::BadParameter, why);
     let contains = query.bytes("contains").unwrap_or_default();
     if contains.len() > MAX_KEY_BYTES {
-        return Err(bad("contains must not be longer than a key: 1 KiB"));
+        return Err(bad("contains must not be longer than a key: 16 KiB"));
     }
     let show = match query.text("show")? {
         None | Some("keys") => Show::Keys,

@@ -4,6 +4,7 @@
 use super::local_node::LocalNode;
 use axum::body::Body;
 use axum::http::{HeaderMap, HeaderValue, Request, header};
+use raftwerk_wire::client::HEADER_CLUSTER;
 
 /// Takes the origin out of a request that such a page has sent, so that the guard lets it pass.
 pub(super) fn take_sibling_origin(
@@ -23,5 +24,7 @@ pub fn allow(origin: HeaderValue, answer: &mut HeaderMap) {
     let names = HeaderValue::from_static("authorization, raftwerk-session, raftwerk-sequence");
     answer.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     answer.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, names);
+    let shown = HeaderValue::from_static(HEADER_CLUSTER);
+    answer.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, shown);
     answer.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(600));
 }

@@ -19,6 +19,7 @@ mod proxy;
 mod range;
 mod requests;
 mod responses;
+pub mod snapshot;
 mod watch;
 
 /// The messages of the etcd API.

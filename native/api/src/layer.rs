@@ -18,7 +18,7 @@ use raftwerk_net::guard::Guard;
 use raftwerk_net::limits::FORWARDED_REQUESTS;
 use raftwerk_net::listener::is_reserved_for;
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::client::HEADER_NODE;
+use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use std::time::Instant;
@@ -26,6 +26,9 @@ use tokio::sync::Semaphore;
 
 /// Makes a browser ask for a password.
 const BASIC: &str = r#"Basic realm="Raftwerk", charset="UTF-8""#;
+
+/// The routes whose clients come back for the same thing, and have to notice if the cluster is another.
+const OUTLAST_A_REQUEST: [&str; 2] = ["/v1/watch", "/v1/leases"];
 
 /// What every HTTP request passes, and what is served outside the store.
 pub(super) struct Front {
@@ -49,13 +52,16 @@ pub async fn layer(
     next: Next,
 ) -> Response<Body> {
     let api = request.uri().path().starts_with("/v1/");
+    let names_cluster = OUTLAST_A_REQUEST
+        .iter()
+        .any(|path| request.uri().path().starts_with(path));
     let began = figures::is_request_of_client(&front.node, &request).then(Instant::now);
     let sibling = cors::take_sibling_origin(&front.node, &mut request);
     // A program in a page that brings a token does not want the browser to ask for a password.
     let shown = request.headers().get(header::AUTHORIZATION);
     let has_token = shown.is_some_and(|shown| shown.as_bytes().starts_with(b"Bearer"));
     let checked = front.guard.check(request.method(), request.headers());
-    let mut response = match checked {
+    let mut response = match checked.and_then(|()| check_cluster(&front.node, &request)) {
         Err(error) => error.into_response(),
         Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => Response::default(),
         Ok(()) => match front.turnstile(&request).try_acquire() {
@@ -90,6 +96,9 @@ pub async fn layer(
     headers
         .entry(HeaderName::from_static(HEADER_NODE))
         .or_insert_with(|| HeaderValue::from(front.node.id));
+    if names_cluster && let Ok(id) = HeaderValue::from_str(&front.node.cluster) {
+        headers.insert(HEADER_CLUSTER, id);
+    }
     if api {
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
         headers.insert(
@@ -103,6 +112,23 @@ pub async fn layer(
         front.metrics.served(began.elapsed(), failed);
     }
     response
+}
+
+/// Refuses a request for another cluster, whose revisions and leases mean nothing here.
+fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiError> {
+    match request.headers().get(HEADER_CLUSTER) {
+        // Commands probe their endpoints there, and would only report that none answers.
+        Some(id) if *id != *node.cluster && request.uri().path() != "/v1/cluster" => {
+            let why = format!(
+                "this node belongs to cluster {}, but the client knew {}: the cluster was replaced, \
+                 restored or recovered. Nothing was done; start the client again",
+                node.cluster,
+                id.to_str().unwrap_or("another")
+            );
+            Err(ApiError::new(ErrorKind::OtherCluster, why))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Gives a request to its route, if that uses all of it.

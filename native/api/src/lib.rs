@@ -9,6 +9,7 @@
 //! | `/v1/leases`, `/v1/leases/{id}`     | `leases`   |
 //! | `/v1/watch`                         | `watch`    |
 //! | `/v1/backup`                        | `backup`   |
+//! | `/v1/restore`                       | `restore`  |
 //! | `/v1/sessions`, `/v1/sessions/{id}` | `sessions` |
 //! | `/v1/cluster`, `/healthz`, `/readyz`, `/metrics` | `status` |
 //! | `/v1/cluster/members`, `/v1/cluster/members/{id}`, `/v1/cluster/transfer` | `members` |
@@ -62,6 +63,7 @@ pub mod poll;
 pub mod query;
 mod ranges;
 pub mod relay;
+mod restore;
 mod sessions;
 mod status;
 pub mod subscriber;
@@ -75,9 +77,11 @@ pub mod websocket;
 #[doc(hidden)]
 pub use kv::session;
 
+pub use backup::BackupSchedule;
 pub use groups::old_map;
 pub use options::{ApiOptions, PageFn};
 pub use ranges::Ranges;
+pub use restore::users_of;
 
 pub use group::{is_idempotent, unknown};
 
@@ -189,6 +193,7 @@ fn table() -> Vec<(&'static str, MethodRouter<Parts>)> {
         ("/v1/leases/{id}", lease),
         ("/v1/watch", get(watch::watch)),
         ("/v1/backup", get(backup::backup)),
+        ("/v1/restore", post(restore::restore)),
         ("/v1/sessions", post(sessions::open)),
         ("/v1/sessions/{id}", delete(sessions::close)),
         ("/v1/tokens", post(users::token)),
@@ -269,6 +274,7 @@ impl Api {
             () = listener::serve(listeners, routes, Some(self.clone()), phases) => {}
             () = etcd::keep_member_list(main, &self.profile) => {}
             () = self.sampler.keep_figures() => {}
+            () = backup::keep_schedule(main) => {}
             () = dns::serve(main, dns) => {}
         }
     }

@@ -104,6 +104,9 @@ pub const JSON_BODY_BYTES: usize = 64 << 10;
 /// Longest transaction in JSON: the longest value fits in base64.
 pub const TXN_BYTES: usize = 3 << 20;
 
+/// Longest piece of a backup that is restored: the longest key fits with the longest value.
+pub(crate) const RESTORE_BYTES: usize = 2 << 20;
+
 /// Keys in one page of a list, unless asked for fewer.
 pub(crate) const LIST_DEFAULT: usize = 100;
 

@@ -2,6 +2,7 @@
 
 use super::ApiOptions;
 use super::uplinks::{Uplink, Uplinks};
+use crate::backup::Backups;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::Stages;
 use raftwerk_node::access::{Caller, Rights};
@@ -18,6 +19,8 @@ pub struct LocalNode {
     pub id: u64,
     /// The id of the cluster.
     pub cluster: String,
+    /// The backups that it writes by itself.
+    pub backups: Option<Arc<Backups>>,
     pub own_url: PeerUrl,
     pub peers: Arc<Peers>,
     pub phases: Stages,
@@ -32,6 +35,13 @@ impl LocalNode {
         LocalNode {
             id: options.id,
             cluster: options.cluster.to_string(),
+            backups: options.backups.clone().map(|schedule| {
+                Arc::new(Backups::new(
+                    schedule,
+                    &options.cluster.to_string(),
+                    options.id,
+                ))
+            }),
             quota_bytes: options.quota_bytes,
             unguarded: options.unguarded.clone(),
             uplinks: Uplinks::new(peers.client.clone()),

@@ -270,6 +270,14 @@ const BACKUP: &[Parameter] = &[
 ];
 
 #[rustfmt::skip]
+const RESTORE: &[Parameter] = &[
+    ("do", "query", OneOf(&["begin", "add", "finish", "abort"]), "The step; it is required"),
+    ("id", "query", Positive, "A random number that all steps of one restore share"),
+    ("keys", "query", Number, "For finish: the number of keys in all pieces"),
+    ("revision", "query", Positive, "For finish: the lowest revision at which the store may go on"),
+];
+
+#[rustfmt::skip]
 const WATCH: &[Parameter] = &[
     ("key", "query", Key, "The key; either this or prefix is required"),
     ("prefix", "query", Text, "All keys with this prefix"),
@@ -318,7 +326,8 @@ const OPERATIONS: &[Operation] = &[
     ("post", "/v1/leases/{id}", "Keep a lease alive", &[LEASE], None, 200, Some(Type("LeaseTime"))),
     ("delete", "/v1/leases/{id}", "End a lease and remove its keys", &[LEASE], None, 204, None),
     ("get", "/v1/watch", "Stream the changes of keys, one event for each revision", WATCH, None, 200, Some(Events)),
-    ("get", "/v1/backup", "All keys and values of one revision", BACKUP, None, 200, Some(Bytes)),
+    ("get", "/v1/backup", "The keys, leases and users of one revision", BACKUP, None, 200, Some(Bytes)),
+    ("post", "/v1/restore", "Take a step of restoring a backup to a cluster without keys", RESTORE, Some(Bytes), 204, None),
     ("post", "/v1/sessions", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
     ("delete", "/v1/sessions/{id}", "Close a session", &[SESSION], None, 204, None),
     ("post", "/v1/tokens", "Log in", &[], Some(Type("Login")), 200, Some(Type("Token"))),

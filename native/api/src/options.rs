@@ -33,6 +33,8 @@ pub struct ApiOptions {
     pub enable_chaos: bool,
     /// `--quota-bytes`.
     pub quota_bytes: Option<u64>,
+    /// The backups that the node writes by itself.
+    pub backups: Option<crate::BackupSchedule>,
     /// `--token-seconds`.
     pub token_seconds: Option<u64>,
     /// `--name`.

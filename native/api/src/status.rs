@@ -71,6 +71,7 @@ pub async fn metrics(
         "Alarms of the cluster that are not disarmed",
         alarms,
     ));
+    gauges.extend(main.node.backups.as_ref().map(|backups| backups.age()));
     text(main.local().metrics.render(&Scrape {
         node: main.node.id,
         etcd_version: &etcd.version,

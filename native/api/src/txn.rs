@@ -97,9 +97,19 @@ pub(super) fn refused(error: StoreError) -> ApiError {
     match error {
         StoreError::Compacted { .. } => ApiError::new(ErrorKind::Compacted, why),
         StoreError::Future { .. } => ApiError::new(ErrorKind::FutureRevision, why),
-        StoreError::NoSuchKey | StoreError::NoSuchLease | StoreError::LeaseExists => {
-            ApiError::new(ErrorKind::NotPossible, why)
+        StoreError::NotEmpty => ApiError::new(ErrorKind::NotEmpty, why),
+        StoreError::Importing => {
+            let why = format!(
+                "{why}. Nothing was done; try again later. If `raftwerk restore` was interrupted, \
+                 run it again, or give it up with `raftwerk restore --abort`"
+            );
+            ApiError::new(ErrorKind::Restoring, why)
         }
+        StoreError::NoSuchKey
+        | StoreError::NoSuchLease
+        | StoreError::LeaseExists
+        | StoreError::NoSuchImport
+        | StoreError::IncompleteImport => ApiError::new(ErrorKind::NotPossible, why),
     }
 }
 

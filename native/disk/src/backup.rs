@@ -1,36 +1,44 @@
-//! A backup: all keys and values at one revision, in one file that every later version can read.
+//! A backup: the keys, leases and users of one revision, in one file that every later version can read.
 //!
 //! ```text
 //! "RWBACKUP" | format u16 | length of the head u32 | head: JSON
+//! length of the users u32 | users: JSON
+//! number of leases u64 | for each, in order of ids: id i64 | seconds u64
 //! for each key, in order of bytes:
 //!   1 u8 | create revision u64 | mod revision u64 | version u64
-//!        | length of the key u32 | length of the value u32 | key | value
+//!        | length of the key u32 | length of the value u32 | lease i64 | key | value
 //! 0 u8 | SHA-256 of everything before
 //! ```
+//!
+//! Format 1 lacks the second and the third line, and the lease of a key.
 //!
 //! Numbers are little-endian. New fields go into the head, where readers skip those that they do
 //! not know. [`FORMAT`] is raised only when the records change, and older formats stay readable.
 //! Sessions are not backed up: they belong to the log in which they were opened.
 //!
 //! Guarantees: [`Reader`] reports the end only if every byte before it is as it was written, so a
-//! file that was read to its end is intact. It needs memory for one record at a time.
+//! file that was read to its end is intact. It needs memory for the leases, and one key at a time.
 
-mod serve;
+pub mod bolt;
+mod partial;
 #[cfg(test)]
 mod tests;
+mod write;
 
-pub use serve::Copy;
+pub use partial::{Partial, SaveError};
+pub use write::{Copy, Writer};
 // For `tests/decoders`, which makes damaged backups with a valid checksum.
 #[doc(hidden)]
 pub use sha2::{Digest, Sha256};
 
-use raftwerk_kv::{KeyValue, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES, Payload};
+use raftwerk_kv::{KeyValue, Lease, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES, Payload};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::io::{self, Read};
+use std::time::SystemTime;
 
 /// Version of the format.
-pub const FORMAT: u16 = 1;
+pub const FORMAT: u16 = 2;
 
 /// First bytes of every backup.
 const MAGIC: [u8; 8] = *b"RWBACKUP";
@@ -38,14 +46,47 @@ const MAGIC: [u8; 8] = *b"RWBACKUP";
 /// Magic, format and length of the head.
 const PREFIX: usize = 14;
 
-/// Longest head.
-const MAX_HEAD_BYTES: usize = 64 << 10;
+/// Longest head. A prefix in it may take six bytes for each of its own.
+const MAX_HEAD_BYTES: usize = 128 << 10;
 
 /// A record without its key and value.
-const RECORD: usize = 33;
+const RECORD: usize = 41;
 
 /// The end marker and the checksum.
 const END: usize = 33;
+
+/// The least number of revisions that are left out after a loss, as etcd recommends.
+const LOST_REVISIONS: u64 = 1_000_000_000;
+
+/// The revision at which a store goes on that may have lost everything after `revision`.
+///
+/// It is at least the number of microseconds since 1970. No cluster makes revisions faster than those
+/// pass, so they do not fall even if the same backup is restored a second time.
+#[must_use]
+pub fn revision_after_loss(revision: u64) -> u64 {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let micros = u64::try_from(now.as_micros()).unwrap_or_default();
+    revision.saturating_add(LOST_REVISIONS).max(micros)
+}
+
+/// What a backup has before its keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Preamble {
+    /// The header.
+    pub head: Head,
+    /// The JSON of `raftwerk_node::access::Access`; empty if there are no users and roles.
+    pub users: Vec<u8>,
+    /// The leases, in order of their ids.
+    pub leases: Vec<Lease>,
+}
+
+impl Preamble {
+    /// Whether it has this lease.
+    #[must_use]
+    pub fn has_lease(&self, id: i64) -> bool {
+        self.leases.binary_search_by_key(&id, |one| one.id).is_ok()
+    }
+}
 
 /// The header of a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,39 +119,6 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-impl Head {
-    /// The bytes in front of the first record.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        self.encode_padded(0)
-    }
-
-    /// The same with blanks after the JSON, which every reader skips.
-    fn encode_padded(&self, blanks: u64) -> Vec<u8> {
-        let mut json = serde_json::to_vec(self).expect("strings and numbers can be written");
-        json.extend((0..blanks).map(|_| b' '));
-        let length = u32::try_from(json.len()).expect("a prefix is short");
-        let mut bytes = MAGIC.to_vec();
-        bytes.extend(FORMAT.to_le_bytes());
-        bytes.extend(length.to_le_bytes());
-        bytes.extend(json);
-        bytes
-    }
-}
-
-/// Adds a key to a backup.
-pub fn push(out: &mut Vec<u8>, item: &KeyValue) {
-    let length = |bytes: &[u8]| u32::try_from(bytes.len()).expect("keys and values have limits");
-    out.push(1);
-    for number in [item.create_revision, item.mod_revision, item.version] {
-        out.extend(number.to_le_bytes());
-    }
-    out.extend(length(&item.key).to_le_bytes());
-    out.extend(length(&item.value).to_le_bytes());
-    out.extend(&*item.key);
-    out.extend(&*item.value);
-}
-
 /// Bytes that a key takes in a backup.
 #[must_use]
 pub fn bytes(item: &KeyValue) -> u64 {
@@ -124,6 +132,10 @@ pub enum Bad {
     Io(io::Error),
     /// It does not begin as a backup does.
     Foreign,
+    /// It has no bytes.
+    Empty,
+    /// It is packed, and this program would unpack it.
+    Packed(&'static str),
     /// A later version of the program wrote it.
     Newer {
         /// Its format.
@@ -133,13 +145,20 @@ pub enum Bad {
     Short,
     /// Its content differs from what was written.
     Damaged(&'static str),
+    /// It is whole, but no store can take it, for this reason.
+    Unfit(String),
 }
 
 impl fmt::Display for Bad {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Bad::Io(error) => write!(f, "it cannot be read: {error}"),
-            Bad::Foreign => f.write_str("it is not a Raftwerk backup"),
+            Bad::Foreign => f.write_str("it is not a Raftwerk backup, nor a snapshot of etcd"),
+            Bad::Empty => f.write_str("it is empty, so it is not a Raftwerk backup"),
+            Bad::Packed(program) => write!(
+                f,
+                "it is compressed: unpack it, as in `{program} FILE | raftwerk restore -`"
+            ),
             Bad::Newer { format } => write!(
                 f,
                 "a newer version of raftwerk wrote it (format {format}, this one reads up to \
@@ -147,6 +166,25 @@ impl fmt::Display for Bad {
             ),
             Bad::Short => f.write_str("it is incomplete: the end of the backup is missing"),
             Bad::Damaged(what) => write!(f, "it is damaged: {what}"),
+            Bad::Unfit(why) => f.write_str(why),
+        }
+    }
+}
+
+impl Bad {
+    /// Checks the first bytes of a file.
+    ///
+    /// # Errors
+    /// They are not those of a backup.
+    pub fn check_start(start: &[u8]) -> Result<(), Bad> {
+        match start {
+            _ if start.starts_with(&MAGIC) => Ok(()),
+            [] => Err(Bad::Empty),
+            [0x1f, 0x8b, ..] => Err(Bad::Packed("zcat")),
+            [0x28, 0xb5, 0x2f, 0xfd, ..] => Err(Bad::Packed("zstdcat")),
+            [0xfd, b'7', b'z', b'X', b'Z', ..] => Err(Bad::Packed("xzcat")),
+            [b'P', b'K', 3, 4, ..] => Err(Bad::Packed("unzip -p")),
+            _ => Err(Bad::Foreign),
         }
     }
 }
@@ -164,23 +202,27 @@ impl From<io::Error> for Bad {
 
 /// Reads a backup from beginning to end.
 pub struct Reader<R> {
+    /// What the backup has before its keys.
+    pub preamble: Preamble,
+    /// The version of its format.
+    pub format: u16,
     from: R,
     sum: Sha256,
-    head: Head,
     read: u64,
     last: Payload,
 }
 
 impl<R: Read> Reader<R> {
-    /// Reads the head.
+    /// Reads the preamble.
     ///
     /// # Errors
     /// Why this is not a backup.
     pub fn open(mut from: R) -> Result<Reader<R>, Bad> {
-        let mut prefix = [0; PREFIX];
-        let begins = from.read_exact(&mut prefix);
-        if begins.is_err() || prefix[..8] != MAGIC {
-            return Err(Bad::Foreign);
+        let mut prefix = Vec::new();
+        from.by_ref().take(PREFIX as u64).read_to_end(&mut prefix)?;
+        Bad::check_start(&prefix)?;
+        if prefix.len() < PREFIX {
+            return Err(Bad::Short);
         }
         let format = u16::from_le_bytes([prefix[8], prefix[9]]);
         if format > FORMAT {
@@ -190,24 +232,38 @@ impl<R: Read> Reader<R> {
         if format == 0 || length > MAX_HEAD_BYTES {
             return Err(Bad::Damaged("the header is invalid"));
         }
-        let mut json = Vec::new();
-        from.by_ref().take(length as u64).read_to_end(&mut json)?;
-        let head =
-            serde_json::from_slice(&json).map_err(|_| Bad::Damaged("the header is invalid"))?;
-        let sum = Sha256::new().chain_update(prefix).chain_update(&json);
-        Ok(Reader {
+        let mut reader = Reader {
+            preamble: Preamble::default(),
+            format,
             from,
-            sum,
-            head,
+            sum: Sha256::new().chain_update(prefix),
             read: 0,
             last: Payload::from([]),
-        })
+        };
+        let head = serde_json::from_slice(&reader.bytes(length)?);
+        reader.preamble.head = head.map_err(|_| Bad::Damaged("the header is invalid"))?;
+        if format > 1 {
+            reader.users_and_leases()?;
+        }
+        Ok(reader)
     }
 
-    /// The header.
-    #[must_use]
-    pub fn head(&self) -> &Head {
-        &self.head
+    fn users_and_leases(&mut self) -> Result<(), Bad> {
+        let length = number(&self.take::<4>()?);
+        if length > MAX_LONG_VALUE_BYTES {
+            return Err(Bad::Damaged("the users have an impossible length"));
+        }
+        self.preamble.users = self.bytes(length)?;
+        for _ in 0..u64::from_le_bytes(self.take()?) {
+            let id = i64::from_le_bytes(self.take()?);
+            let seconds = u64::from_le_bytes(self.take()?);
+            let (lease, leases) = (Lease { id, seconds }, &mut self.preamble.leases);
+            if !lease.is_possible() || leases.last().is_some_and(|last| last.id >= id) {
+                return Err(Bad::Damaged("a lease is invalid, or out of order"));
+            }
+            leases.push(lease);
+        }
+        Ok(())
     }
 
     /// The next key. `None` means that the backup is complete and intact.
@@ -215,9 +271,7 @@ impl<R: Read> Reader<R> {
     /// # Errors
     /// What is wrong. Keys that were returned earlier may be damaged too.
     pub fn next_key(&mut self) -> Result<Option<KeyValue>, Bad> {
-        let mut kind = [0];
-        self.take(&mut kind)?;
-        match kind {
+        match self.take()? {
             [1] => self.record().map(Some),
             [0] => self.end().map(|()| None),
             _ => Err(Bad::Damaged("a record has an unknown type")),
@@ -225,8 +279,11 @@ impl<R: Read> Reader<R> {
     }
 
     fn record(&mut self) -> Result<KeyValue, Bad> {
-        let mut fixed = [0; RECORD - 1];
-        self.take(&mut fixed)?;
+        let fixed: [u8; 32] = self.take()?;
+        let lease = match self.format {
+            1 => 0,
+            _ => i64::from_le_bytes(self.take()?),
+        };
         let (key, value) = (number(&fixed[24..]), number(&fixed[28..]));
         if key == 0 || key > MAX_KEY_BYTES || value > MAX_LONG_VALUE_BYTES {
             return Err(Bad::Damaged("a record has an impossible length"));
@@ -244,7 +301,7 @@ impl<R: Read> Reader<R> {
             create_revision: long(0),
             mod_revision: long(8),
             version: long(16),
-            lease: 0,
+            lease,
         })
     }
 
@@ -254,7 +311,7 @@ impl<R: Read> Reader<R> {
         if self.sum.clone().finalize()[..] != written {
             return Err(Bad::Damaged("the checksum does not match"));
         }
-        if self.read != self.head.keys {
+        if self.read != self.preamble.head.keys {
             return Err(Bad::Damaged("the number of keys does not match the header"));
         }
         match self.from.read(&mut [0])? {
@@ -276,10 +333,11 @@ impl<R: Read> Reader<R> {
         Ok(bytes)
     }
 
-    fn take(&mut self, bytes: &mut [u8]) -> Result<(), Bad> {
-        self.from.read_exact(bytes)?;
+    fn take<const N: usize>(&mut self) -> Result<[u8; N], Bad> {
+        let mut bytes = [0; N];
+        self.from.read_exact(&mut bytes)?;
         self.sum.update(bytes);
-        Ok(())
+        Ok(bytes)
     }
 }
 

@@ -6,12 +6,14 @@
 //! cluster id is new, so no node of the old cluster can take part, whatever it still knows.
 //!
 //! Every entry in the log is kept. The last ones may never have been acknowledged, but any of them
-//! may have been, and no other node is left to ask.
+//! may have been, and no other node is left to ask. Clients may also have seen revisions that this
+//! node never got, so the new cluster goes on far above its last one.
 
 pub mod switch;
 #[cfg(test)]
 mod tests;
 
+use crate::backup::revision_after_loss;
 use crate::identity::{Addresses, DataDir, FORMAT, Identity, new_id};
 use crate::older_versions;
 use crate::snapshots::boot;
@@ -136,12 +138,14 @@ impl Survivor {
     }
 
     /// Makes this node the only member of a new cluster. The old files are kept as
-    /// `before-recovery`.
+    /// `before-recovery`. Returns the revision at which it goes on.
     ///
     /// # Errors
     /// The disk fails. The directory is unchanged, unless the error says otherwise.
-    pub fn create_cluster(self, cluster: ClusterId) -> Result<(), String> {
+    pub fn create_cluster(mut self, cluster: ClusterId) -> Result<u64, String> {
         let node = NodeId(self.identity.node);
+        self.store
+            .skip_to(revision_after_loss(self.store.revision()));
         let state = self.store.encode();
         let mut meta = SnapshotMeta {
             last: self.last,
@@ -183,7 +187,7 @@ impl Survivor {
             return Err(why);
         }
         switch::commit(&self.path).map_err(|error| unchanged(&error))?;
-        switch::finish(&self.path).map(drop).map_err(|error| {
+        switch::finish(&self.path).map(|_| self.store.revision()).map_err(|error| {
             format!(
                 "{error}. The new files are complete, but not all of them are in their places. Run \
                  the same command again to finish"

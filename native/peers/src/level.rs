@@ -68,6 +68,14 @@ impl Peers {
         self.levels().of(id)
     }
 
+    /// The members of the cluster, or all known nodes while this one has not learned them.
+    #[must_use]
+    pub fn nodes(&self) -> Members {
+        let members = self.contacts().members.clone();
+        let ids = members.unwrap_or_else(|| self.ids().chain([self.hello.node.0]).collect());
+        Members::of_voters(ids.into_iter().map(NodeId))
+    }
+
     /// See [`Levels::in_common_form`].
     ///
     /// # Errors

@@ -97,6 +97,8 @@ pub struct NodeOptions {
     pub etcd_version: Option<String>,
     /// `--quota-bytes`: the size of the store above which it takes no more data.
     pub quota_bytes: Option<u64>,
+    /// `--backup-dir` and its companions.
+    pub backups: Option<raftwerk_api::BackupSchedule>,
     /// `--max-concurrent-streams`: calls in progress on one connection of the etcd API.
     pub max_concurrent_streams: Option<u32>,
     /// `--token-seconds`: how long the token of a user is valid.
@@ -165,6 +167,7 @@ impl NodeOptions {
             name: None,
             etcd_version: None,
             quota_bytes: None,
+            backups: None,
             max_concurrent_streams: None,
             token_seconds: None,
             page: None,

@@ -1,4 +1,8 @@
-//! `backup`: all keys and values of one revision in a file, while the cluster is running.
+//! `backup`: the keys, leases and users of one revision in a file, while the cluster is running.
+
+mod file;
+
+pub use file::{BackupFile, Kind};
 
 use super::ClientFlags;
 use super::endpoints::{Endpoints, encode};
@@ -6,14 +10,12 @@ use super::output::{Failure, Output};
 use super::progress::Progress;
 use super::words::bytes;
 use clap::Args;
-use raftwerk_disk::backup::{Head, Reader};
+use raftwerk_disk::backup::{Partial, SaveError};
 use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::client::HEADER_OMITTED;
 use serde_json::json;
 use std::ffi::OsString;
-use std::fs::{File, OpenOptions, rename};
-use std::io::{BufReader, Seek, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 /// Flags of `raftwerk backup`.
@@ -21,7 +23,7 @@ use std::path::{Path, PathBuf};
 pub struct BackupFlags {
     /// The file to write; `-` is standard output.
     file: PathBuf,
-    /// Only keys with this prefix.
+    /// Only keys with this prefix and their leases; no users.
     #[arg(
         long,
         value_name = "PREFIX",
@@ -74,10 +76,14 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
             note: Some(format!("{taken} bytes{warning}")),
         });
     }
-    let partial = Partial::begin(&flags.file, flags.force)?;
+    let partial = begin(&flags.file, flags.force)?;
     let mut answer = to.open(&path).await?;
     let bytes = take(&mut answer, &mut &partial.file).await?;
-    let head = partial.finish()?;
+    let saved = partial.finish(flags.force).map_err(|why| Failure {
+        unknown: matches!(why, SaveError::NotSynced(_)),
+        ..Failure::new("backup", why.to_string())
+    });
+    let head = saved?.head;
     let place = flags.file.display();
     let (keys, revision) = (head.keys, head.revision);
     let omitted = omitted(&answer, flags);
@@ -118,7 +124,7 @@ fn warning(omitted: Option<u64>) -> Option<String> {
 }
 
 /// The warning about a backup that lacks so many entries, if it lacks any.
-pub(super) fn lacks(omitted: u64) -> Option<String> {
+fn lacks(omitted: u64) -> Option<String> {
     let entries = match omitted {
         0 => return None,
         1 => "1 entry".to_string(),
@@ -146,95 +152,16 @@ async fn take(answer: &mut ResponseStream, to: &mut impl Write) -> Result<u64, F
     Ok(taken)
 }
 
-/// The file under its temporary name, `FILE.partial`. It gets its final name when it is complete
-/// and on disk.
-struct Partial {
-    file: File,
-    path: PathBuf,
-    target: PathBuf,
-    force: bool,
-    done: bool,
-}
-
-impl Partial {
-    fn begin(target: &Path, force: bool) -> Result<Partial, Failure> {
-        let place = target.display();
-        let failed = |why: String| Failure::new("file", why);
-        if target.exists() && !target.is_file() {
-            let why =
-                format!("{place} exists and is not a file; choose another name, or - to print it");
-            return Err(failed(why));
-        }
-        if !force && target.exists() {
-            let why = format!("{place} exists; choose another name, or replace it with --force");
-            return Err(Failure::new("exists", why));
-        }
-        let mut name = target.as_os_str().to_owned();
-        name.push(".partial");
-        let path = PathBuf::from(name);
-        // It holds the data of the cluster: other users must not read it.
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).create(true).mode(0o600);
-        let file = options.open(&path);
-        let file =
-            file.map_err(|why| failed(format!("cannot create {}: {why}", path.display())))?;
-        if file.try_lock().is_err() {
-            return Err(failed(format!(
-                "another backup is being written to {place}"
-            )));
-        }
-        let emptied = file.set_len(0);
-        emptied.map_err(|why| failed(format!("cannot write to {}: {why}", path.display())))?;
-        Ok(Partial {
-            file,
-            path,
-            target: target.to_path_buf(),
-            force,
-            done: false,
-        })
+fn begin(target: &Path, force: bool) -> Result<Partial, Failure> {
+    let place = target.display();
+    if target.exists() && !target.is_file() {
+        let why =
+            format!("{place} exists and is not a file; choose another name, or - to print it");
+        return Err(Failure::new("file", why));
     }
-
-    /// Reads the file again to check that it is complete, then gives it its final name.
-    fn finish(mut self) -> Result<Head, Failure> {
-        let place = self.target.display();
-        let failed =
-            |why: String| Failure::new("backup", format!("{place}: {why}. No new backup was made"));
-        self.file
-            .sync_all()
-            .map_err(|why| failed(why.to_string()))?;
-        self.file.rewind().map_err(|why| failed(why.to_string()))?;
-        let whole = Reader::open(BufReader::new(&self.file)).and_then(|mut reader| {
-            while reader.next_key()?.is_some() {}
-            Ok(reader.head().clone())
-        });
-        let head = whole.map_err(|why| failed(why.to_string()))?;
-        if !self.force && self.target.exists() {
-            return Err(failed(
-                "another process created this file meanwhile".to_string(),
-            ));
-        }
-        let folder = match self.target.parent() {
-            Some(folder) if !folder.as_os_str().is_empty() => folder,
-            _ => Path::new("."),
-        };
-        rename(&self.path, &self.target).map_err(|why| failed(why.to_string()))?;
-        self.done = true;
-        let synced = File::open(folder).and_then(|folder| folder.sync_all());
-        synced.map_err(|why| Failure {
-            unknown: true,
-            ..Failure::new(
-                "backup",
-                format!("{place} is complete, but a power failure may still destroy it: {why}"),
-            )
-        })?;
-        Ok(head)
+    if !force && target.exists() {
+        let why = format!("{place} exists; choose another name, or replace it with --force");
+        return Err(Failure::new("exists", why));
     }
-}
-
-impl Drop for Partial {
-    fn drop(&mut self) {
-        if !self.done {
-            let _ = std::fs::remove_file(&self.path);
-        }
-    }
+    Partial::begin(target).map_err(|why| Failure::new("file", why))
 }

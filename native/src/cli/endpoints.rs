@@ -11,17 +11,18 @@ mod probe;
 
 use super::output::{Failure, complain};
 use hyper::body::Bytes;
-use hyper::http::{HeaderMap, Method, StatusCode};
+use hyper::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use raftwerk_api::limits::LEADERLESS;
 use raftwerk_net::client::stream::{ResponseStream, begin};
 use raftwerk_net::client::{Client, ClientError, Limits, Response};
 use raftwerk_net::tls::ClientTlsOptions;
-use raftwerk_wire::client::Problem;
+use raftwerk_wire::client::{HEADER_CLUSTER, Problem};
 use raftwerk_wire::problem::ErrorKind;
 use serde::de::DeserializeOwned;
 use std::convert::Infallible;
 use std::fmt::Display;
 use std::io::IsTerminal;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -51,6 +52,8 @@ pub struct Endpoints {
     limits: Limits,
     /// Headers of every request.
     pub credentials: HeaderMap,
+    /// The first cluster that has given its id. Later requests name it, so that no other serves them.
+    cluster: Arc<OnceLock<HeaderValue>>,
 }
 
 /// How one attempt at one node ended.
@@ -85,6 +88,7 @@ impl Endpoints {
         Ok(Endpoints {
             urls,
             credentials: HeaderMap::new(),
+            cluster: Arc::default(),
             first: None,
             repeats: false,
             client: Client::default(),
@@ -219,12 +223,15 @@ impl Endpoints {
             let why = match begin(
                 &self.client,
                 &format!("{url}{path}"),
-                self.credentials.clone(),
+                self.headers(),
                 self.limits,
             )
             .await
             {
-                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Ok(answer)) => {
+                    self.note_cluster(&answer.headers);
+                    return Ok(answer);
+                }
                 Ok(Err(answer))
                     if nothing_done(answer.status)
                         || answer.status == StatusCode::GATEWAY_TIMEOUT =>
@@ -255,7 +262,10 @@ impl Endpoints {
             left
         };
         match self.send(method.clone(), url, body, left).await {
-            Ok(answer) if answer.status.is_success() => Attempt::Answered(answer),
+            Ok(answer) if answer.status.is_success() => {
+                self.note_cluster(&answer.headers);
+                Attempt::Answered(answer)
+            }
             Ok(answer) => {
                 let problem = problem(&answer);
                 if !harmless && answer.status.is_server_error() && problem.is_none() {
@@ -309,10 +319,23 @@ impl Endpoints {
             total,
             ..self.limits
         };
-        let headers = self.credentials.clone();
         self.client
-            .request(method, url, headers, body, limits)
+            .request(method, url, self.headers(), body, limits)
             .await
+    }
+
+    fn headers(&self) -> HeaderMap {
+        let mut headers = self.credentials.clone();
+        if let Some(cluster) = self.cluster.get() {
+            headers.insert(HEADER_CLUSTER, cluster.clone());
+        }
+        headers
+    }
+
+    fn note_cluster(&self, answer: &HeaderMap) {
+        if let Some(cluster) = answer.get(HEADER_CLUSTER) {
+            self.cluster.get_or_init(|| cluster.clone());
+        }
     }
 }
 

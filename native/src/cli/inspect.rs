@@ -1,17 +1,18 @@
-//! `inspect`: what a node's data directory holds. It contacts no node, and changes nothing.
+//! `inspect`: what a node's data directory or a backup holds. It contacts no node, and changes nothing.
 
+use super::backup::{BackupFile, Kind};
 use super::output::{Failure, Output};
 use clap::Args;
 use raftwerk_disk::inspect::{self, Inspected, MembersRecord, Shared};
 use serde_json::json;
 use std::fmt::Write;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Flags of `raftwerk inspect`.
 #[derive(Debug, Args)]
 pub struct InspectFlags {
-    /// The data directory: the value of --data of the node.
+    /// The data directory: the value of --data of the node. Or a backup; `-` is standard input.
     dir: PathBuf,
     /// Show these log entries, such as 17..20, 17.. or ..20. Both ends are included.
     #[arg(long, value_name = "FROM..TO", value_parser = range)]
@@ -26,6 +27,13 @@ pub struct InspectFlags {
 
 /// `inspect`. Also returns whether nothing is damaged.
 pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
+    if flags.dir == Path::new("-") || (flags.dir.exists() && !flags.dir.is_dir()) {
+        if flags.entries.is_some() {
+            let why = "--entries needs a data directory: a backup has no log";
+            return Err(Failure::new("usage", why));
+        }
+        return Ok((backup(&BackupFile::open(&flags.dir)?), true));
+    }
     let found = inspect::inspect(&flags.dir, flags.entries.clone());
     let found = found.map_err(|why| Failure::new("unreadable", why))?;
     let output = Output {
@@ -37,6 +45,46 @@ pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
     let is_suspect = found.suspect.is_some() || replicas.any(|one| one.suspect.is_some());
     let sound = found.damage.is_empty() && !is_suspect && found.newer.is_none();
     Ok((output, sound))
+}
+
+/// What a backup holds, which is whole.
+fn backup(file: &BackupFile) -> Output {
+    let (head, leases) = (&file.preamble.head, file.preamble.leases.len());
+    let access = file.users.clone().unwrap_or_default();
+    let (users, roles) = (access.users.len(), access.roles.len());
+    let (format, mut lines) = match file.kind {
+        Kind::Raftwerk(format) => (
+            format.to_string(),
+            vec![format!("backup in format {format}")],
+        ),
+        Kind::Etcd { .. } => ("etcd".to_string(), vec!["snapshot of etcd".to_string()]),
+    };
+    if !head.cluster.is_empty() {
+        lines.push(format!(
+            "made by node {} of cluster {}, version {}",
+            head.node, head.cluster, head.version
+        ));
+    }
+    lines.push(format!(
+        "revision {}: {} keys, {leases} leases",
+        head.revision, head.keys
+    ));
+    if !head.prefix.is_empty() {
+        lines.push(format!("only keys with the prefix {:?}", head.prefix));
+    }
+    let enabled = if access.enabled { "" } else { "not " };
+    lines.push(format!(
+        "{users} users, {roles} roles; users are {enabled}enabled"
+    ));
+    lines.extend(file.warnings());
+    lines.push("no damage found".to_string());
+    Output::line(
+        json!({ "format": format, "cluster": head.cluster, "node": head.node,
+            "version": head.version, "revision": head.revision, "prefix": head.prefix,
+            "keys": head.keys, "leases": leases, "users": users, "roles": roles,
+            "users_enabled": access.enabled, "omitted_entries": head.omitted_entries }),
+        lines.join("\n"),
+    )
 }
 
 fn range(text: &str) -> Result<RangeInclusive<u64>, String> {

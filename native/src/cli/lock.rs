@@ -223,7 +223,10 @@ pub async fn release(to: &Endpoints, lease: i64) {
     if let Err(failure) = to
         .ask(Method::DELETE, &lease::path(lease), Bytes::new())
         .await
-        && failure.answer != Some(ErrorKind::UnknownLease)
+        && !matches!(
+            failure.answer,
+            Some(ErrorKind::UnknownLease | ErrorKind::OtherCluster)
+        )
     {
         let why = failure.detail;
         complain(&format!(

@@ -135,6 +135,15 @@ pub struct NodeFlags {
     /// Size of the store above which it takes no more data [default: 0, no limit].
     #[arg(long, value_name = "BYTES")]
     quota_bytes: Option<u64>,
+    /// Write backups to this folder, which should be on another disk than the data.
+    #[arg(long, value_name = "DIR")]
+    backup_dir: Option<PathBuf>,
+    /// Time between two of these backups [default: 3600].
+    #[arg(long, value_name = "SECONDS", requires = "backup_dir", value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
+    backup_interval: Option<u64>,
+    /// How many of these backups are kept [default: 24].
+    #[arg(long, value_name = "FILES", requires = "backup_dir", value_parser = clap::value_parser!(u16).range(1..))]
+    backup_keep: Option<u16>,
     /// Most calls in progress on one gRPC connection, and in the JSON gateway as a whole; further ones
     /// wait [default: 32768, which is also the most].
     #[arg(long, value_name = "CALLS", value_parser = clap::value_parser!(u32).range(1..))]
@@ -217,6 +226,11 @@ impl NodeFlags {
             name: self.name,
             etcd_version: self.etcd_version,
             quota_bytes: self.quota_bytes.filter(|bytes| *bytes > 0),
+            backups: self.backup_dir.map(|dir| raftwerk_api::BackupSchedule {
+                dir,
+                interval: self.backup_interval.unwrap_or(3_600),
+                keep: self.backup_keep.unwrap_or(24).into(),
+            }),
             max_concurrent_streams: self.max_concurrent_streams,
             token_seconds: self.token_seconds,
             page: Some(ui::page),

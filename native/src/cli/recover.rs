@@ -21,7 +21,8 @@ For a cluster that has lost so many nodes that no majority is left. Stop the nod
 the directory with the newest data: `raftwerk inspect DIR` shows its last entry. Do not use this
 while a majority of the old nodes is alive: remove the dead ones with `raftwerk member remove`.
 
-The new cluster has a new id, so no node of the old cluster can take part in it.";
+The new cluster has a new id, so no node of the old cluster can take part in it. Its revisions go
+on far above the old ones, and clients that watch have to list their keys again.";
 
 /// Flags of `raftwerk recover`.
 #[derive(Debug, Args)]
@@ -73,12 +74,8 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
                    Nothing was changed; choose another id, or leave it out";
         return Err(Failure::new("same_cluster", why));
     }
-    let (node, keys, revision) = (
-        found.identity.node,
-        found.store.keys(),
-        found.store.revision(),
-    );
-    found.create_cluster(cluster).map_err(failed)?;
+    let (node, keys) = (found.identity.node, found.store.keys());
+    let revision = found.create_cluster(cluster).map_err(failed)?;
     Ok(done(&flags.dir, node, cluster, Some((keys, revision))))
 }
 

@@ -20,8 +20,8 @@ with --prev the value before. Over ranges, a revision looks like users:7. With -
 a line.
 
 When its node stops or is cut off, the watch continues at another endpoint, and no revision is lost
-or repeated. It exits with status 1 if no node accepts it within --timeout, or if the next revision
-is compacted.";
+or repeated. It exits with status 1 if no node accepts it within --timeout, if the next revision is
+compacted, or if another cluster has taken the place of the one that it knew.";
 
 /// Flags of `watch`.
 #[derive(Debug, Args)]

@@ -161,7 +161,7 @@ async fn errors_have_one_form() {
             .await
             .expect("answers")
     };
-    let too_long = format!("/v1/kv/{}", "k".repeat(1_025));
+    let too_long = format!("/v1/kv/{}", "k".repeat(raftwerk_kv::MAX_KEY_BYTES + 1));
     let too_large = vec![0; (1 << 20) + 1];
     for (method, path, body, status) in [
         (Method::GET, "/v1/nothing", b"".as_slice(), 404),

@@ -109,6 +109,7 @@ async fn every_route_is_guarded_at_every_node() {
             "POST /v1/leases/7",
             "DELETE /v1/leases/7",
             "GET /v1/backup",
+            "POST /v1/restore?do=abort",
             "GET /v1/observe",
             "GET /v1/past",
             "POST /v1/chaos",

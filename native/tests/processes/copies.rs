@@ -2,6 +2,7 @@
 
 mod backup;
 mod recover;
+mod whole;
 
 use crate::rig::{BOUND, Fleet, PROGRAM};
 use std::path::Path;
@@ -40,13 +41,21 @@ fn content(url: &str, place: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
     records(&file)
 }
 
-/// What a backup holds.
+/// The keys and values in a backup.
 fn records(file: &Path) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let items = items(file).into_iter();
+    items
+        .map(|item| (item.key.to_vec(), item.value.to_vec()))
+        .collect()
+}
+
+/// The same with their numbers.
+fn items(file: &Path) -> Vec<raftwerk_kv::KeyValue> {
     let file = std::fs::File::open(file).unwrap();
     let mut backup = raftwerk_disk::backup::Reader::open(file).unwrap();
     let mut found = Vec::new();
     while let Some(item) = backup.next_key().unwrap() {
-        found.push((item.key.to_vec(), item.value.to_vec()));
+        found.push(item);
     }
     found
 }

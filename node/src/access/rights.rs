@@ -162,7 +162,9 @@ impl Rights<'_> {
             Command::OpenSession | Command::CloseSession { .. } | Command::GrantLease { .. } => {
                 Ok(())
             }
-            Command::Compact { .. } | Command::SetSettings { .. } => self.root(),
+            Command::Compact { .. } | Command::SetSettings { .. } | Command::Import { .. } => {
+                self.root()
+            }
         }
     }
 

@@ -7,7 +7,8 @@
 //! | 3     | request format 3: a session keeps no more of an answer than its client asked for    |
 //! | 4     | request format 4: transactions, leases, compaction; the store keeps past versions   |
 //! | 5     | request format 5: settings (users, alarms, members, ranges), values of 1.5 MiB      |
-//! | 6     | log format 3: all groups in one log (`raftwerk_disk::older_versions`)               |
+//! | 6     | log format 3: all groups in one log (`raftwerk_disk::older_versions`);              |
+//! |       | request format 6: keys of 16 KiB, imports (restoring a whole backup)                |
 //!
 //! Each node sends its level when a connection is opened. The last known level of each peer is kept
 //! in the data directory, so that a leader also knows the levels of members that are down. Then:
@@ -26,7 +27,7 @@
 
 use super::Refusal;
 use raftwerk_core::{Entry, EntryBody, Members, Payload};
-use raftwerk_kv::{REQUEST_VERSION, Request, Store, TRANSACTION_VERSION};
+use raftwerk_kv::{REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
 use std::collections::BTreeMap;
 
 const _: () = assert!(REQUEST_VERSION <= raftwerk_wire::newer::LEVEL);
@@ -111,11 +112,7 @@ impl Levels {
 
     /// Notes that the store holds what older versions cannot load from a snapshot.
     pub fn note_store(&mut self, store: &Store) {
-        if store.settings().is_some() {
-            self.hold(REQUEST_VERSION);
-        } else if store.keeps_versions() {
-            self.hold(TRANSACTION_VERSION);
-        }
+        self.hold(store.request_version());
     }
 
     /// The member that may have the lowest level, behind that level.
@@ -151,8 +148,8 @@ impl Levels {
         raise: bool,
     ) -> Result<Payload, u64> {
         if raise
-            && self.all_understand(REQUEST_VERSION, members)
-            && let Some(raised) = Request::raised(&request, REQUEST_VERSION)
+            && self.all_understand(SETTINGS_VERSION, members)
+            && let Some(raised) = Request::raised(&request, SETTINGS_VERSION)
         {
             return Ok(raised.into());
         }

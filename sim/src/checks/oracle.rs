@@ -162,7 +162,8 @@ impl Oracle {
             Command::Compact { .. }
             | Command::GrantLease { .. }
             | Command::RevokeLeases { .. }
-            | Command::SetSettings { .. } => {
+            | Command::SetSettings { .. }
+            | Command::Import { .. } => {
                 panic!("no client of the simulator sends {command:?}")
             }
         }

@@ -64,6 +64,7 @@ pub const TARGETS: &[Target] = &[
     target("flag", words::flag, samples::flags),
     target("name", words::name, samples::names),
     target("places", words::places, samples::places),
+    target("etcd", backup::etcd, samples::etcd_snapshots),
 ];
 
 const fn target(

@@ -21,7 +21,7 @@ pub use client::{bodies, reports};
 pub use disk::{files, logs, notes, records, snapshots, whole_log};
 pub use peers::frames;
 pub use runs::{runs, scenarios};
-pub use store::{backups, requests, stores};
+pub use store::{backups, etcd_snapshots, requests, stores};
 pub use words::{flags, headers, names, places, queries, urls};
 
 use raftwerk_core::{

@@ -4,7 +4,7 @@
 //! a write came before a new range: [`RangeMap::claims`] and [`KeyRange::hides_keys_of`].
 
 use super::{KeyRange, MAIN, RangeMap};
-use raftwerk_kv::{Command, Keys, Operation, Range, Store, Transaction};
+use raftwerk_kv::{Command, ImportStep, Keys, Operation, Range, Store, Transaction};
 
 /// These keys always belong to `main`, so that every node can answer DNS from its memory.
 pub const DNS_PREFIX: &str = "/skydns/";
@@ -90,6 +90,10 @@ pub fn keys_of(command: &Command) -> Vec<Keys> {
             vec![Keys::One(key.clone())]
         }
         Command::Transaction(transaction) => keys_in(transaction),
+        Command::Import {
+            step: ImportStep::Begin | ImportStep::Finish { .. },
+            ..
+        } => vec![Keys::all()],
         _ => Vec::new(),
     }
 }

@@ -5,7 +5,7 @@ use super::{
     Action, Decision, Health, KeyRange, MAIN, MAX_RANGES, NodeLabel, REPLICAS, RangeChange,
     RangesView, Replica,
 };
-use raftwerk_kv::MAX_KEY_BYTES;
+use raftwerk_kv::MAX_SHORT_KEY_BYTES;
 
 /// Longest name of a range or a zone.
 const NAME_BYTES: usize = 32;
@@ -53,9 +53,9 @@ impl RangesView {
     /// Why it is not possible.
     pub fn add(&self, name: &str, from: &str, to: &str) -> Result<Option<Decision>, String> {
         check_name(name)?;
-        if from.len().max(to.len()) > MAX_KEY_BYTES || (!to.is_empty() && from >= to) {
+        if from.len().max(to.len()) > MAX_SHORT_KEY_BYTES || (!to.is_empty() && from >= to) {
             return Err(format!(
-                "FROM must come before TO, and each has at most {MAX_KEY_BYTES} bytes"
+                "FROM must come before TO, and each has at most {MAX_SHORT_KEY_BYTES} bytes"
             ));
         }
         match self.map.named(name) {

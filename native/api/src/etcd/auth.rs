@@ -153,11 +153,7 @@ async fn hashed(password: String, bcrypt: &str) -> Result<Password, Status> {
 fn permission(message: Option<authpb::Permission>) -> Result<Permission, Status> {
     const MISSING: Status = Code::InvalidArgument.says("etcdserver: permission not given");
     let message = message.ok_or(MISSING)?;
-    let right = match Type::try_from(message.perm_type).or(Err(MISSING))? {
-        Type::Read => Right::Read,
-        Type::Write => Right::Write,
-        Type::Readwrite => Right::ReadWrite,
-    };
+    let right = right(message.perm_type).ok_or(MISSING)?;
     // As etcd 3.5 does: without the key, the interval would begin before all keys.
     if message.key.is_empty() {
         return Err(Code::InvalidArgument.says("etcdserver: invalid auth management"));
@@ -166,7 +162,15 @@ fn permission(message: Option<authpb::Permission>) -> Result<Permission, Status>
     Ok(Permission { key, end, right })
 }
 
-fn message(Permission { key, end, right }: Permission) -> authpb::Permission {
+pub fn right(kind: i32) -> Option<Right> {
+    Some(match Type::try_from(kind).ok()? {
+        Type::Read => Right::Read,
+        Type::Write => Right::Write,
+        Type::Readwrite => Right::ReadWrite,
+    })
+}
+
+pub fn message(Permission { key, end, right }: Permission) -> authpb::Permission {
     let kind = match right {
         Right::Read => Type::Read,
         Right::Write => Type::Write,

@@ -40,5 +40,10 @@ pub fn refused(error: StoreError) -> Status {
         StoreError::NoSuchKey => InvalidArgument.says("etcdserver: key not found"),
         StoreError::NoSuchLease => NotFound.says("etcdserver: requested lease not found"),
         StoreError::LeaseExists => FailedPrecondition.says("etcdserver: lease already exists"),
+        // etcd has no words for these.
+        StoreError::Importing
+        | StoreError::NotEmpty
+        | StoreError::NoSuchImport
+        | StoreError::IncompleteImport => crate::txn::refused(error).into(),
     }
 }

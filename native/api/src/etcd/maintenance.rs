@@ -3,12 +3,11 @@
 use super::errors::{COMPACTED, NO_LEADER, TIMED_OUT};
 use super::pb::alarm_request::AlarmAction;
 use super::pb::{self};
-use super::proto::mvccpb::KeyValue;
+use super::snapshot::{CHECKSUM, Snapshot};
 use super::{Call, responses};
 use crate::backup;
 use crate::etcd::errors::refused;
 use crate::members::transfer_to;
-use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use prost::Message;
 use raftwerk_kv::{Change, Store, StoreError};
@@ -18,9 +17,6 @@ use raftwerk_node::settings::{Alarm, Settings};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
-
-/// The length of the SHA-256 at the end of a snapshot.
-const CHECKSUM: u64 = 32;
 
 /// A hash reads the whole store, so a node makes one at a time.
 static HASHING: Semaphore = Semaphore::const_new(1);
@@ -163,23 +159,17 @@ async fn hashing<T: Send + 'static>(
 /// Continues a hash with the bytes that etcd stores for a change.
 fn add_record(hash: u32, position: u64, change: Change) -> u32 {
     let (revision, position) = (change.revision().to_be_bytes(), position.to_be_bytes());
-    let (tombstone, item) = match change {
-        Change::Put(item) => ("", responses::key_value(item)),
-        Change::Deleted { key, .. } => (
-            "t",
-            KeyValue {
-                key: Bytes::from_owner(key),
-                ..KeyValue::default()
-            },
-        ),
+    let tombstone = match change {
+        Change::Put(_) => "",
+        Change::Deleted { .. } => "t",
     };
-    let item = item.encode_to_vec();
+    let item = responses::record(change).encode_to_vec();
     let parts = [&revision[..], b"_", &position, tombstone.as_bytes(), &item];
     parts.into_iter().fold(hash, crc32c::crc32c_append)
 }
 
-/// A backup for `raftwerk restore`. Like a snapshot of etcd, it needs no leader, and its last piece
-/// is its SHA-256.
+/// A snapshot for etcd's tools and for `raftwerk restore`. As in etcd, it needs no leader, and its last
+/// piece is its SHA-256.
 pub fn snapshot(
     call: Call,
     _: pb::SnapshotRequest,
@@ -194,11 +184,10 @@ pub fn snapshot(
         let source = call.retry_during_election(read).await?;
         call.check_again()?;
         call.check_range(&raftwerk_kv::Keys::all())?;
-        let copy = backup::copy(&call.group, source, Arc::default())
-            .await?
-            .padded();
-        let length = copy.length();
-        let pieces = backup::stream(copy, place).boxed();
+        let copy = backup::copy(&call.group, source, Arc::default()).await?;
+        let snapshot = spawn_blocking(move || Snapshot::of(&copy, Snapshot::PAGE_SIZE)).await?;
+        let length = snapshot.length();
+        let pieces = backup::stream(place, move |to| snapshot.write(to)).boxed();
         Ok::<_, Status>(stream::try_unfold(
             (pieces, length),
             |(mut pieces, left)| async move {

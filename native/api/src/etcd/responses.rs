@@ -18,6 +18,17 @@ pub fn key_value(item: KeyValue) -> mvccpb::KeyValue {
     }
 }
 
+/// What etcd stores for a change.
+pub fn record(change: Change) -> mvccpb::KeyValue {
+    match change {
+        Change::Put(item) => key_value(item),
+        Change::Deleted { key, .. } => mvccpb::KeyValue {
+            key: Bytes::from_owner(key),
+            ..Default::default()
+        },
+    }
+}
+
 pub fn range(header: Header, found: RangeResult) -> pb::RangeResponse {
     pb::RangeResponse {
         header,

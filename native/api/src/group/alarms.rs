@@ -4,7 +4,7 @@
 //! quota a little. An alarm stays until an operator disarms it.
 
 use super::Group;
-use raftwerk_kv::{Command, Operation, Request, Transaction};
+use raftwerk_kv::{Command, ImportStep, Operation, Request, Transaction};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::problem::ErrorKind;
@@ -52,6 +52,7 @@ fn adds_data(command: &Command) -> bool {
         Command::Put { .. } | Command::GrantLease { .. } => true,
         Command::CompareAndSet { value, .. } => value.is_some(),
         Command::Transaction(transaction) => may_put(transaction),
+        Command::Import { step, .. } => matches!(step, ImportStep::Add { .. }),
         _ => false,
     }
 }

@@ -8,6 +8,7 @@ use crate::limits::HEALTH;
 use raftwerk_channels::inbox::answer::{ReadOutcome, ReadResult};
 use raftwerk_channels::inbox::{Query, Request, Urgent};
 use raftwerk_core::{Payload, ReadPath, Refusal};
+use raftwerk_kv::{Answer, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest, AppliedWrite, WriteOutcome};
 use raftwerk_wire::problem::ErrorKind;
@@ -22,7 +23,10 @@ impl Group {
             return Attempt::Answered(Err(error));
         }
         match timeout_at(until, answer).await {
-            Ok(Ok(WriteOutcome::Applied(applied))) => Attempt::Answered(Ok(applied)),
+            Ok(Ok(WriteOutcome::Applied(applied))) => Attempt::Answered(match applied.answer {
+                Answer::Refused(why @ StoreError::Importing) => Err(crate::txn::refused(why)),
+                _ => Ok(applied),
+            }),
             Ok(Ok(WriteOutcome::Refused(why))) => refused(why),
             // These bytes stay damaged: the client has to send them again.
             Ok(Ok(WriteOutcome::Damaged)) => Attempt::Answered(Err(ApiError::new(
@@ -37,13 +41,7 @@ impl Group {
                     self.node.id
                 ),
             ))),
-            Ok(Ok(WriteOutcome::TooOld(member))) => Attempt::Answered(Err(ApiError::new(
-                ErrorKind::TooOld,
-                format!(
-                    "node {member} runs a version that does not understand this. Nothing was done: \
-                     upgrade it first"
-                ),
-            ))),
+            Ok(Ok(WriteOutcome::TooOld(member))) => Attempt::Answered(Err(too_old(member))),
             Ok(Ok(WriteOutcome::OldMap)) => Attempt::Answered(Err(old_map())),
             Ok(Ok(WriteOutcome::Lost)) => Attempt::NotExecuted(ApiError::new(
                 ErrorKind::Lost,
@@ -131,6 +129,14 @@ impl Group {
         self.replica.as_ref()?.inbox.urgent(question(reply));
         timeout(HEALTH, answer).await.ok()?.ok()
     }
+}
+
+/// The error for a write that this member does not understand.
+pub fn too_old(member: u64) -> ApiError {
+    let why = format!(
+        "node {member} runs a version that does not understand this. Nothing was done: upgrade it first"
+    );
+    ApiError::new(ErrorKind::TooOld, why)
 }
 
 /// What the outcome of an admin request at this node's core means.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::{Payload, ReadPath};
-use raftwerk_kv::{Answer, Request};
+use raftwerk_kv::{Answer, Request, SETTINGS_VERSION};
 use raftwerk_net::client::{ClientError, Limits};
 use raftwerk_net::forwarding::{self, ForwardedRequest, Reply};
 use raftwerk_net::problem::ApiError;
@@ -29,6 +29,17 @@ impl Group {
         request: Payload,
         anonymous: bool,
     ) -> Attempt<AppliedWrite> {
+        // That leader would take it for damaged.
+        let needed = Request::version_of(&request);
+        if needed > SETTINGS_VERSION
+            && self
+                .node
+                .peers
+                .level(leader)
+                .is_some_and(|level| level < needed)
+        {
+            return Attempt::Answered(Err(super::local::too_old(leader)));
+        }
         let command = Bytes::from_owner(request);
         let sent = self.send(
             leader,

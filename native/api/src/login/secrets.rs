@@ -2,7 +2,8 @@
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
 use raftwerk_node::access::{Access, Caller, Password, Secret};
-use ring::{hmac, pbkdf2};
+use ring::hmac;
+use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 use std::num::NonZeroU32;
 
 /// Rounds of PBKDF2 for a new password. A build without optimization would need seconds for as many.
@@ -39,7 +40,7 @@ fn key(secret: &Secret) -> hmac::Key {
 /// A password that nothing matches, and whose check takes as long as any other.
 pub(super) fn decoy() -> Password {
     let rounds = NonZeroU32::new(ROUNDS).expect("not zero");
-    Password {
+    Password::Pbkdf2 {
         rounds,
         salt: random_secret(),
         hash: Secret::default(),
@@ -48,23 +49,31 @@ pub(super) fn decoy() -> Password {
 
 /// Hashes a password, which blocks the thread.
 pub(super) fn new_password(text: &str) -> Password {
-    let mut new = decoy();
-    let (method, text) = (pbkdf2::PBKDF2_HMAC_SHA256, text.as_bytes());
-    pbkdf2::derive(method, new.rounds, &new.salt.0, text, &mut new.hash.0);
-    new
+    let rounds = NonZeroU32::new(ROUNDS).expect("not zero");
+    let (salt, mut hash) = (random_secret(), Secret::default());
+    pbkdf2::derive(
+        PBKDF2_HMAC_SHA256,
+        rounds,
+        &salt.0,
+        text.as_bytes(),
+        &mut hash.0,
+    );
+    Password::Pbkdf2 { rounds, salt, hash }
 }
 
 /// Checks a password, which blocks the thread.
-pub(super) fn matches(password: &Password, text: &str) -> bool {
-    let (method, text) = (pbkdf2::PBKDF2_HMAC_SHA256, text.as_bytes());
-    pbkdf2::verify(
-        method,
-        password.rounds,
-        &password.salt.0,
-        text,
-        &password.hash.0,
-    )
-    .is_ok()
+pub(crate) fn matches(password: &Password, text: &str) -> bool {
+    match password {
+        Password::Pbkdf2 { rounds, salt, hash } => pbkdf2::verify(
+            PBKDF2_HMAC_SHA256,
+            *rounds,
+            &salt.0,
+            text.as_bytes(),
+            &hash.0,
+        )
+        .is_ok(),
+        Password::Bcrypt(hash) => bcrypt::verify(text, hash).unwrap_or(false),
+    }
 }
 
 /// A token that all nodes accept until `end`, in milliseconds since 1970.

@@ -8,7 +8,7 @@ fn render(metrics: &Metrics) -> String {
         node: 7,
         etcd_version: "3.4.23",
         quota: Some(900),
-        gauges: vec![("alarms", "Alarms", 0)],
+        gauges: vec![("backup_age_seconds", "Age", 0), ("alarms", "Alarms", 0)],
     })
 }
 

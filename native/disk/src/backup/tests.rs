@@ -2,8 +2,7 @@
 
 use super::*;
 use proptest::prelude::*;
-use raftwerk_kv::{Command, Request, Store};
-use std::ops::ControlFlow;
+use raftwerk_kv::{Command, Operation, Put, Request, Store, Transaction};
 
 fn store(items: &[(Vec<u8>, Vec<u8>)]) -> Store {
     let mut store = Store::new();
@@ -20,44 +19,63 @@ fn backup(store: &Store, prefix: &[u8]) -> Vec<u8> {
         node: 3,
         ..Head::default()
     };
-    let copy = Copy::new(store.clone(), prefix.into(), head);
+    let copy = Copy::new(store.clone(), prefix.into(), head, b"{}".to_vec());
     let (length, mut all) = (copy.length(), Vec::new());
-    copy.write(|piece| {
-        all.extend_from_slice(&piece);
-        ControlFlow::Continue(())
-    });
+    copy.write(&mut all).unwrap();
     assert_eq!(all.len() as u64, length);
     all
 }
 
-fn read(bytes: &[u8]) -> Result<(Head, Vec<KeyValue>), Bad> {
+fn read(bytes: &[u8]) -> Result<(Preamble, Vec<KeyValue>), Bad> {
     let mut reader = Reader::open(bytes)?;
     let mut found = Vec::new();
     while let Some(item) = reader.next_key()? {
         found.push(item);
     }
-    Ok((reader.head().clone(), found))
+    Ok((reader.preamble, found))
 }
 
 fn sample() -> Store {
     let item = |key: &[u8], value: &[u8]| (key.to_vec(), value.to_vec());
-    store(&[
+    let mut store = store(&[
         item(b"a/\xff", b"\0\xfe"),
         item(b"a/\n", b""),
         item(b"b", b"1"),
         item(b"b", &[7; 600_000]),
-    ])
+    ]);
+    let leased = Put {
+        lease: Some(-3),
+        ..Put::new("a/lock", "")
+    };
+    let grant = |lease| Command::GrantLease { lease, seconds: 9 };
+    let put = Command::Transaction(Transaction {
+        success: vec![Operation::Put(leased)],
+        ..Transaction::default()
+    });
+    for command in [grant(-3), grant(4), put] {
+        store.apply(store.applied() + 1, 0, &Request::from(command).encode());
+    }
+    store
 }
 
 #[test]
-fn a_backup_holds_keys_values_and_revisions() {
+fn a_backup_holds_keys_with_their_numbers_leases_and_users() {
     let store = sample();
-    let (head, found) = read(&backup(&store, b"")).expect("whole");
-    assert_eq!((head.revision, head.keys, head.node), (5, 3, 3));
+    let (
+        Preamble {
+            head,
+            users,
+            leases,
+        },
+        found,
+    ) = read(&backup(&store, b"")).expect("whole");
+    assert_eq!((head.revision, head.keys, head.node), (6, 4, 3));
     assert_eq!(found, store.range(b"", None, 10).items);
-    let (head, found) = read(&backup(&store, b"a/")).expect("whole");
-    assert_eq!((head.keys, found.len(), &*head.prefix), (2, 2, "a/"));
-    let (head, found) = read(&backup(&Store::new(), b"")).expect("whole");
+    assert_eq!((users, leases), (b"{}".to_vec(), store.leases().collect()));
+    let (Preamble { head, leases, .. }, found) = read(&backup(&store, b"a/")).expect("whole");
+    assert_eq!((head.keys, found.len(), &*head.prefix), (3, 3, "a/"));
+    assert_eq!(leases, [Lease { id: -3, seconds: 9 }]);
+    let (Preamble { head, .. }, found) = read(&backup(&Store::new(), b"")).expect("whole");
     assert_eq!((head.revision, found.len()), (1, 0));
 }
 
@@ -74,26 +92,28 @@ fn every_flipped_or_missing_byte_is_noticed() {
     assert!(read(&longer).is_err());
 }
 
-/// Every later version must read the bytes that this version writes.
+/// Every later version must read the bytes that this version writes, and those of format 1.
 #[test]
-fn the_format_is_kept() {
+fn the_formats_are_kept() {
     let store = store(&[(b"k".to_vec(), b"v".to_vec())]);
-    let bytes = backup(&store, b"");
-    let mut newer = bytes.clone();
-    newer[8] = 2;
-    assert!(matches!(read(&newer), Err(Bad::Newer { format: 2 })));
-    let head = br#"{"cluster":"feed","node":3,"revision":2,"prefix":"","keys":1,"version":""}"#;
-    let mut written = b"RWBACKUP\x01\0".to_vec();
-    written.extend([head.len() as u8, 0, 0, 0]);
-    written.extend(head);
-    written.push(1);
-    for number in [2_u8, 2, 1] {
-        written.extend([number, 0, 0, 0, 0, 0, 0, 0]);
-    }
-    written.extend(b"\x01\0\0\0\x01\0\0\0kv\0");
-    let sum = Sha256::digest(&written);
-    written.extend(sum);
-    assert_eq!(bytes, written);
+    let written = |format: u8, users_and_leases: &[u8], lease: &[u8]| {
+        let head = br#"{"cluster":"feed","node":3,"revision":2,"prefix":"","keys":1,"version":""}"#;
+        let start = [format, 0, head.len() as u8, 0, 0, 0];
+        let mut bytes = [&b"RWBACKUP"[..], &start, head, users_and_leases, &[1]].concat();
+        for number in [2_u8, 2, 1] {
+            bytes.extend([number, 0, 0, 0, 0, 0, 0, 0]);
+        }
+        bytes.extend([&b"\x01\0\0\0\x01\0\0\0"[..], lease, b"kv\0"].concat());
+        let sum = Sha256::digest(&bytes);
+        bytes.extend(sum);
+        bytes
+    };
+    let second = written(2, b"\x02\0\0\0{}\0\0\0\0\0\0\0\0", &[0; 8]);
+    assert_eq!(backup(&store, b""), second);
+    let (_, found) = read(&written(1, b"", b"")).expect("whole");
+    assert_eq!(found, store.range(b"", None, 9).items);
+    let newer = read(&written(3, b"", b""));
+    assert!(matches!(newer, Err(Bad::Newer { format: 3 })));
 }
 
 proptest! {

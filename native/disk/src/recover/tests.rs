@@ -85,8 +85,10 @@ fn the_last_copy_becomes_a_cluster_of_one_with_all_its_data() {
         (9, LogId::new(3, 10), 0)
     );
     assert_eq!(found.members.all(), [1, 2, 3].map(NodeId));
-    let store = found.store.clone();
-    found.create_cluster(ClusterId(7)).unwrap();
+    let mut store = found.store.clone();
+    let revision = found.create_cluster(ClusterId(7)).unwrap();
+    assert!(revision > 1_000_000_000);
+    store.skip_to(revision);
 
     let again = Survivor::read(path).unwrap();
     assert_eq!(

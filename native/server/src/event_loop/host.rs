@@ -4,7 +4,7 @@ use super::Parts;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
-use raftwerk_kv::{Answer, Store};
+use raftwerk_kv::{Answer, Request, SETTINGS_VERSION, Store};
 use raftwerk_node::settings::Settings;
 use raftwerk_node::{Accepted, Host};
 use raftwerk_peers::Peers;
@@ -66,6 +66,13 @@ impl Host for ServerHost {
         store: &Store,
     ) -> Result<Payload, u64> {
         let raise = store.settings().is_none();
+        // The members of a range are replicas, which may move to any node. All nodes know the formats
+        // up to the one that the map of ranges has needed.
+        if self.group != 0 && Request::version_of(&command) > SETTINGS_VERSION {
+            return self
+                .peers
+                .in_common_form(command, &self.peers.nodes(), raise);
+        }
         self.peers.in_common_form(command, members, raise)
     }
 

@@ -21,6 +21,7 @@ impl NodeOptions {
             lease_reads: self.lease_reads,
             enable_chaos: self.enable_chaos,
             quota_bytes: self.quota_bytes,
+            backups: self.backups.clone(),
             token_seconds: self.token_seconds,
             name: self.name.clone(),
             etcd_version: self.etcd_version.clone(),

@@ -65,7 +65,12 @@ impl<'a> Keeper<'a> {
             let attempt = Keeper::start(self.to, self.lease.lease);
             match timeout(self.share(20).max(ATTEMPT), attempt).await {
                 Ok(Ok(kept)) => self.renewed.set(kept.renewed.get()),
-                Ok(Err(failure)) if failure.answer == Some(ErrorKind::UnknownLease) => {
+                Ok(Err(failure))
+                    if matches!(
+                        failure.answer,
+                        Some(ErrorKind::UnknownLease | ErrorKind::OtherCluster)
+                    ) =>
+                {
                     return failure;
                 }
                 _ => sleep(PAUSE).await,

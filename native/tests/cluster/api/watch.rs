@@ -107,7 +107,10 @@ async fn the_parameters_choose_the_events() {
     ] {
         assert_eq!(problem(&past(&rig, query, &[]).await).kind, "bad_parameter");
     }
-    for query in ["key=", &format!("prefix={}", "x".repeat(1025))] {
+    for query in [
+        "key=",
+        &format!("prefix={}", "x".repeat(raftwerk_kv::MAX_KEY_BYTES + 1)),
+    ] {
         assert_eq!(problem(&past(&rig, query, &[]).await).kind, "bad_key");
     }
     let refused = past(&rig, "key=a", &[("last-event-id", "x")]).await;

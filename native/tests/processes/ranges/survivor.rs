@@ -61,8 +61,14 @@ impl Fleet {
         );
         let said: Value = serde_json::from_str(&self.run(node, &line).unwrap()).unwrap();
         let reader = Reader::open(std::fs::File::open(file).unwrap()).unwrap();
-        assert_eq!(said["omitted_entries"], reader.head().omitted_entries);
-        (reader.head().keys, reader.head().omitted_entries)
+        assert_eq!(
+            said["omitted_entries"],
+            reader.preamble.head.omitted_entries
+        );
+        (
+            reader.preamble.head.keys,
+            reader.preamble.head.omitted_entries,
+        )
     }
 }
 
@@ -147,7 +153,7 @@ async fn the_advised_choice_among_survivors_has_the_acknowledged_writes() {
         let said = fleet.run(node, &line).unwrap();
         fleet.kill(node);
         let reader = Reader::open(std::fs::File::open(file).unwrap()).unwrap();
-        let head = reader.head();
+        let head = &reader.preamble.head;
         let (term, index) = (head.last_term.unwrap(), head.last_index.unwrap());
         assert!(said.contains(&format!("in term {term} at index {index}")));
         saved.push(((term, index), head.keys));

@@ -1,11 +1,11 @@
 //! Requests to the store, its snapshots and backups.
 
 use super::Samples;
-use crate::backup::write;
-use raftwerk_disk::backup::Head;
+use raftwerk_api::etcd::snapshot::Snapshot;
+use raftwerk_disk::backup::{Copy, Head, Preamble};
 use raftwerk_kv::{
-    Command, Compare, Expect, Keys, Operation, Order, Put, Range, Relation, Request, Store, Target,
-    Transaction,
+    Command, Compare, Expect, ImportStep, Keys, Operation, Order, Put, Range, Relation, Request,
+    Store, Target, Transaction,
 };
 
 /// Every request.
@@ -51,7 +51,33 @@ pub fn requests() -> Samples {
             "raised",
             Request::raised(&plain(Command::delete("key")), 4).expect("it is older"),
         ),
+        ("import", plain(import(piece()))),
     ]
+}
+
+fn import(step: ImportStep) -> Command {
+    Command::Import { id: 9, step }
+}
+
+fn piece() -> ImportStep {
+    let store = versions(Store::new());
+    ImportStep::Add {
+        leases: store.leases().collect(),
+        items: store.range(b"", None, 9).items,
+    }
+}
+
+/// A store after these steps of an import.
+fn imported(steps: impl IntoIterator<Item = ImportStep>) -> Store {
+    let mut store = Store::new();
+    for step in steps {
+        store.apply(
+            store.applied() + 1,
+            0,
+            &Request::from(import(step)).encode(),
+        );
+    }
+    store
 }
 
 /// Every comparison and every operation.
@@ -111,7 +137,14 @@ pub fn stores() -> Samples {
     for (at, request) in requests.iter().enumerate() {
         store.apply(at as u64 + 1, 1_000 + at as u64, &request.encode());
     }
+    let keys = versions(Store::new()).keys() as u64;
+    let finish = ImportStep::Finish { keys, revision: 99 };
     vec![
+        ("importing", imported([ImportStep::Begin, piece()]).encode()),
+        (
+            "imported",
+            imported([ImportStep::Begin, piece(), finish]).encode(),
+        ),
         ("empty", empty),
         ("full", store.encode()),
         ("versions", versions(Store::new()).encode()),
@@ -158,7 +191,7 @@ fn with_settings() -> Store {
     store
 }
 
-/// Backups: an empty one, and one with keys that are not text.
+/// Backups: an empty one, one with keys that are not text, and one with leases and users.
 pub fn backups() -> Samples {
     let mut store = Store::new();
     let keys: [&[u8]; 3] = [b"a", b"a/b", &[0xff]];
@@ -167,15 +200,36 @@ pub fn backups() -> Samples {
         store.apply(at as u64 + 1, 0, &put.encode());
     }
     let items = store.range(b"", None, 9).items;
-    let head = |keys| Head {
-        cluster: "feed".to_string(),
-        node: 1,
-        revision: 4,
-        keys,
-        ..Head::default()
-    };
+    let mut preamble = Preamble::default();
+    (
+        preamble.head.cluster,
+        preamble.head.node,
+        preamble.head.revision,
+    ) = ("feed".into(), 1, 4);
+    let mut whole = Vec::new();
+    whole_backup().write(&mut whole).expect("it is in memory");
     vec![
-        ("empty", write(&head(0), &[])),
-        ("full", write(&head(3), &items)),
+        ("empty", preamble.clone().with_keys(&[])),
+        ("full", preamble.with_keys(&items)),
+        ("whole", whole),
     ]
+}
+
+/// A snapshot of etcd with a branch and a node of two pages. Small pages leave fewer bytes unused.
+pub fn etcd_snapshots() -> Samples {
+    let mut bytes = Vec::new();
+    let written = Snapshot::of(&whole_backup(), 512).write(&mut bytes);
+    written.expect("it is in memory");
+    vec![("whole", bytes)]
+}
+
+fn whole_backup() -> Copy {
+    let mut store = versions(Store::new());
+    let puts = (0..6).map(|at| Command::put([b'k', at], vec![at; 90 * usize::from(at)]));
+    for command in puts.chain([Command::delete("b")]) {
+        store.apply(store.applied() + 1, 0, &Request::from(command).encode());
+    }
+    let users = r#"{"enabled":true,"users":{"root":{"roles":["root"],"password":"$2a$","since":1}},
+        "roles":{"staff":[{"key":[97],"end":[],"right":"read"}]}}"#;
+    Copy::new(store, [].into(), Head::default(), users.into())
 }

@@ -1,0 +1,80 @@
+//! The bytes of the steps of an import. A snapshot holds what is staged as one large piece.
+
+use super::{Form, read_key_value, write_key_value};
+use crate::answer::KeyValue;
+use crate::codec::{DecodeError, Reader, Sink};
+use crate::import::ImportStep;
+use crate::leases::Lease;
+
+pub(super) fn write_step(out: &mut impl Sink, step: &ImportStep) {
+    match step {
+        ImportStep::Begin => out.byte(0),
+        ImportStep::Add { leases, items } => {
+            out.byte(1);
+            write_piece(out, &mut leases.iter().copied(), &mut items.iter());
+        }
+        ImportStep::Finish { keys, revision } => {
+            out.byte(2);
+            out.number(*keys);
+            out.number(*revision);
+        }
+        ImportStep::Abort => out.byte(3),
+    }
+}
+
+pub(super) fn read_step(from: &mut Reader) -> Result<ImportStep, DecodeError> {
+    Ok(match from.byte()? {
+        0 => ImportStep::Begin,
+        1 => {
+            let (leases, items) = read_piece(from)?;
+            ImportStep::Add { leases, items }
+        }
+        2 => ImportStep::Finish {
+            keys: from.number()?,
+            revision: from.number()?,
+        },
+        3 => ImportStep::Abort,
+        found => return Err(DecodeError::Choice { of: "step", found }),
+    })
+}
+
+pub(crate) fn write_piece(
+    out: &mut impl Sink,
+    leases: &mut dyn Iterator<Item = Lease>,
+    items: &mut dyn Iterator<Item = &KeyValue>,
+) {
+    for lease in leases {
+        out.flag(true);
+        out.signed(lease.id);
+        out.number(lease.seconds);
+    }
+    out.flag(false);
+    for item in items {
+        out.flag(true);
+        write_key_value(out, item, Form::Leases);
+    }
+    out.flag(false);
+}
+
+pub(crate) fn read_piece(from: &mut Reader) -> Result<(Vec<Lease>, Vec<KeyValue>), DecodeError> {
+    let (mut leases, mut items): (Vec<Lease>, Vec<KeyValue>) = Default::default();
+    while from.flag("lease flag")? {
+        let (id, seconds) = (from.signed()?, from.number()?);
+        let lease = Lease { id, seconds };
+        if !lease.is_possible() || leases.last().is_some_and(|last| last.id >= id) {
+            return Err(DecodeError::Inconsistent("leases"));
+        }
+        leases.push(lease);
+    }
+    while from.flag("key flag")? {
+        let item = read_key_value(from, Form::Leases)?;
+        if !item.can_be_imported() {
+            return Err(DecodeError::Inconsistent("revisions of a key"));
+        }
+        if items.last().is_some_and(|last| last.key >= item.key) {
+            return Err(DecodeError::Inconsistent("order of keys"));
+        }
+        items.push(item);
+    }
+    Ok((leases, items))
+}

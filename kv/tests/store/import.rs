@@ -1,0 +1,145 @@
+//! Request format 6: imports and long keys.
+
+use crate::{Log, bytes, item};
+use raftwerk_kv::{
+    Answer, Command, ImportStep, KeyValue, Keys, Lease, MAX_KEY_BYTES, MAX_SHORT_KEY_BYTES,
+    Operation, Request, Store, StoreError, Transaction, Watch,
+};
+
+const LEASE: Lease = Lease { id: 7, seconds: 9 };
+
+fn items() -> Vec<KeyValue> {
+    let lock = KeyValue {
+        lease: LEASE.id,
+        ..item("lock", "held", [40, 40, 1])
+    };
+    vec![item("a", "1", [2, 30, 5]), lock]
+}
+
+fn steps(revision: u64) -> [ImportStep; 4] {
+    let add = |leases: &[Lease], at: usize| ImportStep::Add {
+        leases: leases.to_vec(),
+        items: vec![items()[at].clone()],
+    };
+    let finish = ImportStep::Finish { keys: 2, revision };
+    [ImportStep::Begin, add(&[LEASE], 0), add(&[], 1), finish]
+}
+
+impl Log {
+    /// Also checks that the store survives a snapshot afterwards.
+    fn import(&mut self, id: u64, step: ImportStep) -> Result<(), StoreError> {
+        let answer = self.submit(Command::Import { id, step });
+        assert_eq!(Answer::decode(&answer.encode()).as_ref(), Ok(&answer));
+        assert_eq!(Store::decode(&self.store.encode()).unwrap(), self.store);
+        match answer {
+            Answer::Imported { .. } => Ok(()),
+            Answer::Refused(error) => Err(error),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[test]
+fn no_client_sees_or_disturbs_an_import_whose_steps_are_repeated() {
+    let mut log = Log::default();
+    let write = Request::tagged(log.open(), 1, Command::put("a", "2"));
+    for step in steps(1_000) {
+        assert_eq!((log.store.keys(), log.store.leases().count()), (0, 0));
+        if step != ImportStep::Begin {
+            let refused = Answer::Refused(StoreError::Importing);
+            assert_eq!(log.submit(write.clone()), refused);
+        }
+        assert_eq!(log.import(5, step.clone()), Ok(()));
+        assert_eq!(log.import(5, step), Ok(()));
+    }
+    for late in steps(2_000) {
+        assert_eq!(log.import(5, late), Ok(()));
+    }
+    assert_eq!(log.store.range(b"", None, 9).items, items());
+    assert_eq!(Vec::from_iter(log.store.leases()), [LEASE]);
+    assert_eq!((log.store.revision(), log.store.bytes()), (1_000, 10));
+
+    // The session has not kept the refusal.
+    log.submit(write);
+    assert_eq!(log.store.get(b"a"), Some(&item("a", "2", [2, 1_001, 6])));
+    log.submit(Command::RevokeLeases { leases: vec![7] });
+    assert_eq!(log.store.get(b"lock"), None);
+    assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
+    assert_eq!(log.import(6, ImportStep::Begin), Err(StoreError::NotEmpty));
+}
+
+#[test]
+fn an_interrupted_import_is_replaced_or_aborted() {
+    let mut log = Log::default();
+    let [begin, first, second, finish] = steps(0);
+    for (id, step, expected) in [
+        (1, &begin, Ok(())),
+        (1, &first, Ok(())),
+        (2, &begin, Ok(())),
+        (1, &second, Err(StoreError::NoSuchImport)),
+        (2, &second, Err(StoreError::NoSuchLease)),
+        (2, &first, Ok(())),
+        (2, &finish, Err(StoreError::IncompleteImport)),
+        (3, &ImportStep::Abort, Ok(())),
+        (2, &finish, Err(StoreError::NoSuchImport)),
+    ] {
+        assert_eq!(log.import(id, step.clone()), expected, "{id}: {step:?}");
+    }
+    log.put("b", "1");
+    assert_eq!((log.store.keys(), log.store.revision()), (1, 2));
+}
+
+#[test]
+fn only_a_watch_that_has_missed_nothing_continues_after_an_import() {
+    for (asked, revision) in [(0, 41), (51, 51), (1_000, 1_000)] {
+        let mut log = Log::default();
+        for step in steps(asked) {
+            log.import(1, step).unwrap();
+        }
+        assert_eq!(log.store.revision(), revision);
+        log.put("b", "1");
+        let next = |after| Watch::new(Keys::all(), after).read(&log.store, 99);
+        assert!(next(1).is_err() && next(revision - 2).is_err());
+        assert_eq!(next(revision - 1).unwrap().unwrap().revision, revision + 1);
+    }
+}
+
+#[test]
+fn new_leases_do_not_get_the_ids_of_lost_ones() {
+    let mut log = Log::default();
+    log.put("a", "1");
+    log.store.skip_to(1_000);
+    assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
+    let (lease, seconds) = (0, 5);
+    log.submit(Command::GrantLease { lease, seconds });
+    assert_eq!(log.store.leases().next().unwrap().id, 1_002);
+}
+
+#[test]
+fn only_a_long_key_needs_the_new_formats() {
+    let mut log = Log::default();
+    let short = MAX_SHORT_KEY_BYTES;
+    for (length, request, snapshot) in [(short, 2, 1), (short + 1, 6, 4), (MAX_KEY_BYTES, 6, 4)] {
+        let key = "k".repeat(length);
+        log.put(&key, "v");
+        assert!(log.store.get(key.as_bytes()).is_some());
+        let state = log.store.encode();
+        let versions = (log.entries.last().unwrap()[0], state[0]);
+        assert_eq!(versions, (request, snapshot));
+        assert_eq!(Store::decode(&state).unwrap(), log.store);
+    }
+    let within = |operation| Transaction {
+        failure: vec![operation],
+        ..Transaction::default()
+    };
+    let keys = Keys::Between(bytes("a"), bytes(&"z".repeat(short + 1)));
+    let previous = false;
+    let inner = within(Operation::Delete { keys, previous });
+    log.submit(Command::Transaction(within(Operation::Transaction(inner))));
+    for mut older in log.entries.split_off(2) {
+        assert!(Request::decode(&older).is_ok());
+        older.truncate(older.len() - 4);
+        older[0] = 5;
+        assert_eq!(log.append(Request::sealed(older)), Answer::Malformed);
+    }
+}

@@ -1,0 +1,178 @@
+//! The backups that a node writes by itself, at an interval (`--backup-dir`).
+//!
+//! Time and revision are in the name of each file, so the folder is all the state there is, and a node
+//! that starts again keeps its rhythm.
+
+use super::{Source, copy, place};
+use crate::group::Group;
+use raftwerk_disk::backup::{Copy, Partial};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::unapplied::Unapplied;
+use std::fs::DirBuilder;
+use std::io::{self, BufWriter};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, SystemTime};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+/// Longest wait after a failure, in seconds.
+const RETRY: u64 = 60;
+
+/// Where and how often a node writes backups.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupSchedule {
+    /// `--backup-dir`.
+    pub dir: PathBuf,
+    /// `--backup-interval`, in seconds.
+    pub interval: u64,
+    /// `--backup-keep`.
+    pub keep: usize,
+}
+
+/// The scheduled backups of one node.
+pub struct Backups {
+    schedule: BackupSchedule,
+    /// The names of its files begin with this. Other files are left alone.
+    prefix: String,
+    /// When the newest one was made, or else when the node started; in seconds since 1970.
+    newest: AtomicU64,
+}
+
+/// A file in the folder.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Saved {
+    time: u64,
+    revision: u64,
+    is_complete: bool,
+    path: PathBuf,
+}
+
+impl Backups {
+    pub fn new(schedule: BackupSchedule, cluster: &str, node: u64) -> Backups {
+        Backups {
+            schedule,
+            prefix: format!("{}-node{node}-", cluster.trim_start_matches('0')),
+            newest: AtomicU64::new(now()),
+        }
+    }
+
+    /// The metric: its name, its help and its value.
+    pub fn age(&self) -> (&'static str, &'static str, usize) {
+        let help = "Age of the newest scheduled backup; without one, the time since the start";
+        let age = now().saturating_sub(self.newest.load(Relaxed));
+        ("backup_age_seconds", help, age as usize)
+    }
+
+    /// Writes a backup, and then removes the old ones.
+    fn save(&self, copy: &Copy, time: u64) -> Result<PathBuf, String> {
+        let (dir, revision) = (&self.schedule.dir, copy.store().revision());
+        let failed = |why: io::Error| format!("{}: {why}", dir.display());
+        let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+        made.map_err(failed)?;
+        let path = dir.join(format!("{}{time}-r{revision}.backup", self.prefix));
+        let partial = Partial::begin(&path)?;
+        copy.write(BufWriter::new(&partial.file)).map_err(failed)?;
+        partial.finish(true).map_err(|why| why.to_string())?;
+        self.newest.store(time, Relaxed);
+        for old in self.surplus(revision) {
+            if let Err(why) = std::fs::remove_file(&old) {
+                warn!("cannot remove the old backup {}: {why}", old.display());
+            }
+        }
+        Ok(path)
+    }
+
+    /// The files that are not kept. One of a later revision stays: the cluster has lost its data, and
+    /// its new backups must not displace those that are needed now.
+    fn surplus(&self, revision: u64) -> Vec<PathBuf> {
+        let earlier = self.saved().into_iter();
+        let earlier = earlier.filter(|one| one.revision <= revision);
+        let (mut complete, mut surplus): (Vec<_>, Vec<_>) =
+            earlier.partition(|one| one.is_complete);
+        // By revision first, since the clock may have been set back.
+        complete.sort_by_key(|one| (one.revision, one.time));
+        complete.truncate(complete.len().saturating_sub(self.schedule.keep));
+        surplus.extend(complete);
+        surplus.into_iter().map(|one| one.path).collect()
+    }
+
+    /// The files of this node, oldest first.
+    fn saved(&self) -> Vec<Saved> {
+        let read = |path: PathBuf| {
+            let name = path.file_name()?.to_str()?.strip_prefix(&self.prefix)?;
+            let (numbers, ending) = name.split_once('.')?;
+            let (time, revision) = numbers.split_once("-r")?;
+            ["backup", "backup.partial"]
+                .contains(&ending)
+                .then_some(Saved {
+                    time: time.parse().ok()?,
+                    revision: revision.parse().ok()?,
+                    is_complete: ending == "backup",
+                    path: path.clone(),
+                })
+        };
+        let files = std::fs::read_dir(&self.schedule.dir).into_iter().flatten();
+        let mut saved = Vec::from_iter(files.filter_map(|file| read(file.ok()?.path())));
+        saved.sort();
+        saved
+    }
+}
+
+/// Writes the backups of this node, if it has a schedule. Never returns.
+pub async fn keep_schedule(main: &Group) {
+    let Some(backups) = &main.node.backups else {
+        return std::future::pending().await;
+    };
+    let (interval, own) = (backups.schedule.interval, Arc::clone(backups));
+    let saved = spawn_blocking(move || own.saved())
+        .await
+        .unwrap_or_default();
+    let mut wait = 0;
+    if let Some(newest) = saved.iter().rfind(|one| one.is_complete) {
+        backups.newest.store(newest.time, Relaxed);
+        wait = interval.saturating_sub(now().saturating_sub(newest.time));
+    }
+    loop {
+        sleep(Duration::from_secs(wait)).await;
+        let mut leader = main.leader.clone();
+        drop(leader.wait_for(|known| known.leader.is_some()).await);
+        let began = now();
+        wait = match back_up(main, Arc::clone(backups), began).await {
+            Ok(path) => {
+                info!("wrote the backup {}", path.display());
+                interval.saturating_sub(now().saturating_sub(began)).max(1)
+            }
+            Err(why) => {
+                warn!("cannot write a backup, and will try again: {why}");
+                interval.min(RETRY)
+            }
+        };
+    }
+}
+
+async fn back_up(main: &Group, backups: Arc<Backups>, time: u64) -> Result<PathBuf, String> {
+    let said = |error: ApiError| error.problem().detail.clone();
+    let place = place().map_err(said)?;
+    let store = main.store(true).await.map_err(said)?;
+    if !main.node.settings().ranges.ranges.is_empty() {
+        let why = "the cluster has ranges; save each of them with `raftwerk backup --range NAME`";
+        return Err(why.to_string());
+    }
+    let unapplied = Unapplied::default();
+    let source = Source { store, unapplied };
+    let copy = copy(main, source, Arc::default()).await.map_err(said)?;
+    let saved = spawn_blocking(move || {
+        let _place = place;
+        backups.save(&copy, time)
+    });
+    saved.await.map_err(|why| why.to_string())?
+}
+
+fn now() -> u64 {
+    let since = SystemTime::UNIX_EPOCH.elapsed();
+    since.unwrap_or_default().as_secs()
+}

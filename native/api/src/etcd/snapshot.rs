@@ -1,0 +1,76 @@
+//! Snapshots of etcd 3.4 to 3.6: a file of bbolt, followed by its SHA-256. `import` makes a backup of
+//! one, and `export` makes one of a backup.
+//!
+//! | bucket      | key                                                  | value                   |
+//! |-------------|------------------------------------------------------|-------------------------|
+//! | `key`       | revision, `_`, place in the revision, `t` if deleted | a version of a key      |
+//! | `meta`      | names, such as that of the last compaction           | a revision as above     |
+//! | `lease`     | the id                                               | [`StoredLease`]         |
+//! | `auth`      | whether users are enabled; a count of their changes  | a byte; a number        |
+//! | `authUsers` | the name                                             | [`StoredUser`]          |
+//! | `authRoles` | the name                                             | [`StoredRole`]          |
+//! | `raftwerk`  | `head`; only in our files, and ignored by etcd       | the header of a backup  |
+//!
+//! Numbers are big-endian. Members and alarms belong to a cluster, so neither direction keeps them.
+
+mod export;
+mod import;
+#[cfg(test)]
+mod tests;
+
+pub use export::Snapshot;
+pub use import::to_backup;
+
+use super::proto::authpb::{Permission, UserAddOptions};
+use bytes::Bytes;
+use prost::Message;
+
+const KEYS: &str = "key";
+const META: &str = "meta";
+const LEASES: &str = "lease";
+const AUTH: &str = "auth";
+const USERS: &str = "authUsers";
+const ROLES: &str = "authRoles";
+const OURS: &str = "raftwerk";
+
+const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
+const AUTH_ENABLED: &[u8] = b"authEnabled";
+const AUTH_REVISION: &[u8] = b"authRevision";
+
+/// Ends the key of a deletion.
+const TOMBSTONE: u8 = b't';
+
+/// The length of the SHA-256 at the end.
+pub(super) const CHECKSUM: u64 = 32;
+
+/// etcd's `leasepb.Lease`.
+#[derive(Message)]
+struct StoredLease {
+    #[prost(int64, tag = "1")]
+    id: i64,
+    #[prost(int64, tag = "2")]
+    seconds: i64,
+}
+
+/// etcd's `authpb.User`.
+#[derive(Message)]
+struct StoredUser {
+    #[prost(string, tag = "1")]
+    name: String,
+    /// The text form of bcrypt. A password that was set here is our JSON, which matches nothing in etcd.
+    #[prost(bytes = "bytes", tag = "2")]
+    password: Bytes,
+    #[prost(string, repeated, tag = "3")]
+    roles: Vec<String>,
+    #[prost(message, optional, tag = "4")]
+    options: Option<UserAddOptions>,
+}
+
+/// etcd's `authpb.Role`.
+#[derive(Message)]
+struct StoredRole {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(message, repeated, tag = "2")]
+    permissions: Vec<Permission>,
+}

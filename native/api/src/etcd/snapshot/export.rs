@@ -1,0 +1,186 @@
+//! Makes a snapshot of etcd from a backup. To etcd it looks like a store that was just compacted at
+//! its newest revision.
+
+use super::{
+    AUTH, AUTH_ENABLED, AUTH_REVISION, CHECKSUM, COMPACTIONS, KEYS, LEASES, META, OURS, ROLES,
+    StoredLease, StoredRole, StoredUser, TOMBSTONE, USERS,
+};
+use crate::etcd::proto::authpb::UserAddOptions;
+use crate::etcd::{auth, responses};
+use crate::users_of;
+use prost::Message;
+use raftwerk_disk::backup::Copy;
+use raftwerk_disk::backup::bolt::{Bucket, Layout, Value};
+use raftwerk_kv::Change;
+use raftwerk_node::access::{Access, Password};
+use ring::digest::{Context, SHA256};
+use std::io::{self, Write};
+
+/// The buckets that etcd's tools expect, and that have nothing of a backup.
+const EMPTY: [&str; 4] = ["alarm", "cluster", "members", "members_removed"];
+
+/// A snapshot that is ready to be written.
+pub struct Snapshot(Layout<Stored>);
+
+/// Keys and values are not copied before their turn.
+enum Stored {
+    Bytes(Vec<u8>),
+    Change(Change),
+}
+
+type Entries = Vec<(Vec<u8>, Stored)>;
+
+impl Value for Stored {
+    fn length(&self) -> usize {
+        match self {
+            Stored::Bytes(bytes) => bytes.len(),
+            Stored::Change(change) => responses::record(change.clone()).encoded_len(),
+        }
+    }
+
+    fn append_to(&self, out: &mut Vec<u8>) {
+        match self {
+            Stored::Bytes(bytes) => out.extend(bytes),
+            Stored::Change(change) => out.extend(responses::record(change.clone()).encode_to_vec()),
+        }
+    }
+}
+
+impl Snapshot {
+    /// The page size of most machines. etcd takes it from the file.
+    pub const PAGE_SIZE: usize = 4_096;
+
+    /// Lays out a backup of all keys, which takes a moment with millions of them.
+    #[must_use]
+    pub fn of(backup: &Copy, page_size: usize) -> Snapshot {
+        let preamble = backup.preamble();
+        let leases = preamble.leases.iter().map(|lease| {
+            let (id, seconds) = (lease.id, lease.seconds.cast_signed());
+            entry(
+                &id.to_be_bytes(),
+                StoredLease { id, seconds }.encode_to_vec(),
+            )
+        });
+        let head = serde_json::to_vec(&preamble.head).expect("strings and numbers can be written");
+        let access = users_of(preamble).expect("this node wrote them");
+        let mut buckets = vec![
+            (KEYS, keys(backup)),
+            (META, meta(preamble.head.revision)),
+            (LEASES, leases.collect()),
+            (OURS, vec![entry(b"head", head)]),
+        ];
+        buckets.extend(users_and_roles(access.unwrap_or_default()));
+        buckets.extend(EMPTY.map(|name| (name, Vec::new())));
+        Snapshot(Layout::new(page_size, buckets))
+    }
+
+    /// Its length in bytes.
+    #[must_use]
+    pub fn length(&self) -> u64 {
+        self.0.length() + CHECKSUM
+    }
+
+    /// Writes it. `to` is flushed before the checksum, which etcd sends as a piece of its own.
+    ///
+    /// # Errors
+    /// Those of `to`.
+    pub fn write(&self, to: impl Write) -> io::Result<()> {
+        let mut summed = Summed(to, Context::new(&SHA256));
+        self.0.write(&mut summed)?;
+        let Summed(mut to, sum) = summed;
+        to.flush()?;
+        to.write_all(sum.finish().as_ref())?;
+        to.flush()
+    }
+}
+
+fn entry(key: &[u8], value: Vec<u8>) -> (Vec<u8>, Stored) {
+    (key.to_vec(), Stored::Bytes(value))
+}
+
+fn revision_key(revision: u64, place: u64) -> Vec<u8> {
+    [&revision.to_be_bytes()[..], b"_", &place.to_be_bytes()].concat()
+}
+
+/// All keys, and the deletions of the newest revision, since a watch may still begin there.
+fn keys(backup: &Copy) -> Entries {
+    let store = backup.store();
+    let newest = store.changes_after(store.revision() - 1, usize::MAX);
+    let newest = newest.map(|changes| changes.items).unwrap_or_default();
+    let mut changes = Vec::from_iter(backup.items().map(Change::Put));
+    changes.extend(
+        newest
+            .into_iter()
+            .filter(|change| !matches!(change, Change::Put(_))),
+    );
+    changes.sort_by_key(Change::revision);
+    let (mut revision, mut place) = (0, 0);
+    let entries = changes.into_iter().map(|change| {
+        place = if change.revision() == revision {
+            place + 1
+        } else {
+            0
+        };
+        revision = change.revision();
+        let mut key = revision_key(revision, place);
+        key.extend(matches!(change, Change::Deleted { .. }).then_some(TOMBSTONE));
+        (key, Stored::Change(change))
+    });
+    entries.collect()
+}
+
+/// The compaction also tells etcd the revision, if no key has it.
+fn meta(revision: u64) -> Entries {
+    let mut entries = vec![entry(b"consistent_index", vec![0; 8])];
+    if revision > 1 {
+        entries.extend(COMPACTIONS.map(|name| entry(name, revision_key(revision, 0))));
+    }
+    entries
+}
+
+fn users_and_roles(access: Access) -> [Bucket<Stored>; 3] {
+    let state = vec![
+        entry(AUTH_ENABLED, vec![access.enabled.into()]),
+        // etcd counts from 1.
+        entry(AUTH_REVISION, access.revision.max(1).to_be_bytes().to_vec()),
+    ];
+    let users = access.users.into_iter().map(|(name, user)| {
+        let no_password = user.password.is_none();
+        let password = match user.password {
+            None => Vec::new(),
+            Some(Password::Bcrypt(hash)) => hash.into_bytes(),
+            Some(ours) => serde_json::to_vec(&ours).expect("numbers can be written"),
+        };
+        let user = StoredUser {
+            name,
+            password: password.into(),
+            roles: Vec::from_iter(user.roles),
+            options: Some(UserAddOptions { no_password }),
+        };
+        entry(user.name.as_bytes(), user.encode_to_vec())
+    });
+    let roles = access.roles.into_iter().map(|(name, permissions)| {
+        let permissions = permissions.into_iter().map(auth::message).collect();
+        let role = StoredRole { name, permissions };
+        entry(role.name.as_bytes(), role.encode_to_vec())
+    });
+    [
+        (AUTH, state),
+        (USERS, users.collect()),
+        (ROLES, roles.collect()),
+    ]
+}
+
+struct Summed<W>(W, Context);
+
+impl<W: Write> Write for Summed<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let written = self.0.write(bytes)?;
+        self.1.update(&bytes[..written]);
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}

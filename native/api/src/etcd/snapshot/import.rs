@@ -1,0 +1,233 @@
+//! Makes a backup from a snapshot of etcd: the newest version of each key, the leases, users and roles.
+//!
+//! etcd sorts by revision, and a backup by key. So a first pass notes where the newest version of each
+//! key is, and a second copies them. Memory holds the keys, but not their values.
+
+use super::{
+    AUTH, AUTH_ENABLED, AUTH_REVISION, CHECKSUM, COMPACTIONS, KEYS, LEASES, META, OURS, ROLES,
+    StoredLease, StoredRole, StoredUser, TOMBSTONE, USERS,
+};
+use crate::etcd::auth;
+use crate::etcd::proto::mvccpb;
+use prost::Message;
+use raftwerk_disk::backup::bolt::Database;
+use raftwerk_disk::backup::{Bad, Head, Preamble, Writer};
+use raftwerk_kv::{KeyValue, Lease, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES};
+use raftwerk_node::access::{Access, Password, Permission, User};
+use raftwerk_wire::access::Right;
+use ring::digest::{Context, SHA256};
+use std::collections::BTreeMap;
+use std::io::{Read, Seek, SeekFrom, Write};
+
+/// The database before the checksum is a multiple of this.
+const SECTOR: u64 = 512;
+
+/// Room in the settings for what they have beside users and roles.
+const OTHER_SETTINGS_BYTES: usize = 64 << 10;
+
+const UNREADABLE: Bad = Bad::Damaged("a record of etcd cannot be read");
+
+/// Where the newest version of each key is in the file, and its length.
+type Places = BTreeMap<Box<[u8]>, (u64, usize)>;
+
+/// Writes the backup, and reports how many of how many keys are done. Returns whether the snapshot has a
+/// checksum, which a copy of etcd's file `member/snap/db` lacks.
+///
+/// # Errors
+/// What is wrong with the snapshot, or does not fit a store.
+pub fn to_backup(
+    mut snapshot: impl Read + Seek,
+    to: impl Write,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<bool, Bad> {
+    let has_checksum = check_sum(&mut snapshot)?;
+    let mut database = Database::open(snapshot)?;
+    let (places, newest) = places(&mut database)?;
+    let revision = newest.max(compaction(&mut database)?).max(1);
+    let keys = places.len() as u64;
+    let preamble = Preamble {
+        head: Head {
+            keys,
+            ..head(&mut database, revision)?
+        },
+        users: users(&mut database)?,
+        leases: leases(&mut database)?,
+    };
+    let mut writer = Writer::begin(to, &preamble)?;
+    for (done, (offset, length)) in (1..).zip(places.into_values()) {
+        let mut item = item(decode(&database.bytes_at(offset, length)?)?)?;
+        // etcd keeps such a key for good, too.
+        if !preamble.has_lease(item.lease) {
+            item.lease = 0;
+        }
+        writer.push(&item)?;
+        progress(done, keys);
+    }
+    writer.finish()?;
+    Ok(has_checksum)
+}
+
+fn check_sum(snapshot: &mut (impl Read + Seek)) -> Result<bool, Bad> {
+    let length = snapshot.seek(SeekFrom::End(0))?;
+    match length % SECTOR {
+        0 => return Ok(false),
+        CHECKSUM => snapshot.rewind()?,
+        _ => {
+            return Err(Bad::Damaged(
+                "no snapshot of etcd has this length; it may be incomplete",
+            ));
+        }
+    }
+    let mut left = length - CHECKSUM;
+    let (mut sum, mut buffer) = (Context::new(&SHA256), vec![0; left.min(64 << 10) as usize]);
+    while left > 0 {
+        buffer.truncate(left.min(64 << 10) as usize);
+        snapshot.read_exact(&mut buffer)?;
+        sum.update(&buffer);
+        left -= buffer.len() as u64;
+    }
+    let mut written = [0; CHECKSUM as usize];
+    snapshot.read_exact(&mut written)?;
+    if sum.finish().as_ref() != written {
+        return Err(Bad::Damaged("the checksum does not match"));
+    }
+    Ok(true)
+}
+
+/// Also returns the revision of the last change.
+fn places(database: &mut Database<impl Read + Seek>) -> Result<(Places, u64), Bad> {
+    let (mut places, mut last) = (Places::new(), Vec::new());
+    let exists = database.each(KEYS, &mut |entry| {
+        if *entry.key <= *last {
+            return Err(Bad::Damaged("the revisions are out of order"));
+        }
+        entry.key.clone_into(&mut last);
+        let key = decode::<mvccpb::KeyValue>(entry.value)?.key[..].into();
+        match entry.key.get(17..) {
+            Some([]) => places.insert(key, (entry.offset, entry.value.len())),
+            Some([TOMBSTONE]) => places.remove(&key),
+            _ => return Err(UNREADABLE),
+        };
+        Ok(())
+    })?;
+    if !exists {
+        let why = "it is a database of bbolt, but not one of etcd";
+        return Err(Bad::Unfit(why.to_string()));
+    }
+    Ok((places, number(&last).unwrap_or(0)))
+}
+
+/// The revision of the last compaction, which may have removed the last change.
+fn compaction(database: &mut Database<impl Read + Seek>) -> Result<u64, Bad> {
+    let mut revision = 0;
+    database.each(META, &mut |entry| {
+        if COMPACTIONS.contains(&entry.key) {
+            revision = number(entry.value)?.max(revision);
+        }
+        Ok(())
+    })?;
+    Ok(revision)
+}
+
+/// Our own header says whether the snapshot was stale, unless etcd has run on the file since.
+fn head(database: &mut Database<impl Read + Seek>, revision: u64) -> Result<Head, Bad> {
+    let mut ours = None;
+    database.each(OURS, &mut |entry| {
+        ours = serde_json::from_slice::<Head>(entry.value).ok();
+        Ok(())
+    })?;
+    let ours = ours.filter(|head| head.revision == revision);
+    Ok(Head {
+        revision,
+        ..ours.unwrap_or_default()
+    })
+}
+
+fn leases(database: &mut Database<impl Read + Seek>) -> Result<Vec<Lease>, Bad> {
+    let mut leases = BTreeMap::new();
+    database.each(LEASES, &mut |entry| {
+        let StoredLease { id, seconds } = decode(entry.value)?;
+        let seconds = seconds.max(1).cast_unsigned().min(MAX_LEASE_SECONDS);
+        leases.insert(id, Lease { id, seconds });
+        Ok(())
+    })?;
+    Ok(leases.into_values().filter(Lease::is_possible).collect())
+}
+
+fn users(database: &mut Database<impl Read + Seek>) -> Result<Vec<u8>, Bad> {
+    let mut access = Access::default();
+    database.each(AUTH, &mut |entry| {
+        match entry.key {
+            AUTH_ENABLED => access.enabled = entry.value == [1],
+            // It must have room to count on.
+            AUTH_REVISION => access.revision = number(entry.value)?.min(u64::MAX / 2),
+            _ => {}
+        }
+        Ok(())
+    })?;
+    database.each(USERS, &mut |entry| {
+        let stored: StoredUser = decode(entry.value)?;
+        let no_password = stored.options.is_some_and(|options| options.no_password);
+        let user = User {
+            roles: stored.roles.into_iter().collect(),
+            password: password(&stored.password).filter(|_| !no_password),
+            since: access.revision,
+        };
+        access.users.insert(stored.name, user);
+        Ok(())
+    })?;
+    database.each(ROLES, &mut |entry| {
+        let stored: StoredRole = decode(entry.value)?;
+        let mut permissions = BTreeMap::new();
+        for one in stored.permissions {
+            let right: Right = auth::right(one.perm_type).ok_or(UNREADABLE)?;
+            permissions.insert((one.key.to_vec(), one.range_end.to_vec()), right);
+        }
+        let permissions = permissions.into_iter();
+        let permissions = permissions.map(|((key, end), right)| Permission { key, end, right });
+        access.roles.insert(stored.name, permissions.collect());
+        Ok(())
+    })?;
+    let users = crate::backup::users(access);
+    if users.len() > MAX_LONG_VALUE_BYTES - OTHER_SETTINGS_BYTES {
+        let why =
+            "its users and roles exceed the limit of 1.5 MiB: delete some in etcd, and save again";
+        return Err(Bad::Unfit(why.to_string()));
+    }
+    Ok(users)
+}
+
+/// `None`: no password matches it, in etcd either.
+fn password(stored: &[u8]) -> Option<Password> {
+    match str::from_utf8(stored).ok()? {
+        hash if hash.starts_with("$2") => Some(Password::Bcrypt(hash.to_string())),
+        ours => serde_json::from_str(ours).ok(),
+    }
+}
+
+fn item(stored: mvccpb::KeyValue) -> Result<KeyValue, Bad> {
+    let (key, value) = (stored.key.len(), stored.value.len());
+    if key > MAX_KEY_BYTES || value > MAX_LONG_VALUE_BYTES {
+        let start = stored.key[..key.min(200)].escape_ascii();
+        return Err(Bad::Unfit(format!(
+            "the key that begins with \"{start}\" has {key} bytes and a value of {value} bytes, but \
+             the limits are {MAX_KEY_BYTES} and {MAX_LONG_VALUE_BYTES}: delete it in etcd, and save again"
+        )));
+    }
+    Ok(KeyValue {
+        key: stored.key[..].into(),
+        value: stored.value[..].into(),
+        create_revision: stored.create_revision.cast_unsigned(),
+        mod_revision: stored.mod_revision.cast_unsigned(),
+        version: stored.version.cast_unsigned(),
+        lease: stored.lease,
+    })
+}
+
+fn decode<M: Message + Default>(bytes: &[u8]) -> Result<M, Bad> {
+    M::decode(bytes).map_err(|_| UNREADABLE)
+}
+
+fn number(bytes: &[u8]) -> Result<u64, Bad> {
+    Ok(u64::from_be_bytes(*bytes.first_chunk().ok_or(UNREADABLE)?))
+}

@@ -1,0 +1,93 @@
+//! A backup comes back from a snapshot. `tests/etcd/test_snapshots.py` has real etcd on the other side.
+
+use super::*;
+use crate::login::secrets::{matches, random_secret};
+use raftwerk_disk::backup::{Bad, Copy, Head};
+use raftwerk_kv::{Command, Operation, Put, Request, Store, Transaction};
+use raftwerk_node::access::{self, Access, Change, Password, ROOT};
+use raftwerk_wire::access::Right;
+use std::io::Cursor;
+
+/// What crypt(3) makes of the password `U*U`.
+const BCRYPT: &str = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
+
+fn backup() -> Copy {
+    let leased = Put {
+        lease: Some(-5),
+        ..Put::new("lock", "")
+    };
+    let success = vec![Operation::Put(leased), Operation::Put(Put::new("a", "0"))];
+    let grant = |lease| Command::GrantLease { lease, seconds: 9 };
+    let both = Transaction {
+        success,
+        ..Transaction::default()
+    };
+    let mut commands = vec![grant(-5), grant(5), Command::Transaction(both)];
+    commands.extend((0..200).map(|at| Command::put(format!("k{}", at % 150), vec![7; at * 9])));
+    commands.push(Command::delete("k3"));
+    let mut store = Store::new();
+    for command in commands {
+        store.apply(store.applied() + 1, 0, &Request::from(command).encode());
+    }
+    let head = Head {
+        omitted_entries: 2,
+        ..Head::default()
+    };
+    Copy::new(store, [].into(), head, crate::backup::users(users()))
+}
+
+fn users() -> Access {
+    let ours = Password::Pbkdf2 {
+        rounds: 1.try_into().unwrap(),
+        salt: random_secret(),
+        hash: random_secret(),
+    };
+    let (key, end, right) = (b"a".to_vec(), b"b".to_vec(), Right::Write);
+    let mut access = Access::default();
+    for change in [
+        Change::AddUser(ROOT.into(), Some(Password::Bcrypt(BCRYPT.into()))),
+        Change::AddUser("ada".into(), Some(ours)),
+        Change::AddUser("robot".into(), None),
+        Change::AddRole("staff".into()),
+        Change::Permit("staff".into(), access::Permission { key, end, right }),
+        Change::GrantRole(ROOT.into(), ROOT.into()),
+        Change::Enable(random_secret()),
+    ] {
+        access.change(change).unwrap();
+    }
+    // etcd does not know when a password was set.
+    for user in access.users.values_mut() {
+        user.since = access.revision;
+    }
+    access
+}
+
+fn converted(snapshot: &[u8]) -> Result<(bool, Vec<u8>), Bad> {
+    let mut backup = Vec::new();
+    let has_checksum = to_backup(Cursor::new(snapshot), &mut backup, &mut |_, _| ())?;
+    Ok((has_checksum, backup))
+}
+
+#[test]
+fn a_backup_comes_back_from_a_snapshot_unless_that_is_damaged() {
+    let (backup, mut expected, mut bytes) = (backup(), Vec::new(), Vec::new());
+    backup.write(&mut expected).unwrap();
+    let snapshot = Snapshot::of(&backup, Snapshot::PAGE_SIZE);
+    snapshot.write(&mut bytes).unwrap();
+    assert_eq!(bytes.len() as u64, snapshot.length());
+    assert!(converted(&bytes).unwrap() == (true, expected.clone()));
+    let database = bytes.len() - CHECKSUM as usize;
+    assert!(converted(&bytes[..database]).unwrap() == (false, expected));
+    for length in [100, 4_096, database - 4_096, database + 1] {
+        assert!(converted(&bytes[..length]).is_err(), "{length}");
+    }
+    bytes[database / 2] ^= 1;
+    assert!(matches!(converted(&bytes), Err(Bad::Damaged(_))));
+}
+
+#[test]
+fn a_password_of_etcd_is_checked() {
+    let password = Password::Bcrypt(BCRYPT.into());
+    assert!(matches(&password, "U*U") && !matches(&password, "U*V"));
+    assert!(!matches(&Password::Bcrypt("$2".into()), ""));
+}

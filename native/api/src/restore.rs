@@ -1,0 +1,143 @@
+//! `POST /v1/restore`: one step of restoring a whole backup to a cluster without keys.
+//!
+//! The store does the work ([`ImportStep`]). This file adds what the store does not know: ranges, the
+//! quota and the users.
+
+use super::group::Group;
+use super::query::Query;
+use super::{Answer, ApiCall, no_content, stamped};
+use crate::limits::RESTORE_BYTES;
+use crate::login::secrets::random_secret;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::Request;
+use raftwerk_disk::backup::{Bad, Preamble, Reader};
+use raftwerk_kv::{Answer as Stored, Command, ImportStep, KeyValue};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::{Access, Caller};
+use raftwerk_wire::problem::ErrorKind;
+use std::fmt::Display;
+use std::sync::Arc;
+
+/// `POST /v1/restore?do=&id=&keys=&revision=`.
+pub async fn restore(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
+    let call = ApiCall::read(request, RESTORE_BYTES).await?;
+    let query = call.parameters()?;
+    let (step, users) = step(&query, &call.body)?;
+    let id = match step {
+        ImportStep::Abort => 0,
+        _ => required(&query, "id", 1)?,
+    };
+    if step == ImportStep::Begin {
+        check_empty(&main).await?;
+    }
+    let entry = raftwerk_kv::Request::from(Command::Import { id, step }).encode();
+    // An entry that the members cannot read would stop them all.
+    raftwerk_kv::Request::decode(&entry).map_err(bad_piece)?;
+    main.check_alarms(&entry).await?;
+    // Once it has put the users in force, this request would not be admitted any more.
+    let anonymous = call.caller.is_anonymous() && users.is_none();
+    if let Some(users) = users {
+        adopt_users(&main, &call.caller, users, &entry).await?;
+    }
+    let applied = main.submit(entry.into(), anonymous).await?;
+    match applied.answer {
+        Stored::Imported { revision, .. } => {
+            let (leader, term) = (applied.leader, applied.term);
+            Ok(stamped(no_content(leader), leader, term, revision))
+        }
+        Stored::Refused(error) => Err(super::txn::refused(error)),
+        _ => Err(ApiError::wrong_result()),
+    }
+}
+
+/// The step that a request asks for, and the users that come with the last one.
+fn step(query: &Query, body: &[u8]) -> Result<(ImportStep, Option<Access>), ApiError> {
+    match query.text("do")? {
+        Some("begin") => Ok((ImportStep::Begin, None)),
+        Some("add") => {
+            let (Preamble { leases, .. }, items) = piece(body).map_err(bad_piece)?;
+            Ok((ImportStep::Add { leases, items }, None))
+        }
+        Some("finish") => {
+            let keys = required(query, "keys", 0)?;
+            let revision = required(query, "revision", 1)?;
+            let (preamble, _) = piece(body).map_err(bad_piece)?;
+            let users = users_of(&preamble).map_err(bad_piece)?;
+            Ok((ImportStep::Finish { keys, revision }, users))
+        }
+        Some("abort") => Ok((ImportStep::Abort, None)),
+        _ => {
+            let why = "do must be begin, add, finish or abort. Nothing was done";
+            Err(ApiError::new(ErrorKind::BadParameter, why))
+        }
+    }
+}
+
+fn required(query: &Query, name: &str, least: u64) -> Result<u64, ApiError> {
+    let number = query.number(name)?.filter(|number| *number >= least);
+    number.ok_or_else(|| {
+        let why = format!("this step needs {name}, a number from {least}. Nothing was done");
+        ApiError::new(ErrorKind::BadParameter, why)
+    })
+}
+
+fn piece(body: &[u8]) -> Result<(Preamble, Vec<KeyValue>), Bad> {
+    let (mut reader, mut items) = (Reader::open(body)?, Vec::new());
+    while let Some(item) = reader.next_key()? {
+        items.push(item);
+    }
+    Ok((reader.preamble, items))
+}
+
+fn bad_piece(why: impl Display) -> ApiError {
+    let why = format!("the body must be a piece of a backup, but {why}. Nothing was done");
+    ApiError::new(ErrorKind::BadBackup, why)
+}
+
+/// The users and roles in a backup, if it has any.
+///
+/// # Errors
+/// They cannot be read.
+pub fn users_of(backup: &Preamble) -> Result<Option<Access>, Bad> {
+    if backup.users.is_empty() {
+        return Ok(None);
+    }
+    let users = serde_json::from_slice(&backup.users);
+    users.map_err(|_| Bad::Damaged("the users cannot be read"))
+}
+
+/// The store checks this, too. But the entry would raise the feature level for nothing, and the
+/// client can still write the keys one by one, even while a member is older.
+async fn check_empty(main: &Group) -> Result<(), ApiError> {
+    let keys = main.store(true).await?.keys();
+    if keys > 0 || !main.node.settings().ranges.ranges.is_empty() {
+        let why = "the cluster has keys or ranges. Nothing was done";
+        return Err(ApiError::new(ErrorKind::NotEmpty, why));
+    }
+    Ok(())
+}
+
+/// Puts the users of a backup in force just before `finish` shows its keys, so that these are never
+/// unguarded. A cluster that asks for users goes on doing so.
+async fn adopt_users(
+    main: &Group,
+    caller: &Caller,
+    mut users: Access,
+    finish: &[u8],
+) -> Result<(), ApiError> {
+    let mut trial = main.store(true).await?;
+    let outcome = trial.apply(trial.applied() + 1, 0, finish);
+    if !matches!(outcome, Stored::Imported { replaced: true, .. }) {
+        return Ok(());
+    }
+    users.secret = random_secret();
+    main.change_settings(|settings| {
+        settings.access.rights(caller)?.root()?;
+        if users.enabled || !settings.access.enabled {
+            settings.access = users.clone();
+        }
+        Ok(())
+    })
+    .await
+}

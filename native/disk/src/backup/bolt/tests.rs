@@ -1,0 +1,53 @@
+//! What is written is read again, and a file that leads in circles is refused.
+
+use super::*;
+use crate::backup::Bad;
+use proptest::prelude::*;
+use std::io::Cursor;
+
+const PAGE: usize = 512;
+
+type Entries = Vec<(Vec<u8>, Vec<u8>)>;
+
+fn file(entries: &Entries) -> Vec<u8> {
+    let layout = Layout::new(PAGE, vec![("full", entries.clone()), ("empty", Vec::new())]);
+    let mut bytes = Vec::new();
+    layout.write(&mut bytes).unwrap();
+    assert_eq!(bytes.len() as u64, layout.length());
+    bytes
+}
+
+fn read(bytes: &[u8], bucket: &str) -> Result<Option<Entries>, Bad> {
+    let mut found = Vec::new();
+    let exists = Database::open(Cursor::new(bytes))?.each(bucket, &mut |entry| {
+        assert!(bytes[entry.offset as usize..].starts_with(entry.value));
+        found.push((entry.key.to_vec(), entry.value.to_vec()));
+        Ok(())
+    })?;
+    Ok(exists.then_some(found))
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn trees_of_any_shape_come_back(sizes in prop::collection::vec((0..300_usize, 0..1500_usize), 0..200)) {
+        let entry = |(at, (key, value)): (u8, _)| (vec![at; key + 1], vec![!at; value]);
+        let entries: Entries = (0..).zip(sizes).map(entry).collect();
+        let bytes = file(&entries);
+        prop_assert!(is_start(&bytes));
+        prop_assert_eq!(read(&bytes, "full").unwrap(), Some(entries));
+        prop_assert_eq!(read(&bytes, "empty").unwrap(), Some(Vec::new()));
+        prop_assert_eq!(read(&bytes, "other").unwrap(), None);
+        prop_assert!(matches!(read(&bytes[..bytes.len() - 1], "full"), Err(Bad::Short)));
+    }
+}
+
+#[test]
+fn a_branch_that_is_its_own_child_is_refused() {
+    let mut bytes = file(&(0..9).map(|at| (vec![at], vec![0; 200])).collect());
+    let branch = bytes.len() - 2 * PAGE;
+    assert_eq!(bytes[branch + 8], BRANCH as u8);
+    bytes.copy_within(branch..branch + 8, branch + HEADER + 8);
+    assert!(matches!(read(&bytes, "full"), Err(Bad::Damaged(_))));
+}

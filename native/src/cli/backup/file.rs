@@ -1,0 +1,186 @@
+//! A backup that was read to its end and found whole, and can be read again.
+//!
+//! What comes through a pipe is first copied to a temporary file that has no name, so memory does not
+//! grow with the backup. A snapshot of etcd is converted into such a file.
+
+use crate::cli::output::Failure;
+use crate::cli::progress::Progress;
+use raftwerk_api::etcd::snapshot::to_backup;
+use raftwerk_api::users_of;
+use raftwerk_disk::backup::{Bad, Preamble, Reader, bolt};
+use raftwerk_disk::identity::new_id;
+use raftwerk_node::access::Access;
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Seek};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Most bytes that are taken from a pipe: more than the largest store with its past.
+const PIPE_BYTES: u64 = 16 << 30;
+
+/// See the module.
+pub struct BackupFile {
+    /// What to call it in a message.
+    pub name: String,
+    /// What it has beside its keys.
+    pub preamble: Preamble,
+    /// Its users and roles, if it has any.
+    pub users: Option<Access>,
+    /// The kind of file that it was.
+    pub kind: Kind,
+    /// How many of its keys have a lease.
+    pub leased: u64,
+    /// The length of its longest key.
+    pub longest_key: usize,
+    file: Arc<File>,
+}
+
+/// What a backup was read from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// One of our files, in this format.
+    Raftwerk(u16),
+    /// A snapshot of etcd.
+    Etcd {
+        /// Whether it has one, which a copy of etcd's own file lacks.
+        has_checksum: bool,
+    },
+}
+
+impl BackupFile {
+    /// Reads and checks a file, a pipe, or standard input for `-`.
+    pub fn open(path: &Path) -> Result<BackupFile, Failure> {
+        let name = match path.to_str() {
+            Some("-") => "standard input".to_string(),
+            _ => path.display().to_string(),
+        };
+        let checked = seekable(path).and_then(|file| convert_and_check(name.clone(), file));
+        checked.map_err(|why| Failure::new("backup", format!("{name}: {why}")))
+    }
+
+    /// What may be missing from it, although it is whole.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        let is_copy = self.kind
+            == Kind::Etcd {
+                has_checksum: false,
+            };
+        let copy = "warning: this is a copy of etcd's database, not a snapshot. It has no checksum, and \
+                    may lack the last writes; prefer the file of `etcdctl snapshot save`";
+        let lacks = super::lacks(self.preamble.head.omitted_entries);
+        lacks.into_iter().chain(is_copy.then(|| copy.to_string()))
+    }
+
+    /// Reads it from the beginning. An earlier reader must not be used any more.
+    pub fn read(&self) -> Result<Reader<BufReader<Arc<File>>>, Bad> {
+        from_start(&self.file)
+    }
+}
+
+fn from_start(file: &Arc<File>) -> Result<Reader<BufReader<Arc<File>>>, Bad> {
+    let mut file = Arc::clone(file);
+    file.rewind()?;
+    Reader::open(BufReader::new(file))
+}
+
+fn seekable(path: &Path) -> Result<File, Bad> {
+    if path == Path::new("-") {
+        if io::stdin().is_terminal() {
+            return Err(io::Error::other("it is a terminal; name a file, or use a pipe").into());
+        }
+        return spool(io::stdin().lock());
+    }
+    let file = File::open(path)?;
+    if file.metadata()?.is_file() {
+        Ok(file)
+    } else {
+        spool(file)
+    }
+}
+
+fn spool(mut pipe: impl Read) -> Result<File, Bad> {
+    // An endless stream of something else must not fill the disk.
+    let start = start(&mut pipe)?;
+    if !bolt::is_start(&start) {
+        Bad::check_start(&start)?;
+    }
+    let mut file = temporary()?;
+    let copied = io::copy(&mut start.chain(pipe).take(PIPE_BYTES), &mut file);
+    copied.map_err(in_temporary_folder)?;
+    Ok(file)
+}
+
+/// Enough of a file to know its kind.
+fn start(from: impl Read) -> io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    from.take(32).read_to_end(&mut start)?;
+    Ok(start)
+}
+
+fn temporary() -> io::Result<File> {
+    let id = new_id().map_err(io::Error::other)?;
+    let path = std::env::temp_dir().join(format!("raftwerk-{id:x}"));
+    let mut options = OpenOptions::new();
+    options.read(true).write(true).create_new(true).mode(0o600);
+    let file = options.open(&path).map_err(in_temporary_folder)?;
+    std::fs::remove_file(&path)?;
+    Ok(file)
+}
+
+fn in_temporary_folder(why: io::Error) -> io::Error {
+    let folder = std::env::temp_dir();
+    io::Error::other(format!(
+        "{why}, while a copy was made in {}; TMPDIR chooses another folder",
+        folder.display()
+    ))
+}
+
+fn convert_and_check(name: String, mut file: File) -> Result<BackupFile, Bad> {
+    file.rewind()?;
+    if !bolt::is_start(&start(&file)?) {
+        return check(name, file);
+    }
+    let (backup, mut progress) = (temporary()?, None);
+    let converted = to_backup(file, BufWriter::new(&backup), &mut |done, total| {
+        let new = || Progress::new("convert", "keys", total);
+        progress.get_or_insert_with(new).at(done);
+    });
+    drop(progress);
+    let has_checksum = converted.map_err(|why| match why {
+        Bad::Io(why) => Bad::Io(in_temporary_folder(why)),
+        other => other,
+    })?;
+    Ok(BackupFile {
+        kind: Kind::Etcd { has_checksum },
+        ..check(name, backup)?
+    })
+}
+
+/// Checks everything that a cluster would refuse half way.
+fn check(name: String, file: File) -> Result<BackupFile, Bad> {
+    let file = Arc::new(file);
+    let mut reader = from_start(&file)?;
+    let mut progress = Progress::new("check", "keys", reader.preamble.head.keys);
+    let (mut keys, mut leased, mut longest_key) = (0, 0, 0);
+    while let Some(item) = reader.next_key()? {
+        if !item.can_be_imported() || item.mod_revision > reader.preamble.head.revision {
+            return Err(Bad::Damaged("a key has impossible revisions"));
+        }
+        if item.lease != 0 && !reader.preamble.has_lease(item.lease) {
+            return Err(Bad::Damaged("the lease of a key is missing"));
+        }
+        keys += 1;
+        leased += u64::from(item.lease != 0);
+        longest_key = longest_key.max(item.key.len());
+        progress.at(keys);
+    }
+    Ok(BackupFile {
+        name,
+        users: users_of(&reader.preamble)?,
+        kind: Kind::Raftwerk(reader.format),
+        preamble: reader.preamble,
+        leased,
+        longest_key,
+        file,
+    })
+}

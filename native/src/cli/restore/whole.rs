@@ -1,0 +1,165 @@
+//! Restores everything in a backup to a cluster without keys, by the steps of `POST /v1/restore`.
+//!
+//! Each step may be repeated, and the cluster shows nothing before the last one. A restore that is run
+//! again starts from the beginning, and discards what the earlier one has sent.
+
+use crate::cli::backup::{BackupFile, Kind};
+use crate::cli::endpoints::{Endpoints, not_understood, read};
+use crate::cli::output::{Failure, Output};
+use crate::cli::progress::Progress;
+use hyper::body::Bytes;
+use hyper::http::Method;
+use raftwerk_disk::backup::{self, Bad, Preamble, revision_after_loss};
+use raftwerk_disk::identity::new_id;
+use raftwerk_wire::client::{HEADER_REVISION, ListPage};
+use raftwerk_wire::problem::ErrorKind;
+use serde_json::json;
+
+/// Bytes of keys in one piece, unless a single key has more. A node applies a piece in one go.
+const PIECE_BYTES: u64 = 512 << 10;
+
+/// Leases in one piece.
+const PIECE_LEASES: usize = 8_192;
+
+/// A restore that has begun.
+pub struct Restore {
+    to: Endpoints,
+    id: u64,
+}
+
+impl Restore {
+    /// Begins a restore. `None`: the cluster has keys or ranges.
+    pub async fn begin(to: &Endpoints) -> Result<Option<Restore>, Failure> {
+        let id = new_id().map_err(|why| Failure::new("runtime", why))?;
+        let to = to.repeating();
+        let mut restore = Restore { to, id };
+        let Err(failure) = restore.step("begin", Vec::new()).await else {
+            return Ok(Some(restore));
+        };
+        let why = match failure.answer {
+            Some(ErrorKind::NotEmpty) => return Ok(None),
+            Some(ErrorKind::NoSuchPath) if has_keys(&restore.to).await? => return Ok(None),
+            Some(ErrorKind::NoSuchPath) => {
+                "the node runs a version that cannot restore a whole backup. Nothing was done: \
+                 upgrade it first"
+            }
+            Some(ErrorKind::TooOld) => &failure.detail,
+            _ => return Err(failure),
+        };
+        let why = format!("{why}, or restore only keys and values with --keys-only");
+        Err(Failure::new("too_old", why))
+    }
+
+    /// Sends the backup, and puts it in force.
+    pub async fn complete(mut self, file: &BackupFile, seamless: bool) -> Result<Output, Failure> {
+        let Preamble { head, leases, .. } = &file.preamble;
+        self.add(file).await.map_err(|failure| {
+            interrupted(failure, "The cluster shows no keys, and refuses writes")
+        })?;
+        let wanted = match seamless {
+            true => head.revision.saturating_add(1),
+            false => revision_after_loss(head.revision),
+        };
+        let last = Preamble {
+            users: file.preamble.users.clone(),
+            ..Preamble::default()
+        };
+        let finish = format!("finish&keys={}&revision={wanted}", head.keys);
+        let finished = self.step(&finish, last.with_keys(&[])).await;
+        let revision = finished.map_err(|failure| {
+            let state = "It may be complete nevertheless: then the cluster has keys. The cluster \
+                         may already ask for the users of the backup";
+            interrupted(failure, state)
+        })?;
+        let users = file.users.as_ref().map_or(0, |access| access.users.len());
+        let (keys, leases) = (head.keys, leases.len());
+        let output = Output::line(
+            json!({ "written": keys, "kept": 0, "replaced": 0, "whole": true, "leases": leases,
+                "users": users, "new_revision": revision }),
+            format!(
+                "wrote {keys} of {keys} keys (revision {}) with {leases} leases and {users} users; \
+                 the cluster goes on at revision {revision}",
+                head.revision
+            ),
+        );
+        let note = note(file).map(str::to_string);
+        Ok(Output { note, ..output })
+    }
+
+    /// Sends the leases and the keys. Each piece is a small backup.
+    async fn add(&mut self, file: &BackupFile) -> Result<(), Failure> {
+        for leases in file.preamble.leases.chunks(PIECE_LEASES) {
+            let piece = Preamble {
+                leases: leases.to_vec(),
+                ..Preamble::default()
+            };
+            self.step("add", piece.with_keys(&[])).await?;
+        }
+        let changed = |why: Bad| Failure::new("backup", format!("{}: {why}", file.name));
+        let mut progress = Progress::new("restore", "keys", file.preamble.head.keys);
+        let (mut reader, mut sent) = (file.read().map_err(changed)?, 0);
+        let mut next = reader.next_key().map_err(changed)?;
+        while next.is_some() {
+            let (mut items, mut bytes) = (Vec::new(), 0);
+            while let Some(item) =
+                next.take_if(|item| bytes == 0 || bytes + backup::bytes(item) <= PIECE_BYTES)
+            {
+                bytes += backup::bytes(&item);
+                items.push(item);
+                next = reader.next_key().map_err(changed)?;
+            }
+            let piece = Preamble::default().with_keys(&items);
+            self.step("add", piece).await?;
+            sent += items.len() as u64;
+            progress.at(sent);
+        }
+        Ok(())
+    }
+
+    /// Takes a step, and returns the revision of the cluster.
+    async fn step(&mut self, step: &str, body: Vec<u8>) -> Result<u64, Failure> {
+        let path = format!("/v1/restore?id={}&do={step}", self.id);
+        let (url, answer) = self.to.ask(Method::POST, &path, body.into()).await?;
+        self.to = self.to.first(url);
+        let revision = answer.headers.get(HEADER_REVISION);
+        let revision = revision.and_then(|text| text.to_str().ok()?.parse().ok());
+        revision.ok_or_else(|| not_understood("it has no revision"))
+    }
+}
+
+/// `restore --abort`.
+pub async fn abort(to: &Endpoints) -> Result<Output, Failure> {
+    let to = to.repeating();
+    let path = "/v1/restore?do=abort";
+    to.ask(Method::POST, path, Bytes::new()).await?;
+    let line = "no restore is in progress any more".to_string();
+    Ok(Output::line(json!({ "restoring": false }), line))
+}
+
+async fn has_keys(to: &Endpoints) -> Result<bool, Failure> {
+    let (_, answer) = to.ask(Method::GET, "/v1/kv?limit=1", Bytes::new()).await?;
+    Ok(!read::<ListPage>(&answer)?.items.is_empty())
+}
+
+fn interrupted(failure: Failure, state: &str) -> Failure {
+    let why = format!(
+        "{}\nThe restore was interrupted. {state}. To complete it, run the command again; to give it \
+         up, run `raftwerk restore --abort`",
+        failure.detail
+    );
+    Failure {
+        unknown: true,
+        ..Failure::new("partly_restored", why)
+    }
+}
+
+fn note(file: &BackupFile) -> Option<&'static str> {
+    match &file.users {
+        Some(users) if users.enabled => Some("the cluster now asks for the users of the backup"),
+        _ if file.kind == Kind::Raftwerk(1) => Some(
+            "warning: an older version wrote this backup, without leases and users. All keys are \
+             permanent now, so delete old locks, and add the users again",
+        ),
+        _ => None,
+    }
+}

@@ -1,0 +1,225 @@
+//! A backup gives a cluster without keys the whole store, and clients notice that it is another one.
+
+use super::{Fleet, PROGRAM, done, items, raftwerk, ready, said, text};
+use crate::rig::{problem, until, wait_for};
+use hyper::http::Method;
+use raftwerk_kv::MAX_KEY_BYTES;
+use serde_json::Value;
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Command, Output, Stdio};
+
+const ROOT: [&str; 2] = ["--user", "root:secret"];
+
+fn json(args: &[&str]) -> Value {
+    let output = raftwerk(&[args, &["--json"]].concat());
+    assert!(output.status.success(), "{output:?}");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn piped(args: &[&str], input: &[u8]) -> Output {
+    let mut command = Command::new(PROGRAM);
+    command.args(args).stdin(Stdio::piped());
+    let mut child = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    // It stops reading what is no backup.
+    let _ = child.stdin.take().unwrap().write_all(input);
+    child.wait_with_output().unwrap()
+}
+
+async fn post(fleet: &Fleet, path: &str, body: &str) {
+    let answer = fleet.send(1, Method::POST, path, &[], body).await.unwrap();
+    assert!(answer.status.is_success(), "{path}: {answer:?}");
+}
+
+/// One node with versions, the longest key, several pieces of values, leases and users.
+async fn original() -> Fleet {
+    let fleet = Fleet::start(1, &[]);
+    let url = fleet.url(1);
+    ready(&url);
+    ready(&url);
+    done(&[
+        "put",
+        &"é".repeat(MAX_KEY_BYTES / 2),
+        "long",
+        "--endpoint",
+        &url,
+    ]);
+    for key in ["/v1/kv/a", "/v1/kv/b", "/v1/kv/c"] {
+        let value = "v".repeat(300_000);
+        let put = fleet.send(1, Method::PUT, key, &[], &value).await;
+        assert_eq!(put.unwrap().status, 200);
+    }
+    post(&fleet, "/v1/leases", r#"{"id":7,"seconds":3600}"#).await;
+    done(&["put", "lock", "held", "--lease", "7", "--endpoint", &url]);
+    for change in [
+        r#"{"do":"add_user","user":"root","password":"secret"}"#,
+        r#"{"do":"grant","user":"root","role":"root"}"#,
+        r#"{"do":"enable"}"#,
+    ] {
+        post(&fleet, "/v1/access", change).await;
+    }
+    fleet
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_was_interrupted_is_run_again_and_gives_the_whole_store() {
+    let place = tempfile::tempdir().unwrap();
+    let (before, after) = (place.path().join("before"), place.path().join("after"));
+    let old = original().await;
+    done(
+        &[
+            &["backup", text(&before), "--endpoint", &old.url(1)],
+            &ROOT[..],
+        ]
+        .concat(),
+    );
+    let found = json(&["inspect", text(&before)]);
+    assert_eq!(
+        [&found["keys"], &found["leases"], &found["users"]],
+        [6, 1, 1]
+    );
+
+    let mut new = Fleet::start(3, &["--snapshot-entries", "4"]);
+    let leader = new.leader_of(&[1, 2, 3]).await;
+    let url = new.url(leader % 3 + 1);
+    let begin = async || {
+        let answer = new.send(1, Method::POST, "/v1/restore?do=begin&id=5", &[], "");
+        answer.await.is_ok_and(|answer| answer.status == 204)
+    };
+    wait_for("a restore begins", begin).await;
+    for id in new.ids() {
+        let refused = async || {
+            let answer = new.send(id, Method::PUT, "/v1/kv/a", &[], "mine").await;
+            problem(&answer.unwrap()).kind == "restoring"
+        };
+        wait_for("writes are refused", refused).await;
+    }
+    let bytes = std::fs::read(&before).unwrap();
+    let restore = ["restore", "-", "--endpoint", &url, "--timeout", "60"];
+    let cut = piped(&restore, &bytes[..bytes.len() - 1]);
+    assert_eq!(cut.status.code(), Some(1), "{cut:?}");
+    let restored = piped(&restore, &bytes);
+    assert!(restored.status.success(), "{restored:?}");
+
+    new.kill(leader);
+    let reach = [&["--endpoint", &url, "--timeout", "60"], &ROOT[..]].concat();
+    let again = json(&[&["backup", text(&after)], &reach[..]].concat());
+    assert!(items(&after) == items(&before));
+    assert!(again["revision"].as_u64() > Some(1_000_000_000));
+    let anonymous = new.send(leader % 3 + 1, Method::GET, "/v1/kv/a?read=stale", &[], "");
+    assert_eq!(anonymous.await.unwrap().status, 401);
+    let (status, why) = said(&[&["watch", "a", "--from", "9"], &reach[..]].concat());
+    assert!(status == 1 && why.contains("compacted"), "{why}");
+    done(&[&["lease", "revoke", "7"], &reach[..]].concat());
+    assert_eq!(said(&[&["get", "lock"], &reach[..]].concat()).0, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_lease_ends_and_revisions_continue_on_request() {
+    use raftwerk_disk::backup::Preamble;
+    use raftwerk_kv::{KeyValue, Lease};
+    let mut backup = Preamble::default();
+    backup.head.revision = 50;
+    backup.leases.push(Lease { id: 7, seconds: 1 });
+    let backup = backup.with_keys(&[KeyValue {
+        key: b"lock"[..].into(),
+        value: [].into(),
+        create_revision: 9,
+        mod_revision: 9,
+        version: 1,
+        lease: 7,
+    }]);
+    let fleet = Fleet::start(1, &[]);
+    fleet.leader_of(&[1]).await;
+    let url = fleet.url(1);
+    post(&fleet, "/v1/restore?do=begin&id=5", "").await;
+    done(&["restore", "--abort", "--endpoint", &url]);
+    ready(&url);
+    let restore = ["restore", "-", "--continue-revisions", "--endpoint", &url];
+    assert_eq!(
+        piped(&restore, &backup).status.code(),
+        Some(1),
+        "it has keys"
+    );
+    done(&["del", "ready", "--endpoint", &url]);
+    assert!(piped(&restore, &backup).status.success());
+    let seen = done(&[
+        "watch",
+        "lock",
+        "--from",
+        "51",
+        "--count",
+        "1",
+        "--endpoint",
+        &url,
+    ]);
+    assert_eq!(seen, "52\tdelete\tlock\n");
+}
+
+#[test]
+fn a_watch_and_a_lease_end_when_another_cluster_answers() {
+    let mut fleet = Fleet::start(1, &[]);
+    let url = fleet.url(1);
+    ready(&url);
+    let reach = ["--endpoint", &url, "--timeout", "60"];
+    let lease = json(&[&["lease", "grant", "3"], &reach[..]].concat())["lease"].to_string();
+    let start = |args: &[&str]| {
+        let mut command = Command::new(PROGRAM);
+        command.args(args).args(reach).stdout(Stdio::piped());
+        let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
+        let mut output = BufReader::new(child.stdout.take().unwrap());
+        output.read_line(&mut String::new()).unwrap();
+        (child, output)
+    };
+    let clients = [
+        start(&["watch", "ready", "--from", "1"]),
+        start(&["lease", "keep", &lease]),
+    ];
+    fleet.kill(1);
+    std::fs::remove_dir_all(fleet.data(1)).unwrap();
+    fleet.cluster = "abc2".to_string();
+    fleet.restart(1);
+    for (mut client, _output) in clients {
+        until("the client ends", || client.try_wait().unwrap());
+        let why = String::from_utf8(client.wait_with_output().unwrap().stderr).unwrap();
+        assert!(why.contains("the cluster was replaced"), "{why}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_keeps_its_last_backups_and_those_of_data_that_is_lost() {
+    let place = tempfile::tempdir().unwrap();
+    let flags = [
+        "--backup-dir",
+        text(place.path()),
+        "--backup-interval",
+        "1",
+        "--backup-keep",
+        "1",
+    ];
+    let mut fleet = Fleet::down(1, &flags);
+    let file = |rest: &str| place.path().join(format!("{}-node1-{rest}", fleet.cluster));
+    let (old, torn, lost) = (
+        file("1-r1.backup"),
+        file("2-r1.backup.partial"),
+        file("3-r99.backup"),
+    );
+    let foreign = place.path().join("monday.backup");
+    for path in [&old, &torn, &lost, &foreign] {
+        std::fs::write(path, "").unwrap();
+    }
+    fleet.restart(1);
+    until("old files are removed", || {
+        (!old.exists() && !torn.exists()).then_some(())
+    });
+    assert!(fleet.metric(1, "backup_age_seconds").await.unwrap() < 3_600);
+    fleet.kill(1);
+    assert!(lost.exists() && foreign.exists());
+    let files = std::fs::read_dir(place.path()).unwrap();
+    let mut files = files.map(|file| file.unwrap().path());
+    let new = files.find(|path| text(path).ends_with("-r1.backup"));
+    assert_eq!(json(&["inspect", text(&new.unwrap())])["revision"], 1);
+}
