@@ -97,3 +97,9 @@ fn a_cluster_that_is_stopped_as_a_whole_heals() {
         assert_eq!(range_storm(seed).err(), None);
     }
 }
+
+/// The node that an operator has asked gives up leaving and stops, and is started again at once.
+#[test]
+fn a_request_outlives_the_node_that_was_asked() {
+    assert_eq!(range_storm(1177).err(), None);
+}

@@ -37,7 +37,7 @@ use crate::{Intervention, MAX_NODES, Op, Purpose, Run, Setup, Stream, World};
 use group::Group;
 use machine::Machine;
 use maps::Maps;
-use raftwerk_node::node::{JobId, Route};
+use raftwerk_node::node::Route;
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use writers::Writers;
@@ -78,8 +78,6 @@ pub struct Cluster {
     maps: Maps,
     /// What operators wait for.
     requests: Vec<RangeChange>,
-    /// The node that works on the first of them.
-    asked: Option<(u64, JobId)>,
     writers: Writers,
     luck: Stream,
     totals: Totals,
@@ -106,7 +104,6 @@ impl Cluster {
             groups: vec![Group::new(&setup, 0, setup.nodes, 0)],
             maps: Maps::new(),
             requests: Vec::new(),
-            asked: None,
             writers: Writers::default(),
             luck: Stream::new(setup.seed, Purpose::Ranges, 0),
             totals: Totals::default(),

@@ -9,10 +9,12 @@ use raftwerk_wire::ranges::{Action, Decision, LeaderReport};
 impl Cluster {
     /// A deposed leader is asked too, as long as no other one was elected.
     pub(super) fn ask_leaders(&mut self) {
-        // A node that does not run gives no answer, so the operator asks another one.
-        let machines = &self.machines;
-        self.asked
-            .take_if(|(node, _)| !machines[*node as usize - 1].is_up());
+        // A frozen node gives no answer, so the operator asks another one.
+        let mut is_waiting = false;
+        for machine in &mut self.machines {
+            machine.request = machine.request.filter(|_| machine.is_up());
+            is_waiting |= machine.request.is_some();
+        }
         let newest = self.world(0).newest_leader();
         let Some(leader) = newest.filter(|node| self.free_leader(*node).is_some()) else {
             return;
@@ -20,21 +22,21 @@ impl Cluster {
         let mut others = self.machines.iter();
         let joining = others.find(|one| !one.has_joined && one.reaches(self.machine(leader)));
         let (joining, now) = (joining.map(|machine| machine.id), Time(self.now));
-        let node = &mut self.machines[leader as usize - 1].node;
+        let machine = &mut self.machines[leader as usize - 1];
         if let Some(id) = joining {
             let url = String::new();
             let action = Action::Members(MemberChange::Add { id, url });
             let reason = format!("Node {id} becomes a learner: it asked to join.");
-            node.carry_out(now, Decision { action, reason });
+            machine.node.carry_out(now, Decision { action, reason });
         }
-        if let (None, Some(change)) = (self.asked, self.requests.first()) {
-            self.asked = Some((leader, node.request(now, change.clone())));
+        if let Some(change) = self.requests.first().filter(|_| !is_waiting) {
+            machine.request = Some(machine.node.request(now, change.clone()));
         }
     }
 
     /// A request is repeated until it is in force or not possible.
-    pub(super) fn answer_operator(&mut self, node: u64, job: JobId, outcome: Result<(), Refusal>) {
-        if self.asked.take_if(|it| *it == (node, job)).is_none() {
+    pub(super) fn answer_operator(&mut self, at: usize, job: JobId, outcome: Result<(), Refusal>) {
+        if self.machines[at].request.take_if(|it| *it == job).is_none() {
             return;
         }
         match outcome {

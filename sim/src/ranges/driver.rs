@@ -97,7 +97,7 @@ impl Cluster {
                 } => self.steer(at, group, replica, step),
                 Output::Campaign(group) => self.campaign(at, group),
                 Output::Reports(own) => reports = own,
-                Output::Reply(job, outcome) => self.answer_operator(id, job, outcome),
+                Output::Reply(job, outcome) => self.answer_operator(at, job, outcome),
                 Output::CannotLeave(_, why) => {
                     self.refusal = Some(format!("node {id} stops, but stays a member: {why}"));
                     self.machines[at].crash();

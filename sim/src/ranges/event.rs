@@ -70,10 +70,7 @@ impl Cluster {
                     machine.node.leave(now);
                 }
             }
-            Event::Crash(node) => {
-                self.existing(node)?.crash();
-                self.asked.take_if(|(asked, _)| *asked == node);
-            }
+            Event::Crash(node) => self.existing(node)?.crash(),
             Event::Freeze(node) => self.running(node)?.condition = Frozen,
             Event::Start(node) => self.existing(node)?.condition = Up,
             Event::CutOff(nodes) => {

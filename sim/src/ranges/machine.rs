@@ -4,7 +4,7 @@ use super::tasks::Waiting;
 use super::{FLOOR, TICK};
 use crate::{MAX_NODES, Setup};
 use raftwerk_core::Span;
-use raftwerk_node::node::{Node, Options, Timing};
+use raftwerk_node::node::{JobId, Node, Options, Timing};
 use raftwerk_wire::ranges::RangesView;
 use raftwerk_wire::record::Replica;
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Up};
@@ -32,6 +32,8 @@ pub(super) struct Machine {
     pub node: Node,
     /// The tasks of the node that have not ended.
     pub tasks: Vec<Waiting>,
+    /// The job for whose reply the operator waits.
+    pub request: Option<JobId>,
     /// What its disk says about the replicas of ranges, oldest first.
     pub log: Vec<(u32, Replica)>,
     /// Until when each machine counts as answering.
@@ -67,6 +69,7 @@ impl Machine {
             node: Node::new(options.clone()),
             options,
             tasks: Vec::new(),
+            request: None,
             log: Vec::new(),
             contacts: [0; _],
             condition: Up,
@@ -102,6 +105,7 @@ impl Machine {
             self.node.restore(*group, *replica);
         }
         self.tasks.clear();
+        self.request = None;
         self.contacts = [0; _];
         (self.condition, self.is_stopping) = (Crashed, false);
     }
