@@ -55,18 +55,20 @@ const RECORD: usize = 41;
 /// The end marker and the checksum.
 const END: usize = 33;
 
-/// The least number of revisions that are left out after a loss, as etcd recommends.
+/// The revisions that are left out after a loss if the clock is of no use, as etcd recommends.
 const LOST_REVISIONS: u64 = 1_000_000_000;
 
 /// The revision at which a store goes on that may have lost everything after `revision`.
 ///
-/// It is at least the number of microseconds since 1970. No cluster makes revisions faster than those
-/// pass, so they do not fall even if the same backup is restored a second time.
+/// It is the number of microseconds since 1970. No cluster makes revisions faster than those pass, so
+/// they do not fall even if the same backup is restored a second time.
 #[must_use]
 pub fn revision_after_loss(revision: u64) -> u64 {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let micros = u64::try_from(now.as_micros()).unwrap_or_default();
-    revision.saturating_add(LOST_REVISIONS).max(micros)
+    match u64::try_from(now.as_micros()) {
+        Ok(micros) if micros > revision => micros,
+        _ => revision.saturating_add(LOST_REVISIONS),
+    }
 }
 
 /// What a backup has before its keys.
