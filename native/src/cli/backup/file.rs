@@ -91,10 +91,13 @@ fn seekable(path: &Path) -> Result<File, Bad> {
         return spool(io::stdin().lock());
     }
     let file = File::open(path)?;
-    if file.metadata()?.is_file() {
-        Ok(file)
-    } else {
-        spool(file)
+    match file.metadata()? {
+        found if found.is_file() => Ok(file),
+        found if found.is_dir() => Err(Bad::Unfit(
+            "it is a directory: name the file of `raftwerk backup` or `etcdctl snapshot save`"
+                .into(),
+        )),
+        _ => spool(file),
     }
 }
 
