@@ -12,6 +12,7 @@
 //! | `replica`   | the machine; beside it writes, reads, admin requests and snapshots |
 //! | `node`      | the other machine: which replicas a node has, and where they move  |
 //! | `waiting`   | the callers that wait, by ticket                                   |
+//! | `forward`   | where a request is tried, and when it is tried again               |
 //! | `gathering` | writes that wait in order to share a round                         |
 //! | `leases`    | when leases end                                                    |
 //! | `locks`     | what a call of a lock or an election reads, writes and watches     |
@@ -39,6 +40,7 @@ macro_rules! broken {
 
 pub mod access;
 pub mod admission;
+pub mod forward;
 mod gathering;
 mod host;
 mod leases;

@@ -90,6 +90,12 @@ pub enum Fault {
     DestroysLeaving,
     /// A replica is destroyed if the map lacks it, however old that map is.
     DestroysUnknown,
+    /// A write is tried again after it may have been executed (trap C3).
+    RetriesUnknown,
+    /// A refusal after an attempt that may have been executed is reported as "nothing was done".
+    ForgetsUnknown,
+    /// The reply to a forwarded request goes to the caller that has waited longest.
+    RepliesInOrder,
 }
 
 /// Swaps the callers of the next two committed writes.
