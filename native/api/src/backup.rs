@@ -7,7 +7,7 @@ mod schedule;
 
 pub use schedule::{BackupSchedule, Backups, keep_schedule};
 
-use super::group::{Group, ServedBy};
+use super::group::Group;
 use super::groups::Groups;
 use super::kv::own_path;
 use super::{Answer, ApiCall, stamped};
@@ -69,10 +69,6 @@ impl Source {
         let (store, unapplied) = match result {
             QueryResult::All(store) => (*store, Unapplied::default()),
             QueryResult::AllWithLog(Some((store, unapplied))) => (*store, unapplied),
-            QueryResult::AllWithLog(None) => {
-                let why = "this node is installing a snapshot; try again shortly";
-                return Err(ApiError::new(ErrorKind::Starting, why));
-            }
             _ => return Err(ApiError::wrong_result()),
         };
         Ok(Source { store, unapplied })
@@ -108,16 +104,13 @@ pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let group = groups.route(&call, || vec![Keys::prefix(&prefix)]).await?;
     if !group.has_store() {
-        return group.forward_stream(&call).await;
+        return group.proxy_stream(&call).await;
     }
     let place = place()?;
     let what = Source::query(path.is_some());
-    let found = match group.read_checked(&call, path, what).await? {
-        ServedBy::ThisNode(found) => found,
-        ServedBy::Leader(response) => return Ok(response),
-    };
+    let found = group.read_checked(call.origin(), path, what).await?;
     let mut source = Source::of(found.result)?;
-    group.check_map(&call, || Some(Keys::prefix(&prefix)))?;
+    group.check_map(call.origin(), || Some(Keys::prefix(&prefix)))?;
     if uncommitted {
         source = source.with_uncommitted(group.range.is_none()).await?;
     }

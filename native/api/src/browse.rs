@@ -9,9 +9,10 @@ mod scan;
 
 pub use bodies::{BrowsePage, VersionPage};
 
-use super::group::{Group, ServedBy};
+use super::forwarding::Operation;
+use super::group::{Group, Origin, Served, store_of};
 use super::groups::Groups;
-use super::kv::{ReadStamp, limit_of, own_path};
+use super::kv::{limit_of, own_path};
 use super::query::bytes;
 use super::{Answer, ApiCall, json_in, room};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
@@ -20,14 +21,14 @@ use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use futures_util::{StreamExt, stream};
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Command, Keys, MAX_KEY_BYTES, Store};
+use raftwerk_kv::{Command, Keys, MAX_KEY_BYTES, Payload, Store};
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::Rights;
 use raftwerk_wire::access::Right;
 use raftwerk_wire::problem::ErrorKind;
 use scan::{Listing, Show};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -46,7 +47,7 @@ static TURNS: Semaphore = Semaphore::const_new(SCANS);
 
 /// `GET /v1/browse?prefix=&show=&contains=&values=&limit=&next=&read=`.
 pub async fn browse(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let path = own_path(&query, "browsing")?;
     let bad = |why: &str| ApiError::new(ErrorKind::BadParameter, why);
@@ -69,11 +70,8 @@ pub async fn browse(State(groups): State<Arc<Groups>>, request: Request<Body>) -
         values: query.flag("values")?,
         limit: limit_of(&query)?,
     };
-    let answer = routed(&groups, &call, path, &listing).await;
-    if groups.has_newer_map(&call, answer.as_ref().err()).await {
-        return routed(&groups, &call, path, &listing).await;
-    }
-    answer
+    let attempt = || routed(&groups, &call, path, &listing);
+    groups.with_newest_map(&call, attempt).await
 }
 
 async fn routed(
@@ -82,21 +80,27 @@ async fn routed(
     path: Option<ReadPath>,
     listing: &Listing,
 ) -> Answer {
-    let keys = Keys::prefix(&listing.prefix);
-    let names = groups.parts(call, &keys, path.is_some()).await?;
+    let keys = || Keys::prefix(&listing.prefix);
+    let asked = |group: &Group, call: &ApiCall| Browse {
+        path,
+        keys: group.visible(call, keys()),
+        listing: listing.clone(),
+    };
+    let names = groups.parts(call, &keys(), path.is_some()).await?;
     if names.len() < 2 {
-        let group = groups.route(call, || vec![keys]).await?;
-        let found = page(&group, call, path, listing).await?;
-        return group.with_range(respond(&group, found).await);
+        let group = groups.route(call, || vec![keys()]).await?;
+        let found = page(&group, call.origin(), asked(&group, call)).await?;
+        let bytes = bodies::json_bound(&found.result.items);
+        return group.with_range(respond(found, path, bytes).await);
     }
     // Unlike a list, this needs every range: each adds to the counts.
     let part = |name: String| async move {
-        let group = groups.named(name.as_bytes(), false).await?;
-        let found = page(&group, &call.part(&name), path, listing).await?;
-        let page = found
-            .value(|found| found.body, ApiError::wrong_result)
-            .await?;
-        Ok::<_, ApiError>((name, page))
+        let (group, call) = (
+            groups.named(name.as_bytes(), false).await?,
+            call.part(&name),
+        );
+        let found = page(&group, call.origin(), asked(&group, &call)).await?;
+        Ok::<_, ApiError>((name, found.result))
     };
     let mut parts = stream::iter(names).map(part).buffered(RANGES);
     let mut whole = BrowsePage::default();
@@ -108,28 +112,40 @@ async fn routed(
     Ok(json_in(part, StatusCode::OK, &whole))
 }
 
-/// The page of one group.
-async fn page(
-    group: &Group,
-    call: &ApiCall,
+/// A request for the page of one group.
+#[derive(Serialize, Deserialize)]
+pub struct Browse {
     path: Option<ReadPath>,
-    listing: &Listing,
-) -> Result<ServedBy<Found<BrowsePage>>, ApiError> {
-    let listing = listing.clone();
-    look(group, call, path, || {
-        let keys = Keys::prefix(&listing.prefix);
-        group.check_map(call, || Some(keys.clone()))?;
-        let keys = group.visible(call, keys);
+    /// The keys with the prefix that the client sees in this group.
+    keys: Keys,
+    listing: Listing,
+}
+
+/// The page of one group.
+pub async fn page(
+    group: &Group,
+    origin: Origin<'_>,
+    asked: Browse,
+) -> Result<Served<BrowsePage>, ApiError> {
+    if !group.has_store() {
+        return group.ask_elsewhere(origin, &Operation::Browse(asked)).await;
+    }
+    let Browse {
+        path,
+        keys,
+        listing,
+    } = asked;
+    look(group, origin, path, || {
+        group.check_map(origin, || [keys.clone()])?;
         let (mut readable, mut restricted) = (vec![keys.clone()], false);
-        group.node.authorize(&call.caller, |rights| {
+        group.node.authorize(origin.caller, |rights| {
             restricted = rights.keys(Right::Read, &keys).is_err();
             readable = rights.readable(&keys);
             Ok(())
         })?;
-        Ok(move |store: &Store| {
-            let mut page = scan::page(store, &readable, &listing);
-            page.restricted = restricted;
-            (bodies::json_bound(&page.items), page)
+        Ok(move |store: &Store| BrowsePage {
+            restricted,
+            ..scan::page(store, &readable, &listing)
         })
     })
     .await
@@ -137,69 +153,80 @@ async fn page(
 
 /// `GET /v1/versions?key=&revision=&limit=&whole=&read=`.
 pub async fn versions(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let path = own_path(&query, "versions")?;
     let key = query.bytes("key").unwrap_or_default();
     // Deleting has no other limits than those of the key.
     let valid = Command::delete(key).validate();
     valid.map_err(|error| super::kv::limit(&error))?;
-    let key: raftwerk_kv::Payload = key.into();
-    let from = query.number("revision")?.filter(|revision| *revision > 0);
-    let (limit, whole) = (limit_of(&query)?, query.flag("whole")?);
-    loop {
-        let keys = || Keys::One(key.clone());
-        let group = groups.route(&call, || vec![keys()]).await?;
-        let found = look(&group, &call, path, || {
-            group.check_map(&call, || Some(keys()))?;
-            group
-                .node
-                .authorize(&call.caller, |rights| rights.key(Right::Read, &key))?;
-            let key = key.clone();
-            Ok(move |store: &Store| {
-                let page = scan::versions(store, &key, from, limit, whole);
-                (bodies::json_bound(&page.items), page)
-            })
-        })
-        .await;
-        if !groups.has_newer_map(&call, found.as_ref().err()).await {
-            return group.with_range(respond(&group, found?).await);
-        }
-    }
+    let asked = Versions {
+        path,
+        key: key.into(),
+        from: query.number("revision")?.filter(|revision| *revision > 0),
+        limit: limit_of(&query)?,
+        whole: query.flag("whole")?,
+    };
+    let attempt = || async {
+        let keys = || vec![Keys::One(asked.key.clone())];
+        let group = groups.route(&call, keys).await?;
+        let found = versions_of(&group, call.origin(), asked.clone()).await?;
+        let bytes = bodies::json_bound(&found.result.items);
+        group.with_range(respond(found, path, bytes).await)
+    };
+    groups.with_newest_map(&call, attempt).await
 }
 
-/// The body of an answer, before it is encoded.
-struct Found<T> {
-    body: T,
-    /// A bound for its length.
-    bytes: usize,
-    stamp: ReadStamp,
+/// A request for the versions of a key.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Versions {
+    path: Option<ReadPath>,
+    key: Payload,
+    from: Option<u64>,
+    limit: usize,
+    whole: bool,
+}
+
+/// The versions of a key of this group.
+pub async fn versions_of(
+    group: &Group,
+    origin: Origin<'_>,
+    asked: Versions,
+) -> Result<Served<VersionPage>, ApiError> {
+    if !group.has_store() {
+        let operation = Operation::Versions(asked);
+        return group.ask_elsewhere(origin, &operation).await;
+    }
+    let Versions {
+        path,
+        key,
+        from,
+        limit,
+        whole,
+    } = asked;
+    look(group, origin, path, || {
+        group.check_map(origin, || [Keys::One(key.clone())])?;
+        let may_read = |rights: Rights| rights.key(Right::Read, &key);
+        group.node.authorize(origin.caller, may_read)?;
+        Ok(move |store: &Store| scan::versions(store, &key, from, limit, whole))
+    })
+    .await
 }
 
 /// Reads from a clone of the store. `prepare` runs after the read, when rights and ranges are at
-/// least as new as that store. The work that it returns makes the body, and a bound for its length.
+/// least as new as that store. The work that it returns makes the body.
 async fn look<T, W>(
     group: &Group,
-    call: &ApiCall,
+    origin: Origin<'_>,
     path: Option<ReadPath>,
     prepare: impl FnOnce() -> Result<W, ApiError>,
-) -> Result<ServedBy<Found<T>>, ApiError>
+) -> Result<Served<T>, ApiError>
 where
     T: Send + 'static,
-    W: FnOnce(&Store) -> (usize, T) + Send + 'static,
+    W: FnOnce(&Store) -> T + Send + 'static,
 {
-    let found = match group.read(call, path, Query::All).await? {
-        ServedBy::ThisNode(found) => found,
-        // These routes have no 404 of their own.
-        ServedBy::Leader(response) if response.status() == StatusCode::NOT_FOUND => {
-            return Err(super::older_versions::cannot_browse(group));
-        }
-        ServedBy::Leader(response) => return Ok(ServedBy::Leader(response)),
-    };
-    let stamp = ReadStamp::of(&found, path);
-    let QueryResult::All(store) = found.result else {
-        return Err(ApiError::wrong_result());
-    };
+    let found = group.read(origin, path, Query::All).await?;
+    let found = found.try_map(store_of)?;
     let work = prepare()?;
     let turn = timeout(PATIENCE, TURNS.acquire()).await.map_err(|_| {
         let why = "this node is busy with other searches; try again shortly, or ask another";
@@ -208,22 +235,20 @@ where
     let done = tokio::task::spawn_blocking(move || {
         // Held here, since the work goes on when a client leaves.
         let _turn = turn;
-        work(&store)
+        found.map(|store| work(&store))
     });
-    let (bytes, body) = done.await.map_err(|_| ApiError::stopping())?;
-    Ok(ServedBy::ThisNode(Found { body, bytes, stamp }))
+    done.await.map_err(|_| ApiError::stopping())
 }
 
+/// Encodes a body that has at most so many bytes.
 async fn respond<T: Serialize + Send + 'static>(
-    group: &Group,
-    found: ServedBy<Found<T>>,
+    found: Served<T>,
+    path: Option<ReadPath>,
+    bytes: usize,
 ) -> Answer {
-    let Found { body, bytes, stamp } = match found {
-        ServedBy::ThisNode(found) => found,
-        ServedBy::Leader(response) => return Ok(response),
-    };
+    let (body, served) = found.split();
     let part = room(bytes.min(LIST_BYTES)).await?;
     let encode = tokio::task::spawn_blocking(move || json_in(part, StatusCode::OK, &body));
     let response = encode.await.map_err(|_| ApiError::stopping())?;
-    Ok(stamp.add_to(response, group.node.id))
+    Ok(served.stamp(response, path))
 }

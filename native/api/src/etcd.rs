@@ -32,7 +32,7 @@ pub(super) use profile::{Profile, keep_member_list};
 
 use super::ApiOptions;
 use super::checks::Users;
-use super::group::Group;
+use super::group::{Group, Origin, Served, store_of};
 use super::groups::Groups;
 use crate::limits::{LEADERLESS, LIST_MAX};
 use proto::etcdserverpb as pb;
@@ -48,6 +48,7 @@ use raftwerk_net::limits::GRPC_STREAMS;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
+use raftwerk_node::forward::Patience;
 use raftwerk_node::watches::WatchRefusal;
 use raftwerk_wire::ranges::keys_of;
 use std::sync::Arc;
@@ -160,8 +161,8 @@ impl Call {
     /// Whether this node is a learner, and not just on its way to becoming a voter. Where the cluster
     /// chooses its learners by itself, clients cannot avoid them, so they serve everything.
     fn at_learner(&self) -> bool {
-        self.group.local().inbox.progress().is_learner()
-            && !self.names_range()
+        !self.names_range()
+            && self.group.local().inbox.progress().is_learner()
             && !self.etcd.scales
             && !self
                 .group
@@ -181,10 +182,8 @@ impl Call {
             .await?;
         let request: raftwerk_core::Payload =
             Request::from(command).encode_with(Detail::Revisions).into();
-        self.group.check_alarms(&request).await?;
-        let anonymous = self.caller.is_anonymous();
-        let applied = self.retry_during_election(|| self.group.submit(request.clone(), anonymous));
-        match applied.await?.answer {
+        let applied = self.group.write(self.origin(), request).await;
+        match applied.map_err(|error| self.status(error))?.answer {
             Answer::Refused(error) => Err(errors::refused(error)),
             answer => Ok(answer),
         }
@@ -192,15 +191,19 @@ impl Call {
 
     /// A copy of the store; if `fresh`, it has every write that ended before this call.
     async fn store(&self, fresh: bool) -> Result<Store, Status> {
-        let store = self
-            .retry_during_election(|| self.group.store(fresh))
-            .await?;
+        let store = store_of(self.read(fresh, Query::All).await?.result)?;
         self.check_again()?;
         Ok(store)
     }
 
     /// Reads keys. Returns them behind the revision of the store.
     async fn range(&self, range: Range, fresh: bool) -> Result<(u64, RangeResult), Status> {
+        if !self.group.has_store() {
+            self.may_read(&range.keys)?;
+            let found = Box::pin(self.group.range_elsewhere(self.origin(), fresh, range)).await;
+            let found = found.map_err(|error| self.status(error))?;
+            return Ok((found.revision, found.result.map_err(errors::refused)?));
+        }
         let store = self.store(fresh).await?;
         self.may_read(&range.keys)?;
         self.check_range(&range.keys)?;
@@ -228,6 +231,9 @@ impl Call {
             return self.write(Command::Transaction(transaction)).await;
         }
         transaction.validate().map_err(errors::invalid)?;
+        if !self.group.has_store() {
+            return self.look_elsewhere(transaction, fresh).await;
+        }
         let store = self.store(fresh).await?;
         self.group.node.authorize(&self.caller, |rights| {
             rights.transaction(&transaction, &store)
@@ -248,10 +254,7 @@ impl Call {
     ) -> Result<(u64, Result<Watcher, Compacted>), Status> {
         self.may_read(&watch.keys)?;
         self.check_range(&watch.keys)?;
-        let query = Query::Watch { watch, from_now };
-        let found = self
-            .retry_during_election(|| self.group.read_here(false, query.clone()))
-            .await?;
+        let found = self.read(false, Query::Watch { watch, from_now }).await?;
         let watcher = match found.result {
             QueryResult::Watcher(Ok(watcher)) => Ok(watcher),
             QueryResult::Watcher(Err(WatchRefusal::Compacted(compacted))) => Err(compacted),
@@ -261,12 +264,42 @@ impl Call {
         Ok((found.revision, watcher))
     }
 
-    /// See [`Group::during_election`].
-    async fn retry_during_election<T, F: Future<Output = Result<T, ApiError>>>(
-        &self,
-        attempt: impl Fn() -> F,
-    ) -> Result<T, Status> {
-        let done = self.group.during_election(self.head.needs_leader, attempt);
-        done.await?.ok_or(errors::NO_LEADER)
+    /// See [`Group::read_here`].
+    async fn read(&self, fresh: bool, what: Query) -> Result<Served<QueryResult>, Status> {
+        let found = self.group.read_here(self.origin(), fresh, what).await;
+        found.map_err(|error| self.status(error))
+    }
+
+    /// Lets a node with a replica check and execute a transaction that only reads.
+    async fn look_elsewhere(&self, reads: Transaction, fresh: bool) -> Result<Answer, Status> {
+        self.group.node.authorize(&self.caller, |rights| {
+            rights.transaction(&reads, &Store::new())
+        })?;
+        let found = self.group.look_elsewhere(self.origin(), fresh, reads);
+        match Box::pin(found).await.map_err(|error| self.status(error))? {
+            Answer::Refused(error) => Err(errors::refused(error)),
+            answer => Ok(answer),
+        }
+    }
+
+    fn origin(&self) -> Origin<'_> {
+        Origin {
+            caller: &self.caller,
+            patience: if self.head.needs_leader {
+                Patience::WithLeader
+            } else {
+                Patience::Election
+            },
+            ..Origin::NODE
+        }
+    }
+
+    /// An error in the words of etcd. A client that has asked not to wait for a leader is told if there
+    /// is none.
+    fn status(&self, error: ApiError) -> Status {
+        if self.head.needs_leader && error.kind().is_transient() && !self.has_leader() {
+            return errors::NO_LEADER;
+        }
+        error.into()
     }
 }

@@ -1,16 +1,31 @@
-//! Serves the connection over which another node sends writes and questions about leases.
+//! Serves the connection over which another node forwards requests (`forwarding`). Each is tried once,
+//! at the replica on this node.
 
-use super::group::Attempt;
+use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply};
+use super::group::{Attempt, Failure, Group, Origin, Served, store_of};
 use super::groups::Groups;
+use super::{browse, members, room};
+use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES, REQUEST};
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use raftwerk_net::forwarding;
-use raftwerk_net::forwarding::{ForwardedRequest, Reply};
-use raftwerk_net::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, FORWARDED_REQUESTS};
+use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::answer::QueryResult;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Answer, Command, KeyValue, Keys, OperationAnswer, Request, Transaction};
+use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::limits::FORWARDED_REQUESTS;
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::AppliedWrite;
+use raftwerk_node::access::Caller;
+use raftwerk_node::forward::Outcome;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::keys_of;
+use serde::Serialize;
 use std::pin::pin;
+use tokio::task::spawn_blocking;
+use tokio::time::Instant;
 
 /// Serves the forwarded requests of another node until it or this one stops.
 pub(super) async fn serve(groups: &Groups, upgrade: OnUpgrade) -> Option<()> {
@@ -29,27 +44,242 @@ pub(super) async fn serve(groups: &Groups, upgrade: OnUpgrade) -> Option<()> {
 async fn reply(groups: &Groups, request: ForwardedRequest) -> Reply {
     let id = request.id;
     let attempt = match request.group {
-        0 => groups.main.run(request).await,
+        0 => execute(groups, &groups.main, request).await,
         number => match groups.with_replica(number) {
-            Some(group) => group.run(request).await,
-            None => Attempt::NotExecuted(ApiError::not_leader()),
+            Some(group) => execute(groups, &group, request).await,
+            None => Err(ApiError::not_leader().into()),
         },
     };
     let error = match attempt {
-        Attempt::Answered(Ok(reply)) if reply.answer.len() < FORWARDED_REPLY_BYTES / 2 => {
+        Ok(reply) if reply.answer.len() < FORWARDED_REPLY_BYTES / 2 => {
             return Reply { id, ..reply };
         }
-        Attempt::Answered(Ok(_)) => {
-            ApiError::outcome_unknown("the answer is too large to be passed on")
-        }
-        Attempt::NotLeader { .. } => ApiError::not_leader(),
-        Attempt::Answered(Err(error)) | Attempt::NotExecuted(error) | Attempt::Unknown(error) => {
-            error
-        }
+        Ok(_) => ApiError::outcome_unknown("the answer is too large to be passed on"),
+        Err(Failure { outcome, error }) => match outcome {
+            Outcome::NotLeader(_) => ApiError::not_leader(),
+            _ => *error,
+        },
     };
     Reply {
         id,
         problem: Some(error.json()),
         ..Reply::default()
     }
+}
+
+async fn execute(groups: &Groups, group: &Group, request: ForwardedRequest) -> Attempt<Reply> {
+    if !request.head.is_empty() {
+        let reply = Box::pin(perform(&groups.main, group, request)).await?;
+        let performed = true;
+        return Ok(Reply { performed, ..reply });
+    }
+    let until = Instant::now() + REQUEST;
+    if request.anonymous {
+        let admitted = group.node.authorize(&Caller::Anonymous, |_| Ok(()));
+        admitted.map_err(ApiError::from)?;
+    }
+    if request.command.is_empty() {
+        let counted = group.lease_time_here(request.lease, request.renew, until);
+        let (revision, seconds) = Box::pin(counted).await?;
+        return Ok(Reply {
+            seconds,
+            revision,
+            ..Reply::default()
+        });
+    }
+    decode(&request.command)?;
+    let command = request.command[..].into();
+    drop(request);
+    Ok(written(&group.propose(command, until).await?))
+}
+
+/// Executes an operation with the checks that a client of this node would meet.
+async fn perform(
+    main: &Group,
+    group: &Group,
+    request: ForwardedRequest,
+) -> Result<Reply, ApiError> {
+    let head: Head<Operation> = serde_json::from_slice(&request.head).map_err(|why| {
+        let node = main.node.id;
+        let why = format!("node {node} does not understand this ({why}). Nothing was done");
+        ApiError::new(ErrorKind::TooOld, why)
+    })?;
+    // The other node may have seen users change, or be disabled.
+    let is_behind = match head.settings {
+        Some(revision) => revision > main.node.settings().revision,
+        None => main.node.peers.settings.may_need_users(),
+    };
+    main.refresh_settings(is_behind).await?;
+    let origin = Origin {
+        caller: &head.caller,
+        forwarded: true,
+        names_range: head.names_range,
+        ..Origin::NODE
+    };
+    let check_root = || main.node.authorize(origin.caller, |rights| rights.root());
+    match head.operation {
+        Operation::Write { paged } => write(group, origin, &request.payload, paged).await,
+        Operation::Look(path) => match decode(&request.payload)?.command {
+            Command::Transaction(reads) if reads.only_reads() => {
+                look(group, origin, path, reads, false).await
+            }
+            _ => {
+                let why = "a command that changes keys has to be in the log. Nothing was done";
+                Err(ApiError::new(ErrorKind::BadTxn, why))
+            }
+        },
+        Operation::Range { path, range, paged } => {
+            let reads = Transaction {
+                success: vec![raftwerk_kv::Operation::Range(range)],
+                ..Transaction::default()
+            };
+            look(group, origin, path, reads, paged).await
+        }
+        Operation::KeepAlive(id) => leases(group, origin, Query::KeepAlive(id)).await,
+        Operation::Lease(id) => leases(group, origin, Query::Lease(id)).await,
+        Operation::LeasesAfter(after) => leases(group, origin, Query::LeasesAfter(after)).await,
+        Operation::Browse(asked) => json(browse::page(group, origin, asked).await?).await,
+        Operation::Versions(asked) => json(browse::versions_of(group, origin, asked).await?).await,
+        Operation::Change(wish) => {
+            check_root()?;
+            json(members::make_change(main, origin, &wish).await?).await
+        }
+        Operation::Transfer(to) => {
+            check_root()?;
+            json(members::hand_over(main, origin, to).await?).await
+        }
+    }
+}
+
+/// An entry that the members cannot read would stop them all.
+fn decode(request: &[u8]) -> Result<Request, ApiError> {
+    Request::decode(request).map_err(|why| {
+        let why = format!("the leader cannot read this request: {why}. Nothing was done");
+        ApiError::new(ErrorKind::Damaged, why)
+    })
+}
+
+fn written(applied: &AppliedWrite) -> Reply {
+    Reply {
+        answer: applied.answer.encode().into(),
+        term: applied.term,
+        index: applied.index,
+        ..Reply::default()
+    }
+}
+
+async fn write(
+    group: &Group,
+    origin: Origin<'_>,
+    request: &[u8],
+    paged: bool,
+) -> Result<Reply, ApiError> {
+    let command = decode(request)?.command;
+    let checked = group.check_command::<ApiError>(origin.caller, &command);
+    checked.await?;
+    let mut applied = group.write(origin, request.into()).await?;
+    if !paged {
+        return Ok(written(&applied));
+    }
+    // It is too late to refuse the transaction for lack of memory.
+    let part = ANSWERS.take(cut(&mut applied.answer, LIST_BYTES)).await;
+    if part.is_none() {
+        cut(&mut applied.answer, 0);
+    }
+    let reply = written(&applied);
+    let answer = part.unwrap_or_default().hold(reply.answer);
+    Ok(Reply { answer, ..reply })
+}
+
+async fn look(
+    group: &Group,
+    origin: Origin<'_>,
+    path: Option<ReadPath>,
+    transaction: Transaction,
+    paged: bool,
+) -> Result<Reply, ApiError> {
+    let found = group.read(origin, path, Query::All).await?;
+    let (store, served) = found.try_map(store_of)?.split();
+    // Rights and map are now at least as new as what is read.
+    group.node.authorize(origin.caller, |rights| {
+        rights.transaction(&transaction, &store)
+    })?;
+    let keys = keys_of(&Command::Transaction(transaction.clone()));
+    let is_quick = matches!(keys[..], [Keys::One(_)]);
+    group.check_map(origin, || keys)?;
+    let answer = if is_quick {
+        store.look(transaction)
+    } else {
+        let looked = spawn_blocking(move || store.look(transaction)).await;
+        looked.map_err(|_| ApiError::stopping())?
+    };
+    let mut answer = answer.unwrap_or_else(Answer::Refused);
+    let bytes = cut(&mut answer, if paged { LIST_BYTES } else { usize::MAX });
+    if bytes >= FORWARDED_REPLY_BYTES / 2 {
+        let why = "the answer is too large to be passed on. Set a limit, or ask a node that has a \
+                   replica of this range";
+        return Err(ApiError::new(ErrorKind::AnswerTooLarge, why));
+    }
+    let part = room(bytes).await?;
+    Ok(Reply::of(&served, part.hold(answer.encode())))
+}
+
+async fn leases(group: &Group, origin: Origin<'_>, what: Query) -> Result<Reply, ApiError> {
+    let found = group.read_checked(origin, Some(ReadPath::Leader), what);
+    let (result, served) = found.await?.split();
+    match result {
+        QueryResult::Kept(lease) => json(served.with(lease)).await,
+        QueryResult::Leases(list) => json(served.with(list)).await,
+        QueryResult::Lease(state) => {
+            let parts = state.map(|mut state| {
+                // The last one does not fit into the page, and so shows that there are more.
+                let fit = fitting(&state.items, &mut 0, LIST_BYTES);
+                state.items.truncate(fit + 1);
+                (state.lease, state.seconds_left, state.items)
+            });
+            json(served.with(parts)).await
+        }
+        _ => Err(ApiError::wrong_result()),
+    }
+}
+
+/// The reply with a result in JSON.
+async fn json<T: Serialize>(served: Served<T>) -> Result<Reply, ApiError> {
+    let text = serde_json::to_vec(&served.result).expect("all keys are texts");
+    Ok(Reply::of(&served, room(text.len()).await?.hold(text)))
+}
+
+/// Leaves out what a transaction has read after so many bytes. Returns the bytes that it keeps.
+fn cut(answer: &mut Answer, most: usize) -> usize {
+    fn cut_all(answers: &mut [OperationAnswer], bytes: &mut usize, most: usize) {
+        for answer in answers {
+            match answer {
+                OperationAnswer::Range { found, .. } => {
+                    let fit = fitting(&found.items, bytes, most);
+                    found.more |= fit < found.items.len();
+                    found.items.truncate(fit);
+                }
+                OperationAnswer::Transaction { answers, .. } => cut_all(answers, bytes, most),
+                OperationAnswer::Put { .. } | OperationAnswer::Deleted { .. } => {}
+            }
+        }
+    }
+    let mut bytes = 0;
+    if let Answer::Transaction { answers, .. } = answer {
+        cut_all(answers, &mut bytes, most);
+    }
+    bytes
+}
+
+/// How many of these begin before `bytes` has reached `most`. Adds their lengths.
+fn fitting(items: &[KeyValue], bytes: &mut usize, most: usize) -> usize {
+    let mut count = 0;
+    while *bytes < most
+        && let Some(item) = items.get(count)
+    {
+        // The numbers of a key take room, too.
+        *bytes += item.key.len() + item.value.len() + 32;
+        count += 1;
+    }
+    count
 }

@@ -1,36 +1,39 @@
 //! The handle through which handlers use one Raft group, wherever its leader and its replicas are.
 //!
 //! A handler says what it wants: [`Group::write`], [`Group::read_checked`] (which also opens watches),
-//! [`Group::admin`], [`Group::store`] or [`Group::status`]. Finding the leader, forwarding and retries happen
-//! behind these, for HTTP and etcd alike.
+//! [`Group::store`] or [`Group::status`]. Finding the leader, forwarding and retries happen behind these,
+//! for HTTP and etcd alike.
 //!
 //! | file                 | is                                                        |
 //! |----------------------|-----------------------------------------------------------|
 //! | `writes`, `reads`, `status`, `settings` | what a handler can ask for             |
+//! | `origin`             | who asks, and who has answered                            |
 //! | `rights`, `keys`, `alarms` | what is checked on the way                          |
 //! | `retry`              | where an attempt is made, and when another one follows    |
 //! | `local`, `refusal`   | an attempt at the replica on this node                    |
-//! | `typed`, `forward`   | an attempt at another node                                |
+//! | `remote`             | an attempt at another node                                |
+//! | `streams`            | the watches and backups of a group without a replica here |
 
 mod alarms;
-mod forward;
 mod keys;
 mod local;
+mod origin;
 mod reads;
 mod refusal;
+mod remote;
 mod retry;
 mod rights;
 mod settings;
 mod status;
-mod typed;
+mod streams;
 mod writes;
 
-pub use forward::{CONNECT, ServedBy, is_idempotent, unknown};
 pub use local::ordered;
+pub use origin::{Origin, Served};
+pub use reads::store_of;
 pub use refusal::error;
-pub use retry::Attempt;
+pub use retry::{Attempt, Failure, Kind};
 pub use status::silent;
-pub use writes::AnswerSize;
 
 use super::local_node::LocalNode;
 use raftwerk_channels::inbox::Inbox;
@@ -146,11 +149,5 @@ impl Group {
     /// The group that has the settings.
     fn main(&self) -> &Group {
         self.range.as_ref().map_or(self, |range| &range.main)
-    }
-
-    fn count_forwarded(&self) {
-        if let Some(own) = &self.replica {
-            own.metrics.forwarded.inc();
-        }
     }
 }

@@ -5,7 +5,8 @@
 
 use super::group::Group;
 use super::local_node::LocalNode;
-use crate::ApiCall;
+use crate::older_versions::or_relay;
+use crate::{Answer, ApiCall};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_kv::{Command, Keys, Operation, Transaction};
 use raftwerk_net::problem::ApiError;
@@ -14,6 +15,9 @@ use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, keys_of};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+
+/// How often a request is routed while the map keeps changing.
+const ROUTINGS: usize = 8;
 
 /// A node has named the range, not the client. A client that names one gets its whole store, where it may
 /// have put keys outside the bounds; all others must not see those.
@@ -175,11 +179,51 @@ impl Groups {
         Ok(group)
     }
 
-    /// Whether a request failed by an old map, and this node now has the newest.
-    pub async fn has_newer_map(&self, call: &ApiCall, error: Option<&ApiError>) -> bool {
-        error.is_some_and(|error| error.kind() == ErrorKind::OldMap)
-            && !call.forwarded()
-            && Box::pin(self.main.refresh_settings(true)).await.is_ok()
+    /// Answers a request with `handle`, in the group that `route` finds.
+    pub async fn serve<R, H>(
+        &self,
+        call: &ApiCall,
+        route: impl Fn() -> R,
+        handle: impl Fn(Arc<Group>) -> H,
+    ) -> Answer
+    where
+        R: Future<Output = Result<Arc<Group>, ApiError>>,
+        H: Future<Output = Answer>,
+    {
+        let attempt = || async {
+            let group = route().await?;
+            let answer = or_relay(&group, call, || handle(Arc::clone(&group))).await;
+            group.with_range(answer)
+        };
+        self.with_newest_map(call, attempt).await
+    }
+
+    /// The same for a request without keys: in the group that it names, or else in `main`.
+    pub async fn serve_named<H: Future<Output = Answer>>(
+        &self,
+        call: &ApiCall,
+        handle: impl Fn(Arc<Group>) -> H,
+    ) -> Answer {
+        let route = || self.route(call, Vec::new);
+        self.serve(call, route, handle).await
+    }
+
+    /// Makes an attempt again, with the newest map, if it fails by an old one.
+    pub async fn with_newest_map<F: Future<Output = Answer>>(
+        &self,
+        call: &ApiCall,
+        attempt: impl Fn() -> F,
+    ) -> Answer {
+        for _ in 0..ROUTINGS {
+            match attempt().await {
+                Err(error) if error.kind() == ErrorKind::OldMap && !call.forwarded() => {}
+                answer => return answer,
+            }
+            if Box::pin(self.main.refresh_settings(true)).await.is_err() {
+                break;
+            }
+        }
+        Err(old_map())
     }
 
     /// The groups whose answers make that of a list or a watch; none if this node need not merge any.

@@ -1,13 +1,13 @@
 //! `/v1/kv`: keys and values over HTTP. Keys are percent-decoded paths, values raw bodies.
 
-mod conditions;
+pub mod conditions;
 mod leased;
 mod list;
 mod merged;
 
-pub use list::list;
+pub use list::{after as list_after, list};
 
-use super::group::{AnswerSize, Group, ServedBy};
+use super::group::{Group, Served};
 use super::groups::Groups;
 use super::query::{self, Query, bytes};
 use super::sessions::session_of;
@@ -18,7 +18,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
 use raftwerk_channels::inbox;
-use raftwerk_channels::inbox::answer::{QueryResult, ReadResult};
+use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{
     Answer as Stored, Command, CommandError, Detail, Expect, KeyValue, Keys, MAX_LONG_VALUE_BYTES,
@@ -35,18 +35,14 @@ use std::sync::Arc;
 
 /// `GET /v1/kv/{key}`.
 pub async fn get(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let key = checked_key(&call)?;
-    loop {
-        let group = groups.route(&call, || vec![Keys::One(key.clone())]).await?;
-        let answer = read(&group, &call, key.clone()).await;
-        if !groups.has_newer_map(&call, answer.as_ref().err()).await {
-            return group.with_range(answer);
-        }
-    }
+    let route = || groups.route(&call, || vec![Keys::One(key.clone())]);
+    let handle = |group| read(group, &call, key.clone());
+    groups.serve(&call, route, handle).await
 }
 
-async fn read(group: &Group, call: &ApiCall, key: Payload) -> Answer {
+async fn read(group: Arc<Group>, call: &ApiCall, key: Payload) -> Answer {
     let query = call.parameters()?;
     let path = path_of(&query)?;
     let what = match query.number("revision")? {
@@ -56,10 +52,7 @@ async fn read(group: &Group, call: &ApiCall, key: Payload) -> Answer {
             ..Range::of(Keys::One(key))
         }),
     };
-    let found = match group.read_checked(call, path, what).await? {
-        ServedBy::ThisNode(found) => found,
-        ServedBy::Leader(response) => return Ok(conditions::tagged(&call.headers, response)),
-    };
+    let found = group.read_checked(call.origin(), path, what).await?;
     let age = found.age_ms.filter(|_| path.is_none());
     let item = match found.result {
         QueryResult::Item(item) => item,
@@ -69,7 +62,7 @@ async fn read(group: &Group, call: &ApiCall, key: Payload) -> Answer {
     let Some(item) = item else {
         let error = ApiError::new(ErrorKind::NotFound, "there is no such key");
         return Ok(aged(
-            stamp(group.node.id, error.at_revision(found.revision), found.term),
+            stamp(found.node, error.at_revision(found.revision), found.term),
             age,
         ));
     };
@@ -77,7 +70,7 @@ async fn read(group: &Group, call: &ApiCall, key: Payload) -> Answer {
     let mut response = Response::new(Body::from(value));
     let form = HeaderValue::from_static("application/octet-stream");
     response.headers_mut().insert(header::CONTENT_TYPE, form);
-    let response = stamped(response, group.node.id, found.term, item.mod_revision);
+    let response = stamped(response, found.node, found.term, item.mod_revision);
     Ok(conditions::tagged(&call.headers, aged(response, age)))
 }
 
@@ -92,8 +85,8 @@ pub async fn no_key() -> ApiError {
 
 /// `PUT /v1/kv/{key}`.
 pub async fn put(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    let mut call = ApiCall::read(request, MAX_VALUE_BYTES).await?;
-    let (key, query) = (checked_key(&call)?, write_query(&mut call)?);
+    let call = ApiCall::read(request, MAX_VALUE_BYTES).await?;
+    let (key, query) = (checked_key(&call)?, write_query(&call)?);
     let value: Payload = Payload::from(&call.body[..]);
     let command = match (query.lease, query.expect) {
         (Some(lease), expect) => {
@@ -120,8 +113,8 @@ pub async fn put(State(groups): State<Arc<Groups>>, request: Request<Body>) -> A
 
 /// `DELETE /v1/kv/{key}`.
 pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    let mut call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let (key, query) = (checked_key(&call)?, write_query(&mut call)?);
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    let (key, query) = (checked_key(&call)?, write_query(&call)?);
     let command = match query.expect {
         None => Command::Delete { key },
         Some(expect) => Command::CompareAndSet {
@@ -133,18 +126,14 @@ pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     change(&groups, call, command, query.prev).await
 }
 
-async fn change(groups: &Groups, mut call: ApiCall, command: Command, prev: bool) -> Answer {
+async fn change(groups: &Groups, call: ApiCall, command: Command, prev: bool) -> Answer {
     command.validate().map_err(|error| limit(&error))?;
-    loop {
-        let group = groups.route_write(&call, &command).await?;
-        let answer = write(&group, &mut call, command.clone(), prev).await;
-        if !groups.has_newer_map(&call, answer.as_ref().err()).await {
-            return group.with_range(answer);
-        }
-    }
+    let route = || groups.route_write(&call, &command);
+    let handle = |group| write(group, &call, command.clone(), prev);
+    groups.serve(&call, route, handle).await
 }
 
-async fn write(group: &Group, call: &mut ApiCall, command: Command, prev: bool) -> Answer {
+async fn write(group: Arc<Group>, call: &ApiCall, command: Command, prev: bool) -> Answer {
     // Whether a comparison that succeeds removes a key.
     let removed = match &command {
         Command::CompareAndSet {
@@ -171,17 +160,14 @@ async fn write(group: &Group, call: &mut ApiCall, command: Command, prev: bool) 
         None => Detail::Unbounded,
     };
     // Before the write: afterwards it would be too late to refuse for lack of memory.
-    call.room = room(if prev { MAX_LONG_VALUE_BYTES } else { 0 }).await?;
+    let part = room(if prev { MAX_LONG_VALUE_BYTES } else { 0 }).await?;
     let request = raftwerk_kv::Request { session, command }.encode_with(detail);
     let AppliedWrite {
         answer,
         term,
         leader,
         ..
-    } = match group.write(call, request.into(), AnswerSize::Short).await? {
-        ServedBy::ThisNode(answered) => answered,
-        ServedBy::Leader(response) => return Ok(response),
-    };
+    } = group.write(call.origin(), request.into()).await?;
     let (revision, previous, deleted) = match leased::plain(answer) {
         Stored::Put { revision, previous } => (revision, previous, None),
         Stored::Deleted { revision, previous } => {
@@ -216,7 +202,7 @@ async fn write(group: &Group, call: &mut ApiCall, command: Command, prev: bool) 
         deleted,
     };
     Ok(stamped(
-        json_in(std::mem::take(&mut call.room), StatusCode::OK, &written),
+        json_in(part, StatusCode::OK, &written),
         leader,
         term,
         revision,
@@ -304,7 +290,7 @@ struct WriteQuery {
     lease: Option<Option<i64>>,
 }
 
-fn write_query(call: &mut ApiCall) -> Result<WriteQuery, ApiError> {
+fn write_query(call: &ApiCall) -> Result<WriteQuery, ApiError> {
     let query = call.parameters()?;
     let bad = |why| Err(ApiError::new(ErrorKind::BadParameter, why));
     let lease = query.text("lease")?.map(leased::parameter).transpose()?;
@@ -320,9 +306,6 @@ fn write_query(call: &mut ApiCall) -> Result<WriteQuery, ApiError> {
             return bad("give the condition as a header or as a parameter, not both");
         }
         expect = Some(Expect::Revision(revision));
-        // The leader gets only the parameters if this request is forwarded.
-        let name = "if_revision";
-        call.target = query::with(&call.target, name, revision.to_string().as_bytes(), name);
     }
     if prev && expect.is_some() {
         return bad("prev cannot be combined with a condition");
@@ -419,7 +402,7 @@ pub(super) fn item(kv: &KeyValue) -> Item {
 }
 
 /// The first keys and values that fit into what is `left` of [`LIST_BYTES`] of JSON, but at least one
-/// if nothing is used yet: a follower could not return a larger answer of the leader.
+/// if nothing is used yet.
 pub(super) fn fitting(found: &[KeyValue], left: &mut usize) -> Vec<Item> {
     let mut items = Vec::new();
     for item in found.iter().map(item) {
@@ -475,24 +458,11 @@ fn stamp(node: u64, error: ApiError, term: u64) -> Response<Body> {
     response
 }
 
-/// When a read was made, for the headers of its answer.
-pub(super) struct ReadStamp {
-    term: u64,
-    revision: u64,
-    age: Option<u64>,
-}
-
-impl ReadStamp {
-    pub fn of(found: &ReadResult, path: Option<ReadPath>) -> ReadStamp {
-        ReadStamp {
-            term: found.term,
-            revision: found.revision,
-            age: found.age_ms.filter(|_| path.is_none()),
-        }
-    }
-
-    pub fn add_to(self, response: Response<Body>, node: u64) -> Response<Body> {
-        aged(stamped(response, node, self.term, self.revision), self.age)
+impl<T> Served<T> {
+    /// Adds the headers that say where and when this was read.
+    pub fn stamp(&self, response: Response<Body>, path: Option<ReadPath>) -> Response<Body> {
+        let response = stamped(response, self.node, self.term, self.revision);
+        aged(response, self.age_ms.filter(|_| path.is_none()))
     }
 }
 

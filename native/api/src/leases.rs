@@ -1,7 +1,7 @@
 //! `/v1/leases`: grant, show, keep alive and end leases. A key that is put under a lease is removed
 //! with it.
 
-use super::group::{AnswerSize, Group, ServedBy};
+use super::group::Group;
 use super::groups::Groups;
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::txn::refused;
@@ -22,7 +22,12 @@ use std::sync::Arc;
 /// `POST /v1/leases`.
 pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let group = groups.route(&call, Vec::new).await?;
+    groups
+        .serve_named(&call, |group| grant_in(group, &call))
+        .await
+}
+
+async fn grant_in(group: Arc<Group>, call: &ApiCall) -> Answer {
     let NewLease { seconds, id } = super::body::object(&call.body).map_err(|error| {
         let why = format!("this is not a lease: {error}. Example: {{\"seconds\":30}}");
         ApiError::new(ErrorKind::BadLease, why)
@@ -35,13 +40,7 @@ pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
     let command = Command::GrantLease { lease, seconds };
     command.validate().map_err(|error| limit(&error))?;
     let command = raftwerk_kv::Request::from(command).encode();
-    let applied = match group
-        .write(&call, command.into(), AnswerSize::Short)
-        .await?
-    {
-        ServedBy::ThisNode(applied) => applied,
-        ServedBy::Leader(response) => return Ok(response),
-    };
+    let applied = group.write(call.origin(), command.into()).await?;
     match applied.answer {
         Stored::LeaseGranted { lease, revision } => {
             let response = json(StatusCode::CREATED, &LeaseTime { lease, seconds });
@@ -55,38 +54,32 @@ pub async fn grant(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
 /// `POST /v1/leases/{id}`: keeps it alive.
 pub async fn keep(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let group = groups.route(&call, Vec::new).await?;
-    let id = id(&call)?;
-    let response = ask_leader(&group, &call, Query::KeepAlive(id)).await?;
-    super::older_versions::check_end_of_lease(&group, id, response.status()).await?;
-    Ok(response)
+    ask_leader(&groups, &call, Query::KeepAlive(id(&call)?)).await
 }
 
 /// `GET /v1/leases/{id}`.
 pub async fn show(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
-    let group = groups.route(&call, Vec::new).await?;
-    ask_leader(&group, &call, Query::Lease(id(&call)?)).await
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    ask_leader(&groups, &call, Query::Lease(id(&call)?)).await
 }
 
 /// `GET /v1/leases?after=`.
 pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
-    let group = groups.route(&call, Vec::new).await?;
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let after = query.text("after")?.map(parse).transpose()?;
-    ask_leader(&group, &call, Query::LeasesAfter(after)).await
+    ask_leader(&groups, &call, Query::LeasesAfter(after)).await
 }
 
 /// Only the leader counts the time of leases.
-async fn ask_leader(group: &Group, call: &ApiCall, what: Query) -> Answer {
-    let found = match group
-        .read_checked(call, Some(ReadPath::Leader), what)
-        .await?
-    {
-        ServedBy::Leader(response) => return Ok(response),
-        ServedBy::ThisNode(found) => found,
-    };
+async fn ask_leader(groups: &Groups, call: &ApiCall, what: Query) -> Answer {
+    let handle = |group| read(group, call, what.clone());
+    groups.serve_named(call, handle).await
+}
+
+async fn read(group: Arc<Group>, call: &ApiCall, what: Query) -> Answer {
+    let found = group.read_checked(call.origin(), Some(ReadPath::Leader), what);
+    let found = found.await?;
     let response = match found.result {
         QueryResult::Kept(None) | QueryResult::Lease(None) => return Err(unknown()),
         QueryResult::Kept(Some(Lease { id: lease, seconds })) => {
@@ -108,26 +101,25 @@ async fn ask_leader(group: &Group, call: &ApiCall, what: Query) -> Answer {
         }
         _ => return Err(ApiError::wrong_result()),
     };
-    Ok(stamped(response, group.node.id, found.term, found.revision))
+    Ok(stamped(response, found.node, found.term, found.revision))
 }
 
 /// `DELETE /v1/leases/{id}`.
 pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let group = groups.route(&call, Vec::new).await?;
-    let leases = vec![id(&call)?];
+    groups
+        .serve_named(&call, |group| revoke_in(group, &call))
+        .await
+}
+
+async fn revoke_in(group: Arc<Group>, call: &ApiCall) -> Answer {
+    let leases = vec![id(call)?];
     let command = Command::RevokeLeases { leases };
     group
         .check_command::<ApiError>(&call.caller, &command)
         .await?;
     let command = raftwerk_kv::Request::from(command).encode();
-    let applied = match group
-        .write(&call, command.into(), AnswerSize::Short)
-        .await?
-    {
-        ServedBy::ThisNode(applied) => applied,
-        ServedBy::Leader(response) => return Ok(response),
-    };
+    let applied = group.write(call.origin(), command.into()).await?;
     match applied.answer {
         Stored::LeasesRevoked { count: 1, .. } => Ok(no_content(applied.leader)),
         Stored::LeasesRevoked { .. } => Err(unknown()),

@@ -45,6 +45,7 @@ pub mod dns;
 pub mod etcd;
 mod figures;
 mod forwarded;
+mod forwarding;
 mod group;
 mod groups;
 mod kv;
@@ -83,7 +84,7 @@ pub use options::{ApiOptions, PageFn};
 pub use ranges::Ranges;
 pub use restore::users_of;
 
-pub use group::{is_idempotent, unknown};
+pub use chosen::{is_idempotent, unknown};
 
 use crate::limits::PEER_READ_BYTES;
 use axum::Router;
@@ -336,7 +337,7 @@ impl listener::Protocols for Api {
     }
 }
 
-/// A request with its body, ready to be answered here or forwarded.
+/// A request with its body.
 #[derive(Clone)]
 struct ApiCall {
     caller: Caller,
@@ -345,8 +346,6 @@ struct ApiCall {
     target: String,
     headers: HeaderMap,
     body: Bytes,
-    /// Memory for a large answer, if it has to be reserved before the request is executed.
-    room: Part,
 }
 
 impl ApiCall {
@@ -365,11 +364,10 @@ impl ApiCall {
             target,
             headers: parts.headers,
             body,
-            room: Part::default(),
         })
     }
 
-    /// Turns a `HEAD` into a `GET`, so that a node to which it is forwarded sends the body, which
+    /// Turns a `HEAD` into a `GET`, so that a node to which it is passed on sends the body, which
     /// shows its length or the error. The body is dropped before the client gets the answer.
     fn with_body(mut self) -> ApiCall {
         if self.method == Method::HEAD {
@@ -405,10 +403,6 @@ impl ApiCall {
 
     fn reads(&self) -> bool {
         matches!(self.method, Method::GET | Method::HEAD)
-    }
-
-    fn is_idempotent(&self) -> bool {
-        is_idempotent(&self.method, self.path(), &self.headers)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The bounds of requests and their answers, with their units.
 
+use raftwerk_node::forward;
 use std::time::Duration;
 
 /// Bytes that are read from a peer at a time. The library fills them with zeros before each read.
@@ -39,22 +40,29 @@ pub(crate) const CHAOS_PASSED_ON: Duration = Duration::from_secs(2);
 /// Longest item taken from another node's stream.
 pub const OBSERVE_ITEM_BYTES: usize = 4 << 20;
 
-/// A client request is answered within this time.
-pub const REQUEST: Duration = Duration::from_secs(5);
+/// See [`forward::REQUEST`].
+pub const REQUEST: Duration = Duration::from_micros(forward::REQUEST.0);
 
-/// Time limit for a request that needs the leader, with all its attempts: a little less, so that
-/// this node still answers in time.
-pub(crate) const FORWARD: Duration = Duration::from_millis(4_500);
+/// See [`forward::FORWARD`].
+pub(crate) const FORWARD: Duration = Duration::from_micros(forward::FORWARD.0);
 
-/// Pause before a request that a leader refused is sent to the same leader again.
-pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// See [`forward::RETRY_DELAY`].
+pub(crate) const RETRY_DELAY: Duration = Duration::from_micros(forward::RETRY_DELAY.0);
 
-/// A request that needs a leader waits this long if none is known when it arrives: one may be about
-/// to be elected, or to be heard again.
-pub const LEADERLESS: Duration = Duration::from_secs(1);
+/// See [`forward::LEADERLESS`].
+pub const LEADERLESS: Duration = Duration::from_micros(forward::LEADERLESS.0);
 
-/// How long to wait for the answer of a leader that was replaced.
-pub const GRACE: Duration = Duration::from_millis(100);
+/// See [`forward::GRACE`].
+pub const GRACE: Duration = Duration::from_micros(forward::GRACE.0);
+
+/// Longest wait for a connection to another node.
+pub(crate) const CONNECT: Duration = Duration::from_secs(1);
+
+/// Forwarded requests, or replies to them, that are sent with one write.
+pub(crate) const FORWARDED_BATCH: usize = 256;
+
+/// Longest reply to a forwarded request; the answer of the store in it has half of that at most.
+pub(crate) const FORWARDED_REPLY_BYTES: usize = 512 << 20;
 
 /// Another node sends its figures within this time, or it is left out.
 pub(crate) const FIGURES_WAIT: Duration = Duration::from_secs(1);
@@ -87,7 +95,7 @@ pub(crate) const ETCD_REQUEST_BYTES: usize = 3 << 19;
 pub(crate) const GATEWAY_BODY_BYTES: usize = 4 << 20;
 
 /// No further attempt of a call that needs a leader begins after this time.
-pub(crate) const ETCD_PATIENCE: Duration = Duration::from_millis(6_500);
+pub(crate) const ETCD_PATIENCE: Duration = Duration::from_micros(forward::ELECTION.0);
 
 /// A stream that asks for a leader ends after this time without one.
 pub(crate) const ETCD_LEADERLESS: Duration = Duration::from_secs(3);

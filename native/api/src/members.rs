@@ -1,6 +1,6 @@
 //! `/v1/cluster/members` and `/v1/cluster/transfer`: the members and their leader.
 //!
-//! Changes go to the leader by the rule of `group::retry`. The leader refuses a change that would stop
+//! Changes go to the leader by the rule of `raftwerk_node::forward`. The leader refuses a change that would stop
 //! the cluster (`outlook`), unless it is forced. A new node joins as a learner. A repeated request
 //! changes nothing, and gets the same answer as the first.
 
@@ -12,14 +12,16 @@ mod words;
 pub use own::{change_members, transfer_to};
 pub use words::objection;
 
-use super::group::{Attempt, Group, ServedBy, ordered};
+use super::forwarding::Operation;
+use super::group::{Attempt, Group, Kind, Origin, Served, ordered};
+use super::older_versions::or_relay;
 use super::ranges::check_removal;
 use super::{Answer, ApiCall, body, json, stamped};
 use crate::limits::MAX_NODE_ID;
-use crate::limits::{HEALTH, JSON_BODY_BYTES, REQUEST};
+use crate::limits::{HEALTH, JSON_BODY_BYTES};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Request, StatusCode};
+use axum::http::{Request, Response, StatusCode};
 use raftwerk_channels::inbox::Urgent;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, Outcome, Refusal};
@@ -30,6 +32,7 @@ use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberList, TransferTo,
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::view::NodeView;
+use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -84,12 +87,16 @@ pub async fn remove(State(main): State<Arc<Group>>, request: Request<Body>) -> A
 }
 
 async fn changed(main: &Group, call: &ApiCall, wish: ChangeRequest) -> Answer {
-    Ok(match make_change(main, call, wish).await? {
-        ServedBy::Leader(response) => response,
-        ServedBy::ThisNode((list, term)) => {
-            stamped(json(StatusCode::OK, &list), main.node.id, term, 0)
-        }
-    })
+    let change = || async { make_change(main, call.origin(), &wish).await.map(respond) };
+    let response = or_relay(main, call, change).await?;
+    if response.status().is_success() {
+        learn_address(main, &wish.change);
+    }
+    Ok(response)
+}
+
+fn respond<T: Serialize>(done: Served<T>) -> Response<Body> {
+    stamped(json(StatusCode::OK, &done.result), done.node, done.term, 0)
 }
 
 /// `POST /v1/cluster/transfer`: with `{"to":2}`, or with `{}` to let the leader choose.
@@ -104,62 +111,70 @@ pub async fn transfer(State(main): State<Arc<Group>>, request: Request<Body>) ->
         let detail = format!(r#"this is not a transfer: {error}. Example: {{"to":2}}"#);
         ApiError::new(ErrorKind::BadTransfer, detail)
     })?;
-    Ok(match hand_over(&main, &call, to).await? {
-        ServedBy::Leader(response) => response,
-        ServedBy::ThisNode((done, term)) => {
-            stamped(json(StatusCode::OK, &done), main.node.id, term, 0)
-        }
-    })
+    let transfer = || async { hand_over(&main, call.origin(), to).await.map(respond) };
+    or_relay(&main, &call, transfer).await
 }
 
 /// Returns the new leader, with the term in which the old one was asked.
-async fn hand_over(
+pub async fn hand_over(
     main: &Group,
-    call: &ApiCall,
+    origin: Origin<'_>,
     to: Option<u64>,
-) -> Result<ServedBy<(Transferred, u64)>, ApiError> {
+) -> Result<Served<Transferred>, ApiError> {
     check_transfer(main, to).await?;
-    match main.admin(call, AdminRequest::Transfer(to)).await? {
-        ServedBy::Leader(response) => Ok(ServedBy::Leader(response)),
-        ServedBy::ThisNode(ended) => match ended.outcome {
-            Outcome::HandedOver(leader) => {
-                let done = Transferred { leader: leader.0 };
-                Ok(ServedBy::ThisNode((done, ended.term)))
-            }
-            outcome => Err(words::not_transferred(outcome)),
-        },
-    }
+    let here = |until| async move {
+        let ended = ordered(main.administer(AdminRequest::Transfer(to), until).await?)?;
+        match ended.outcome {
+            Outcome::HandedOver(to) => Ok(served(main, ended.term, Transferred { leader: to.0 })),
+            outcome => Err(words::not_transferred(outcome).into()),
+        }
+    };
+    let operation = Operation::Transfer(to);
+    let there = |leader| main.ask_at(leader, origin, Kind::Change, &operation);
+    main.retry(origin, Kind::Change, here, there).await
 }
 
 /// Returns the members after the change, with its term.
-async fn make_change(
+pub async fn make_change(
     main: &Group,
-    call: &ApiCall,
-    wish: ChangeRequest,
-) -> Result<ServedBy<(MemberList, u64)>, ApiError> {
+    origin: Origin<'_>,
+    wish: &ChangeRequest,
+) -> Result<Served<MemberList>, ApiError> {
     check(main, &wish.change)?;
-    check_removal(&main.node, &wish)?;
-    let until = Instant::now() + REQUEST;
-    let done = main
-        .at_leader(call, || try_change(main, &wish, until))
-        .await?;
-    if let MemberChange::Add { id, url } = &wish.change
+    check_removal(&main.node, wish)?;
+    let here = |until| async move {
+        let ended = try_change(main, wish, until).await?;
+        learn_address(main, &wish.change);
+        match ended.outcome {
+            Outcome::Committed(_) => {
+                Ok(served(main, ended.term, member_list(main, &ended.members)))
+            }
+            outcome => Err(words::not_changed(outcome).into()),
+        }
+    };
+    let operation = Operation::Change(wish.clone());
+    let there = |leader| main.ask_at(leader, origin, Kind::Change, &operation);
+    main.retry(origin, Kind::Change, here, there).await
+}
+
+fn served<T>(main: &Group, term: u64, result: T) -> Served<T> {
+    Served {
+        result,
+        node: main.node.id,
+        term,
+        revision: 0,
+        age_ms: None,
+    }
+}
+
+/// Notes the address of a node that was added.
+fn learn_address(main: &Group, change: &MemberChange) {
+    if let MemberChange::Add { id, url } = change
         && let Ok(url) = member_url(main, url)
-        && !matches!(&done, ServedBy::Leader(response) if !response.status().is_success())
     {
         // The change is done even if there is no room for the address: the new node announces
         // it, too.
         let _ = main.node.peers.learn(*id, &url);
-    }
-    match done {
-        ServedBy::Leader(response) => Ok(ServedBy::Leader(response)),
-        ServedBy::ThisNode(ended) => match ended.outcome {
-            Outcome::Committed(_) => {
-                let list = member_list(main, &ended.members);
-                Ok(ServedBy::ThisNode((list, ended.term)))
-            }
-            outcome => Err(words::not_changed(outcome)),
-        },
     }
 }
 
@@ -167,14 +182,9 @@ async fn make_change(
 async fn try_change(main: &Group, wish: &ChangeRequest, until: Instant) -> Attempt<AdminEnd> {
     let asked = Instant::now();
     loop {
-        if let Err(why) = examine(main, wish, asked).await {
-            return Attempt::Answered(Err(words::objection(why)));
-        }
+        examine(main, wish, asked).await.map_err(words::objection)?;
         let what = AdminRequest::Change(wish.change.clone());
-        let outcome = match main.administer(what, until).await {
-            Ok(outcome) => outcome,
-            Err(ended) => return ended,
-        };
+        let outcome = main.administer(what, until).await?;
         // Another change came first, or this leader has only just been elected.
         let passes = matches!(
             outcome,

@@ -3,7 +3,7 @@
 //! The store does the work ([`ImportStep`]). This file adds what the store does not know: ranges, the
 //! quota and the users.
 
-use super::group::Group;
+use super::group::{Group, Origin};
 use super::query::Query;
 use super::{Answer, ApiCall, no_content, stamped};
 use crate::limits::RESTORE_BYTES;
@@ -35,12 +35,13 @@ pub async fn restore(State(main): State<Arc<Group>>, request: Request<Body>) -> 
     // An entry that the members cannot read would stop them all.
     raftwerk_kv::Request::decode(&entry).map_err(bad_piece)?;
     main.check_alarms(&entry).await?;
-    // Once it has put the users in force, this request would not be admitted any more.
-    let anonymous = call.caller.is_anonymous() && users.is_none();
+    let mut origin = call.origin();
     if let Some(users) = users {
         adopt_users(&main, &call.caller, users, &entry).await?;
+        // Now that it has put the users in force, this request would not be admitted any more.
+        origin = Origin::NODE;
     }
-    let applied = main.submit(entry.into(), anonymous).await?;
+    let applied = main.submit(origin, entry.into()).await?;
     match applied.answer {
         Stored::Imported { revision, .. } => {
             let (leader, term) = (applied.leader, applied.term);

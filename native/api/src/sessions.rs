@@ -1,6 +1,6 @@
 //! `/v1/sessions`: open and close sessions for exactly-once writes (thesis 6.3).
 
-use super::group::{AnswerSize, ServedBy};
+use super::group::Group;
 use super::groups::Groups;
 use super::kv::{of_session, session};
 use super::local_node::LocalNode;
@@ -19,15 +19,14 @@ use std::sync::Arc;
 /// `POST /v1/sessions`.
 pub async fn open(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let group = groups.route(&call, Vec::new).await?;
+    groups
+        .serve_named(&call, |group| open_in(group, &call))
+        .await
+}
+
+async fn open_in(group: Arc<Group>, call: &ApiCall) -> Answer {
     let command = raftwerk_kv::Request::from(Command::OpenSession).encode();
-    let applied = match group
-        .write(&call, command.into(), AnswerSize::Short)
-        .await?
-    {
-        ServedBy::ThisNode(applied) => applied,
-        ServedBy::Leader(response) => return Ok(response),
-    };
+    let applied = group.write(call.origin(), command.into()).await?;
     match applied.answer {
         Stored::SessionOpened { session: id } => {
             let session = hide_session(&group.node.settings().access, &call.caller, id);
@@ -41,7 +40,12 @@ pub async fn open(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 /// `DELETE /v1/sessions/{id}`.
 pub async fn close(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let group = groups.route(&call, Vec::new).await?;
+    groups
+        .serve_named(&call, |group| close_in(group, &call))
+        .await
+}
+
+async fn close_in(group: Arc<Group>, call: &ApiCall) -> Answer {
     let Some(session) = call.id() else {
         return Err(ApiError::new(
             ErrorKind::BadSession,
@@ -50,13 +54,7 @@ pub async fn close(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
     };
     let session = find_session(&group.node.settings().access, &call.caller, session);
     let command = raftwerk_kv::Request::from(Command::CloseSession { session }).encode();
-    let applied = match group
-        .write(&call, command.into(), AnswerSize::Short)
-        .await?
-    {
-        ServedBy::ThisNode(applied) => applied,
-        ServedBy::Leader(response) => return Ok(response),
-    };
+    let applied = group.write(call.origin(), command.into()).await?;
     match applied.answer {
         Stored::SessionClosed => Ok(no_content(applied.leader)),
         Stored::UnknownSession => {

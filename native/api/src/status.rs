@@ -49,7 +49,11 @@ pub async fn readyz(
     if *main.node.phases.borrow() > ShutdownPhase::Serving {
         return Err(ApiError::stopping());
     }
-    let read = main.read(&call, Some(ReadPath::Follower), Query::Get(Arc::default()));
+    let read = main.read(
+        call.origin(),
+        Some(ReadPath::Follower),
+        Query::Get(Arc::default()),
+    );
     let why = "this node has no leader with a majority, or has not caught up; ask another node";
     timeout(READY, read)
         .await

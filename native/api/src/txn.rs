@@ -4,7 +4,7 @@
 //! on: after [`LIST_BYTES`], further keys are left out, and `more` is true. The same happens when there
 //! is no memory for the answer, since then it is too late to refuse the transaction.
 
-use super::group::{AnswerSize, Group, ServedBy};
+use super::group::Group;
 use super::groups::Groups;
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::query::bytes;
@@ -37,28 +37,22 @@ pub async fn txn(State(groups): State<Arc<Groups>>, request: Request<Body>) -> A
     })?;
     let command = Command::Transaction(transaction(txn)?);
     command.validate().map_err(|error| limit(&error))?;
-    loop {
-        let group = groups.route_write(&call, &command).await?;
-        let answer = execute(&group, &call, command.clone()).await;
-        if !groups.has_newer_map(&call, answer.as_ref().err()).await {
-            return group.with_range(answer);
-        }
-    }
+    let route = || groups.route_write(&call, &command);
+    let handle = |group| execute(group, &call, command.clone());
+    groups.serve(&call, route, handle).await
 }
 
-async fn execute(group: &Group, call: &ApiCall, command: Command) -> Answer {
+async fn execute(group: Arc<Group>, call: &ApiCall, command: Command) -> Answer {
     group
         .check_command::<ApiError>(&call.caller, &command)
         .await?;
     let session = session_of(&group.node, call)?;
-    let size = match &command {
-        Command::Transaction(all) if reads(all) => AnswerSize::MayBeLong,
-        _ => AnswerSize::Short,
-    };
+    let is_paged = matches!(&command, Command::Transaction(all) if reads(all));
     let request = raftwerk_kv::Request { session, command }.encode_with(Detail::Value);
-    let applied = match group.write(call, request.into(), size).await? {
-        ServedBy::ThisNode(answered) => answered,
-        ServedBy::Leader(response) => return Ok(response),
+    let applied = if is_paged {
+        group.write_paged(call.origin(), request.into()).await?
+    } else {
+        group.write(call.origin(), request.into()).await?
     };
     match applied.answer {
         Stored::Transaction {

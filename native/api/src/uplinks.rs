@@ -1,29 +1,36 @@
 //! The connections over which requests go to leaders. All groups that a node leads share those to it, and
 //! so their batches.
 
-use super::group::CONNECT;
-use super::older_versions::SingleRequests;
+use super::forwarding::Forwarder;
+use super::limits::CONNECT;
 use raftwerk_net::client::channel::{Channel, ChannelOptions};
-use raftwerk_net::client::line::Line;
 use raftwerk_net::client::{Client, Limits};
-use raftwerk_net::forwarding::Forwarder;
 use raftwerk_net::open_files::Shares;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::Semaphore;
 
 /// Bytes of a call of the etcd API that the other node has sent, and the client has not read yet.
 const CALL_WINDOW_BYTES: u32 = 64 << 10;
 
 /// The connections to one node. Each is opened when it is first needed.
 pub struct Uplink {
-    /// For writes.
-    pub forwarder: Forwarder,
-    /// For other requests over HTTP.
-    pub line: Line,
-    /// Instead of that, if the node is too old for it.
-    pub single: SingleRequests,
-    /// For calls of the etcd API.
+    /// For the forwarded requests without a head.
+    pub writes: Forwarder,
+    /// For the others: an answer that waits for memory delays all that follow it on its connection.
+    pub operations: Forwarder,
+    /// Permits for HTTP requests to a leader of an older version.
+    pub relays: Semaphore,
+    /// For the calls of the etcd API that are passed on.
     pub channel: Channel,
+}
+
+impl Uplink {
+    /// A forwarded request got no reply in time, so the next ones get new connections.
+    pub fn distrust(&self) {
+        self.writes.distrust();
+        self.operations.distrust();
+    }
 }
 
 /// The connections to all nodes.
@@ -47,7 +54,6 @@ impl Uplinks {
             return Arc::clone(known);
         }
         all.retain(|other, _| is_known(*other));
-        let client = || self.client.clone();
         let options = ChannelOptions {
             limits: Limits {
                 connect: CONNECT,
@@ -58,10 +64,10 @@ impl Uplinks {
             pings: true,
         };
         let new = Uplink {
-            forwarder: Forwarder::default(),
-            line: Line::new(client()),
-            single: SingleRequests::new(client(), Shares::now().forwards),
-            channel: Channel::new(client(), options),
+            writes: Forwarder::default(),
+            operations: Forwarder::default(),
+            relays: Semaphore::new(Shares::now().forwards),
+            channel: Channel::new(self.client.clone(), options),
         };
         Arc::clone(all.entry(node).or_insert(Arc::new(new)))
     }

@@ -7,7 +7,6 @@ mod feed;
 mod merged;
 mod stream;
 
-use super::group::ServedBy;
 use super::groups::Groups;
 use super::kv::{limit, own_path};
 use super::query::Query;
@@ -35,33 +34,33 @@ pub async fn watch(State(groups): State<Arc<Groups>>, request: Request<Body>) ->
         requested(&query, 0)?.keys,
         own_path(&query, "a watch")?.is_some(),
     );
-    loop {
-        let parts = groups.parts(&call, &keys, fresh).await?;
-        if !parts.is_empty() {
-            return merged::open(groups, call, keys, parts).await;
-        }
-        // Its id may come from a node that already knows of a range.
-        let id = call.headers.get(HEADER_LAST_EVENT);
-        if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
-            groups.main.refresh_settings(true).await?;
-        }
-        let opened = open(&groups, &call).await;
-        if !groups.has_newer_map(&call, opened.as_ref().err()).await {
-            return Ok(match opened? {
-                Opened::Elsewhere(response) => response,
-                Opened::Here {
-                    feed,
-                    term,
-                    revision,
-                } => {
-                    let mut response = Response::new(stream::body(*feed));
-                    let form = HeaderValue::from_static(EVENT_STREAM);
-                    response.headers_mut().insert(header::CONTENT_TYPE, form);
-                    stamped(response, groups.node.id, term, revision)
-                }
-            });
-        }
+    let attempt = || routed(&groups, &call, &keys, fresh);
+    groups.with_newest_map(&call, attempt).await
+}
+
+async fn routed(groups: &Arc<Groups>, call: &ApiCall, keys: &Keys, fresh: bool) -> Answer {
+    let parts = groups.parts(call, keys, fresh).await?;
+    if !parts.is_empty() {
+        return merged::open(Arc::clone(groups), call.clone(), keys.clone(), parts).await;
     }
+    // Its id may come from a node that already knows of a range.
+    let id = call.headers.get(HEADER_LAST_EVENT);
+    if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
+        groups.main.refresh_settings(true).await?;
+    }
+    Ok(match open(groups, call).await? {
+        Opened::Elsewhere(response) => response,
+        Opened::Here {
+            feed,
+            term,
+            revision,
+        } => {
+            let mut response = Response::new(stream::body(*feed));
+            let form = HeaderValue::from_static(EVENT_STREAM);
+            response.headers_mut().insert(header::CONTENT_TYPE, form);
+            stamped(response, groups.node.id, term, revision)
+        }
+    })
 }
 
 /// The watch of one group.
@@ -79,7 +78,7 @@ enum Opened {
 async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
     let group = groups.route(call, Vec::new).await?;
     if !group.has_store() {
-        let response = group.forward_stream(call).await?;
+        let response = group.proxy_stream(call).await?;
         let closing = async move { group.closed().await };
         let until_closed =
             |body: Body| Body::from_stream(body.into_data_stream().take_until(closing));
@@ -87,7 +86,7 @@ async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
     }
     let query = call.parameters()?;
     let keys = requested(&query, 0)?.keys;
-    group.check_map(call, || Some(keys.clone()))?;
+    group.check_map(call.origin(), || Some(keys.clone()))?;
     let (path, after) = (own_path(&query, "a watch")?, after(call, &query)?);
     let (follow, mut watch) = (follows(&query)?, requested(&query, after.unwrap_or(0))?);
     watch.keys = group.visible(call, keys);
@@ -95,10 +94,7 @@ async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
         watch,
         from_now: after.is_none(),
     };
-    let found = match group.read_checked(call, path, what).await? {
-        ServedBy::ThisNode(found) => found,
-        ServedBy::Leader(response) => return Ok(Opened::Elsewhere(response)),
-    };
+    let found = group.read_checked(call.origin(), path, what).await?;
     let QueryResult::Watcher(watcher) = found.result else {
         return Err(ApiError::wrong_result());
     };

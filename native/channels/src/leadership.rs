@@ -1,17 +1,8 @@
 //! The leader, as this node's core believes: published by the event loop, read where requests are
 //! forwarded.
 
+pub use raftwerk_node::forward::Leadership;
 use tokio::sync::watch;
-
-/// A belief about the leader. Beliefs are ordered by their terms; a term has at most one leader
-/// (paper 5.2), so a later term with a leader means that the earlier leader has lost its place.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Leadership {
-    /// Term of the belief; 0 before the core has reported any.
-    pub term: u64,
-    /// The leader; `None`: unknown.
-    pub leader: Option<u64>,
-}
 
 /// Receives the newest belief.
 pub type Leaderships = watch::Receiver<Leadership>;
@@ -19,7 +10,7 @@ pub type Leaderships = watch::Receiver<Leadership>;
 /// Waits until a leader of a later term is known and returns that belief; never returns when the
 /// loop has ended.
 pub async fn after(news: &mut Leaderships, term: u64) -> Leadership {
-    wait(news, |known| known.leader.is_some() && known.term > term).await
+    wait(news, |known| known.is_after(term)).await
 }
 
 /// Waits until a leader is known, of whatever term; never returns when the loop has ended.

@@ -64,11 +64,6 @@ impl Budget {
 }
 
 impl Part {
-    /// Whether it is for a large body.
-    pub fn is_large(&self) -> bool {
-        self.permit.is_some()
-    }
-
     /// Ties this part to its bytes: it is released when the last copy of them is dropped. What they
     /// do not need is released at once.
     #[must_use]

@@ -1,7 +1,7 @@
 //! The client with which commands, the supervisor of `raftwerk play` and nodes talk to nodes.
 //!
 //! [`Client::request`] is the usual way. All others rest on the same `connection`: `stream` reads a
-//! long answer in pieces, and `line` sends many requests at once. `channel` makes gRPC calls.
+//! long answer in pieces. `channel` makes gRPC calls.
 //!
 //! Guarantees:
 //!
@@ -18,14 +18,11 @@ pub mod connect;
 mod connection;
 mod dial;
 pub mod events;
-pub mod line;
-
 pub mod stream;
 
 pub use connection::Connection;
 pub use dial::{Stream, address};
 
-use crate::budget::Part;
 use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::http::uri::{Authority, PathAndQuery, Uri};
@@ -180,10 +177,7 @@ impl Client {
                 Some(connection) => (connection, true),
                 None => (self.connect(&node, limits.until(end)).await?, false),
             };
-            match connection
-                .exchange(request.clone(), end, limits, Part::default())
-                .await
-            {
+            match connection.exchange(request.clone(), end, limits).await {
                 // The server had closed it meanwhile, so another connection is tried.
                 Err(ClientError::NotSent(_)) if was_idle => {}
                 Err(error) => return Err(error),

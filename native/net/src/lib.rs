@@ -8,7 +8,6 @@
 //! | `listener`     | accepts connections, limits their number, and serves each         |
 //! | `grpc`         | the part of HTTP/2 that a gRPC server needs                       |
 //! | `client`       | the HTTP and gRPC client, which knows "not sent" from "unknown"   |
-//! | `forwarding`   | the connection over which a node sends writes to the leader       |
 //! | `proxy`        | passes a request on to the node that `?node=` names               |
 //! | `tls`          | certificates, and who is at the other end of a connection         |
 //! | `guard`        | refuses requests from pages of other servers                      |
@@ -24,7 +23,6 @@ pub mod budget;
 pub mod client;
 pub mod dns;
 pub mod etag;
-pub mod forwarding;
 pub mod grpc;
 pub mod guard;
 pub mod limits;

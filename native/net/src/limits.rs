@@ -47,23 +47,14 @@ pub const REQUEST_HEAD_BYTES: usize = 64 << 10;
 /// Requests in progress at the same time that other nodes forwarded, or that are about the cluster.
 pub const FORWARDED_REQUESTS: u32 = 4_096;
 
-/// Connections for single requests to a leader of an earlier version, which supports no shared one.
+/// Connections to a leader of an earlier version, each for one request of a client at a time.
 pub const FORWARD_CONNECTIONS: usize = 64;
 
-/// Bytes in flight on a connection for forwarded requests, which the other side has not read yet.
-pub const FORWARD_WINDOW_BYTES: u32 = 16 << 20;
-
-/// Interval of the pings on such a connection.
+/// Interval of the pings on a connection over which a node passes gRPC calls on.
 pub const FORWARD_LIVE: Duration = Duration::from_secs(1);
 
 /// The other side must answer a ping within this time.
 pub const FORWARD_SILENCE: Duration = Duration::from_secs(2);
-
-/// Forwarded requests, or replies to them, that are sent with one write.
-pub const FORWARDED_BATCH: usize = 256;
-
-/// Longest reply to a forwarded request; the answer of the store in it has half of that at most.
-pub const FORWARDED_REPLY_BYTES: usize = 512 << 20;
 
 /// Calls in progress on one gRPC connection.
 pub const GRPC_STREAMS: usize = 32_768;
@@ -103,6 +94,3 @@ pub const WATCH_EVENT_BYTES: usize = 256 << 20;
 
 /// The body of a request, or a message of a gRPC call, must arrive within this time.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A leader replies to a forwarded request within this time, and the other node reads the reply.
-pub const FORWARDED_TIMEOUT: Duration = Duration::from_secs(5);

@@ -2,13 +2,12 @@
 
 mod connection;
 mod hangup;
-mod line;
 mod parse_errors;
 mod permits;
 mod policy;
 mod socket;
 
-pub use connection::{Endless, is_reserved_for};
+pub use connection::{Endless, FORWARDING_PATH, FORWARDING_PROTOCOL, is_reserved_for};
 pub use hangup::Hangup;
 pub use policy::ListenerPolicy;
 
@@ -41,7 +40,7 @@ pub trait Protocols: Send + Sync {
     /// The most calls in progress on one gRPC connection.
     fn most_calls(&self) -> usize;
 
-    /// Serves a connection over which another node sends [writes](crate::forwarding).
+    /// Serves a connection over which another node forwards requests.
     fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()>;
 }
 

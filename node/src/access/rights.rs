@@ -7,14 +7,14 @@ use raftwerk_wire::access::{AccessError, Right};
 use serde::{Deserialize, Serialize};
 
 /// Who has sent a request.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Caller {
     /// Anybody, which is enough while users are not enabled.
     #[default]
     Anonymous,
     /// A user, with the revision of the password that it had then.
     User(String, u64),
-    /// The `raftwerk play` that has started this node.
+    /// The node itself, or the `raftwerk play` that has started it.
     Supervisor,
 }
 

@@ -155,7 +155,7 @@ impl BrowsePage {
 }
 
 /// Answer of `GET /v1/versions`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct VersionPage {
     /// The versions and deletions of the key, newest first.
     pub items: Vec<Entry>,

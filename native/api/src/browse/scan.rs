@@ -7,6 +7,7 @@
 use super::bodies::{BrowsePage, Entry, PREVIEW_BYTES, VersionPage};
 use crate::query::bytes;
 use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store, Watch};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Bytes that one request searches in one store.
@@ -19,7 +20,7 @@ const VISIT_BYTES: usize = 64;
 const BATCH: u64 = 256;
 
 /// What a page lists.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Show {
     Keys,
     /// Keys that are equal up to the first `/` after the prefix make one entry.
@@ -29,7 +30,7 @@ pub enum Show {
 }
 
 /// The parameters of a page.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Listing {
     pub prefix: Vec<u8>,
     /// The name with which the page before ended.

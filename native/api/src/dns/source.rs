@@ -1,7 +1,7 @@
 //! Gives DNS what it needs from a node.
 
 use super::{NodeUrls, Sockets, Source};
-use crate::group::Group;
+use crate::group::{Group, Origin};
 use crate::limits::HEALTH;
 use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome};
 use raftwerk_channels::inbox::{Query, Request};
@@ -55,7 +55,7 @@ impl Source for Group {
 
     async fn seconds_left(&self, lease: i64) -> Option<u64> {
         self.leader.borrow().leader?;
-        let (_, seconds) = self.lease_time(lease, false).await.ok()?;
+        let (_, seconds) = self.lease_time(Origin::NODE, lease, false).await.ok()?;
         Some(seconds.unwrap_or(0))
     }
 }

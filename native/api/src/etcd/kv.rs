@@ -2,7 +2,7 @@
 
 use super::errors::{COMPACTED, LEARNER, WRONG_ANSWER};
 use super::pb::{self, request_op::Request, response_op::Response};
-use super::{Call, requests, responses};
+use super::{Call, lease, requests, responses};
 use crate::etcd::errors::refused;
 use crate::limits::LIST_MAX;
 use raftwerk_kv::{Answer, Command, Operation, Put, StoreError, Transaction};
@@ -38,7 +38,10 @@ pub async fn put(call: Call, request: pb::PutRequest) -> Result<pb::PutResponse,
     // If both are missing, etcd reports the key in a transaction, but the lease here.
     if request.lease != 0
         && written.as_ref().err() == Some(&refused(StoreError::NoSuchKey))
-        && call.store(true).await?.lease(request.lease).is_none()
+        && lease::seconds(&call, request.lease, false)
+            .await?
+            .1
+            .is_none()
     {
         return Err(refused(StoreError::NoSuchLease));
     }

@@ -123,9 +123,13 @@ pub async fn list(
 }
 
 /// The revision of the leader, and the time that it still gives a lease.
-async fn seconds(call: &Call, id: i64, renew: bool) -> Result<(u64, Option<u64>), Status> {
-    let answer = call
-        .retry_during_election(|| call.group.lease_time(id, renew))
-        .await;
-    answer.map_err(|status| if call.has_leader() { status } else { NO_LEADER })
+pub async fn seconds(call: &Call, id: i64, renew: bool) -> Result<(u64, Option<u64>), Status> {
+    let answer = call.group.lease_time(call.origin(), id, renew).await;
+    answer.map_err(|error| {
+        if call.has_leader() {
+            error.into()
+        } else {
+            NO_LEADER
+        }
+    })
 }

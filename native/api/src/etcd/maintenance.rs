@@ -177,11 +177,8 @@ pub fn snapshot(
     let begun = async move {
         let place = backup::place()?;
         let fresh = call.has_leader();
-        let read = || async {
-            let found = call.group.read_here(fresh, backup::Source::query(fresh));
-            backup::Source::of(found.await?.result)
-        };
-        let source = call.retry_during_election(read).await?;
+        let found = call.read(fresh, backup::Source::query(fresh)).await?;
+        let source = backup::Source::of(found.result)?;
         call.check_again()?;
         call.check_range(&raftwerk_kv::Keys::all())?;
         let copy = backup::copy(&call.group, source, Arc::default()).await?;

@@ -1,21 +1,26 @@
 //! Passes a call, message by message, to a node that has a replica of its range. It is never repeated.
+//!
+//! This is for streams, for calls that wait, and for those that need a copy of the whole store.
 
 use super::Call;
 use super::errors::TIMED_OUT;
 use super::methods::interruptible;
-use crate::group::CONNECT;
+use crate::group::{Failure, Kind};
+use crate::limits::CONNECT;
 use crate::login::Logins;
 use axum::http::{HeaderName, Request};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use raftwerk_net::client::channel::CallError;
 use raftwerk_net::grpc::{Code, Messages, Status, deadline};
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::forward::Outcome;
 use raftwerk_wire::client::HEADER_FORWARDED;
 use raftwerk_wire::ranges::HEADER_RANGE;
+use std::future::pending;
 use tokio::time::timeout;
 
 /// The responses of the other node.
-pub(super) async fn forward(
+pub(super) async fn pass_on(
     call: Call,
     path: &str,
     mut requests: Messages,
@@ -29,33 +34,31 @@ pub(super) async fn forward(
         .header("hasleader", call.head.needs_leader.to_string())
         .header("token", token.unwrap_or_default());
     let head = head.body(()).map_err(|why| Code::Internal.because(why))?;
-    let begun = call.retry_during_election(|| async {
-        let (node, mut head) = (group.holder(false)?, head.clone());
+    let (head, end) = (&head, call.head.deadline);
+    let unreachable = || Failure::new(Outcome::NotExecuted, ApiError::no_leader());
+    let begin = |node| async move {
+        let mut head = head.clone();
         // The other node has to end the call even if this one hangs.
-        let left = call
-            .head
-            .deadline
-            .and_then(|end| deadline::header(end).parse().ok());
+        let left = end.and_then(|end| deadline::header(end).parse().ok());
         head.headers_mut()
             .extend(left.map(|left| (HeaderName::from_static(deadline::HEADER), left)));
         let (url, uplink) = (
-            group.node.address(node).ok_or_else(ApiError::no_leader)?,
+            group.node.address(node).ok_or_else(unreachable)?,
             group.node.uplink(node),
         );
         let begun = timeout(CONNECT, uplink.channel.call(&url, head)).await;
-        begun
-            .ok()
-            .and_then(Result::ok)
-            .ok_or_else(ApiError::no_leader)
-    });
-    let (mut theirs, responses) = begun.await?;
+        begun.ok().and_then(Result::ok).ok_or_else(unreachable)
+    };
+    // No message is sent before the call has begun, so this is as harmless as a read.
+    let begun = group.retry(call.origin(), Kind::Read, |_| pending(), begin);
+    let (mut theirs, responses) = begun.await.map_err(|error| call.status(error))?;
     // Only the returned stream may read the requests.
     let mut send = Box::pin(async move {
         while let Some(message) = requests.try_next().await? {
             theirs.send(&message).await;
         }
         theirs.finish(None);
-        std::future::pending().await
+        pending().await
     });
     let responses = stream::try_unfold(responses, |mut responses| async {
         match responses.next().await {

@@ -2,6 +2,7 @@
 
 use super::errors::NO_LEADER;
 use super::{Call, proxy};
+use crate::older_versions;
 use bytes::Bytes;
 use raftwerk_kv::Keys;
 use raftwerk_net::grpc::{Messages, Status};
@@ -10,6 +11,9 @@ use raftwerk_wire::ranges::MAIN;
 
 /// Methods that are about the cluster, not about a store.
 const OF_MAIN: [&str; 5] = [".Cluster/", ".Auth/", ".Health/", "/Alarm", "/MoveLeader"];
+
+/// Methods that a node serves without a replica, by forwarding their reads and writes.
+const FORWARDABLE: [&str; 3] = [".KV/", "/LeaseGrant", "/LeaseRevoke"];
 
 /// Divides `/ranges/NAME/rest` into the name and `/rest`.
 pub fn split(path: &str) -> Option<(&str, &str)> {
@@ -70,8 +74,13 @@ impl Call {
                 .groups
                 .named(&self.head.range, self.head.forwarded)
                 .await?;
-            if !self.group.has_store() {
-                return Box::pin(proxy::forward(self, path, requests)).await;
+            let is_forwardable = || {
+                !self.head.forwarded
+                    && FORWARDABLE.iter().any(|part| path.contains(part))
+                    && older_versions::replicas_take_operations(&self.group)
+            };
+            if !self.group.has_store() && !is_forwardable() {
+                return Box::pin(proxy::pass_on(self, path, requests)).await;
             }
             if self.head.needs_leader && !self.has_leader() {
                 return Err(NO_LEADER);

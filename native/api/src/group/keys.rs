@@ -1,6 +1,6 @@
 //! Which keys a request may use in a group, now that the map may have changed since it was routed.
 
-use super::Group;
+use super::{Group, Origin};
 use crate::groups::{HEADER_ROUTED, old_map, wrong_range};
 use crate::{Answer, ApiCall};
 use axum::body::Body;
@@ -24,12 +24,12 @@ impl Group {
     }
 
     /// Checks that keys that were routed to `main` still belong there.
-    pub fn check_map(
+    pub fn check_map<K: IntoIterator<Item = Keys>>(
         &self,
-        call: &ApiCall,
-        keys: impl FnOnce() -> Option<Keys>,
+        origin: Origin,
+        keys: impl FnOnce() -> K,
     ) -> Result<(), ApiError> {
-        let routed = || Vec::from_iter(keys().filter(|_| !call.names_range()));
+        let routed = || keys().into_iter().filter(|_| !origin.names_range).collect();
         self.check_claims(routed).map_err(|_| old_map())
     }
 

@@ -1,16 +1,19 @@
 //! Single attempts at the replica on this node, and what their outcomes mean.
 
-use super::Group;
 use super::refusal::error;
-use super::retry::Attempt;
+use super::retry::{Attempt, Failure, Kind};
+use super::{Group, Served};
 use crate::groups::old_map;
 use crate::limits::HEALTH;
-use raftwerk_channels::inbox::answer::{ReadOutcome, ReadResult};
+use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome};
 use raftwerk_channels::inbox::{Query, Request, Urgent};
 use raftwerk_core::{Payload, ReadPath, Refusal};
 use raftwerk_kv::{Answer, StoreError};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest, AppliedWrite, WriteOutcome};
+use raftwerk_node::forward::Outcome;
+use raftwerk_node::{
+    AdminEnd, AdminOutcome, AdminRequest, AppliedWrite, ReadRefusal, WriteOutcome,
+};
 use raftwerk_wire::problem::ErrorKind;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -19,95 +22,138 @@ impl Group {
     /// An attempt of a write at this node's core.
     pub async fn propose(&self, command: Payload, until: Instant) -> Attempt<AppliedWrite> {
         let (reply, answer) = oneshot::channel();
-        if let Err(error) = self.enqueue(Request::Write { command, reply }) {
-            return Attempt::Answered(Err(error));
-        }
-        match timeout_at(until, answer).await {
-            Ok(Ok(WriteOutcome::Applied(applied))) => Attempt::Answered(match applied.answer {
-                Answer::Refused(why @ StoreError::Importing) => Err(crate::txn::refused(why)),
-                _ => Ok(applied),
-            }),
-            Ok(Ok(WriteOutcome::Refused(why))) => refused(why),
+        self.enqueue(Request::Write { command, reply })?;
+        let outcome = match timeout_at(until, answer).await {
+            Ok(Ok(outcome)) => outcome,
+            // The node is stopping, so it does not wait for the next leader.
+            Ok(Err(_)) => return Err(ApiError::outcome_unknown("this node stopped").into()),
+            Err(_) => {
+                let why = "the write was not committed within the time limit";
+                return Err(Kind::Write.unanswered(why));
+            }
+        };
+        let failure = Outcome::of_write(&outcome).unwrap_or(Outcome::Refused);
+        let error = match outcome {
+            WriteOutcome::Applied(applied) => match applied.answer {
+                Answer::Refused(why @ StoreError::Importing) => crate::txn::refused(why),
+                _ => return Ok(applied),
+            },
+            WriteOutcome::Refused(why) => error(why),
             // These bytes stay damaged: the client has to send them again.
-            Ok(Ok(WriteOutcome::Damaged)) => Attempt::Answered(Err(ApiError::new(
+            WriteOutcome::Damaged => ApiError::new(
                 ErrorKind::Damaged,
                 "the write was damaged in the memory of this node. Nothing was done; try again",
-            ))),
-            Ok(Ok(WriteOutcome::NoSpace)) => Attempt::Answered(Err(ApiError::new(
+            ),
+            WriteOutcome::NoSpace => ApiError::new(
                 ErrorKind::NoSpace,
                 format!(
                     "the disk of the leader, node {}, is full, so it refuses writes. Nothing was \
                      done. Free some space on that disk, or transfer leadership to another node",
                     self.node.id
                 ),
-            ))),
-            Ok(Ok(WriteOutcome::TooOld(member))) => Attempt::Answered(Err(too_old(member))),
-            Ok(Ok(WriteOutcome::OldMap)) => Attempt::Answered(Err(old_map())),
-            Ok(Ok(WriteOutcome::Lost)) => Attempt::NotExecuted(ApiError::new(
+            ),
+            WriteOutcome::TooOld(member) => ApiError::new(
+                ErrorKind::TooOld,
+                format!(
+                    "node {member} runs a version that does not understand this. Nothing was done: \
+                     upgrade it first"
+                ),
+            ),
+            WriteOutcome::OldMap => old_map(),
+            WriteOutcome::Lost => ApiError::new(
                 ErrorKind::Lost,
                 "the leader changed before the write was committed. The write did not happen; try \
                  again",
-            )),
-            Ok(Ok(WriteOutcome::Unknown)) => Attempt::Unknown(ApiError::outcome_unknown(
+            ),
+            WriteOutcome::Unknown => ApiError::outcome_unknown(
                 "the leader changed before the write was known to be committed",
-            )),
-            // The node is stopping, so it does not wait for the next leader.
-            Ok(Err(_)) => Attempt::Answered(Err(ApiError::outcome_unknown("this node stopped"))),
-            Err(_) => Attempt::Unknown(ApiError::outcome_unknown(
-                "the write was not committed within the time limit",
-            )),
-        }
+            ),
+        };
+        Err(Failure::new(failure, error))
     }
 
     /// Passes an admin request to this node's core, and waits for its end.
-    ///
-    /// # Errors
-    /// How the attempt ended without an outcome.
-    pub async fn administer(
-        &self,
-        what: AdminRequest,
-        until: Instant,
-    ) -> Result<AdminOutcome, Attempt<AdminEnd>> {
+    pub async fn administer(&self, what: AdminRequest, until: Instant) -> Attempt<AdminOutcome> {
         let (reply, answer) = oneshot::channel();
-        self.enqueue(Request::Admin { what, reply })
-            .map_err(|error| Attempt::Answered(Err(error)))?;
+        self.enqueue(Request::Admin { what, reply })?;
         match timeout_at(until, answer).await {
             Ok(Ok(outcome)) => Ok(outcome),
-            Ok(Err(_)) => {
-                let stopped = ApiError::change_unknown("this node stopped");
-                Err(Attempt::Answered(Err(stopped)))
+            Ok(Err(_)) => Err(ApiError::change_unknown("this node stopped").into()),
+            Err(_) => {
+                let why = "the change was not complete within the time limit";
+                Err(Kind::Change.unanswered(why))
             }
-            Err(_) => Err(Attempt::Unknown(ApiError::change_unknown(
-                "the change was not complete within the time limit",
-            ))),
         }
     }
 
-    /// An attempt of a read that only the leader serves.
-    pub async fn read_as_leader(
+    /// An attempt of a read at this node's core.
+    pub async fn read_once(
         &self,
         path: Option<ReadPath>,
         what: Query,
         until: Instant,
-    ) -> Attempt<ReadResult> {
-        match timeout_at(until, self.look(path, what)).await {
-            Ok(Ok(ReadOutcome::Served(found))) => Attempt::Answered(Ok(found)),
-            Ok(Ok(ReadOutcome::Refused(why))) => refused(why),
-            Ok(Ok(ReadOutcome::Starting)) => Attempt::Answered(Err(ApiError::starting())),
+    ) -> Attempt<Served<QueryResult>> {
+        let (kind, (reply, answer)) = (Kind::of_read(path), oneshot::channel());
+        let needs_leader = kind == Kind::LeaderRead;
+        let stopped = |error| {
             // The replica has left this node, and another one leads its range.
-            Ok(Err(error)) if self.range.is_some() && self.local().inbox.is_closed() => {
-                Attempt::NotExecuted(error)
+            if needs_leader && self.range.is_some() && self.local().inbox.is_closed() {
+                Failure::new(Outcome::NotExecuted, error)
+            } else {
+                Failure::from(error)
             }
-            Ok(Err(error)) => Attempt::Answered(Err(error)),
-            Err(_) => Attempt::Unknown(ApiError::read_timeout()),
+        };
+        self.enqueue(Request::Read { path, what, reply })
+            .map_err(stopped)?;
+        let Ok(outcome) = timeout_at(until, answer).await else {
+            return Err(Failure::new(Outcome::Unknown, ApiError::read_timeout()));
+        };
+        match outcome.map_err(|_| stopped(ApiError::stopping()))? {
+            ReadOutcome::Served(found) if matches!(found.result, QueryResult::AllWithLog(None)) => {
+                let why = "this node is installing a snapshot; try again shortly";
+                Err(ApiError::new(ErrorKind::Starting, why).into())
+            }
+            ReadOutcome::Served(found) => Ok(Served {
+                result: found.result,
+                node: self.node.id,
+                term: found.term,
+                revision: found.revision,
+                age_ms: found.age_ms,
+            }),
+            // The request is not at fault, so the client must be free to ask another node.
+            ReadOutcome::Refused(Refusal::UnknownMember) => {
+                let why = "this node is not a member: it was removed, or has not finished joining. \
+                           Ask another node";
+                Err(ApiError::new(ErrorKind::Removed, why).into())
+            }
+            ReadOutcome::Refused(why) => {
+                let outcome = Outcome::of_read(ReadRefusal::Refused(why), needs_leader);
+                Err(Failure::new(outcome, error(why)))
+            }
+            ReadOutcome::Starting => Err(ApiError::starting().into()),
         }
     }
 
-    /// One attempt of a read at this node's core.
-    pub async fn look(&self, path: Option<ReadPath>, what: Query) -> Result<ReadOutcome, ApiError> {
-        let (reply, answer) = oneshot::channel();
-        self.enqueue(Request::Read { path, what, reply })?;
-        answer.await.map_err(|_| ApiError::stopping())
+    /// An attempt of [`Group::lease_time`] at this node's core.
+    pub async fn lease_time_here(
+        &self,
+        lease: i64,
+        renew: bool,
+        until: Instant,
+    ) -> Attempt<(u64, Option<u64>)> {
+        let query = if renew {
+            Query::KeepAlive
+        } else {
+            Query::Lease
+        };
+        let found = self.read_once(Some(ReadPath::Leader), query(lease), until);
+        let found = found.await?;
+        let seconds = match found.result {
+            QueryResult::Kept(lease) => lease.map(|lease| lease.seconds),
+            QueryResult::Lease(state) => state.map(|state| state.seconds_left),
+            _ => return Err(ApiError::wrong_result().into()),
+        };
+        Ok((found.revision, seconds))
     }
 
     pub fn enqueue(&self, request: Request) -> Result<(), ApiError> {
@@ -131,31 +177,11 @@ impl Group {
     }
 }
 
-/// The error for a write that this member does not understand.
-pub fn too_old(member: u64) -> ApiError {
-    let why = format!(
-        "node {member} runs a version that does not understand this. Nothing was done: upgrade it first"
-    );
-    ApiError::new(ErrorKind::TooOld, why)
-}
-
 /// What the outcome of an admin request at this node's core means.
 pub fn ordered(outcome: AdminOutcome) -> Attempt<AdminEnd> {
     match outcome {
-        AdminOutcome::Ended(ended) => Attempt::Answered(Ok(ended)),
-        AdminOutcome::Refused(why) => refused(why),
-        AdminOutcome::Impossible(why) => Attempt::Answered(Err(crate::members::objection(why))),
-    }
-}
-
-/// What a refusal of this node's core means.
-pub fn refused<T>(why: Refusal) -> Attempt<T> {
-    match why {
-        Refusal::NotLeader { hint, term } => Attempt::NotLeader {
-            leader: hint.map(|node| node.0),
-            term: term.0,
-        },
-        Refusal::LeaderLost | Refusal::Transferring => Attempt::NotExecuted(error(why)),
-        _ => Attempt::Answered(Err(error(why))),
+        AdminOutcome::Ended(ended) => Ok(ended),
+        AdminOutcome::Refused(why) => Err(Failure::new(Outcome::of_refusal(why), error(why))),
+        AdminOutcome::Impossible(why) => Err(crate::members::objection(why).into()),
     }
 }

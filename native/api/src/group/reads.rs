@@ -1,69 +1,63 @@
-//! Reads: which node serves them, and when they are tried again.
+//! Reads, and which node serves them.
 //!
-//! Reads of the leader's store (`read=leader` and `read=lease`) follow the rule in
-//! [`retry`](super::retry), like every request for the leader. This node serves all others from
-//! its own store, and never forwards them. Its core gives up such a read if the leader that it
-//! asked is lost meanwhile, or if no majority answers in time. The read may still succeed, so it is
-//! tried again until `FORWARD` after it arrived:
-//!
-//! - at once, since a quorum read needs no leader, and a leader of the *same* term may be known
-//!   again: a node that missed a few heartbeats loses its leader without any election;
-//! - when a leader is known again, if there was none. If none was known when the read arrived, this
-//!   waits only for [`LEADERLESS`].
+//! The leader serves `read=leader`, `read=lease` and the times of leases. This node serves all other
+//! reads from its own store, and forwards them only if it has no replica of the group.
 
-use super::Group;
-use super::forward::ServedBy;
-use super::retry::again;
-use crate::ApiCall;
-use crate::limits::{LEADERLESS, REQUEST};
+use super::retry::{Attempt, Kind};
+use super::{Group, Origin, Served};
+use crate::forwarding::{ForwardedRequest, Operation};
+use crate::limits::LEADERLESS;
+use bytes::Bytes;
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::{QueryResult, ReadResult};
+use raftwerk_channels::inbox::answer::{LeaseState, QueryResult};
 use raftwerk_core::ReadPath;
-use raftwerk_kv::Store;
+use raftwerk_kv::{
+    Answer, Command, Keys, OperationAnswer, Range, RangeResult, Request, Store, StoreError,
+    Transaction,
+};
 use raftwerk_net::problem::ApiError;
+use serde::de::DeserializeOwned;
+use std::future::pending;
 use std::sync::atomic::Ordering::Relaxed;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 impl Group {
-    /// Reads; `path` says how the result is proven fresh.
+    /// Reads; `path` says how the result is proven fresh. Another node returns keys as
+    /// [`QueryResult::Range`], and no more of them than fill a page. A watch and a copy of the store
+    /// cannot come from there.
     ///
     /// # Errors
     /// What happened instead.
     pub async fn read(
         &self,
-        call: &ApiCall,
+        origin: Origin<'_>,
         path: Option<ReadPath>,
         what: Query,
-    ) -> Result<ServedBy<ReadResult>, ApiError> {
-        self.node.takes_part(call.forwarded())?;
-        if self.has_store() && !matches!(path, Some(ReadPath::Leader | ReadPath::Lease)) {
-            let look = || self.look(path, what.clone());
-            return again(self.leader.clone(), look)
-                .await
-                .map(ServedBy::ThisNode);
-        }
-        let until = Instant::now() + REQUEST;
-        self.at_leader(call, || self.read_as_leader(path, what.clone(), until))
-            .await
+    ) -> Result<Served<QueryResult>, ApiError> {
+        let here = |until| self.read_once(path, what.clone(), until);
+        let there = |node| Box::pin(self.read_at(node, origin, path, what.clone()));
+        self.retry(origin, Kind::of_read(path), here, there).await
     }
 
     /// Reads the store of this node. If `fresh`, it has every write that ended before this call, and
     /// otherwise those that this node has acknowledged.
-    pub async fn read_here(&self, fresh: bool, what: Query) -> Result<ReadResult, ApiError> {
-        self.node.takes_part(false)?;
+    pub async fn read_here(
+        &self,
+        origin: Origin<'_>,
+        fresh: bool,
+        what: Query,
+    ) -> Result<Served<QueryResult>, ApiError> {
         if !fresh {
             self.catch_up().await;
         }
-        let look = || self.look(fresh.then_some(ReadPath::Follower), what.clone());
-        again(self.leader.clone(), look).await
+        self.read(origin, fresh.then_some(ReadPath::Follower), what)
+            .await
     }
 
     /// A copy of the store, as [`Group::read_here`] reads it.
     pub async fn store(&self, fresh: bool) -> Result<Store, ApiError> {
-        match self.read_here(fresh, Query::All).await?.result {
-            QueryResult::All(store) => Ok(*store),
-            _ => Err(ApiError::wrong_result()),
-        }
+        let found = self.read_here(Origin::NODE, fresh, Query::All).await?;
+        store_of(found.result)
     }
 
     /// Waits a while for this node to apply the writes that it has acknowledged on the leader's word.
@@ -73,8 +67,160 @@ impl Group {
             .as_ref()
             .map(|own| own.inbox.progress().applied());
         if applied.is_some_and(|applied| applied < self.acknowledged.load(Relaxed)) {
-            let look = self.look(Some(ReadPath::Follower), Query::All);
-            let _ = timeout_at(Instant::now() + LEADERLESS, look).await;
+            let (path, until) = (Some(ReadPath::Follower), Instant::now() + LEADERLESS);
+            let _ = self.read_once(path, Query::All, until).await;
         }
+    }
+
+    /// Lets a node that has a replica read keys, however many.
+    pub async fn range_elsewhere(
+        &self,
+        origin: Origin<'_>,
+        fresh: bool,
+        range: Range,
+    ) -> Result<Served<Result<RangeResult, StoreError>>, ApiError> {
+        let operation = Operation::Range {
+            path: fresh.then_some(ReadPath::Follower),
+            range,
+            paged: false,
+        };
+        let there = |node| self.look_at(node, origin, &operation, Bytes::new());
+        let found = self.retry(origin, Kind::Read, |_| pending(), there).await?;
+        found.try_map(only_range)
+    }
+
+    /// Lets a node that has a replica execute a valid transaction that only reads.
+    pub async fn look_elsewhere(
+        &self,
+        origin: Origin<'_>,
+        fresh: bool,
+        transaction: Transaction,
+    ) -> Result<Answer, ApiError> {
+        let operation = Operation::Look(fresh.then_some(ReadPath::Follower));
+        let request = Bytes::from(Request::from(Command::Transaction(transaction)).encode());
+        let there = |node| self.look_at(node, origin, &operation, request.clone());
+        let found = self.retry(origin, Kind::Read, |_| pending(), there).await?;
+        Ok(found.result)
+    }
+
+    /// Lets a node that has a replica execute a read whose result is JSON.
+    pub async fn ask_elsewhere<T: DeserializeOwned>(
+        &self,
+        origin: Origin<'_>,
+        operation: &Operation,
+    ) -> Result<Served<T>, ApiError> {
+        let there = |node| self.ask_at(node, origin, Kind::Read, operation);
+        self.retry(origin, Kind::Read, |_| pending(), there).await
+    }
+
+    /// The revision of the leader, and the seconds that a lease has left there, if it exists.
+    pub async fn lease_time(
+        &self,
+        origin: Origin<'_>,
+        lease: i64,
+        renew: bool,
+    ) -> Result<(u64, Option<u64>), ApiError> {
+        let here = |until| self.lease_time_here(lease, renew, until);
+        let there = |leader| async move {
+            let request = ForwardedRequest {
+                lease,
+                renew,
+                ..ForwardedRequest::default()
+            };
+            let reply = self.send(leader, Kind::LeaderRead, request).await;
+            reply.map(|reply| (reply.revision, reply.seconds))
+        };
+        self.retry(origin, Kind::LeaderRead, here, there).await
+    }
+
+    /// An attempt of a read at another node.
+    async fn read_at(
+        &self,
+        node: u64,
+        origin: Origin<'_>,
+        path: Option<ReadPath>,
+        what: Query,
+    ) -> Attempt<Served<QueryResult>> {
+        let kind = Kind::of_read(path);
+        let range = match what {
+            Query::Get(key) => Range::of(Keys::One(key)),
+            Query::List {
+                prefix,
+                after,
+                limit,
+            } => Range {
+                limit: limit as u64,
+                ..Range::of(Keys::prefix(&prefix).after(after.as_deref()))
+            },
+            Query::Range(range) => range,
+            Query::KeepAlive(id) => {
+                let operation = Operation::KeepAlive(id);
+                let kept = self.ask_at(node, origin, kind, &operation).await?;
+                return Ok(kept.map(QueryResult::Kept));
+            }
+            Query::Lease(id) => {
+                let operation = Operation::Lease(id);
+                let found = self.ask_at(node, origin, kind, &operation).await?;
+                let state = |(lease, seconds_left, items)| LeaseState {
+                    lease,
+                    seconds_left,
+                    items,
+                };
+                return Ok(found.map(|found: Option<_>| QueryResult::Lease(found.map(state))));
+            }
+            Query::LeasesAfter(after) => {
+                let operation = Operation::LeasesAfter(after);
+                let list = self.ask_at(node, origin, kind, &operation).await?;
+                return Ok(list.map(QueryResult::Leases));
+            }
+            // The replica that was to serve it has left this node.
+            _ => return Err(ApiError::stopping().into()),
+        };
+        let paged = true;
+        let operation = Operation::Range { path, range, paged };
+        let found = self.look_at(node, origin, &operation, Bytes::new()).await?;
+        Ok(found.try_map(|answer| only_range(answer).map(QueryResult::Range))?)
+    }
+
+    async fn look_at(
+        &self,
+        node: u64,
+        origin: Origin<'_>,
+        operation: &Operation,
+        payload: Bytes,
+    ) -> Attempt<Served<Answer>> {
+        let reply = self.perform_at(node, origin, Kind::Read, operation, payload);
+        let reply = reply.await?;
+        let answer = Answer::decode(&reply.answer).map_err(|_| ApiError::wrong_result())?;
+        Ok(reply.served(node, answer))
+    }
+}
+
+impl Kind {
+    pub(super) fn of_read(path: Option<ReadPath>) -> Kind {
+        match path {
+            Some(ReadPath::Leader | ReadPath::Lease) => Kind::LeaderRead,
+            _ => Kind::Read,
+        }
+    }
+}
+
+/// The result of [`Query::All`].
+pub fn store_of(result: QueryResult) -> Result<Store, ApiError> {
+    match result {
+        QueryResult::All(store) => Ok(*store),
+        _ => Err(ApiError::wrong_result()),
+    }
+}
+
+/// The result in the answer to [`Operation::Range`].
+fn only_range(answer: Answer) -> Result<Result<RangeResult, StoreError>, ApiError> {
+    match answer {
+        Answer::Refused(error) => Ok(Err(error)),
+        Answer::Transaction { mut answers, .. } => match answers.pop() {
+            Some(OperationAnswer::Range { found, .. }) => Ok(Ok(found)),
+            _ => Err(ApiError::wrong_result()),
+        },
+        _ => Err(ApiError::wrong_result()),
     }
 }

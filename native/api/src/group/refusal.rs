@@ -76,8 +76,7 @@ pub fn error(why: Refusal) -> ApiError {
         ),
         Refusal::UnknownMember => ApiError::new(
             ErrorKind::Inapplicable,
-            "the node named, or this node itself, is not a member of the cluster. Nothing was \
-             changed",
+            "the node named is not a member of the cluster. Nothing was changed",
         ),
     }
 }

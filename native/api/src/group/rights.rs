@@ -1,10 +1,8 @@
 //! Checks of rights that need the store: a lease stands for its keys.
 
-use super::Group;
-use super::forward::ServedBy;
-use crate::ApiCall;
+use super::{Group, Origin, Served};
 use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::ReadResult;
+use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, Store};
 use raftwerk_net::problem::ApiError;
@@ -12,7 +10,7 @@ use raftwerk_node::access::{Caller, Rights};
 use raftwerk_wire::access::{AccessError, Right};
 
 impl Group {
-    /// The same for a check that depends on the keys of leases.
+    /// Checks rights that depend on the keys of leases.
     pub async fn check_with_store<E: From<ApiError> + From<AccessError>>(
         &self,
         caller: &Caller,
@@ -45,12 +43,12 @@ impl Group {
     /// Reads, if the caller may.
     pub async fn read_checked(
         &self,
-        call: &ApiCall,
+        origin: Origin<'_>,
         path: Option<ReadPath>,
         what: Query,
-    ) -> Result<ServedBy<ReadResult>, ApiError> {
+    ) -> Result<Served<QueryResult>, ApiError> {
         let check = || {
-            self.check_with_store::<ApiError>(&call.caller, |rights, store| match &what {
+            self.check_with_store::<ApiError>(origin.caller, |rights, store| match &what {
                 Query::Get(key) => rights.key(Right::Read, key),
                 Query::List { prefix, .. } => rights.keys(Right::Read, &Keys::prefix(prefix)),
                 Query::Range(range) => rights.keys(Right::Read, &range.keys),
@@ -61,10 +59,14 @@ impl Group {
             })
         };
         check().await?;
-        let found = self.read(call, path, what.clone()).await?;
+        let found = self.read(origin, path, what.clone()).await?;
+        if found.node != self.node.id {
+            // That node has made the checks that follow.
+            return Ok(found);
+        }
         check().await?;
         // The map is now at least as new as what was read.
-        self.check_map(call, || match &what {
+        self.check_map(origin, || match &what {
             Query::Get(key) => Some(Keys::One(key.clone())),
             Query::List { prefix, .. } => Some(Keys::prefix(prefix)),
             Query::Range(range) => Some(range.keys.clone()),

@@ -1,108 +1,86 @@
-//! Writes and admin requests: at this node's replica if it leads, else at the leader, by the rule of `retry`.
+//! Writes: at this node's replica if it leads, else at the leader.
 
-use super::Group;
-use super::forward::ServedBy;
-use super::local::ordered;
-use super::retry::Rule;
-use crate::limits::REQUEST;
-use crate::{ApiCall, older_versions};
+use super::retry::{Attempt, Kind};
+use super::{Group, Origin};
+use crate::forwarding::Operation;
+use bytes::Bytes;
 use raftwerk_core::Payload;
 use raftwerk_kv::{Answer, Command, Request};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::{AdminEnd, AdminRequest, AppliedWrite};
-use tokio::time::Instant;
-
-/// Whether the answer of the store to a write can travel between nodes as it is.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum AnswerSize {
-    Short,
-    /// Only the leader can cut it to the limits of the API, so it gets the client's HTTP request.
-    MayBeLong,
-}
+use raftwerk_node::AppliedWrite;
 
 impl Group {
-    /// Puts a command into the log and waits for its answer.
+    /// Puts an encoded request into the log, unless an alarm forbids it, and waits for its answer.
     ///
     /// # Errors
     /// What happened instead, and whether the write may still happen.
     pub async fn write(
         &self,
-        call: &ApiCall,
-        command: Payload,
-        size: AnswerSize,
-    ) -> Result<ServedBy<AppliedWrite>, ApiError> {
-        self.check_alarms(&command).await?;
-        let (command, until) = (&command, Instant::now() + REQUEST);
-        let here = || async {
-            self.propose(command.clone(), until)
-                .await
-                .map(ServedBy::ThisNode)
-        };
-        let there = |leader, term, until| async move {
-            // Without the store, this node could not check the rights for the keys of a lease.
-            let unchecked = !self.has_store()
-                && self
-                    .node
-                    .authorize(&call.caller, |rights| rights.root())
-                    .is_err();
-            if unchecked
-                || size == AnswerSize::MayBeLong
-                || !older_versions::takes_typed_writes(self.node.peers.level(leader))
-            {
-                return Box::pin(self.forward(call, leader, term, until)).await;
-            }
-            self.propose_at(
-                leader,
-                term,
-                until,
-                command.clone(),
-                call.caller.is_anonymous(),
-            )
-            .await
-            .map(ServedBy::ThisNode)
-        };
-        self.by_rule(Rule::of(call), here, there).await
+        origin: Origin<'_>,
+        request: Payload,
+    ) -> Result<AppliedWrite, ApiError> {
+        self.check_alarms(&request).await?;
+        self.submit(origin, request).await
     }
 
-    /// Executes a valid command, and waits until this node has applied it, too.
+    /// The same for a transaction of whose reads the client gets only a page. Another node leaves out
+    /// the rest.
+    pub async fn write_paged(
+        &self,
+        origin: Origin<'_>,
+        request: Payload,
+    ) -> Result<AppliedWrite, ApiError> {
+        self.check_alarms(&request).await?;
+        let here = |until| self.propose(request.clone(), until);
+        let there = |leader| self.write_at(leader, origin, request.clone(), true);
+        self.retry(origin, Kind::Write, here, there).await
+    }
+
+    /// Executes a valid command of this node, and waits until this node has applied it, too.
     ///
     /// # Errors
     /// What happened instead, and whether the write may still happen.
     pub async fn execute(&self, command: Command) -> Result<Answer, ApiError> {
-        let applied = self
-            .submit(Request::from(command).encode().into(), false)
-            .await?;
+        let request = Request::from(command).encode().into();
+        let applied = self.submit(Origin::NODE, request).await?;
         self.catch_up().await;
         Ok(applied.answer)
     }
 
-    /// Puts an encoded request into the log, at most once.
+    /// Puts an encoded request into the log.
     pub async fn submit(
         &self,
+        origin: Origin<'_>,
         request: Payload,
-        anonymous: bool,
     ) -> Result<AppliedWrite, ApiError> {
-        let until = Instant::now() + REQUEST;
-        let here = || self.propose(request.clone(), until);
-        let there =
-            |leader, term, until| self.propose_at(leader, term, until, request.clone(), anonymous);
-        self.by_rule(Rule::ONCE, here, there).await
+        let request = &request;
+        let here = |until| self.propose(request.clone(), until);
+        let there = |leader| async move {
+            if self.has_checked(origin) {
+                self.propose_at(leader, origin, request.clone()).await
+            } else {
+                Box::pin(self.write_at(leader, origin, request.clone(), false)).await
+            }
+        };
+        self.retry(origin, Kind::Write, here, there).await
     }
 
-    /// Asks the leader to change the cluster itself.
-    ///
-    /// # Errors
-    /// What happened instead, and whether it may still happen.
-    pub async fn admin(
+    /// Without the store, this node can check neither the quota nor the rights for the keys of a lease.
+    fn has_checked(&self, origin: Origin) -> bool {
+        let is_root = || self.node.authorize(origin.caller, |rights| rights.root());
+        self.has_store() || (self.node.quota_bytes.is_none() && is_root().is_ok())
+    }
+
+    /// An attempt at another node, which checks the write itself.
+    async fn write_at(
         &self,
-        call: &ApiCall,
-        what: AdminRequest,
-    ) -> Result<ServedBy<AdminEnd>, ApiError> {
-        let until = Instant::now() + REQUEST;
-        let here = || async {
-            let outcome = self.administer(what.clone(), until).await;
-            outcome.map_or_else(|ended| ended, ordered)
-        };
-        self.at_leader(call, here).await
+        leader: u64,
+        origin: Origin<'_>,
+        request: Payload,
+        paged: bool,
+    ) -> Attempt<AppliedWrite> {
+        let (operation, request) = (Operation::Write { paged }, Bytes::from_owner(request));
+        let reply = self.perform_at(leader, origin, Kind::Write, &operation, request);
+        self.applied_at(leader, reply.await?)
     }
 }

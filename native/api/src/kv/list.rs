@@ -1,12 +1,13 @@
 //! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
 
-use super::{ReadStamp, fitting, json_bound, limit_of, merged, path_of};
-use crate::group::{Group, ServedBy};
+use super::{fitting, json_bound, limit_of, merged, path_of};
+use crate::group::{Group, Served};
 use crate::groups::{Groups, across};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
+use crate::older_versions::or_relay;
 use crate::query::{Query, bytes};
 use crate::txn::refused;
-use crate::{Answer, ApiCall, json_in, older_versions, room};
+use crate::{Answer, ApiCall, json_in, room};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -45,15 +46,12 @@ impl Listing {
 
 /// `GET /v1/kv?prefix=&limit=&next=&revision=`.
 pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    let mut call = ApiCall::read(request, JSON_BODY_BYTES).await?.with_body();
+    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let query = call.parameters()?;
     let path = path_of(&query)?;
     let limit = limit_of(&query)?;
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let after = after(&query)?;
-    if let Some(after) = query.bytes("next").and(after.as_ref()) {
-        older_versions::replace_cursor(&mut call, after);
-    }
     let past = query.number("revision")?.filter(|revision| *revision > 0);
     let listing = Listing {
         path,
@@ -62,11 +60,8 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
         past,
         limit,
     };
-    let answer = routed(&groups, &call, &listing).await;
-    if groups.has_newer_map(&call, answer.as_ref().err()).await {
-        return routed(&groups, &call, &listing).await;
-    }
-    answer
+    let attempt = || routed(&groups, &call, &listing);
+    groups.with_newest_map(&call, attempt).await
 }
 
 async fn routed(groups: &Groups, call: &ApiCall, listing: &Listing) -> Answer {
@@ -76,17 +71,17 @@ async fn routed(groups: &Groups, call: &ApiCall, listing: &Listing) -> Answer {
         parts @ [_, _, ..] => merged::page(groups, call, listing, parts).await,
         _ => {
             let group = groups.route(call, || vec![keys]).await?;
-            group.with_range(page(&group, call, listing).await)
+            group.with_range(or_relay(&group, call, || page(&group, call, listing)).await)
         }
     }
 }
 
-/// The page of one group, and when it was read.
+/// The page of one group.
 pub async fn read(
     group: &Group,
     call: &ApiCall,
     listing: &Listing,
-) -> Result<ServedBy<(Page, ReadStamp)>, ApiError> {
+) -> Result<Served<Page>, ApiError> {
     let Listing {
         path,
         prefix,
@@ -106,32 +101,26 @@ pub async fn read(
             ..Range::of(group.visible(call, listing.keys()))
         }),
     };
-    let found = match group.read_checked(call, path, what).await? {
-        ServedBy::ThisNode(found) => found,
-        ServedBy::Leader(response) => return Ok(ServedBy::Leader(response)),
-    };
-    let mut stamp = ReadStamp::of(&found, path);
-    let page = match found.result {
+    let found = group.read_checked(call.origin(), path, what).await?;
+    let (result, mut served) = found.split();
+    let page = match result {
         QueryResult::Page(page) => page,
         QueryResult::Range(read) => {
             let read = read.map_err(refused)?;
             Page {
                 items: read.items,
                 more: read.more,
-                revision: past.unwrap_or(found.revision),
+                revision: past.unwrap_or(served.revision),
             }
         }
         _ => return Err(ApiError::wrong_result()),
     };
-    stamp.revision = page.revision;
-    Ok(ServedBy::ThisNode((page, stamp)))
+    served.revision = page.revision;
+    Ok(served.with(page))
 }
 
 async fn page(group: &Group, call: &ApiCall, listing: &Listing) -> Answer {
-    let (page, stamp) = match read(group, call, listing).await? {
-        ServedBy::ThisNode(found) => found,
-        ServedBy::Leader(response) => return Ok(response),
-    };
+    let (page, served) = read(group, call, listing).await?.split();
     let bytes = json_bound(&page.items);
     let encode = move |part| json_in(part, StatusCode::OK, &shown(&page));
     let part = room(bytes).await?;
@@ -142,7 +131,7 @@ async fn page(group: &Group, call: &ApiCall, listing: &Listing) -> Answer {
         let written = spawn_blocking(move || encode(part)).await;
         written.map_err(|_| ApiError::stopping())?
     };
-    Ok(stamp.add_to(response, group.node.id))
+    Ok(served.stamp(response, listing.path))
 }
 
 /// As much of a page as fits into an answer.
@@ -160,7 +149,7 @@ pub fn shown(page: &Page) -> ListPage {
 }
 
 /// The key after which a page begins. If both parameters name one, the later key counts.
-fn after(query: &Query) -> Result<Option<Payload>, ApiError> {
+pub fn after(query: &Query) -> Result<Option<Payload>, ApiError> {
     let named = query
         .bytes("after")
         .map(|text| bytes::key_of(text).into_owned());

@@ -5,10 +5,10 @@ use super::json_length;
 use super::list::{self, Listing};
 use crate::groups::Groups;
 use crate::limits::LIST_BYTES;
+use crate::older_versions::value_or_relay;
 use crate::query::bytes;
 use crate::{Answer, ApiCall, json_in, room};
 use axum::http::StatusCode;
-use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{Item, ListPage, RangeRevision};
 use std::collections::BTreeMap;
 
@@ -59,10 +59,12 @@ pub async fn page(groups: &Groups, call: &ApiCall, listing: &Listing, parts: &[S
             continue;
         }
         let group = groups.named(name.as_bytes(), false).await?;
-        let found = list::read(&group, &call.part(name), listing).await?;
-        let page = found
-            .value(|(page, _)| list::shown(&page), ApiError::wrong_result)
-            .await?;
+        let part = call.part(name);
+        let read = || async {
+            let found = list::read(&group, &part, listing).await;
+            found.map(|found| list::shown(&found.result))
+        };
+        let page = value_or_relay(&group, &part, read).await?;
         revisions.push(RangeRevision {
             range: name.clone(),
             revision: page.revision,

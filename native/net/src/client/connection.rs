@@ -2,10 +2,10 @@
 //! hyper hands back has certainly not left.
 
 use super::{Client, ClientError, Limits, Response, address, connect, dial};
-use crate::budget::{ANSWERS, Part};
+use crate::budget::ANSWERS;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Body, Bytes, Incoming};
-use hyper::client::conn::{http1, http2};
+use hyper::client::conn::http1;
 use hyper::http::{Request, StatusCode, header};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
@@ -17,15 +17,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 #[derive(Debug)]
 pub struct Connection {
     authority: String,
-    sender: Sender,
+    sender: http1::SendRequest<Full<Bytes>>,
     /// Its address, until the first answer comes. If none does, other addresses are tried first next time.
     unproven: Option<SocketAddr>,
-}
-
-#[derive(Debug)]
-enum Sender {
-    Http1(http1::SendRequest<Full<Bytes>>),
-    Http2(http2::SendRequest<Full<Bytes>>),
 }
 
 impl Client {
@@ -42,7 +36,7 @@ impl Client {
         tokio::spawn(driver.with_upgrades());
         Ok(Connection {
             authority: node.authority.clone(),
-            sender: Sender::Http1(sender),
+            sender,
             unproven,
         })
     }
@@ -79,15 +73,6 @@ impl Client {
 }
 
 impl Connection {
-    /// One user of a connection that many requests share.
-    pub(super) fn shared(node: &PeerUrl, sender: http2::SendRequest<Full<Bytes>>) -> Connection {
-        Connection {
-            authority: node.authority.clone(),
-            sender: Sender::Http2(sender),
-            unproven: None,
-        }
-    }
-
     /// Sends a request, and waits for the head of its answer, with no time limit.
     ///
     /// # Errors
@@ -96,14 +81,9 @@ impl Connection {
         &mut self,
         request: Request<Full<Bytes>>,
     ) -> Result<hyper::Response<Incoming>, ClientError> {
-        let sent = match &mut self.sender {
-            Sender::Http1(sender) => {
-                // If it has ended instead, the request is handed back.
-                let _ = sender.ready().await;
-                sender.try_send_request(request).await
-            }
-            Sender::Http2(sender) => sender.try_send_request(request).await,
-        };
+        // If it has ended instead, the request is handed back.
+        let _ = self.sender.ready().await;
+        let sent = self.sender.try_send_request(request).await;
         let authority = &self.authority;
         let answer = sent.map_err(|mut error| match error.take_message() {
             Some(_) => ClientError::NotSent(format!(
@@ -121,25 +101,21 @@ impl Connection {
         request: Request<Full<Bytes>>,
         end: Instant,
         limits: Limits,
-        room: Part,
     ) -> Result<Response, ClientError> {
         let whole = async {
             let answer = self.send(request).await?;
-            read(&self.authority, answer, limits, room).await
+            read(&self.authority, answer, limits).await
         };
         let answer = timeout_at(end, whole).await;
         answer.map_err(|_| late(&self.authority, limits))?
     }
 
     pub(super) fn is_ready(&self) -> bool {
-        matches!(&self.sender, Sender::Http1(sender) if sender.is_ready())
+        self.sender.is_ready()
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        match &self.sender {
-            Sender::Http1(sender) => sender.is_closed(),
-            Sender::Http2(sender) => sender.is_closed(),
-        }
+        self.sender.is_closed()
     }
 }
 
@@ -155,22 +131,16 @@ pub(super) fn unreachable(node: &PeerUrl, why: impl std::fmt::Display) -> Client
     ClientError::NotSent(format!("cannot reach {}: {why}", node.authority))
 }
 
-/// Reads the whole answer, into memory that was reserved for it or is reserved now.
+/// Reads the whole answer, into memory of the budget.
 pub(super) async fn read(
     authority: &str,
     answer: hyper::Response<Incoming>,
     limits: Limits,
-    room: Part,
 ) -> Result<Response, ClientError> {
     let (parts, body) = answer.into_parts();
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limits.body, |length| length.unwrap_or(limits.body));
-    let part = if room.is_large() {
-        Some(room)
-    } else {
-        ANSWERS.take(length.min(limits.body)).await
-    };
-    let Some(part) = part else {
+    let Some(part) = ANSWERS.take(length.min(limits.body)).await else {
         let why = format!("{authority} answered, but there is no free memory for the answer");
         return Err(ClientError::Unknown(why));
     };

@@ -2,7 +2,6 @@
 
 use super::connection::{late, read};
 use super::{Client, ClientError, Connection, Limits, build};
-use crate::budget::Part;
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
 use hyper::http::{HeaderMap, Method, StatusCode, header};
@@ -37,11 +36,7 @@ pub async fn begin(
     let sent = timeout(limits.total, connection.send(request)).await;
     let answer = sent.map_err(|_| late(&authority, limits))??;
     if answer.status() != StatusCode::OK {
-        let refusal = timeout(
-            limits.total,
-            read(&authority, answer, limits, Part::default()),
-        )
-        .await;
+        let refusal = timeout(limits.total, read(&authority, answer, limits)).await;
         return refusal.map_err(|_| late(&authority, limits))?.map(Err);
     }
     let (head, body) = answer.into_parts();

@@ -34,6 +34,7 @@ impl From<ApiError> for Status {
             ErrorKind::Fenced | ErrorKind::Stopping => STOPPED,
             ErrorKind::Corrupt => DataLoss.says("etcdserver: corrupt cluster"),
             ErrorKind::Unauthenticated => InvalidArgument.says("etcdserver: user name is empty"),
+            ErrorKind::Denied => AccessError::Denied.into(),
             ErrorKind::NoSpace => NO_SPACE,
             ErrorKind::Overloaded => BUSY,
             ErrorKind::TooLarge => TOO_LARGE,

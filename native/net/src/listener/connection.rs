@@ -3,18 +3,18 @@
 //!
 //! [`permits`]: super::permits
 
+use super::Protocols;
 use super::hangup::Hangup;
 use super::parse_errors::{ExplainErrors, Phase};
 use super::permits::{ConnectionPermit, ConnectionState, Permits};
 use super::policy::ListenerPolicy;
-use super::{Protocols, line};
+use crate::grpc;
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, LAST_REQUEST, PERMIT_WAIT, REQUEST_HEAD, REQUEST_HEAD_BYTES,
 };
 use crate::problem::ApiError;
 use crate::shutdown::{ShutdownPhase, Stages, reached};
 use crate::tls::Remote;
-use crate::{client, forwarding, grpc};
 use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
@@ -55,11 +55,11 @@ const RESERVED: [&str; 12] = [
     "/v1/ranges",
 ];
 
-/// The paths and protocols with which other nodes pass requests on.
-const UPGRADES: [(&str, &str); 2] = [
-    (client::line::PATH, client::line::PROTOCOL),
-    (forwarding::PATH, forwarding::PROTOCOL),
-];
+/// The path of the request with which another node opens a connection for forwarded requests.
+pub const FORWARDING_PATH: &str = "/v1/propose";
+
+/// The protocol to which that connection is upgraded.
+pub const FORWARDING_PROTOCOL: &str = "raftwerk-propose";
 
 /// Whether a reserved permit may serve this request.
 pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
@@ -77,6 +77,11 @@ fn is_for_nodes<T>(request: &Request<T>) -> bool {
         request.uri().path(),
         "/v1/cluster/figures" | "/v1/cluster/ids" | "/v1/forward" | "/v1/peer" | "/v1/propose"
     ) || request.headers().contains_key(HEADER_FORWARDED)
+}
+
+fn opens_forwarding<T>(request: &Request<T>) -> bool {
+    let upgrade = request.headers().get(header::UPGRADE);
+    request.uri().path() == FORWARDING_PATH && upgrade.is_some_and(|to| to == FORWARDING_PROTOCOL)
 }
 
 /// Marks a response that may go on for ever.
@@ -115,7 +120,7 @@ struct Context {
     routes: Router,
     phases: Stages,
     /// Another node has upgraded this connection, to forward requests over it.
-    forwards: Mutex<Option<(&'static str, OnUpgrade)>>,
+    forwards: Mutex<Option<OnUpgrade>>,
 }
 
 /// Serves a connection until it ends, its permit is needed for another one, or the node stops.
@@ -182,10 +187,7 @@ pub async fn connection(
     }
     let upgrade = context.forwards().take();
     match (upgrade, node, http.into_parts()) {
-        (Some((client::line::PROTOCOL, upgrade)), ..) => {
-            line::serve(upgrade, context.routes.clone(), &context.remote, phases).await;
-        }
-        (Some((_, upgrade)), Some(node), _) => node.serve_forwarded(upgrade).await,
+        (Some(upgrade), Some(node), _) => node.serve_forwarded(upgrade).await,
         (None, node, Some(parts)) if is_grpc => {
             if context.crowded && !context.permits.make_room(&activity).await {
                 return;
@@ -213,7 +215,7 @@ pub async fn connection(
 }
 
 impl Context {
-    fn forwards(&self) -> MutexGuard<'_, Option<(&'static str, OnUpgrade)>> {
+    fn forwards(&self) -> MutexGuard<'_, Option<OnUpgrade>> {
         self.forwards.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -233,12 +235,13 @@ impl Context {
             let why = "only nodes may send this request: to the port of --listen and, with TLS, \
                        with the certificate of a node. Nothing was done";
             ApiError::new(ErrorKind::NodesOnly, why).into_response()
-        } else if let Some((_, protocol)) = UPGRADES
-            .iter()
-            .find(|(path, to)| line::is_wanted(&request, path, to))
-        {
-            *self.forwards() = Some((protocol, hyper::upgrade::on(request)));
-            line::agree(protocol)
+        } else if opens_forwarding(&request) {
+            *self.forwards() = Some(hyper::upgrade::on(request));
+            let upgrade = [
+                (header::CONNECTION, "upgrade"),
+                (header::UPGRADE, FORWARDING_PROTOCOL),
+            ];
+            (StatusCode::SWITCHING_PROTOCOLS, upgrade).into_response()
         } else {
             let routes = TowerToHyperService::new(self.routes.clone());
             routes.call(request).await?

@@ -74,6 +74,24 @@ async fn all_or_nothing_at_any_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_read_ends_with_the_same_page_at_every_node() {
+    let rig = Rig::started(3).await;
+    for key in ["a", "b", "c", "d", "e", "f"] {
+        rig.put(1, key, &vec![b'v'; 900 << 10]).await;
+    }
+    for node in [1, 2, 3] {
+        let done = result(&txn(&rig, node, r#"{"then":[{"do":"list"}]}"#).await);
+        let StepResult::Read { items, more } = &done.results[0] else {
+            panic!("a list reads");
+        };
+        assert_eq!((items.len(), *more), (4, true), "node {node}");
+        let list = rig.send(node, Method::GET, "/v1/kv", &[], b"").await;
+        let page: ListPage = serde_json::from_slice(&list.expect("answers").body).expect("a page");
+        assert_eq!((page.items.len(), page.more), (4, true), "node {node}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_in_a_session_is_executed_once() {
     let rig = Rig::started(1).await;
     let opened = rig.send(1, Method::POST, "/v1/sessions", &[], b"").await;

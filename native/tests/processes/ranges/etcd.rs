@@ -59,6 +59,12 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
         );
     }
 
+    let compare = json!({"key": "Yg==", "target": "VALUE", "value": "dg=="});
+    let reads = json!({"compare": [compare], "success": [{"request_range": {"key": "Yw=="}}]});
+    let found = post("/ranges/low/v3/kv/txn", &[], reads.clone()).await;
+    let range = &found["responses"][0]["response_range"];
+    assert_eq!(range["kvs"][0]["mod_revision"], "3", "{found}");
+
     for (path, body) in [
         ("user/add", json!({"name": "root", "password": "r"})),
         ("user/grant", json!({"user": "root", "role": "root"})),
@@ -112,6 +118,43 @@ async fn a_path_or_a_header_chooses_the_range_at_a_node_without_a_replica() {
             .unwrap(),
         "low:5\tput\tb\tw\n"
     );
+
+    // Only a node with a replica knows that the lease 7 stands for the key c.
+    let login = json!({"name": "root", "password": "r"});
+    let token = post("/v3/auth/authenticate", &[], login).await["token"].clone();
+    let token = ("authorization", token.as_str().unwrap().to_string());
+    let root = [headers[0].clone(), token];
+    let granted = post("/v3/lease/grant", &root, json!({"ID": 7, "TTL": 600})).await;
+    assert_eq!(granted["ID"], "7", "{granted}");
+    let put = post("/v3/kv/put", &root, json!({"key": "Yw==", "lease": 7})).await;
+    assert_eq!(put["header"]["revision"], "6", "{put}");
+    for (path, body) in [
+        ("lease/revoke", json!({"ID": 7})),
+        ("kv/put", json!({"key": "Yg==", "lease": 7})),
+        ("kv/range", json!({"key": "Yw=="})),
+        ("kv/txn", reads),
+    ] {
+        let refused = post(&format!("/v3/{path}"), &headers, body).await;
+        assert_eq!(
+            refused["message"], "etcdserver: permission denied",
+            "{path}"
+        );
+    }
+    for method in [Method::GET, Method::POST, Method::DELETE] {
+        for (headers, succeeds) in [(&headers, false), (&root, true)] {
+            let answer = fleet.send(node, method.clone(), "/v1/leases/7", headers, "");
+            let status = answer.await.unwrap().status;
+            let is_right = if succeeds {
+                status.is_success()
+            } else {
+                status == 403
+            };
+            assert!(is_right, "{method}: {status}");
+        }
+    }
+    // A node of e3c4c09 asks for this without a user, and sends its requests one by one after a 404.
+    let line = fleet.send(node, Method::GET, "/v1/forward", &[], "").await;
+    assert_eq!(line.unwrap().status, 404);
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@
 use crate::checks::Need;
 use crate::etcd::Call;
 use crate::login::Credentials;
+use raftwerk_channels::inbox::Query;
 use raftwerk_kv::Keys;
 use raftwerk_net::grpc::Status;
 use raftwerk_wire::access::{AccessError, Right};
@@ -48,8 +49,8 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
     {
         return Ok(Call { caller, ..call });
     }
-    call.retry_during_election(|| group.refresh_settings(true))
-        .await?;
+    // After a fresh read, the settings are current.
+    call.read(true, Query::All).await?;
     match call.etcd.users.identify(shown, need).await {
         Ok(caller) => call.caller = caller,
         // Clients expect the refusal of each watch, not of the stream.

@@ -1,6 +1,7 @@
 //! Executes the cleanup of a waiter when its call ends, however that happens.
 
 use crate::etcd::Call;
+use crate::group::Origin;
 use crate::groups::Groups;
 use crate::limits::RETRY_DELAY;
 use raftwerk_kv::{Answer, Command, Request};
@@ -69,7 +70,7 @@ impl Cleaner {
                 0 => Arc::clone(&groups.main),
                 number => groups.of_range(groups.node.settings().ranges.group(number)?, false),
             };
-            match group.submit(request.clone(), false).await {
+            match group.submit(Origin::NODE, request.clone()).await {
                 Ok(applied) => return Some(applied.answer),
                 // A range has taken the key, which it does only after the key is gone.
                 Err(error) if error.kind() == ErrorKind::OldMap => return None,

@@ -1,19 +1,22 @@
-//! What a node asks the leader to do for its clients, and the connection that carries it.
+//! The connection over which a node forwards requests to another.
 //!
-//! It begins as an HTTP request for [`PATH`]. After the upgrade, each side sends protobuf messages
-//! behind their lengths, and all that have gathered go with one write. The node that got a request has
-//! parsed it and will word the answer, so the leader does little more than propose.
+//! It begins as an HTTP request for `/v1/propose`. After the upgrade, each side sends protobuf messages
+//! behind their lengths, and all that have gathered go with one write.
 
-use crate::client::ClientError;
-use crate::limits::{
-    FORWARDED_BATCH, FORWARDED_REPLY_BYTES, FORWARDED_REQUESTS, FORWARDED_TIMEOUT,
-};
-use bytes::{Buf, Bytes, BytesMut};
+mod messages;
+
+pub use messages::{ForwardedRequest, Head, Operation, Reply};
+
+use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST};
+use bytes::{Buf, BytesMut};
 use futures_util::{Stream, StreamExt, stream};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use prost::Message;
-use std::collections::BTreeMap;
+use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::client::ClientError;
+use raftwerk_net::limits::FORWARDED_REQUESTS;
+use raftwerk_node::forward::Pending;
 use std::iter::from_fn;
 use std::pin::pin;
 use std::sync::{Mutex, PoisonError};
@@ -22,67 +25,12 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
-/// The path of the request that opens the connection.
-pub const PATH: &str = "/v1/propose";
-
-/// The protocol to which it is upgraded.
-pub const PROTOCOL: &str = "raftwerk-propose";
-
 const ENDED: &str = "the connection has ended";
-
-/// A write, or a question about a lease.
-#[derive(Clone, PartialEq, Message)]
-pub struct ForwardedRequest {
-    /// Counts the forwarded requests of a connection, from 1.
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-    /// An encoded request of the store; empty for a question about a lease.
-    #[prost(bytes = "bytes", tag = "2")]
-    pub command: Bytes,
-    /// The lease.
-    #[prost(int64, tag = "3")]
-    pub lease: i64,
-    /// Its time begins again.
-    #[prost(bool, tag = "4")]
-    pub renew: bool,
-    /// A client without a user asks for it. The sender may not know yet that users are enabled.
-    #[prost(bool, tag = "5")]
-    pub anonymous: bool,
-    /// The group that it is for.
-    #[prost(uint32, tag = "6")]
-    pub group: u32,
-}
-
-/// How a forwarded request has ended.
-#[derive(Clone, PartialEq, Message)]
-pub struct Reply {
-    /// The forwarded request. 0 ends the connection: those without a reply were not executed.
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-    /// The error in JSON, if it failed.
-    #[prost(string, optional, tag = "2")]
-    pub problem: Option<String>,
-    /// The encoded answer of the store.
-    #[prost(bytes = "bytes", tag = "3")]
-    pub answer: Bytes,
-    /// The term of the write's entry.
-    #[prost(uint64, tag = "4")]
-    pub term: u64,
-    /// The index of that entry.
-    #[prost(uint64, tag = "5")]
-    pub index: u64,
-    /// The time that the lease has left, if it exists.
-    #[prost(uint64, optional, tag = "6")]
-    pub seconds: Option<u64>,
-    /// The revision at that moment.
-    #[prost(uint64, tag = "7")]
-    pub revision: u64,
-}
 
 type Waiter = oneshot::Sender<Result<Reply, ClientError>>;
 type Queued = (ForwardedRequest, Waiter);
 
-/// The connection to a leader, behind the term of `main` in which it was opened.
+/// The connection to a node, behind the term of `main` in which it was opened.
 #[derive(Default)]
 pub struct Forwarder(Mutex<Option<(u64, mpsc::Sender<Queued>)>>);
 
@@ -141,17 +89,14 @@ async fn connection(
 
 async fn exchange(socket: impl AsyncRead + AsyncWrite, queue: &mut mpsc::Receiver<Queued>) {
     let (reader, mut writer) = tokio::io::split(socket);
-    let waiters = Mutex::new(BTreeMap::<u64, Waiter>::new());
+    let waiters = Mutex::new(Pending::<Waiter>::default());
     let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
-    let (mut id, mut batch) = (0, Vec::new());
+    let mut batch = Vec::new();
     let send = async {
         // An idle connection ends before a firewall can forget it.
-        while timeout(
-            4 * FORWARDED_TIMEOUT,
-            queue.recv_many(&mut batch, FORWARDED_BATCH),
-        )
-        .await
-        .ok()?
+        while timeout(4 * REQUEST, queue.recv_many(&mut batch, FORWARDED_BATCH))
+            .await
+            .ok()?
             > 0
         {
             // The connections of clients first deliver what has arrived, so that it shares this write.
@@ -159,26 +104,29 @@ async fn exchange(socket: impl AsyncRead + AsyncWrite, queue: &mut mpsc::Receive
             batch.extend(from_fn(|| queue.try_recv().ok()).take(FORWARDED_BATCH - batch.len()));
             let wanted = batch.drain(..).filter(|(_, waiter)| !waiter.is_closed());
             let bytes = encode(wanted.map(|(request, waiter)| {
-                id += 1;
-                waiters().insert(id, waiter);
+                let id = waiters().sent(waiter);
                 ForwardedRequest { id, ..request }
             }));
             write(&mut writer, &bytes).await?;
         }
         // Replies may still come.
-        sleep(FORWARDED_TIMEOUT).await;
+        sleep(REQUEST).await;
         Some(())
     };
     let receive = async {
         let mut replies = pin!(messages::<Reply>(reader, FORWARDED_REPLY_BYTES));
         while let Some(reply) = replies.next().await {
             if reply.id == 0 {
-                for waiter in std::mem::take(&mut *waiters()).into_values() {
+                for waiter in waiters().ended() {
                     let _ = waiter.send(Err(ClientError::NotSent("it is stopping".to_string())));
                 }
                 return;
             }
-            if let Some(waiter) = waiters().remove(&reply.id) {
+            // Long answers must not arrive faster than the handlers find memory for them.
+            if reply.performed {
+                ANSWERS.take(reply.answer.len()).await;
+            }
+            if let Some(waiter) = waiters().replied(reply.id) {
                 let _ = waiter.send(Ok(reply));
             }
         }
@@ -238,7 +186,7 @@ pub fn encode(messages: impl IntoIterator<Item = impl Message>) -> Vec<u8> {
 /// Sends bytes. `None`: the connection is broken, or the other side does not read.
 pub async fn write(writer: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> Option<()> {
     let sent = async { writer.write_all(bytes).await.and(writer.flush().await) };
-    timeout(FORWARDED_TIMEOUT, sent).await.ok()?.ok()
+    timeout(REQUEST, sent).await.ok()?.ok()
 }
 
 #[cfg(test)]

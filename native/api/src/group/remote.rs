@@ -1,0 +1,187 @@
+//! Single attempts at another node, each one message of `crate::forwarding`. That node executes it in
+//! `crate::forwarded`.
+
+use super::retry::{Attempt, Failure, Kind};
+use super::{Group, Origin, Served};
+use crate::forwarding::{ForwardedRequest, Head, Operation, Reply};
+use crate::limits::{CONNECT, FORWARD};
+use crate::older_versions;
+use bytes::Bytes;
+use prost::Message;
+use raftwerk_core::{Payload, Refusal};
+use raftwerk_kv::Answer;
+use raftwerk_net::client::{ClientError, Limits};
+use raftwerk_net::listener::{FORWARDING_PATH, FORWARDING_PROTOCOL};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::AppliedWrite;
+use raftwerk_node::forward::Outcome;
+use raftwerk_wire::client::Problem;
+use raftwerk_wire::frame::MAX_FRAME_BYTES;
+use raftwerk_wire::problem::ErrorKind;
+use serde::de::DeserializeOwned;
+use std::sync::atomic::Ordering::Relaxed;
+
+const UNREADABLE: &str = "the answer of the leader cannot be read";
+
+impl Group {
+    /// A write that this node has checked, and whose answer comes back whole.
+    pub(super) async fn propose_at(
+        &self,
+        leader: u64,
+        origin: Origin<'_>,
+        command: Payload,
+    ) -> Attempt<AppliedWrite> {
+        older_versions::check_write(self, leader, &command)?;
+        let request = ForwardedRequest {
+            command: Bytes::from_owner(command),
+            anonymous: origin.caller.is_anonymous(),
+            ..ForwardedRequest::default()
+        };
+        self.applied_at(leader, self.send(leader, Kind::Write, request).await?)
+    }
+
+    /// The write of a reply.
+    pub(super) fn applied_at(&self, leader: u64, reply: Reply) -> Attempt<AppliedWrite> {
+        self.acknowledged.fetch_max(reply.index, Relaxed);
+        let answer = Answer::decode(&reply.answer);
+        Ok(AppliedWrite {
+            answer: answer.map_err(|_| Kind::Write.unanswered(UNREADABLE))?,
+            term: reply.term,
+            index: reply.index,
+            leader,
+        })
+    }
+
+    /// An operation whose result is JSON.
+    pub async fn ask_at<T: DeserializeOwned>(
+        &self,
+        node: u64,
+        origin: Origin<'_>,
+        kind: Kind,
+        operation: &Operation,
+    ) -> Attempt<Served<T>> {
+        let reply = self.perform_at(node, origin, kind, operation, Bytes::new());
+        let reply = reply.await?;
+        let result = serde_json::from_slice(&reply.answer);
+        Ok(reply.served(node, result.map_err(|_| kind.unanswered(UNREADABLE))?))
+    }
+
+    /// Any operation, with the encoded request of the store that it may have.
+    pub(super) async fn perform_at(
+        &self,
+        node: u64,
+        origin: Origin<'_>,
+        kind: Kind,
+        operation: &Operation,
+        payload: Bytes,
+    ) -> Attempt<Reply> {
+        older_versions::check_operation(self, node)?;
+        let settings = &self.node.peers.settings;
+        let head = Head {
+            caller: origin.caller.clone(),
+            settings: settings.may_need_users().then(|| settings.get().revision),
+            names_range: origin.names_range,
+            operation,
+        };
+        let head = serde_json::to_vec(&head).expect("all keys are texts");
+        let request = ForwardedRequest {
+            head: head.into(),
+            payload,
+            ..ForwardedRequest::default()
+        };
+        // It would end the connection. The id and the group are still to be added.
+        if request.encoded_len() + 32 > MAX_FRAME_BYTES {
+            return Err(super::error(Refusal::TooLarge).into());
+        }
+        let reply = self.send(node, kind, request).await?;
+        if !reply.performed {
+            return Err(older_versions::too_old(self, node));
+        }
+        Ok(reply)
+    }
+
+    pub(super) async fn send(
+        &self,
+        node: u64,
+        kind: Kind,
+        request: ForwardedRequest,
+    ) -> Attempt<Reply> {
+        let open = || {
+            let (client, url) = (self.node.peers.client.clone(), self.node.address(node));
+            async move {
+                let not_sent = |why: &str| ClientError::NotSent(format!("node {node} {why}"));
+                let url = url.ok_or_else(|| not_sent("has no known address"))?;
+                let limits = Limits {
+                    connect: CONNECT,
+                    total: FORWARD,
+                    ..Limits::default()
+                };
+                let opened = client.upgrade(&url, FORWARDING_PATH, FORWARDING_PROTOCOL, limits);
+                opened.await?.ok_or_else(|| not_sent("has to be upgraded"))
+            }
+        };
+        let (uplink, group) = (self.node.uplink(node), self.number());
+        let connection = if request.head.is_empty() {
+            &uplink.writes
+        } else {
+            &uplink.operations
+        };
+        let term = self.main().leader.borrow().term;
+        let request = ForwardedRequest { group, ..request };
+        let reply = connection.send(term, request, open).await;
+        let reply = reply.map_err(|why| Failure::of_client(kind, why))?;
+        match reply.problem.as_deref().map(serde_json::from_str) {
+            None => Ok(reply),
+            Some(Ok(problem)) => Err(Failure::reported(problem)),
+            Some(Err(_)) => Err(kind.unanswered(UNREADABLE)),
+        }
+    }
+}
+
+impl Failure {
+    /// Another node has answered with an error.
+    pub fn reported(problem: Problem) -> Failure {
+        let error = ApiError::from_problem(problem);
+        Failure::new(Outcome::of_reported(error.kind()), error)
+    }
+
+    /// Another node has not answered.
+    pub fn of_client(kind: Kind, error: ClientError) -> Failure {
+        match error {
+            ClientError::NotSent(why) | ClientError::Invalid(why) => {
+                let why = format!("cannot reach the leader ({why}). Nothing was done; try again");
+                Failure::new(
+                    Outcome::NotExecuted,
+                    ApiError::new(ErrorKind::NoLeader, why),
+                )
+            }
+            ClientError::Unknown(why) => kind.unanswered(&format!(
+                "the request was sent to the leader, and no answer came back ({why})"
+            )),
+            ClientError::TooLarge { .. } => {
+                ApiError::new(ErrorKind::AnswerTooLarge, error.to_string()).into()
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_unknown_is_named_and_only_what_was_not_sent_is_known() {
+        let why = || "why".to_string();
+        for (kind, words) in [
+            (Kind::Write, "the write may"),
+            (Kind::Change, "the change may"),
+            (Kind::LeaderRead, "Nothing was changed"),
+        ] {
+            let failure = Failure::of_client(kind, ClientError::Unknown(why()));
+            assert_eq!(failure.outcome, Outcome::Unknown);
+            assert!(failure.error.problem().detail.contains(words), "{words}");
+            let failure = Failure::of_client(kind, ClientError::NotSent(why()));
+            assert_eq!(failure.outcome, Outcome::NotExecuted);
+        }
+    }
+}

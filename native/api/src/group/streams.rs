@@ -1,0 +1,86 @@
+//! Passes the request for a watch or a backup on to a node that has a replica, and its response back.
+//!
+//! Such a response has no bound, so it cannot be a forwarded message. The request is never repeated.
+
+use super::Group;
+use crate::checks::proxy_headers;
+use crate::groups::{HEADER_ROUTED, address};
+use crate::limits::{CONNECT, WATCH_SILENCE};
+use crate::{Answer, ApiCall};
+use axum::http::{HeaderMap, HeaderValue, Response, header};
+use raftwerk_net::client::{Limits, stream};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SEQUENCE, HEADER_SESSION};
+use raftwerk_wire::ranges::HEADER_RANGE;
+use raftwerk_wire::watch::HEADER_LAST_EVENT;
+
+impl Group {
+    /// The headers with which a request goes to another node.
+    pub fn forwarded_headers(&self, call: &ApiCall) -> HeaderMap {
+        let mut headers = proxy_headers(&call.headers);
+        headers.insert(HEADER_FORWARDED, HeaderValue::from(self.node.id));
+        for name in [
+            HEADER_SESSION,
+            HEADER_SEQUENCE,
+            HEADER_LAST_EVENT,
+            HEADER_RANGE,
+            HEADER_ROUTED,
+        ] {
+            if let Some(value) = call.headers.get(name) {
+                headers.insert(name, value.clone());
+            }
+        }
+        if let Some(range) = &self.range
+            && !call.names_range()
+        {
+            address(&mut headers, &range.name);
+        }
+        headers
+    }
+
+    /// The best node for a request that any replica can serve, unless it was forwarded once already.
+    pub fn holder(&self, forwarded: bool) -> Result<u64, ApiError> {
+        let (settings, leader) = (self.node.settings(), self.leader.borrow().leader);
+        let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
+        let replicas = range.iter().flat_map(|range| &range.replicas);
+        let reachable =
+            replicas.filter(|one| one.node == self.node.id || self.node.peers.state(one.node).0);
+        let best =
+            reachable.min_by_key(|one| (one.arriving, one.leaving, Some(one.node) != leader));
+        best.map(|one| one.node).ok_or_else(ApiError::no_leader)
+    }
+
+    /// Lets a replica answer a `GET` whose answer is too long for memory.
+    pub async fn proxy_stream(&self, call: &ApiCall) -> Answer {
+        let url = self
+            .node
+            .url(self.holder(call.forwarded())?)
+            .unwrap_or_default()
+            + &call.target;
+        let limits = Limits {
+            connect: CONNECT,
+            total: WATCH_SILENCE,
+            ..Limits::default()
+        };
+        let answer = match stream::begin(
+            &self.node.peers.client,
+            &url,
+            self.forwarded_headers(call),
+            limits,
+        )
+        .await
+        {
+            Ok(Ok(answer)) => answer,
+            Ok(Err(refusal)) => {
+                let problem = serde_json::from_slice(&refusal.body);
+                return Err(problem.map_or_else(|_| ApiError::no_leader(), ApiError::from_problem));
+            }
+            Err(_) => return Err(ApiError::no_leader()),
+        };
+        let mut headers = answer.headers.clone();
+        headers.remove(header::TRANSFER_ENCODING);
+        let mut response = Response::new(answer.into_body());
+        *response.headers_mut() = headers;
+        Ok(response)
+    }
+}
