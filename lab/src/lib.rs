@@ -8,6 +8,7 @@
 //! | `storm`    | a random phase, healing, and a service check; its judges         |
 //! | `ranges`   | a storm over a partitioned store, and its readers                |
 //! | `service`  | a storm with leases, locks, lists and watches                    |
+//! | `joining`  | a storm in which nodes found a cluster, join it and leave it     |
 //! | `courses`  | other ways to look for violations                                |
 //! | `linear`   | the first judge: linearizability of what clients saw             |
 //! | `refine`   | the second judge: whether Figure 2 of the paper allows a trace   |
@@ -19,6 +20,8 @@
 mod courses;
 pub mod explore;
 pub mod figures;
+#[cfg(feature = "sabotage")]
+pub mod joining;
 pub mod linear;
 mod ranges;
 pub mod refine;

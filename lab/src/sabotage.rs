@@ -14,7 +14,7 @@ mod table;
 use crate::courses::Course;
 use crate::storm::{Effort, replay};
 pub use fourteen::{Lesson, lessons};
-pub use planted::Planted;
+pub use planted::{JOINING, Planted};
 use raftwerk_core::{Rule, Switches};
 pub use raftwerk_sim::HARM;
 use raftwerk_sim::{HostRule, Purpose, Run, Sabotage, Setup, Stream, World, shrink};

@@ -1,7 +1,7 @@
 //! The page `lab/SABOTAGE.md`: written from the results, and read again to see whether it still
 //! holds.
 
-use super::{Lesson, Plan, Who};
+use super::{JOINING, Lesson, Plan, Who};
 use crate::courses::COURSES;
 use raftwerk_sim::statements;
 use std::fmt::{self, Write};
@@ -109,6 +109,18 @@ one, pass `--only` and its name to the command above in place of `--write`.
 
 ";
 
+/// These are not counted with the others, since the command does not play them.
+const OF_ADMISSION: &str = "
+## Rules of admission
+
+These faults lie in `node` too. The storm of joining and leaving (`lab/src/joining.rs`) has a world and checks of its
+own, so the command above does not play it. The test `the_storm_of_joining_notices_every_planted_fault` replays each
+seed.
+
+| rule | without it | noticed by | seed |
+|---|---|---|---|
+";
+
 const LESSONS: &str = "
 ## Rules that a learner can switch off
 
@@ -141,6 +153,11 @@ pub fn write(found: &[RuleReport], lessons: &[Lesson]) -> String {
     page += OF_HOSTS;
     table(&mut page, found, false, "test");
     page += &super::ranges::section();
+    page += OF_ADMISSION;
+    for (planted, check, seed) in &JOINING {
+        let (name, what) = (planted.name, planted.what);
+        let _ = writeln!(page, "| `{name}` | {what} | {check:?} | {seed} |");
+    }
     page += LESSONS;
     for lesson in lessons {
         page += &lesson_row(lesson);

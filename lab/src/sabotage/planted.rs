@@ -1,11 +1,13 @@
-//! The faults that are planted in the crate `raftwerk-node`, for the course `service`.
+//! The faults that are planted in the crate `raftwerk-node`, for the course `service` and the storm
+//! of joining.
 
+use crate::joining::Check;
 use raftwerk_node::Fault;
 
 /// A fault of all replicas.
 #[derive(Debug)]
 pub struct Planted {
-    pub(super) fault: Fault,
+    pub(crate) fault: Fault,
     pub(super) name: &'static str,
     pub(super) what: &'static str,
 }
@@ -144,5 +146,54 @@ pub(super) const PLANTED: [Planted; 26] = [
         Fault::UnlocksAnyTurn,
         "lock-late-unlock",
         "An unlock that arrives late removes the key of the next turn.",
+    ),
+];
+
+/// The faults of admission, each with the check that notices it and the first seed in which it does.
+pub const JOINING: [(Planted, Check, u64); 5] = [
+    (
+        planted(
+            Fault::FoundsBesideSilent,
+            "join-second-cluster",
+            "Empty nodes found a cluster although other nodes of `--join` do not answer.",
+        ),
+        Check::OneCluster,
+        1,
+    ),
+    (
+        planted(
+            Fault::WaitsForNobody,
+            "join-no-wait",
+            "A first member with an empty disk takes part before the others have greeted it.",
+        ),
+        Check::NoVoteAfterLoss,
+        14,
+    ),
+    (
+        planted(
+            Fault::AnyDisk,
+            "join-new-disk",
+            "A node with a new disk is admitted under its old id.",
+        ),
+        Check::NoVoteAfterLoss,
+        2,
+    ),
+    (
+        planted(
+            Fault::UsedIdAgain,
+            "join-used-id",
+            "The id of a former member is given out again.",
+        ),
+        Check::EachIdOnce,
+        0,
+    ),
+    (
+        planted(
+            Fault::AboveLowestLevel,
+            "join-above-level",
+            "An entry above the lowest level of the members is proposed.",
+        ),
+        Check::Readable,
+        0,
     ),
 ];
