@@ -339,6 +339,24 @@ mod tests {
     use super::*;
     use raftwerk_core::{ClusterId, Config, NodeId};
 
+    /// Node 2 has greeted before the log got an entry that it cannot read.
+    #[tokio::test]
+    async fn a_connection_ends_when_its_peer_becomes_too_old() {
+        let peers = &crate::bulk::tests::rig().peers;
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = PeerUrl::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+        let (name, connect) = (Duration::from_secs(60), Duration::from_secs(60));
+        let stream = peers.client.dial(&url, Patience { name, connect }).await;
+        let role = tokio_tungstenite::tungstenite::protocol::Role::Client;
+        let mut socket = Socket::from_raw_socket(stream.unwrap(), role, None).await;
+        let link = peers.find(2).unwrap();
+        peers.levels().note(2, 2);
+        assert!(send_queued(peers, &link, &mut socket).await.is_ok());
+        peers.levels().hold(3);
+        let ended = send_queued(peers, &link, &mut socket).await;
+        assert!(ended.is_err_and(|end| end.why().starts_with("upgrade node 2")));
+    }
+
     /// However often a connection has failed before.
     #[test]
     fn c10_a_lost_connection_is_tried_again_within_two_heartbeats() {
