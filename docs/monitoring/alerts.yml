@@ -48,6 +48,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refused a damaged command. Test the memory of the machines."
 
+      - alert: RaftwerkCertificateEnds
+        expr: raftwerk_certificate_seconds_left < 3 * 86400 and raftwerk_certificates_expiring > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has a certificate that ends within three days, and its connections with it. Renew it now."
+
+      - alert: RaftwerkCertificateExpiring
+        expr: raftwerk_certificates_expiring > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has a certificate that has to be renewed. `raftwerk status` names the file."
+
       - alert: RaftwerkDamagedLog
         expr: raftwerk_suspect == 1
         for: 1m

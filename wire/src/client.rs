@@ -253,6 +253,9 @@ pub struct Status {
     /// A warning, in words: other machines can reach it, and it lacks TLS or users.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unguarded: Option<String>,
+    /// A warning, in words, for each of its certificates that expires soon or has expired.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub expiring: Vec<String>,
     /// The ranges whose leader it has not heard lately.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaderless_ranges: Vec<String>,

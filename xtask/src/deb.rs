@@ -13,7 +13,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const CONFIG: &str = "etc/raftwerk/raftwerk.toml";
 
 /// The files of `native/service`, their places, and their modes.
-const SERVICE: [(&str, &str, &str); 5] = [
+const SERVICE: [(&str, &str, &str); 6] = [
     ("raftwerk.toml", CONFIG, "644"),
     (
         "raftwerk.service",
@@ -23,6 +23,7 @@ const SERVICE: [(&str, &str, &str); 5] = [
     ("sysusers.conf", "usr/lib/sysusers.d/raftwerk.conf", "644"),
     ("postinst", "DEBIAN/postinst", "755"),
     ("prerm", "DEBIAN/prerm", "755"),
+    ("postrm", "DEBIAN/postrm", "755"),
 ];
 
 /// Shells, and where in `usr/share` they look for completions.

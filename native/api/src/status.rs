@@ -13,6 +13,7 @@ use raftwerk_channels::metrics::Scrape;
 use raftwerk_core::ReadPath;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
+use raftwerk_net::tls::Tls;
 use raftwerk_wire::newer::LEVEL;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
@@ -24,6 +25,8 @@ pub async fn cluster(State(main): State<Arc<Group>>) -> Answer {
     status.outside = main.node.peers.outside().map(|why| why.to_string());
     status.disk_full = main.local().inbox.progress().is_disk_full();
     status.unguarded = main.node.unguarded();
+    let tls = main.node.peers.client.certificates();
+    status.expiring = tls.map(Tls::expiring).unwrap_or_default();
     status.leaderless_ranges = leaderless_ranges(&main.node);
     status.used_ids = main.node.peers.used().0;
     let levels = status.members.iter().map(|member| member.level);
@@ -76,6 +79,13 @@ pub async fn metrics(
         alarms,
     ));
     gauges.extend(main.node.backups.as_ref().map(|backups| backups.age()));
+    if let Some(tls) = main.node.peers.client.certificates() {
+        let help = "Files of certificates that have to be renewed";
+        gauges.push(("certificates_expiring", help, tls.expiring().len()));
+        let help = "Time until the first certificate expires; 0: one has";
+        let left = tls.seconds_left();
+        gauges.extend(left.map(|left| ("certificate_seconds_left", help, left as usize)));
+    }
     text(main.local().metrics.render(&Scrape {
         node: main.node.id,
         etcd_version: &etcd.version,

@@ -6,25 +6,35 @@
 //!
 //! `options` names the files, `files` reads them, `authority` makes certificates that are not given,
 //! and `configs` hands them to rustls. `listener::policy` and `client::dial` shake hands.
+//! `expiry`, `holders` and `refusals` deal with certificates that end or are not accepted.
 
 mod authority;
 mod configs;
+mod expiry;
 mod files;
+mod holders;
 mod name;
 mod options;
+mod refusals;
 mod self_signed;
 
 pub use configs::{Configs, client_config};
 pub use name::common_name;
 pub use options::{ClientTlsOptions, TlsOptions};
 
+pub(crate) use holders::Holder;
+pub(crate) use refusals::explain;
+
+use holders::Holders;
+use refusals::Refusals;
+use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::spawn_blocking;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tracing::{Instrument, info, warn};
+use tracing::{Instrument, Span, info, warn};
 
 /// The protocol that a node asks for. It is HTTP/1.1 under another name.
 pub const NODE_PROTOCOL: &[u8] = b"raftwerk-node";
@@ -56,15 +66,24 @@ pub struct Sources {
     pub folder: PathBuf,
     /// The names and addresses in such a certificate.
     pub hosts: Vec<String>,
-    /// Nodes use TLS among themselves.
-    pub nodes: bool,
+    /// The host at which other nodes reach this one, if nodes use TLS among themselves.
+    pub node_host: Option<String>,
 }
 
 /// The certificates of a running node.
-#[derive(Debug)]
 pub struct Tls {
     sources: Sources,
     current: Mutex<Arc<Configs>>,
+    holders: Holders,
+    refusals: Mutex<Refusals>,
+    /// The tasks of connections have none.
+    span: Span,
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.sources.fmt(f)
+    }
 }
 
 impl Tls {
@@ -77,7 +96,13 @@ impl Tls {
             authority::create(&sources.folder)?;
         }
         let current = Mutex::new(Arc::new(Configs::read(&sources)?));
-        Ok(Arc::new(Tls { sources, current }))
+        Ok(Arc::new(Tls {
+            sources,
+            current,
+            holders: Holders::default(),
+            refusals: Mutex::default(),
+            span: Span::current(),
+        }))
     }
 
     /// What new connections use.
@@ -86,29 +111,72 @@ impl Tls {
         Arc::clone(&self.current.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// Seconds until the first of the files expires; 0: one has.
+    #[must_use]
+    pub fn seconds_left(&self) -> Option<u64> {
+        let current = self.current();
+        let ends = current.files.expiries.iter().map(|one| one.validity.end);
+        Some((ends.min()? - expiry::now()).max(0).cast_unsigned())
+    }
+
+    /// A warning for each file that has to be renewed.
+    #[must_use]
+    pub fn expiring(&self) -> Vec<String> {
+        let (current, now) = (self.current(), expiry::now());
+        let expiries = current.files.expiries.iter();
+        expiries.filter_map(|one| one.warning(now)).collect()
+    }
+
+    /// Notes a connection, to end it when its certificate is no longer accepted.
+    pub(crate) fn hold(&self, holder: Holder) -> Result<(), String> {
+        self.holders.add(holder).map_err(|why| explain(&why))
+    }
+
+    /// Logs that a connection was refused or ended, at a limited rate.
+    pub(crate) fn log_refusal(&self, from: SocketAddr, why: &str) {
+        let mut refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
+        let more = match refusals.count(from.ip(), why, Instant::now()) {
+            None => return,
+            Some(0) => String::new(),
+            Some(count) => format!(" ({count} earlier refusals were not logged)"),
+        };
+        warn!(parent: &self.span, "closed the TLS connection of {from}: {why}{more}");
+    }
+
     /// Follows changes of the files for as long as the certificates are in use.
     pub fn follow(self: &Arc<Self>) {
         if self.sources.need_authority() {
             let ca = self.sources.folder.join(authority::CERTIFICATE);
             info!("has made itself a certificate, signed by {}", ca.display());
         }
+        if let Some(flaw) = self.current().flaw() {
+            warn!("{flaw}");
+        }
         tokio::spawn(follow(Arc::downgrade(self)).in_current_span());
     }
 
     /// Returns whether new certificates are in use.
     fn reload(&self) -> Result<bool, String> {
-        if self.current().files.are_unchanged() {
+        let old = self.current();
+        if old.files.are_unchanged() {
             return Ok(false);
         }
         let new = Arc::new(Configs::read(&self.sources)?);
+        new.check_renewal(&old)?;
         *self.current.lock().unwrap_or_else(PoisonError::into_inner) = new;
         Ok(true)
+    }
+
+    fn end_refused_connections(&self) {
+        for (from, why) in self.holders.check(&self.current()) {
+            self.log_refusal(from, &explain(&why));
+        }
     }
 }
 
 impl Sources {
     fn need_authority(&self) -> bool {
-        self.given.need_authority(self.nodes)
+        self.given.need_authority(self.node_host.is_some())
     }
 }
 
@@ -122,19 +190,28 @@ fn provider() -> Arc<CryptoProvider> {
 }
 
 async fn follow(tls: Weak<Tls>) {
-    let mut logged = None;
+    let (mut logged, mut warned) = (None, Vec::new());
     while let Some(tls) = tls.upgrade() {
-        let Ok(reloaded) = spawn_blocking(move || tls.reload()).await else {
+        let look = move || {
+            let reloaded = tls.reload();
+            tls.end_refused_connections();
+            (reloaded, tls.expiring())
+        };
+        let Ok((reloaded, expiring)) = spawn_blocking(look).await else {
             return;
         };
         match &reloaded {
-            Ok(true) => info!("uses the changed certificates for new connections"),
+            Ok(true) => info!("uses the changed certificates"),
             Err(why) if logged.as_ref() != Some(why) => {
                 warn!("keeps its old certificates: {why}");
             }
             _ => {}
         }
-        logged = reloaded.err();
+        // The words change each day, so a warning is repeated.
+        for warning in expiring.iter().filter(|one| !warned.contains(*one)) {
+            warn!("{warning}");
+        }
+        (logged, warned) = (reloaded.err(), expiring);
         tokio::time::sleep(RELOAD).await;
     }
 }

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::task::Poll;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tracing::info;
 
 /// Signals that are caught instead of ending the process.
 ///
@@ -30,8 +31,7 @@ impl Signals {
     }
 
     fn add(&mut self, name: &'static str, kind: SignalKind) -> Result<(), String> {
-        let signal = signal(kind).map_err(|why| format!("cannot listen for signals: {why}"))?;
-        self.0.push((name, signal));
+        self.0.push((name, listen(kind)?));
         Ok(())
     }
 
@@ -47,4 +47,25 @@ impl Signals {
         })
         .await
     }
+}
+
+/// Keeps SIGHUP from ending a node. Tools send it when they have renewed a certificate, and a node
+/// follows those files anyway.
+///
+/// # Errors
+/// The system refuses.
+pub fn survive_hangup() -> Result<(), String> {
+    let mut hangups = listen(SignalKind::hangup())?;
+    tokio::spawn(async move {
+        while hangups.recv().await.is_some() {
+            info!(
+                "received SIGHUP; changed certificates apply within a second, other settings at the next start"
+            );
+        }
+    });
+    Ok(())
+}
+
+fn listen(kind: SignalKind) -> Result<Signal, String> {
+    signal(kind).map_err(|why| format!("cannot listen for signals: {why}"))
 }

@@ -15,7 +15,7 @@ use raftwerk_net::tls::TlsOptions;
 use raftwerk_server::logging::{self, LogOptions};
 use raftwerk_server::options::names::NameOptions;
 use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions};
-use raftwerk_server::signals::Signals;
+use raftwerk_server::signals::{Signals, survive_hangup};
 use raftwerk_server::{Ending, set_aside_if_removed};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -313,6 +313,7 @@ fn leave_old_data(options: &NodeOptions) -> Result<(), String> {
 pub async fn run(flags: NodeFlags) -> Result<(), String> {
     // Before anything that takes time, such as looking a name up.
     let mut signals = Signals::catch()?;
+    survive_hangup()?;
     if flags.exit_with_parent {
         end_with_parent()?;
     }

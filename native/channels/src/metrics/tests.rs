@@ -8,7 +8,12 @@ fn render(metrics: &Metrics) -> String {
         node: 7,
         etcd_version: "3.4.23",
         quota: Some(900),
-        gauges: vec![("backup_age_seconds", "Age", 0), ("alarms", "Alarms", 0)],
+        gauges: vec![
+            ("certificates_expiring", "Files", 0),
+            ("certificate_seconds_left", "Time", 9),
+            ("backup_age_seconds", "Age", 0),
+            ("alarms", "Alarms", 0),
+        ],
     })
 }
 

@@ -40,6 +40,15 @@ impl Client {
         }
     }
 
+    /// The certificates of the node whose client this is.
+    #[must_use]
+    pub fn certificates(&self) -> Option<&Tls> {
+        match &self.trust {
+            Trust::Node(tls) => Some(tls),
+            Trust::Nobody | Trust::Command(_) => None,
+        }
+    }
+
     /// The client of a command.
     ///
     /// # Errors
@@ -139,7 +148,7 @@ impl Client {
     }
 
     fn explain(&self, error: &rustls::Error) -> String {
-        use CertificateError::{BadSignature, UnknownIssuer};
+        use CertificateError::{BadSignature, ExpiredContext, UnknownIssuer};
         match error {
             rustls::Error::InvalidCertificate(BadSignature | UnknownIssuer) => {
                 let advice = match self.trust {
@@ -147,6 +156,10 @@ impl Client {
                     _ => "check --cacert",
                 };
                 format!("its certificate is from another authority: {advice}")
+            }
+            // Its own words have the time, so the log would take each attempt for a new problem.
+            rustls::Error::InvalidCertificate(ExpiredContext { .. }) => {
+                "its certificate has expired".to_string()
             }
             rustls::Error::InvalidMessage(_) => "it does not speak TLS".to_string(),
             rustls::Error::AlertReceived(Alert::HandshakeFailure) => {

@@ -7,8 +7,10 @@
 use axum::body::{Body, Bytes};
 use bytes::{Buf, BytesMut};
 use futures_util::{StreamExt, stream};
+use socket2::SockRef;
 use std::future::poll_fn;
 use std::io;
+use std::net::Shutdown;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, ready};
@@ -72,6 +74,20 @@ impl Input {
 }
 
 impl Hangup {
+    /// Whether the connection still has its socket.
+    pub(crate) fn is_open(&self) -> bool {
+        self.0.strong_count() > 0
+    }
+
+    /// Ends the connection from this side. Any task may call it: the one that serves the connection
+    /// finds that it can neither read nor write.
+    pub(crate) fn end(&self) {
+        if let Some(input) = self.0.upgrade() {
+            // It fails only if the connection has ended already.
+            let _ = SockRef::from(lock(&input).stream.as_ref()).shutdown(Shutdown::Both);
+        }
+    }
+
     /// Returns when the client has closed the connection, or its sending side.
     pub async fn wait(self) {
         poll_fn(|context| {

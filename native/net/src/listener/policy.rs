@@ -5,8 +5,9 @@ use super::permits::ConnectionPermit;
 use super::socket::Socket;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, LAST_REQUEST, TLS_HANDSHAKE};
 use crate::shutdown::{ShutdownPhase, Stages, reached};
-use crate::tls::{NODE_PROTOCOL, Remote, Tls, common_name};
+use crate::tls::{Holder, NODE_PROTOCOL, Remote, Tls, common_name, explain};
 use raftwerk_wire::problem::ErrorKind;
+use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncWriteExt, copy, sink};
 use tokio::net::TcpStream;
@@ -95,12 +96,22 @@ impl ListenerPolicy {
                 return Some(Either::Left(socket));
             }
             let why = "this port speaks only TLS: use https:// in the URL";
+            // A probe of the port sends nothing.
+            if first != [0] {
+                tls.log_refusal(remote.address, "it does not speak TLS");
+            }
             let answer = last_answer(ErrorKind::BadRequest, why)?;
             return refuse(socket, &answer).await;
         }
-        let start = LazyConfigAcceptor::new(Acceptor::default(), socket)
-            .await
-            .ok()?;
+        let (address, connection) = (remote.address, socket.hangup());
+        // Other errors are those of the network.
+        let log = |error: &io::Error| {
+            if let Some(why) = error.get_ref().and_then(|inner| inner.downcast_ref()) {
+                tls.log_refusal(address, &explain(why));
+            }
+        };
+        let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await;
+        let start = start.inspect_err(log).ok()?;
         let as_node = start
             .client_hello()
             .alpn()
@@ -110,16 +121,31 @@ impl ListenerPolicy {
         let config = nodes.map_or(&configs.clients, |nodes| &nodes.accept);
         let stream = match start.into_stream(Arc::clone(config)).into_fallible().await {
             Ok(stream) => stream,
-            // rustls has sent the reason.
-            Err((_, socket)) => return refuse(socket, b"").await,
+            Err((error, socket)) => {
+                log(&error);
+                // rustls has sent the reason.
+                return refuse(socket, b"").await;
+            }
         };
-        if let Some(nodes) = nodes {
-            if !nodes.is_of_node(stream.get_ref().1.peer_certificates()?) {
+        if let Some(chain @ [certificate, ..]) = stream.get_ref().1.peer_certificates() {
+            if let Some(Err(why)) = nodes.map(|nodes| nodes.verify_as_server(chain)) {
+                tls.log_refusal(address, &format!("it is not a node: {}", explain(&why)));
                 return None;
             }
-            (remote.is_node, remote.node_routes) = (true, true);
-        } else if let Some([certificate, ..]) = stream.get_ref().1.peer_certificates() {
-            remote.common_name = common_name(certificate);
+            let is_node = nodes.is_some();
+            let held = tls.hold(Holder {
+                address,
+                connection,
+                chain: chain.to_vec(),
+                is_node,
+                configs: Arc::clone(&configs),
+            });
+            held.inspect_err(|why| tls.log_refusal(address, why)).ok()?;
+            if is_node {
+                (remote.is_node, remote.node_routes) = (true, true);
+            } else {
+                remote.common_name = common_name(certificate);
+            }
         }
         Some(Either::Right(Box::new(stream)))
     }

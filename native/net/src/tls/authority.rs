@@ -38,7 +38,7 @@ pub fn create(folder: &Path) -> Result<(), String> {
             return Ok(());
         }
         if !folder.join(KEY).exists() {
-            write(folder, KEY, &KeyPair::generate()?.serialize_pem())?;
+            write(folder, KEY, &new_key()?.serialize_pem())?;
         }
         let key = KeyPair::try_from(&Files::default().key(&folder.join(KEY))?)?;
         Ok(write(
@@ -65,12 +65,17 @@ pub fn issue(
         node.key_usages = vec![DigitalSignature];
         node.extended_key_usages = vec![ServerAuth, ClientAuth];
         node.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let chain = vec![node.signed_by(&key, &issuer)?.into()];
         Ok(CertifiedKey::from_der(chain, key.into(), &provider())?)
     };
     let failed = |why| format!("cannot make a certificate with {}: {why}", folder.display());
     issue().map(Arc::new).map_err(failed)
+}
+
+/// P-256, since it is the one curve that every client offers; Envoy does not offer P-384.
+fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
 /// What the authority says about itself. Existing folders depend on this name.

@@ -4,12 +4,14 @@ use super::files::{Files, at};
 use super::self_signed::SelfSignedVerifier;
 use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, authority, provider};
 use std::sync::Arc;
-use tokio_rustls::rustls::client::verify_server_cert_signed_by_trust_anchor;
-use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
+use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use tokio_rustls::rustls::pki_types::{
+    CertificateDer, CertificateRevocationListDer, ServerName, UnixTime,
+};
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio_rustls::rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
 
 /// Only gRPC is served over HTTP/2, and only its clients offer nothing else.
 const CLIENT_PROTOCOLS: [&[u8]; 3] = [b"http/1.1", b"h2", b"http/1.0"];
@@ -24,6 +26,7 @@ pub struct Configs {
     pub clients: Arc<ServerConfig>,
     /// For connections between nodes, if they use TLS.
     pub nodes: Option<NodeConfigs>,
+    verifier: Arc<dyn ClientCertVerifier>,
     pub(super) files: Files,
 }
 
@@ -32,26 +35,67 @@ pub struct Configs {
 pub struct NodeConfigs {
     pub accept: Arc<ServerConfig>,
     pub dial: Arc<ClientConfig>,
+    verifier: Arc<dyn ClientCertVerifier>,
     roots: Arc<RootCertStore>,
+    identity: Arc<CertifiedKey>,
+    /// Why other nodes would refuse that identity.
+    flaw: Option<String>,
 }
 
 impl NodeConfigs {
-    /// Whether a certificate is valid for a server, too. Where one authority signs for both, only
-    /// that distinguishes a node from a client.
-    pub fn is_of_node(&self, chain: &[CertificateDer]) -> bool {
-        let Some(Ok(own)) = chain.first().map(ParsedCertificate::try_from) else {
-            return false;
-        };
-        let (now, algorithms) = (
-            UnixTime::now(),
-            provider().signature_verification_algorithms.all,
-        );
-        verify_server_cert_signed_by_trust_anchor(&own, &self.roots, &chain[1..], now, algorithms)
-            .is_ok()
+    /// Checks that a certificate is valid for a server, too. Where one authority signs for both,
+    /// only that distinguishes a node from a client.
+    pub fn verify_as_server(&self, chain: &[CertificateDer]) -> Result<(), Error> {
+        let (own, rest) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
+        let (own, now) = (ParsedCertificate::try_from(own)?, UnixTime::now());
+        let algorithms = provider().signature_verification_algorithms.all;
+        verify_server_cert_signed_by_trust_anchor(&own, &self.roots, rest, now, algorithms)
+    }
+
+    /// What another node with the same files checks, on connections in both directions.
+    fn verify_own(&self, host: &str) -> Result<(), Error> {
+        let chain = &self.identity.cert;
+        verify(&*self.verifier, chain)?;
+        self.verify_as_server(chain)?;
+        let name = ServerName::try_from(host).map_err(|_| Error::UnsupportedNameType)?;
+        verify_server_name(&ParsedCertificate::try_from(&chain[0])?, &name)
     }
 }
 
+fn verify(verifier: &dyn ClientCertVerifier, chain: &[CertificateDer]) -> Result<(), Error> {
+    let (own, rest) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
+    verifier
+        .verify_client_cert(own, rest, UnixTime::now())
+        .map(drop)
+}
+
 impl Configs {
+    /// Checks the certificate of a connection again, as its handshake did.
+    pub(super) fn verify(&self, chain: &[CertificateDer], is_node: bool) -> Result<(), Error> {
+        match self.nodes.as_ref().filter(|_| is_node) {
+            Some(nodes) => verify(&*nodes.verifier, chain),
+            None => verify(&*self.verifier, chain),
+        }
+    }
+
+    /// Why other nodes would refuse the certificate of this one.
+    pub(super) fn flaw(&self) -> Option<&String> {
+        self.nodes.as_ref()?.flaw.as_ref()
+    }
+
+    /// Refuses to replace a certificate that works by one that does not. A list that revokes the
+    /// certificate in use is taken, since it may revoke others, too.
+    pub(super) fn check_renewal(&self, old: &Configs) -> Result<(), String> {
+        match (&self.nodes, &old.nodes) {
+            (Some(new), Some(old))
+                if old.flaw.is_none() && new.identity.cert != old.identity.cert =>
+            {
+                new.flaw.clone().map_or(Ok(()), Err)
+            }
+            _ => Ok(()),
+        }
+    }
+
     pub(super) fn read(sources: &Sources) -> Result<Configs, String> {
         let (given, mut files) = (&sources.given, Files::default());
         let revoked = given
@@ -85,10 +129,12 @@ impl Configs {
             }
         };
         let nodes = sources
-            .nodes
-            .then(|| between_nodes(sources, &mut files, &revoked));
+            .node_host
+            .as_ref()
+            .map(|host| between_nodes(sources, host, &mut files, &revoked));
         Ok(Configs {
-            clients: accepting(identity, verifier, &CLIENT_PROTOCOLS),
+            clients: accepting(identity, Arc::clone(&verifier), &CLIENT_PROTOCOLS),
+            verifier,
             nodes: nodes.transpose()?,
             files,
         })
@@ -119,6 +165,7 @@ fn node_identity(sources: &Sources, files: &mut Files) -> Result<Arc<CertifiedKe
 
 fn between_nodes(
     sources: &Sources,
+    host: &str,
     files: &mut Files,
     revoked: &Revoked,
 ) -> Result<NodeConfigs, String> {
@@ -128,14 +175,12 @@ fn between_nodes(
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
     let alone = verifier.clone().build().map_err(|why| at(ca, why))?;
     // Otherwise the mistake would show only when a connection breaks, maybe weeks later.
-    alone
-        .verify_client_cert(&identity.cert[0], &identity.cert[1..], UnixTime::now())
-        .map_err(|why| {
-            at(
-                ca,
-                format!("it rejects this node's own certificate ({why})"),
-            )
-        })?;
+    verify(&*alone, &identity.cert).map_err(|why| {
+        at(
+            ca,
+            format!("it rejects this node's own certificate ({why})"),
+        )
+    })?;
     // Where one authority signs for both, a revoked client must not come back as a node.
     let verifier = verifier
         .with_crls(revoked.to_vec())
@@ -143,11 +188,21 @@ fn between_nodes(
     let verifier = verifier.build().map_err(|why| at(ca, why))?;
     let mut dial = dialing(Some(Arc::clone(&identity)), Arc::clone(&roots));
     dial.alpn_protocols = vec![NODE_PROTOCOL.to_vec()];
-    Ok(NodeConfigs {
-        accept: accepting(identity, verifier, &[NODE_PROTOCOL]),
+    let mut nodes = NodeConfigs {
+        accept: accepting(
+            Arc::clone(&identity),
+            Arc::clone(&verifier),
+            &[NODE_PROTOCOL],
+        ),
         dial: Arc::new(dial),
+        verifier,
         roots,
-    })
+        identity,
+        flaw: None,
+    };
+    let flaw = |why| format!("other nodes would refuse the certificate of this node: {why}");
+    nodes.flaw = nodes.verify_own(host).err().map(flaw);
+    Ok(nodes)
 }
 
 fn accepting(

@@ -1,5 +1,6 @@
 //! Reads certificates, keys and revocation lists, and notices when their files change.
 
+use super::expiry::{Expiry, Validity};
 use super::provider;
 use sha2::{Digest, Sha256};
 use std::fmt::Display;
@@ -17,27 +18,37 @@ use tokio_rustls::rustls::{CertificateError, Error, RootCertStore};
 /// Longest file, in bytes.
 const FILE_BYTES: u64 = 4 << 20;
 
-/// The files that were read, each with the hash of its content. Times of change would not do: tools
-/// that copy files keep them.
+/// The files that were read.
 #[derive(Debug, Default)]
-pub struct Files(Vec<(PathBuf, [u8; 32])>);
+pub struct Files {
+    /// Each with the hash of its content. Times of change would not do: tools that copy files keep
+    /// them.
+    hashes: Vec<(PathBuf, [u8; 32])>,
+    /// How long those with certificates last.
+    pub expiries: Vec<Expiry>,
+}
 
 impl Files {
     pub fn are_unchanged(&self) -> bool {
         let mut again = Files::default();
-        self.0.iter().all(|(path, _)| again.read(path).is_ok()) && again.0 == self.0
+        self.hashes.iter().all(|(path, _)| again.read(path).is_ok()) && again.hashes == self.hashes
     }
 
     /// A chain of certificates with its key.
     pub fn identity(&mut self, cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, String> {
         let chain = self.certificates(cert)?;
         check_dates(&chain[0]).map_err(|why| at(cert, why))?;
+        let validities = chain.iter().filter_map(Validity::of);
+        self.note(cert, validities.min_by_key(|validity| validity.end));
         match CertifiedKey::from_der(chain, self.key(key)?, &provider()) {
             Ok(identity) => Ok(Arc::new(identity)),
             Err(Error::InconsistentKeys(_)) => {
                 Err(at(key, format!("it is not the key of {}", cert.display())))
             }
-            Err(why) => Err(at(key, why)),
+            Err(why) => Err(at(
+                key,
+                format!("it must be RSA, P-256, P-384 or Ed25519 ({why})"),
+            )),
         }
     }
 
@@ -54,7 +65,11 @@ impl Files {
 
     pub fn authorities(&mut self, path: &Path) -> Result<Arc<RootCertStore>, String> {
         let mut roots = RootCertStore::empty();
-        for certificate in self.certificates(path)? {
+        let certificates = self.certificates(path)?;
+        // While an authority is replaced, the file holds the old one beside the new one.
+        let validities = certificates.iter().filter_map(Validity::of);
+        self.note(path, validities.max_by_key(|validity| validity.end));
+        for certificate in certificates {
             roots.add(certificate).map_err(|why| at(path, why))?;
         }
         Ok(Arc::new(roots))
@@ -82,6 +97,13 @@ impl Files {
         pem(&self.read(path)?).ok_or_else(|| at(path, "it must hold certificates as PEM"))
     }
 
+    fn note(&mut self, file: &Path, validity: Option<Validity>) {
+        let file = file.to_path_buf();
+        let expiry = validity.map(|validity| Expiry { file, validity });
+        let new = expiry.filter(|expiry| !self.expiries.contains(expiry));
+        self.expiries.extend(new);
+    }
+
     fn read(&mut self, path: &Path) -> Result<Vec<u8>, String> {
         // A pipe would block, and could not be read a second time.
         let found = path.metadata().map_err(|why| at(path, why))?;
@@ -92,7 +114,7 @@ impl Files {
             ));
         }
         let bytes = std::fs::read(path).map_err(|why| at(path, why))?;
-        self.0
+        self.hashes
             .push((path.to_path_buf(), Sha256::digest(&bytes).into()));
         Ok(bytes)
     }

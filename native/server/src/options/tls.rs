@@ -50,11 +50,12 @@ impl NodeOptions {
         hosts.extend(self.listen_urls().map(|url| url.address.ip().to_string()));
         let named = self.own_hosts(checked);
         hosts.extend(named.iter().map(|host| host.replace(['[', ']'], "")));
+        let own = self.listen_tls.then(|| &checked.urls[&self.id]);
         let loaded = Tls::load(Sources {
             given: self.tls.clone(),
             folder: self.tls.tls_dir.clone().unwrap_or(self.data.join("tls")),
             hosts: hosts.into_iter().collect(),
-            nodes: self.listen_tls,
+            node_host: own.map(|url| url.host().replace(['[', ']'], "")),
         });
         loaded
             .map(Some)

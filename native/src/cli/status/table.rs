@@ -22,6 +22,17 @@ impl Overview {
                 text.push_str(&format!("node {}: {why}\n", row.member.id));
             }
         }
+        for report in self.rows.iter().flat_map(|row| &row.report) {
+            text.extend(
+                report
+                    .unguarded
+                    .iter()
+                    .map(|why| format!("WARNING: {why}\n")),
+            );
+            for why in &report.expiring {
+                text.push_str(&format!("WARNING: node {}: {why}\n", report.node));
+            }
+        }
         text.extend(self.mixed());
         text.extend(self.runs_full());
         for (url, why) in &self.strangers {

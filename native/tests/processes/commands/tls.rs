@@ -1,6 +1,7 @@
 //! TLS as an operator sets it up: with real nodes, the command line and curl.
 
 mod authority;
+mod renewal;
 mod site;
 
 use crate::rig::BOUND;
@@ -194,6 +195,8 @@ fn a_client_needs_a_certificate_that_is_not_revoked() {
     site.says(&put_as("ada"), DONE);
     site.says(put, "is missing: check --cert and --key\nexit status: 1");
     site.says(&put_as("eve"), "client is from another authority");
+    site.logs(1, "its certificate is missing");
+    site.logs(1, "its certificate is from another authority");
     authority.revoke("ada");
     site.says(&put_as("ada"), "is revoked");
 }
@@ -217,6 +220,7 @@ fn a_node_that_is_open_to_other_machines_says_so() {
     );
     let warning = "without TLS and users";
     site.logs(1, warning);
+    site.says("status --endpoint @1", warning);
     site.answers("http://@1/v1/cluster", warning);
     site.answers(&format!("{WEBSOCKET} http://@1/v1/observe"), warning);
 }

@@ -31,8 +31,12 @@ impl Authority {
     }
 
     pub fn sign_until(&self, name: &str, year: i32) {
+        self.sign_with(name, |params| params.not_after = date_time_ymd(year, 1, 1));
+    }
+
+    pub fn sign_with(&self, name: &str, change: impl FnOnce(&mut CertificateParams)) {
         let (mut params, key) = (params(name), KeyPair::generate().unwrap());
-        params.not_after = date_time_ymd(year, 1, 1);
+        change(&mut params);
         self.write(
             name,
             "pem",
