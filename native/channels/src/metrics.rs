@@ -3,27 +3,23 @@
 //! Counting a request is an atomic addition, and never waits. The loop sets the gauges after each
 //! turn. `text` has the names.
 
+mod durations;
 mod etcd;
 mod tally;
 mod text;
 
+pub use durations::Durations;
 pub use etcd::CallCounts;
 pub use text::Scrape;
 
 use crate::figures::Timer;
 use prometheus_client::metrics::counter::Counter;
-use prometheus_client::metrics::histogram::Histogram;
 use raftwerk_core::Body;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 use tally::Tally;
 
 type Gauge = prometheus_client::metrics::gauge::Gauge<u64, AtomicU64>;
-
-/// Upper bounds of the sync histogram, in seconds.
-const SYNC_BOUNDS: [f64; 11] = [
-    0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 1.0,
-];
 
 /// Kinds of messages, as [`Body::name`] calls them.
 const KINDS: [&str; 13] = [
@@ -41,15 +37,6 @@ const KINDS: [&str; 13] = [
     "ReadMark",
     "ReadMarkReply",
 ];
-
-#[derive(Debug)]
-struct SyncSeconds(Histogram);
-
-impl Default for SyncSeconds {
-    fn default() -> SyncSeconds {
-        SyncSeconds(Histogram::new(SYNC_BOUNDS))
-    }
-}
 
 /// One counter per kind of message.
 #[derive(Debug, Default)]
@@ -108,6 +95,10 @@ pub struct Metrics {
     pub proposals: Counter,
     /// Proposals and reads refused.
     pub refused: Counter,
+    /// Proposals refused.
+    pub failed_proposals: Counter,
+    /// Pings to other nodes, until their answers.
+    pub round_trips: Durations,
     /// Appends and writes that were not taken because a command was damaged.
     pub damaged: Counter,
     /// Reads served.
@@ -151,14 +142,14 @@ pub struct Metrics {
     puts: Counter,
     deletes: Counter,
     writes: Counter,
-    sync_seconds: SyncSeconds,
+    sync_seconds: Durations,
     http: Tally<u16>,
 }
 
 impl Metrics {
     /// Counts one sync that made this many writes durable.
     pub fn synced(&self, took: Duration, writes: usize) {
-        self.sync_seconds.0.observe(took.as_secs_f64());
+        self.sync_seconds.add(took);
         self.writes.inc_by(writes as u64);
         self.syncs.add(took);
     }

@@ -245,7 +245,8 @@ async fn greet(
 async fn converse(peers: &Peers, link: &Link, mut socket: Socket) -> End {
     let silence = duration(peers.timing.election_max);
     let mut ping = tokio::time::interval(duration(peers.timing.election_min) / 2);
-    let mut last_sign = Instant::now();
+    let began = Instant::now();
+    let mut last_sign = began;
     loop {
         tokio::select! {
             () = link.filled.notified() => {
@@ -257,14 +258,23 @@ async fn converse(peers: &Peers, link: &Link, mut socket: Socket) -> End {
                 }
             }
             incoming = socket.next() => match incoming {
-                Some(Ok(Ws::Pong(_) | Ws::Ping(_))) => last_sign = Instant::now(),
+                Some(Ok(Ws::Ping(_))) => last_sign = Instant::now(),
+                Some(Ok(Ws::Pong(echo))) => {
+                    last_sign = Instant::now();
+                    if let Ok(sent) = echo[..].try_into().map(u64::from_be_bytes) {
+                        let took = (last_sign - began).saturating_sub(Duration::from_micros(sent));
+                        peers.metrics.round_trips.add(took);
+                    }
+                }
                 other => return ended(other),
             },
             _ = ping.tick() => {
                 if last_sign.elapsed() > silence {
                     return End::Lost("no sign of life for an election timeout".to_string());
                 }
-                match timeout(silence, socket.send(Ws::Ping(Bytes::new()))).await {
+                // The answer repeats it.
+                let now = Bytes::copy_from_slice(&(began.elapsed().as_micros() as u64).to_be_bytes());
+                match timeout(silence, socket.send(Ws::Ping(now))).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => return End::Lost(error.to_string()),
                     Err(_) => return End::Lost("it does not read what is sent".to_string()),

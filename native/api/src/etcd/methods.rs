@@ -124,7 +124,9 @@ impl Drop for RunningCall {
         self.metrics.calls.count(self.path, self.code);
         if let Some(began) = self.began {
             let failed = self.code.is_some_and(|code| FAILURES.contains(&code));
-            self.metrics.served(began.elapsed(), failed);
+            let took = began.elapsed();
+            self.metrics.served(took, failed);
+            self.metrics.calls.time(self.path, took);
         }
     }
 }

@@ -25,7 +25,7 @@ impl Usage {
         Usage {
             disk_used: used(data, DEPTH),
             disk_free: disk.map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize)),
-            memory: memory().unwrap_or(0),
+            memory: resident_memory().unwrap_or(0),
         }
     }
 }
@@ -40,8 +40,8 @@ fn used(folder: &Path, depth: u8) -> u64 {
     sizes.sum()
 }
 
-/// Only Linux has this file.
-fn memory() -> Option<u64> {
+/// Resident memory of this process, in bytes. Only Linux has this file.
+pub(crate) fn resident_memory() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let (_, rest) = status.split_once("VmRSS:")?;
     let kibibytes: u64 = rest.split_whitespace().next()?.parse().ok()?;

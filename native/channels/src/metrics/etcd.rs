@@ -2,43 +2,72 @@
 //! left out. Single numbers have no labels, since scripts look for the exact line.
 
 use super::Metrics;
+use super::durations::{Durations, Histogram};
 use super::tally::Tally;
-use super::text::{Counts, SYNCS, Scrape, gauge};
+use super::text::{Counts, Labels, SYNCS, Scrape, gauge};
+use crate::figures::machine::resident_memory;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::registry::Registry;
 use raftwerk_kv::{Answer, OperationAnswer};
 use raftwerk_net::grpc::Code;
 use std::borrow::Cow;
+use std::time::Duration;
 
-/// Calls that have ended, by path and code; no code means success.
+/// Calls that have ended.
 #[derive(Debug, Default)]
-pub struct CallCounts(Tally<(Option<Code>, &'static str)>);
+pub struct CallCounts {
+    /// By code and path; no code means success.
+    ended: Tally<(Option<Code>, &'static str)>,
+    /// By path.
+    durations: Tally<&'static str, Durations>,
+}
 
 impl CallCounts {
     /// Counts one.
     pub fn count(&self, path: &'static str, code: Option<Code>) {
-        self.0.count((code, path));
+        self.ended.count((code, path));
     }
 
-    /// With the labels that gRPC servers use.
-    fn series(&self) -> Counts {
-        let series = self.0.counts().into_iter().map(|((code, path), count)| {
-            let (service, method) = path[1..].split_once('/').unwrap_or_default();
-            let code = code.map_or("OK".to_string(), |code| format!("{code:?}"));
-            let form = match (service, method) {
-                ("etcdserverpb.Watch", _) | (_, "LeaseKeepAlive") => "bidi_stream",
-                (_, "Observe" | "Snapshot" | "Watch") => "server_stream",
-                _ => "unary",
-            };
-            let labels = vec![
-                ("grpc_code", code),
-                ("grpc_method", method.to_string()),
-                ("grpc_service", service.to_string()),
-                ("grpc_type", form.to_string()),
-            ];
-            (labels, count)
-        });
-        Counts(series.collect())
+    /// Notes how long one took.
+    pub fn time(&self, path: &'static str, took: Duration) {
+        self.durations.of(path).add(took);
     }
+
+    fn register(&self, registry: &mut Registry) {
+        let series = self
+            .ended
+            .counts()
+            .into_iter()
+            .map(|((code, path), count)| {
+                let code = code.map_or("OK".to_string(), |code| format!("{code:?}"));
+                ([vec![("grpc_code", code)], labels(path)].concat(), count)
+            });
+        let help = "Calls of the etcd API that have ended";
+        registry.register("grpc_server_handled", help, Counts(series.collect()));
+        let series = self.durations.all().into_iter();
+        let series = series.map(|(path, durations)| durations.series(labels(path)));
+        let help = "Time of the calls of the etcd API about keys and leases";
+        registry.register(
+            "grpc_server_handling_seconds",
+            help,
+            Histogram(series.collect()),
+        );
+    }
+}
+
+/// The labels that gRPC servers give a method.
+fn labels(path: &str) -> Labels {
+    let (service, method) = path[1..].split_once('/').unwrap_or_default();
+    let form = match (service, method) {
+        ("etcdserverpb.Watch", _) | (_, "LeaseKeepAlive") => "bidi_stream",
+        (_, "Observe" | "RangeStream" | "Snapshot" | "Watch") => "server_stream",
+        _ => "unary",
+    };
+    vec![
+        ("grpc_method", method.to_string()),
+        ("grpc_service", service.to_string()),
+        ("grpc_type", form.to_string()),
+    ]
 }
 
 impl Metrics {
@@ -74,8 +103,15 @@ impl Metrics {
         scrape: &Scrape,
         node: (Cow<'static, str>, Cow<'static, str>),
     ) {
-        let help = "Calls of the etcd API that have ended";
-        registry.register("grpc_server_handled", help, self.calls.series());
+        self.calls.register(registry);
+        if let Some(bytes) = resident_memory() {
+            gauge(
+                registry,
+                "process_resident_memory_bytes",
+                "Resident memory",
+                bytes,
+            );
+        }
         let etcd = registry.sub_registry_with_prefix("etcd");
         let pending = self.last.get().saturating_sub(self.commit.get());
         #[rustfmt::skip]
@@ -97,11 +133,27 @@ impl Metrics {
         }
         for (name, help, counter) in [
             ("server_leader_changes_seen", "New leaders", &self.leaders),
+            (
+                "server_proposals_failed",
+                "Proposals refused",
+                &self.failed_proposals,
+            ),
             ("mvcc_put", "Puts applied", &self.puts),
             ("mvcc_delete", "Deletes that removed keys", &self.deletes),
         ] {
             etcd.register(name, help, counter.clone());
         }
+        let dropped = ConstCounter::new(self.dropped.0.iter().map(Counter::get).sum::<u64>());
+        etcd.register(
+            "network_peer_sent_failures",
+            "Peer messages dropped",
+            dropped,
+        );
+        let (name, help) = (
+            "network_peer_round_trip_time_seconds",
+            "Pings to other nodes",
+        );
+        etcd.register(name, help, self.round_trips.metric());
         if let Some(quota) = scrape.quota {
             gauge(etcd, "server_quota_backend_bytes", "The quota", quota);
         }
@@ -111,8 +163,8 @@ impl Metrics {
             let labeled = etcd.sub_registry_with_label((name.into(), version.to_string().into()));
             gauge(labeled, name, "The version reported to clients", 1);
         }
-        let (name, syncs) = ("disk_wal_fsync_duration_seconds", &self.sync_seconds.0);
+        let (name, syncs) = ("disk_wal_fsync_duration_seconds", &self.sync_seconds);
         etcd.sub_registry_with_label(node)
-            .register(name, SYNCS, syncs.clone());
+            .register(name, SYNCS, syncs.metric());
     }
 }

@@ -6,36 +6,52 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// See the module.
+/// See the module. Each label has a `V`: a counter, or a histogram.
 #[derive(Debug)]
-pub struct Tally<L>(OnceLock<Box<(L, AtomicU64, Tally<L>)>>);
+pub struct Tally<L, V = AtomicU64>(OnceLock<Box<Link<L, V>>>);
 
-impl<L> Default for Tally<L> {
-    fn default() -> Tally<L> {
+/// A label, its value, and the rest of the list.
+type Link<L, V> = (L, V, Tally<L, V>);
+
+impl<L, V> Default for Tally<L, V> {
+    fn default() -> Tally<L, V> {
         Tally(OnceLock::new())
+    }
+}
+
+impl<L: Copy + Ord, V: Default> Tally<L, V> {
+    /// The value of a label.
+    pub fn of(&self, label: L) -> &V {
+        let mut rest = self;
+        loop {
+            let new = || Box::new((label, V::default(), Tally::default()));
+            let (found, value, next) = &**rest.0.get_or_init(new);
+            if *found == label {
+                return value;
+            }
+            rest = next;
+        }
+    }
+
+    /// The labels that have occurred, in order, with their values.
+    pub fn all(&self) -> Vec<(L, &V)> {
+        let links = std::iter::successors(self.0.get(), |link| link.2.0.get());
+        let mut all = Vec::from_iter(links.map(|link| (link.0, &link.1)));
+        all.sort_unstable_by_key(|(label, _)| *label);
+        all
     }
 }
 
 impl<L: Copy + Ord> Tally<L> {
     /// Counts one.
     pub fn count(&self, label: L) {
-        let mut rest = self;
-        loop {
-            let new = || Box::new((label, AtomicU64::new(0), Tally::default()));
-            let (found, count, next) = &**rest.0.get_or_init(new);
-            if *found == label {
-                count.fetch_add(1, Relaxed);
-                return;
-            }
-            rest = next;
-        }
+        self.of(label).fetch_add(1, Relaxed);
     }
 
     /// The labels that have occurred, in order, with their counts.
     pub fn counts(&self) -> Vec<(L, u64)> {
-        let links = std::iter::successors(self.0.get(), |link| link.2.0.get());
-        let mut counts = Vec::from_iter(links.map(|link| (link.0, link.1.load(Relaxed))));
-        counts.sort_unstable();
-        counts
+        let all = self.all().into_iter();
+        all.map(|(label, count)| (label, count.load(Relaxed)))
+            .collect()
     }
 }

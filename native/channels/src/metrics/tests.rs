@@ -95,6 +95,31 @@ fn the_names_of_etcd_have_no_label_of_ours() {
     }
 }
 
+/// The series that the alerts of etcd's mixin read, with bounds around their thresholds.
+#[test]
+fn the_alerts_of_etcd_find_their_series() {
+    let (metrics, took) = (Metrics::default(), Duration::from_millis(200));
+    metrics.synced(Duration::from_secs(2), 1);
+    metrics.round_trips.add(took);
+    metrics.calls.time("/etcdserverpb.KV/Put", took);
+    metrics.dropped.count(&Body::ReadIndex { request: 1 });
+    let text = render(&metrics);
+    for line in [
+        "etcd_disk_wal_fsync_duration_seconds_bucket{node=\"7\",le=\"0.500000\"} 0",
+        "etcd_disk_wal_fsync_duration_seconds_bucket{node=\"7\",le=\"2.500000\"} 1",
+        "etcd_network_peer_round_trip_time_seconds_bucket{le=\"0.1\"} 0",
+        "etcd_network_peer_round_trip_time_seconds_bucket{le=\"0.25\"} 1",
+        "etcd_network_peer_sent_failures_total 1",
+        "etcd_server_proposals_failed_total 0",
+        "grpc_server_handling_seconds_bucket{le=\"0.25\",grpc_method=\"Put\",\
+         grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1",
+    ] {
+        assert!(text.lines().any(|found| found == line), "{line} in\n{text}");
+    }
+    let has_memory = text.contains("\nprocess_resident_memory_bytes ");
+    assert_eq!(has_memory, cfg!(target_os = "linux"));
+}
+
 #[test]
 fn alerts_and_dashboard_name_only_metrics_that_exist() {
     let metrics = Metrics::default();

@@ -34,7 +34,7 @@ impl Metrics {
             gauge(ours, name, help, *value as u64);
         }
         self.register_counters(ours);
-        ours.register("log_sync_seconds", SYNCS, self.sync_seconds.0.clone());
+        ours.register("log_sync_seconds", SYNCS, self.sync_seconds.metric());
         self.register_etcd(&mut registry, scrape, node);
         let mut text = String::new();
         encode_registry(&mut text, &registry).expect("every value can be encoded");
@@ -115,7 +115,7 @@ pub(super) fn gauge(registry: &mut Registry, name: &str, help: &str, value: u64)
     }
 }
 
-type Labels = Vec<(&'static str, String)>;
+pub(super) type Labels = Vec<(&'static str, String)>;
 
 /// The series of a counter with labels.
 #[derive(Debug)]

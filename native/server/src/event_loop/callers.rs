@@ -82,6 +82,7 @@ impl EventLoop {
             }
             WriteOutcome::Refused(_) | WriteOutcome::NoSpace | WriteOutcome::TooOld(_) => {
                 self.metrics.refused.inc();
+                self.metrics.failed_proposals.inc();
             }
             _ => {}
         }
