@@ -2,7 +2,7 @@
 
 use super::service::{Directory, Service};
 use hickory_proto::op::{Query, ResponseCode};
-use hickory_proto::rr::rdata::{CNAME, SRV, TXT};
+use hickory_proto::rr::rdata::{CNAME, MX, SOA, SRV, TXT};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::IpAddr;
@@ -15,6 +15,10 @@ const WEIGHT: u16 = 100;
 /// A longer time to live counts as 0 (RFC 2181, section 8).
 const MAX_TTL: u32 = u32::MAX / 2;
 
+/// How long a resolver may remember that a name or a record does not exist. Short, since services
+/// come and go.
+const ABSENCE_TTL: u32 = 5;
+
 /// The longest chain of names. A longer one is probably a loop.
 const CHAIN: usize = 8;
 
@@ -26,6 +30,12 @@ pub struct Lookup {
     directory: Directory,
     pub answers: Vec<Record>,
     pub additionals: Vec<Record>,
+    /// The SOA record of an answer that says that something does not exist (RFC 2308, section 3).
+    pub authority: Option<Record>,
+    /// Whether the last name in the chain of aliases exists (RFC 6604).
+    pub code: ResponseCode,
+    /// There may be more answers than were read.
+    pub is_cut: bool,
     /// The shortest time to live of the services that were used.
     pub ttl: u32,
     /// Their leases.
@@ -39,6 +49,9 @@ impl Lookup {
             directory,
             answers: Vec::new(),
             additionals: Vec::new(),
+            authority: None,
+            code: ResponseCode::NoError,
+            is_cut: false,
             ttl: MAX_TTL,
             leases: BTreeSet::new(),
         };
@@ -57,33 +70,46 @@ impl Lookup {
         turn: usize,
     ) -> Result<(), ResponseCode> {
         for _ in 0..CHAIN {
-            let mut services = self.directory.find(&name);
-            match services.len() {
-                0 if self.answers.is_empty() => return Err(self.directory.absence(&name)),
-                // The client's resolver follows an alias that leads elsewhere.
-                0 => return Ok(()),
-                count => services.rotate_left(turn % count),
+            if !self.directory.has_domain(&name) {
+                // A resolver follows an alias that leads elsewhere, or asks its next server.
+                return match self.answers.is_empty() {
+                    true => Err(ResponseCode::Refused),
+                    false => Ok(()),
+                };
             }
-            if kind == RecordType::SRV {
-                self.add_srv(&name, &services);
+            let is_domain = name.iter().count() == 2;
+            if kind == RecordType::SOA && is_domain {
+                self.ttl = self.ttl.min(ABSENCE_TTL);
+                self.answers.push(soa(&name));
                 return Ok(());
             }
+            let mut services = self.directory.find(&name);
+            self.is_cut = self.directory.is_cut;
+            match services.len() {
+                0 if is_domain => {}
+                0 => self.code = ResponseCode::NXDomain,
+                count => services.rotate_left(turn % count),
+            }
             let before = self.answers.len();
+            if kind == RecordType::SRV {
+                self.add_srv(&name, &services);
+            }
             for service in &services {
-                let data = address(service).into_iter().chain(text(service));
-                for data in
-                    data.filter(|data| kind == data.record_type() || kind == RecordType::ANY)
-                {
+                let data = [address(service), text(service), mail(service)];
+                let wanted = |data: &RData| kind == data.record_type() || kind == RecordType::ANY;
+                for data in data.into_iter().flatten().filter(wanted) {
                     self.answer(&name, service, data);
                 }
             }
-            // A name has one alias at most, and none beside addresses.
-            let is_final = self.answers.len() > before
-                || services.iter().any(|service| address(service).is_some());
-            let alias = services
-                .iter()
-                .find_map(|service| Some((service, host_name(service)?)));
-            let Some((service, alias)) = alias.filter(|_| !is_final) else {
+            if self.answers.len() > before {
+                return Ok(());
+            }
+            let Some((service, alias)) = alias(&name, &services) else {
+                // What was not read may be the answer.
+                if self.is_cut {
+                    return Err(ResponseCode::ServFail);
+                }
+                self.authority = Some(soa(&name));
                 return Ok(());
             };
             self.answer(&name, service, RData::CNAME(CNAME(alias.clone())));
@@ -151,6 +177,48 @@ fn or_default<T: Default + PartialEq>(value: T, default: T) -> T {
     }
 }
 
+/// The alias of a name. It has one at most, and none beside other records (RFC 1034, section 3.6.2).
+fn alias<'a>(name: &Name, services: &'a [Service]) -> Option<(&'a Service, Name)> {
+    // Resolvers ask for A before they ask for SRV (RFC 9156), and would then see only one target.
+    let is_for_srv = name
+        .iter()
+        .next()
+        .is_some_and(|label| label.starts_with(b"_"));
+    let has_record = |service: &Service| {
+        address(service).is_some() || service.mail || (is_for_srv && service.port != 0)
+    };
+    if services.iter().any(has_record) {
+        return None;
+    }
+    services
+        .iter()
+        .find_map(|service| Some((service, host_name(service)?)))
+}
+
+/// The SOA record of the domain of a name. No server copies a domain, so only its last number counts.
+fn soa(name: &Name) -> Record {
+    let domain = name.trim_to(2);
+    let soa = SOA::new(
+        domain.clone(),
+        Name::root(),
+        1,
+        7_200,
+        1_800,
+        86_400,
+        ABSENCE_TTL,
+    );
+    Record::from_rdata(domain, ABSENCE_TTL, RData::SOA(soa))
+}
+
+fn mail(service: &Service) -> Option<RData> {
+    let is_named = service.mail && address(service).is_none();
+    let host = is_named.then(|| host_name(service))??;
+    Some(RData::MX(MX::new(
+        or_default(service.priority, PRIORITY),
+        host,
+    )))
+}
+
 fn address(service: &Service) -> Option<RData> {
     service.host.parse::<IpAddr>().ok().map(RData::from)
 }
@@ -164,4 +232,47 @@ fn host_name(service: &Service) -> Option<Name> {
 fn text(service: &Service) -> Option<RData> {
     let txt = TXT::try_new(service.text.as_bytes().chunks(STRING_BYTES)).ok()?;
     (!service.text.is_empty()).then_some(RData::TXT(txt))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_kv::{Command, Request, Store};
+
+    fn put(store: &mut Store, key: &str, host: &str) {
+        let key = format!("/skydns/test/shop/{key}");
+        let put = Command::put(key.as_str(), format!(r#"{{"host":"{host}"}}"#).as_str());
+        store.apply(store.applied() + 1, 0, &Request::from(put).encode());
+    }
+
+    fn ask(store: &Store, name: &str) -> Result<(usize, bool), ResponseCode> {
+        let query = Query::query(Name::from_ascii(name).unwrap(), RecordType::A);
+        let lookup = Lookup::run(Directory::new(store.clone(), Vec::new()), &query, 0)?;
+        Ok((lookup.answers.len(), lookup.is_cut))
+    }
+
+    #[test]
+    fn a_search_that_reaches_a_limit_never_looks_complete() {
+        let mut store = Store::new();
+        let mut fill = |numbers: std::ops::Range<u32>| {
+            put(&mut store, "z/canary", "192.0.2.1");
+            for n in numbers {
+                put(
+                    &mut store,
+                    &format!("{n}/main"),
+                    &format!("10.0.{}.{}", n >> 8, n & 255),
+                );
+            }
+            store.clone()
+        };
+        let store = fill(0..5_000);
+        assert_eq!(ask(&store, "shop.test."), Ok((4_096, true)));
+        assert_eq!(ask(&store, "canary.any.shop.test."), Ok((1, false)));
+        let store = fill(5_000..16_384);
+        assert_eq!(
+            ask(&store, "canary.any.shop.test."),
+            Err(ResponseCode::ServFail)
+        );
+        assert_eq!(ask(&store, "canary.z.shop.test."), Ok((1, false)));
+    }
 }

@@ -49,8 +49,10 @@ impl<S: Source> Responder<S> {
         };
         let query = question.queries.first()?;
         reply.add_query(query.clone());
-        if question.edns.is_some() {
-            reply.edns.insert(Edns::new()).set_max_payload(UDP_BYTES);
+        if let Some(asked) = &question.edns {
+            let edns = reply.edns.insert(Edns::new()).set_max_payload(UDP_BYTES);
+            // RFC 3225, section 3.
+            edns.set_dnssec_ok(asked.flags().dnssec_ok);
         }
         let is_transfer = matches!(query.query_type, RecordType::AXFR | RecordType::IXFR);
         let code = if question.version() > 0 {
@@ -60,10 +62,8 @@ impl<S: Source> Responder<S> {
         } else if query.query_class != DNSClass::IN || is_transfer {
             ResponseCode::Refused
         } else {
-            self.fill(query, &mut reply)
-                .await
-                .err()
-                .unwrap_or(ResponseCode::NoError)
+            let (Ok(code) | Err(code)) = self.fill(query, &mut reply).await;
+            code
         };
         reply.metadata.response_code = code;
         reply.metadata.authoritative =
@@ -72,10 +72,16 @@ impl<S: Source> Responder<S> {
             Transport::Udp => question.max_payload().min(UDP_BYTES),
             Transport::Tcp => u16::MAX,
         };
+        let bytes = encode(&reply, limit)?;
+        if reply.additionals.is_empty() || !Header::from_bytes(&bytes).ok()?.truncation {
+            return Some(bytes);
+        }
+        // Without them, the answers may fit, and the client need not ask again (RFC 2181, section 9).
+        reply.additionals.clear();
         encode(&reply, limit)
     }
 
-    async fn fill(&self, query: &Query, reply: &mut Message) -> Result<(), ResponseCode> {
+    async fn fill(&self, query: &Query, reply: &mut Message) -> Result<ResponseCode, ResponseCode> {
         let store = self
             .source
             .local_store()
@@ -97,7 +103,9 @@ impl<S: Source> Responder<S> {
         for record in reply.answers.iter_mut().chain(&mut reply.additionals) {
             record.ttl = ttl;
         }
-        Ok(())
+        reply.authorities.extend(lookup.authority);
+        reply.metadata.truncation = lookup.is_cut;
+        Ok(lookup.code)
     }
 }
 

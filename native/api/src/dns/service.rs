@@ -3,7 +3,6 @@
 //! `web.example.com` stands for all keys below `/skydns/com/example/web/` or, if there are none, for
 //! that key itself. The labels `*` and `any` match every label. Values that are not records are skipped.
 
-use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::Name;
 use raftwerk_kv::{KeyValue, Store};
 use serde::Deserialize;
@@ -11,8 +10,11 @@ use serde_json::{Map, Value};
 
 const ROOT: &str = "/skydns";
 
-/// Keys that are read for one question. Further ones are left out.
-const KEYS: usize = 1_024;
+/// Keys that one question is compared with.
+const KEYS: usize = 16_384;
+
+/// Those of them that are read. More addresses than that do not fit into a message.
+const RECORDS: usize = 4_096;
 
 /// The longest value that is read as a record.
 pub const RECORD_BYTES: usize = 4 << 10;
@@ -27,6 +29,8 @@ pub struct Service {
     pub priority: u16,
     pub weight: u16,
     pub text: String,
+    /// It is a mail server, for MX records.
+    pub mail: bool,
     pub ttl: u32,
     /// Labels to drop from the front of its name, where that is the target of an SRV record.
     pub targetstrip: usize,
@@ -80,6 +84,9 @@ pub struct Directory {
     /// Those of the cluster itself.
     own: Vec<Service>,
     keys_left: usize,
+    records_left: usize,
+    /// A search has reached a limit, so services may be missing.
+    pub is_cut: bool,
 }
 
 impl Directory {
@@ -88,6 +95,8 @@ impl Directory {
             store,
             own,
             keys_left: KEYS,
+            records_left: RECORDS,
+            is_cut: false,
         }
     }
 
@@ -100,46 +109,40 @@ impl Directory {
         let is_wild = |label: &str| matches!(label, "*" | "any");
         let fixed: Vec<&str> = key.split('/').take_while(|label| !is_wild(label)).collect();
         let prefix = fixed.join("/") + "/";
-        let mut items = self
-            .store
-            .range(prefix.as_bytes(), None, self.keys_left)
-            .items;
-        self.keys_left = self.keys_left.saturating_sub(items.len());
-        if items.is_empty() {
+        let page = self.store.range(prefix.as_bytes(), None, self.keys_left);
+        let mut items = page.items;
+        self.keys_left -= items.len();
+        if items.is_empty() && !page.more {
             items.extend(self.store.get(key.as_bytes()).cloned());
         }
-        let matches = |service: &Service| {
-            let mut labels = service.key.split('/');
+        let matches = |found: &[u8]| {
+            let mut labels = found.split(|byte| *byte == b'/');
             key.split('/').all(|wanted| {
                 labels
                     .next()
-                    .is_some_and(|label| label == wanted || is_wild(wanted))
+                    .is_some_and(|label| label == wanted.as_bytes() || is_wild(wanted))
             })
         };
-        let stored = items.iter().filter_map(Service::read).filter(matches);
-        one_group(
-            stored
-                .chain(self.own.iter().filter(|own| matches(own)).cloned())
-                .collect(),
-        )
-    }
-
-    /// The answer for a name without services. After a refusal, a resolver asks its next server.
-    pub fn absence(&self, name: &Name) -> ResponseCode {
-        if self.has_domain(name) {
-            ResponseCode::NXDomain
-        } else {
-            ResponseCode::Refused
-        }
+        items.retain(|item| matches(&item.key));
+        self.is_cut |= page.more || items.len() > self.records_left;
+        items.truncate(self.records_left);
+        self.records_left -= items.len();
+        let own = self.own.iter().filter(|own| matches(own.key.as_bytes()));
+        let stored = items.iter().filter_map(Service::read);
+        one_group(stored.chain(own.cloned()).collect())
     }
 
     /// Whether any key lies in the domain of the last two labels.
-    fn has_domain(&self, name: &Name) -> bool {
+    pub fn has_domain(&self, name: &Name) -> bool {
         // A top-level domain is never this server's.
         if name.iter().count() < 2 {
             return false;
         }
         let key = key_of(&name.trim_to(2).to_ascii());
+        // There are no PTR records, and one such key would deny all other reverse names.
+        if key == key_of("in-addr.arpa") || key == key_of("ip6.arpa") {
+            return false;
+        }
         key == key_of(super::DOMAIN)
             || self.store.get(key.as_bytes()).is_some()
             || !self

@@ -2,12 +2,14 @@
 
 use super::Source;
 use super::reply::{Responder, Transport};
+use quinn_udp::{RecvMeta, Transmit, UdpSocketState};
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::dns::{UDP_BYTES, read_frame, write_frame};
-use std::io;
+use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -28,9 +30,43 @@ const EXCHANGES: usize = 128;
 /// Pause after an error such as "too many open files".
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// What the system may hand over at once: it joins datagrams of the same sender.
+const RECEIVED_BYTES: usize = 64 << 10;
+
+/// A socket that answers from the address that was asked (RFC 2181, section 4.1). On a machine with
+/// several, the system may choose another, and resolvers drop such a reply.
+struct Udp {
+    socket: UdpSocket,
+    state: UdpSocketState,
+}
+
+impl Udp {
+    async fn receive(&self, buffer: &mut [u8]) -> io::Result<RecvMeta> {
+        let (mut buffers, mut about) = ([IoSliceMut::new(buffer)], [RecvMeta::default()]);
+        let receive = || {
+            self.state
+                .recv((&self.socket).into(), &mut buffers, &mut about)
+        };
+        self.socket.async_io(Interest::READABLE, receive).await?;
+        Ok(about[0])
+    }
+
+    async fn answer(&self, question: &RecvMeta, contents: &[u8]) -> io::Result<()> {
+        let reply = Transmit {
+            destination: question.addr,
+            src_ip: question.dst_ip,
+            contents,
+            ecn: None,
+            segment_size: None,
+        };
+        let send = || self.state.try_send((&self.socket).into(), &reply);
+        self.socket.async_io(Interest::WRITABLE, send).await
+    }
+}
+
 /// Both sockets, on the same port.
 pub struct Sockets {
-    udp: Arc<UdpSocket>,
+    udp: Arc<Udp>,
     tcp: TcpListener,
     address: SocketAddr,
 }
@@ -47,10 +83,9 @@ impl Sockets {
             let udp = std::net::UdpSocket::bind(address)?;
             tcp.set_nonblocking(true)?;
             udp.set_nonblocking(true)?;
-            let (udp, tcp) = (
-                Arc::new(UdpSocket::from_std(udp)?),
-                TcpListener::from_std(tcp)?,
-            );
+            let state = UdpSocketState::new((&udp).into())?;
+            let (socket, tcp) = (UdpSocket::from_std(udp)?, TcpListener::from_std(tcp)?);
+            let udp = Arc::new(Udp { socket, state });
             Ok(Sockets { udp, tcp, address })
         };
         bind().map_err(|why: io::Error| {
@@ -68,21 +103,23 @@ impl Sockets {
     }
 
     async fn serve_udp(&self, responder: &Arc<Responder<impl Source>>) {
-        let mut tasks = JoinSet::new();
+        let (mut tasks, mut buffer) = (JoinSet::new(), vec![0; RECEIVED_BYTES]);
         loop {
-            if tasks.len() >= QUESTIONS {
-                tasks.join_next().await;
-            }
-            let mut question = vec![0; UDP_BYTES.into()];
-            let Ok((length, from)) = self.udp.recv_from(&mut question).await else {
+            let Ok(about) = self.udp.receive(&mut buffer).await else {
                 sleep(PAUSE).await;
                 continue;
             };
-            let (responder, socket) = (Arc::clone(responder), Arc::clone(&self.udp));
-            tasks.spawn(async move {
-                let reply = responder.reply(&question[..length], Transport::Udp).await?;
-                socket.send_to(&reply, from).await.ok()
-            });
+            for question in buffer[..about.len].chunks(about.stride.max(1)) {
+                if tasks.len() >= QUESTIONS {
+                    tasks.join_next().await;
+                }
+                let (responder, udp) = (Arc::clone(responder), Arc::clone(&self.udp));
+                let question = question[..question.len().min(UDP_BYTES.into())].to_vec();
+                tasks.spawn(async move {
+                    let reply = responder.reply(&question, Transport::Udp).await?;
+                    udp.answer(&about, &reply).await.ok()
+                });
+            }
         }
     }
 

@@ -38,7 +38,13 @@ fn keys_are_read_as_coredns_reads_them() {
     );
     put("db/y/z", r#"{"host":"192.0.2.4","group":"h"}"#);
     put("long", &format!(r#"{{"text":"{}yz"}}"#, "x".repeat(254)));
+    put("post", r#"{"host":"mx.elsewhere.test","mail":true}"#);
+    sh(r#"raftwerk put /skydns/arpa/in-addr/192/0/2/1 '{"host":"web.shop.test"}'"#);
+    put("stale", r#"{"host":"none.shop.test"}"#);
     for (question, answer) in [
+        ("post.shop.test MX", "10 mx.elsewhere.test."),
+        ("_etcd-client._tcp.raftwerk.internal A", ""),
+        ("_tcp.raftwerk.internal A", ""),
         ("WEB.shop.test", "192.0.2.1"),
         ("web.shop.test AAAA +tcp", "2001:db8::1"),
         (
@@ -65,6 +71,12 @@ fn keys_are_read_as_coredns_reads_them() {
         ("long.shop.test TXT", "xy\" \"z\""),
         ("webmail.shop.test AAAA", "NOERROR"),
         ("none.shop.test", "NXDOMAIN"),
+        ("none.shop.test", "\t5\tIN\tSOA\tshop.test."),
+        ("webmail.shop.test AAAA", "\tSOA\t"),
+        ("shop.test SOA", "ANSWER: 1"),
+        ("stale.shop.test", "NXDOMAIN"),
+        ("web.shop.test +dnssec", "flags: do"),
+        ("-x 192.0.2.2", "REFUSED"),
         ("elsewhere.test", "REFUSED"),
         ("loop.shop.test", "SERVFAIL"),
         ("shop.test +opcode=status", "NOTIMP"),
@@ -73,6 +85,12 @@ fn keys_are_read_as_coredns_reads_them() {
         let reply = sh(&format!("dig {question}"));
         assert!(reply.contains(part), "{reply}");
     }
+    sh("nsenter --net=/run/netns/m1 ip address add 10.9.0.11/24 dev eth0");
+    assert_eq!(
+        dig("@10.9.0.11 web.shop.test"),
+        "192.0.2.1",
+        "at a second address"
+    );
     assert!(sh("getent ahostsv4 www.shop.test").starts_with("192.0.2.1"));
     assert!(try_sh("getent hosts none.shop.test").is_err());
 }
@@ -97,6 +115,18 @@ fn a_long_answer_is_cut_and_a_broken_question_is_refused() {
             &format!(r#"{{"host":"192.0.2.{n}"}}"#),
         );
     }
+    for n in 0..10 {
+        put(
+            &format!("some/{n}"),
+            &format!(r#"{{"host":"2001:db8::{n}"}}"#),
+        );
+    }
+    // Only the addresses of the targets do not fit.
+    let whole = sh("dig some.shop.test SRV +ignore +noedns");
+    assert!(
+        !whole.contains(" tc ") && whole.contains("ANSWER: 10,"),
+        "{whole}"
+    );
     for (how, limit) in [
         ("+noedns", 512),
         ("+bufsize=700", 700),
