@@ -202,6 +202,10 @@ impl Files for DirFiles {
 
     fn room(&self) -> Option<u64> {
         let found = rustix::fs::statvfs(&self.path).ok()?;
+        // A file system that reports no size, such as ramfs, is not full.
+        if found.f_blocks == 0 {
+            return None;
+        }
         found.f_bavail.checked_mul(found.f_frsize)
     }
 }
