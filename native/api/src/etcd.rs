@@ -56,8 +56,9 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-/// The default of `--etcd-version`. Kubernetes asks for the progress of watches from 3.5.13 on.
-const VERSION: &str = "3.5.21";
+/// The default of `--etcd-version`. Kubernetes asks for the progress of watches from 3.5.13 on,
+/// and kubeadm refuses an external etcd before 3.5.24.
+const VERSION: &str = "3.5.24";
 
 /// What the calls of the etcd API share.
 pub(super) struct Etcd {

@@ -7,7 +7,7 @@ mod permits;
 mod policy;
 mod socket;
 
-pub use connection::{Endless, FORWARDING_PATH, FORWARDING_PROTOCOL, is_reserved_for};
+pub use connection::{Endless, FORWARDING_PATH, FORWARDING_PROTOCOL, UNBUFFERED, is_reserved_for};
 pub use hangup::Hangup;
 pub use policy::ListenerPolicy;
 

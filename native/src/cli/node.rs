@@ -129,7 +129,7 @@ pub struct NodeFlags {
     /// Name of this node in etcd's member list.
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Version to report to etcd's clients [default: 3.5.21].
+    /// Version to report to etcd's clients [default: 3.5.24].
     #[arg(long, value_name = "VERSION", value_parser = version)]
     etcd_version: Option<String>,
     /// Size of the store above which it takes no more data [default: 0, no limit].
@@ -167,7 +167,7 @@ fn version(text: &str) -> Result<String, &'static str> {
     let numbers: Result<Vec<u16>, _> = text.split('.').map(str::parse).collect();
     match numbers.as_deref() {
         Ok([major, minor, patch]) => Ok(format!("{major}.{minor}.{patch}")),
-        _ => Err("it must be three numbers, such as 3.5.21"),
+        _ => Err("it must be three numbers, such as 3.5.24"),
     }
 }
 

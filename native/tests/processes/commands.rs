@@ -3,6 +3,7 @@
 mod access;
 mod between;
 mod config;
+mod gateway;
 mod lease;
 mod lock;
 mod manual;

@@ -20,7 +20,7 @@ use prost_reflect::{
 use raftwerk_net::budget::ANSWERS;
 use raftwerk_net::grpc::{Code, Head, Messages, Status, deadline};
 use raftwerk_net::limits::BUDGET_SMALL;
-use raftwerk_net::listener::{Endless, Hangup};
+use raftwerk_net::listener::{Endless, Hangup, UNBUFFERED};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::convert::Infallible;
@@ -109,7 +109,8 @@ pub async fn serve(
         return (status, FORM, first).into_response();
     }
     let lines = stream::iter([first]).chain(lines.map(|(_, line)| line));
-    let mut response = (FORM, Body::from_stream(lines.map(Ok::<_, Infallible>))).into_response();
+    let body = Body::from_stream(lines.map(Ok::<_, Infallible>));
+    let mut response = (FORM, [UNBUFFERED], body).into_response();
     // The mark brings `Connection: close`. Patroni renews its lease again on the same connection,
     // and it cannot interrupt a watch that has this header. Without the mark a quiet watch counts
     // as idle, so a crowded node also gets rid of those whose clients vanished without hanging up.

@@ -75,7 +75,10 @@ pub async fn alarm(call: Call, request: pb::AlarmRequest) -> Result<pb::AlarmRes
         pb::AlarmType::Corrupt => Some(Alarm::Corrupt),
     };
     let entry = named.map(|alarm| (request.member_id, alarm));
-    let act = |Settings { alarms, .. }: &mut Settings| {
+    let act = |Settings { alarms, access, .. }: &mut Settings| {
+        if action != AlarmAction::Get {
+            access.rights(&call.caller)?.root()?;
+        }
         Ok::<_, Status>(match action {
             AlarmAction::Get => {
                 let wanted = |(_, alarm): &(u64, Alarm)| named.is_none_or(|named| named == *alarm);

@@ -28,11 +28,13 @@ pub(super) async fn pass_on(
     let group = &call.group;
     group.holder(call.head.forwarded)?;
     let token = Logins::proxy_token(&group.node.settings().access, &call.caller);
+    // A watch may have a token that is not valid, which the other node has to report.
+    let token = token.map_or_else(|_| call.head.token.to_vec(), String::into_bytes);
     let head = Request::post(format!("http://node{path}"))
         .header(HEADER_RANGE, &call.head.range[..])
         .header(HEADER_FORWARDED, group.node.id)
         .header("hasleader", call.head.needs_leader.to_string())
-        .header("token", token.unwrap_or_default());
+        .header("token", token);
     let head = head.body(()).map_err(|why| Code::Internal.because(why))?;
     let (head, end) = (&head, call.head.deadline);
     let unreachable = || Failure::new(Outcome::NotExecuted, ApiError::no_leader());

@@ -8,6 +8,7 @@ use super::methods::Requests;
 use super::pb::watch_create_request::FilterType;
 use super::pb::watch_request::RequestUnion;
 use super::pb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use super::proto::mvccpb;
 use super::{Call, requests, responses};
 use crate::limits::{ETCD_WATCH_BYTES, ETCD_WATCH_PROGRESS};
 use futures_util::future::BoxFuture;
@@ -266,10 +267,7 @@ impl WatchStream {
                     if events.is_empty() || !may_read {
                         return self.follows.take();
                     }
-                    return Some(WatchResponse {
-                        events,
-                        ..self.response(id)
-                    });
+                    return Some(self.with_events(id, events));
                 }
             }
         }
@@ -305,8 +303,7 @@ impl WatchStream {
         }
         Some(WatchResponse {
             fragment,
-            events,
-            ..self.response(id)
+            ..self.with_events(id, events)
         })
     }
 
@@ -324,6 +321,16 @@ impl WatchStream {
         self.progress_rounds -= 1;
         behind.into_iter().for_each(|id| self.make_due(id));
         None
+    }
+
+    /// The header has the revision of the last event, since some clients resume after the header's.
+    fn with_events(&self, id: i64, events: Vec<mvccpb::Event>) -> WatchResponse {
+        let last = events.last().and_then(|event| event.kv.as_ref());
+        let revision = last.map_or(0, |last| last.mod_revision.cast_unsigned());
+        WatchResponse {
+            events,
+            ..self.response_at(id, revision)
+        }
     }
 
     fn response(&self, id: i64) -> WatchResponse {

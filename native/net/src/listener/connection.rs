@@ -84,6 +84,9 @@ fn opens_forwarding<T>(request: &Request<T>) -> bool {
     request.uri().path() == FORWARDING_PATH && upgrade.is_some_and(|to| to == FORWARDING_PROTOCOL)
 }
 
+/// The header of a stream, without which nginx holds its events back until a buffer is full.
+pub const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
+
 /// Marks a response that may go on for ever.
 #[derive(Clone, Copy)]
 pub struct Endless;
@@ -252,6 +255,10 @@ impl Context {
             let has_events = form.is_some_and(|form| form == EVENT_STREAM);
             if has_events {
                 response = response.map(|events| self.hangup.clone().probe(events));
+                let (name, value) = UNBUFFERED;
+                response
+                    .headers_mut()
+                    .insert(name, HeaderValue::from_static(value));
             }
             let watch = has_events || response.extensions().get::<Endless>().is_some();
             self.activity.set_busy(watch);

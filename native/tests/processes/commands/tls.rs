@@ -1,8 +1,8 @@
 //! TLS as an operator sets it up: with real nodes, the command line and curl.
 
-mod authority;
+pub mod authority;
 mod renewal;
-mod site;
+pub mod site;
 
 use crate::rig::BOUND;
 use authority::Authority;

@@ -23,6 +23,8 @@ fn need(call: &Call) -> Need {
             Need::Anybody
         }
         (_, "LeaseLeases") => Need::Root,
+        // `etcdctl endpoint health` lists alarms. The handler asks for root to change them.
+        (_, "Alarm") => Need::User,
         ("KV" | "Watch" | "Lease" | "Lock" | "Election", _) | (_, "UserGet" | "RoleGet") => {
             Need::User
         }
@@ -69,8 +71,15 @@ impl Call {
 
     /// Checks that the caller may read these keys now.
     pub(in crate::etcd) fn may_read(&self, keys: &Keys) -> Result<(), AccessError> {
-        self.group
+        let read = self
+            .group
             .node
-            .authorize(&self.caller, |rights| rights.keys(Right::Read, keys))
+            .authorize(&self.caller, |rights| rights.keys(Right::Read, keys));
+        read.map_err(|error| match error {
+            // `admit` lets a stream of watches in despite its token. jetcd logs in again only after
+            // this reason.
+            AccessError::Anonymous if !self.head.token.is_empty() => AccessError::BadToken,
+            other => other,
+        })
     }
 }
