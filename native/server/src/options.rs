@@ -89,6 +89,8 @@ pub struct NodeOptions {
     pub disk_reserve: Option<u64>,
     /// `--etcd-listen`: further addresses for clients. They do not serve the routes for nodes.
     pub etcd_listen: Vec<ListenUrl>,
+    /// `--listen-metrics-urls`: addresses that serve nothing but probes and metrics.
+    pub listen_metrics_urls: Vec<ListenUrl>,
     /// `--etcd-advertise`: the client URLs of this node in etcd's member list.
     pub etcd_advertise: Vec<String>,
     /// `--name`: its name in that list.
@@ -163,6 +165,7 @@ impl NodeOptions {
             snapshot_keep: None,
             disk_reserve: None,
             etcd_listen: Vec::new(),
+            listen_metrics_urls: Vec::new(),
             etcd_advertise: Vec::new(),
             name: None,
             etcd_version: None,

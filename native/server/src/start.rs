@@ -72,7 +72,7 @@ impl Node {
         options.check_data()?;
         let tls = options.certificates(&checked)?;
         let listeners = listeners::open(&mut options, listener, tls.as_ref())?;
-        let listens: Vec<ListenUrl> = options.listen_urls().collect();
+        let listens: Vec<ListenUrl> = options.all_urls().collect();
         let dns = options
             .names
             .dns

@@ -120,6 +120,9 @@ pub struct NodeFlags {
     #[arg(long, value_name = "URLS", value_delimiter = ',')]
     #[arg(num_args = 0..=1, default_missing_value = "127.0.0.1:2379")]
     etcd_listen: Vec<Listen>,
+    /// Addresses that serve only probes and metrics, each http:// or https://.
+    #[arg(long, value_name = "URLS", value_delimiter = ',')]
+    listen_metrics_urls: Vec<Listen>,
     /// URLs at which etcd's clients reach this node, for the member list.
     #[arg(long, value_name = "URLS", value_delimiter = ',', value_parser = url)]
     etcd_advertise: Vec<String>,
@@ -175,11 +178,11 @@ impl NodeFlags {
     /// The options as the flags give them, before the data directory has completed them.
     fn given(self) -> Result<NodeOptions, String> {
         let listen = self.listen.resolve("--listen")?;
-        let etcd_listen = self
-            .etcd_listen
-            .iter()
-            .map(|url| url.resolve("--etcd-listen"));
-        let etcd_listen = etcd_listen.collect::<Result<_, _>>()?;
+        let resolve = |urls: &[Listen], flag| -> Result<Vec<_>, _> {
+            urls.iter().map(|url| url.resolve(flag)).collect()
+        };
+        let etcd_listen = resolve(&self.etcd_listen, "--etcd-listen")?;
+        let listen_metrics_urls = resolve(&self.listen_metrics_urls, "--listen-metrics-urls")?;
         let dns = self
             .dns
             .as_ref()
@@ -222,6 +225,7 @@ impl NodeFlags {
             snapshot_keep: self.snapshot_keep,
             disk_reserve: self.disk_reserve,
             etcd_listen,
+            listen_metrics_urls,
             etcd_advertise: self.etcd_advertise,
             name: self.name,
             etcd_version: self.etcd_version,

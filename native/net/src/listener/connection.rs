@@ -61,6 +61,11 @@ pub const FORWARDING_PATH: &str = "/v1/propose";
 /// The protocol to which that connection is upgraded.
 pub const FORWARDING_PROTOCOL: &str = "raftwerk-propose";
 
+/// All that a port for probes serves.
+const PROBES: [&str; 6] = [
+    "/health", "/healthz", "/livez", "/metrics", "/readyz", "/version",
+];
+
 /// Whether a reserved permit may serve this request.
 pub fn is_reserved_for<T>(request: &Request<T>) -> bool {
     let path = request.uri().path();
@@ -120,6 +125,7 @@ struct Context {
     hangup: Hangup,
     /// All permits of clients were taken when it was opened.
     crowded: bool,
+    probes_only: bool,
     routes: Router,
     phases: Stages,
     /// Another node has upgraded this connection, to forward requests over it.
@@ -148,6 +154,7 @@ pub async fn connection(
             Either::Right(tls) => tls.get_ref().0.hangup(),
         },
         crowded: activity.is_reserved(),
+        probes_only: policy.probes_only,
         activity: Arc::clone(&activity),
         routes,
         phases: phases.clone(),
@@ -203,7 +210,7 @@ pub async fn connection(
             };
             let socket = parts.io.into_inner().into_inner();
             let input = parts.read_buf.into();
-            let Some(node) = node else {
+            let Some(node) = node.filter(|_| !policy.probes_only) else {
                 return Box::pin(grpc::serve_without_calls(socket, input, closing)).await;
             };
             let service = Calls {
@@ -234,6 +241,9 @@ impl Context {
             || self.permits.make_room(&self.activity).await;
         let mut response = if !welcome {
             refuse(request).await
+        } else if self.probes_only && !PROBES.contains(&request.uri().path()) {
+            let why = format!("this port serves only {}", PROBES.join(", "));
+            ApiError::new(ErrorKind::NoSuchPath, why).into_response()
         } else if !self.remote.node_routes && is_for_nodes(&request) {
             let why = "only nodes may send this request: to the port of --listen and, with TLS, \
                        with the certificate of a node. Nothing was done";

@@ -28,6 +28,8 @@ pub(super) type Stream = Either<Socket, Box<TlsStream<Socket>>>;
 pub struct ListenerPolicy {
     /// Other nodes connect here.
     pub nodes: bool,
+    /// It serves nothing but probes and metrics.
+    pub probes_only: bool,
     /// It serves `http://`.
     pub plain: bool,
     /// It serves `https://`, with these certificates.
@@ -38,6 +40,7 @@ impl ListenerPolicy {
     /// For everyone, without TLS.
     pub const OPEN: ListenerPolicy = ListenerPolicy {
         nodes: true,
+        probes_only: false,
         plain: true,
         tls: None,
     };

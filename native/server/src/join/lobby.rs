@@ -44,9 +44,9 @@ pub async fn serve(
         .route("/livez", alive)
         .fallback(answer);
     let policy = ListenerPolicy {
-        nodes: true,
         plain: tls.is_none(),
         tls,
+        ..ListenerPolicy::OPEN
     };
     let (_stage, phases) = watch::channel(ShutdownPhase::Serving);
     listener::serve(vec![(socket, policy)], routes, None, phases).await;

@@ -33,7 +33,7 @@ impl NodeOptions {
 
     fn guard(&self, checked: &ValidOptions) -> Guard {
         let names = checked.urls.values().map(|url| url.host().to_string());
-        let exposed = self.exposed_urls().next();
+        let exposed = self.all_urls().find(|url| !url.address.ip().is_loopback());
         let address = exposed.map_or(self.listen, |url| url.address);
         Guard::new(address.ip(), names.chain(self.own_hosts(checked)))
     }

@@ -32,6 +32,12 @@ impl NodeOptions {
         [own].into_iter().chain(self.etcd_listen.iter().copied())
     }
 
+    /// Those, then `--listen-metrics-urls`.
+    pub(crate) fn all_urls(&self) -> impl Iterator<Item = ListenUrl> {
+        self.listen_urls()
+            .chain(self.listen_metrics_urls.iter().copied())
+    }
+
     /// The clients of a port that `--etcd-range` has missed would work on `main`.
     pub(super) fn check_range_ports(&self, wrong: &mut Vec<String>) {
         let mut seen = BTreeSet::new();

@@ -35,7 +35,7 @@ impl NodeOptions {
     }
 
     fn uses_tls(&self) -> bool {
-        self.listen_urls().any(|url| url.tls)
+        self.all_urls().any(|url| url.tls)
     }
 
     /// Loads the certificates, if the node needs any.
@@ -47,7 +47,7 @@ impl NodeOptions {
             return Ok(None);
         }
         let mut hosts = BTreeSet::from(["localhost", "127.0.0.1", "::1"].map(String::from));
-        hosts.extend(self.listen_urls().map(|url| url.address.ip().to_string()));
+        hosts.extend(self.all_urls().map(|url| url.address.ip().to_string()));
         let named = self.own_hosts(checked);
         hosts.extend(named.iter().map(|host| host.replace(['[', ']'], "")));
         let own = self.listen_tls.then(|| &checked.urls[&self.id]);
@@ -60,6 +60,24 @@ impl NodeOptions {
         loaded
             .map(Some)
             .map_err(|why| NodeError::Options(vec![why]))
+    }
+
+    /// Warnings if the flags look as if every client needed a certificate, but that is not so.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<String> {
+        if self.tls.require_client_cert {
+            let plain = self.listen_urls().filter(|url| !url.tls);
+            let gap = |url| {
+                format!(
+                    "{url} serves keys to clients without a certificate, despite \
+                     --require-client-cert. Use https://, or --listen-metrics-urls for probes"
+                )
+            };
+            return plain.map(gap).collect();
+        }
+        let gap = "--client-ca admits clients without a certificate, unlike etcd's \
+                   --trusted-ca-file. To refuse them, add --require-client-cert";
+        self.tls.client_ca.iter().map(|_| gap.to_string()).collect()
     }
 
     /// A warning if other machines can reach this node and it lacks TLS or users.
@@ -102,6 +120,19 @@ mod tests {
             options.listen_tls = true;
             assert!(options.check().unwrap().urls[&1].tls);
         }
+    }
+
+    #[test]
+    fn a_way_around_client_certificates_gets_a_warning() {
+        let mut options = options("http://a:1");
+        assert!(options.gaps().is_empty());
+        options.tls.client_ca = Some("ca.pem".into());
+        assert!(options.gaps()[0].contains("add --require-client-cert"));
+        options.tls.require_client_cert = true;
+        assert!(options.gaps()[0].starts_with("http://127.0.0.1:7878 serves keys"));
+        options.listen_metrics_urls = options.listen_urls().collect();
+        options.listen_tls = true;
+        assert!(options.gaps().is_empty());
     }
 
     #[test]

@@ -17,14 +17,16 @@ pub fn listen(address: SocketAddr) -> Result<TcpListener, NodeError> {
     bind(address, "--listen")
 }
 
-/// The node's own socket, then those of `--etcd-listen`. Notes in the options which ports they got.
+/// The node's own socket, then those of `--etcd-listen` and `--listen-metrics-urls`. Notes in the
+/// options which ports they got.
 pub fn open(
     options: &mut NodeOptions,
     own: TcpListener,
     tls: Option<&Arc<Tls>>,
 ) -> Result<Vec<Listener>, NodeError> {
-    let policy = |nodes, urls: &[ListenUrl]| ListenerPolicy {
+    let policy = |nodes, probes_only, urls: &[ListenUrl]| ListenerPolicy {
         nodes,
+        probes_only,
         plain: urls.iter().any(|url| !url.tls),
         tls: tls.filter(|_| urls.iter().any(|url| url.tls)).cloned(),
     };
@@ -34,20 +36,26 @@ pub fn open(
         address,
         tls: options.listen_tls,
     };
-    let mut all = vec![(socket, policy(true, &[own]))];
-    // An address that is given with both protocols has one socket.
-    let mut sockets = BTreeMap::<_, Vec<_>>::new();
-    for url in &options.etcd_listen {
-        sockets.entry(url.address).or_default().push(*url);
-    }
-    for (given, urls) in sockets {
-        let (socket, address) = adopt(bind(given, "--etcd-listen")?)?;
-        let same = options
-            .etcd_listen
-            .iter_mut()
-            .filter(|url| url.address == given);
-        same.for_each(|url| url.address = address);
-        all.push((socket, policy(false, &urls)));
+    let mut all = vec![(socket, policy(true, false, &[own]))];
+    for (flag, probes_only, listed) in [
+        ("--etcd-listen", false, &mut options.etcd_listen),
+        (
+            "--listen-metrics-urls",
+            true,
+            &mut options.listen_metrics_urls,
+        ),
+    ] {
+        // An address that is given with both protocols has one socket.
+        let mut sockets = BTreeMap::<_, Vec<_>>::new();
+        for url in listed.iter() {
+            sockets.entry(url.address).or_default().push(*url);
+        }
+        for (given, urls) in sockets {
+            let (socket, address) = adopt(bind(given, flag)?)?;
+            let same = listed.iter_mut().filter(|url| url.address == given);
+            same.for_each(|url| url.address = address);
+            all.push((socket, policy(false, probes_only, &urls)));
+        }
     }
     Ok(all)
 }

@@ -1,4 +1,5 @@
-//! Warns at the start if other machines can reach a node that lacks TLS or users.
+//! Warns at the start if other machines can reach a node that lacks TLS or users, or if clients can
+//! avoid showing a certificate.
 
 use crate::options::NodeOptions;
 use raftwerk_channels::inbox::{Inbox, Urgent};
@@ -15,8 +16,11 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// Pause between two looks at the log.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Logs the warning, if there is one.
+/// Logs the warnings, if there are any.
 pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, peers: Arc<Peers>) {
+    for gap in options.gaps() {
+        warn!("{gap}");
+    }
     if options.unguarded(false).is_none() {
         return;
     }

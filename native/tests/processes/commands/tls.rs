@@ -202,6 +202,25 @@ fn a_client_needs_a_certificate_that_is_not_revoked() {
 }
 
 #[test]
+fn the_port_for_probes_serves_no_keys() {
+    let site = Site::new();
+    Authority::new(site.path(), "ca");
+    let flags = "--client-ca ca.pem --require-client-cert --listen-metrics-urls http://@2";
+    let _node = site.node(1, &format!("{ALONE} {flags}"));
+    for path in ["health", "livez", "readyz", "metrics"] {
+        site.answers(&format!("http://@2/{path}"), "200 OK");
+    }
+    for path in ["", "v1/kv", "v3/kv/range", "metrics/../v1/kv --path-as-is"] {
+        site.answers(&format!("http://@2/{path}"), "this port serves only");
+    }
+    let call = "--http2-prior-knowledge -d x -H content-type:application/grpc";
+    site.answers(
+        &format!("{call} http://@2/etcdserverpb.KV/Range"),
+        "curl: (",
+    );
+}
+
+#[test]
 fn a_handshake_that_stalls_is_ended() {
     let site = Site::new();
     let _node = site.node(1, ALONE);
