@@ -41,6 +41,7 @@ use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use endpoints::Endpoints;
 use output::{Failure, Kind, Output};
 use raftwerk_net::tls::ClientTlsOptions;
+use raftwerk_server::options::units;
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::newer::LEVEL;
 use std::env::VarError;
@@ -197,7 +198,7 @@ struct ClientFlags {
     #[arg(long = "endpoint", value_name = "URL", value_delimiter = ',')]
     endpoints: Vec<String>,
     /// Time limit for the command, in seconds. A request that did nothing is repeated until then.
-    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = 1..=600)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = units::within::<i64>(units::seconds, 1..=600))]
     timeout: i64,
     /// Log in; other people on this machine can see a flag [env: RAFTWERK_USER]
     #[arg(long = "user", value_name = "NAME:PASSWORD")]

@@ -9,6 +9,7 @@ pub mod names;
 pub mod paths;
 pub mod placement;
 mod tls;
+pub mod units;
 
 pub use listen::ListenUrl;
 

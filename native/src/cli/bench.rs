@@ -13,6 +13,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raftwerk_core::rng::Rng;
 use raftwerk_kv::MAX_VALUE_BYTES;
+use raftwerk_server::options::units;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -42,7 +43,8 @@ pub struct BenchFlags {
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     connections: Option<u16>,
     /// Length of each value.
-    #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = 0..=MAX_VALUE_BYTES as i64)]
+    #[arg(long, value_name = "BYTES", default_value_t = 256)]
+    #[arg(value_parser = units::within::<i64>(units::bytes, 0..=MAX_VALUE_BYTES as u64))]
     value_bytes: i64,
     /// Number of different keys. Each is used once before any is used again.
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = value_parser!(u32).range(1..))]
@@ -57,13 +59,14 @@ pub struct BenchFlags {
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
     rate: Option<u32>,
     /// Stop after this time.
-    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+    #[arg(value_parser = units::within::<u32>(units::seconds, 1..=u32::MAX.into()))]
     seconds: u32,
     /// Or after this many requests.
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     requests: Option<u64>,
     /// Give a request up after this time [default: --timeout].
-    #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "MS", value_parser = units::within::<u64>(units::millis, 1..=u64::MAX))]
     give_up_ms: Option<u64>,
     #[command(flatten)]
     pub(super) reach: ClientFlags,

@@ -23,6 +23,8 @@ TOML file of --config:
   join = [\"host1:7001\", \"host2:7001\"]
   lease-reads = true
 
+Durations and sizes take units, such as 5s or 2GB; a bare number has the unit that the flag names.
+
 A flag overrides the environment, which overrides the file. `raftwerk config` shows the result.";
 
 /// The name of the flag that names the file.

@@ -8,10 +8,11 @@ use super::endpoints::{Endpoints, read};
 use super::output::{Failure, Kind, Output, emit};
 use super::words::{from_json, shown};
 use super::{ClientFlags, ask, follow};
-use clap::{Args, Subcommand, value_parser};
+use clap::{Args, Subcommand};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_kv::MAX_LEASE_SECONDS;
+use raftwerk_server::options::units;
 use raftwerk_wire::lease::{LeaseDetails, LeaseList, LeaseTime, NewLease};
 use serde_json::json;
 use std::process::ExitCode;
@@ -28,7 +29,7 @@ pub enum What {
     /// Grant a lease, and print its id.
     Grant {
         /// How long it lasts unless it is kept alive.
-        #[arg(value_parser = value_parser!(u64).range(1..=MAX_LEASE_SECONDS))]
+        #[arg(value_parser = units::within::<u64>(units::seconds, 1..=MAX_LEASE_SECONDS))]
         seconds: u64,
         /// Its id [default: the store chooses one].
         #[arg(long, value_parser = 1..)]

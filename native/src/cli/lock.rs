@@ -14,9 +14,10 @@ use super::endpoints::{Endpoints, PAUSE};
 use super::lease::{self, Keeper};
 use super::output::{Failure, Output, complain, emit};
 use super::words::shown;
-use clap::{Args, value_parser};
+use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::Method;
+use raftwerk_server::options::units;
 use raftwerk_server::signals::Signals;
 use raftwerk_wire::client::Item;
 use raftwerk_wire::lease::NewLease;
@@ -66,10 +67,11 @@ pub struct LockFlags {
 pub struct HoldFlags {
     /// Time of the lease: if this process dies, the next contender waits this long.
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
-    #[arg(value_parser = value_parser!(u64).range(2..=86_400))]
+    #[arg(value_parser = units::within::<u64>(units::seconds, 2..=86_400))]
     ttl: u64,
     /// Wait at most this long for other contenders; 0: not at all [default: no limit].
     #[arg(long, value_name = "SECONDS")]
+    #[arg(value_parser = units::within::<u32>(units::seconds, 0..=u32::MAX.into()))]
     wait: Option<u32>,
     #[command(flatten)]
     pub(super) reach: ClientFlags,

@@ -14,7 +14,7 @@ use raftwerk_disk::identity::{JOINING_FILE, private};
 use raftwerk_net::tls::TlsOptions;
 use raftwerk_server::logging::{self, LogOptions};
 use raftwerk_server::options::names::NameOptions;
-use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions};
+use raftwerk_server::options::{DEFAULT_LISTEN, NodeOptions, units};
 use raftwerk_server::signals::{Signals, survive_hangup};
 use raftwerk_server::{Ending, set_aside_if_removed};
 use std::os::unix::process::CommandExt;
@@ -68,11 +68,11 @@ pub struct NodeFlags {
     autopilot: Option<u64>,
     /// With --autopilot, --expect or ranges: how long a node must be connected and up to date before
     /// it becomes a voter or gets replicas [default: 10000].
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
     autopilot_stable_ms: Option<u64>,
     /// With --autopilot, --expect or ranges: how long a node must be silent before it is replaced
     /// [default: 30000].
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
     autopilot_dead_ms: Option<u64>,
     /// Additional host names under which browsers may open this node. Addresses, localhost and the
     /// names of the cluster's nodes always work.
@@ -81,14 +81,14 @@ pub struct NodeFlags {
     /// Enable /v1/chaos, with which anyone can cut links and fire timers over HTTP.
     #[arg(long)]
     enable_chaos: bool,
-    /// Interval between the heartbeats of a leader.
-    #[arg(long, value_name = "MS")]
+    /// Interval between the heartbeats of a leader [default: 50].
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
     heartbeat_ms: Option<u64>,
-    /// Shortest time without a leader before an election.
-    #[arg(long, value_name = "MS")]
+    /// Shortest time without a leader before an election [default: 500].
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
     election_ms_min: Option<u64>,
-    /// Longest time without a leader before an election.
-    #[arg(long, value_name = "MS")]
+    /// Longest time without a leader before an election [default: twice the shortest].
+    #[arg(long, value_name = "MS", value_parser = units::millis)]
     election_ms_max: Option<u64>,
     /// Let the leader serve ?read=lease without asking the others. Must be set on all nodes of a
     /// cluster or on none, with the same --election-ms-min. Safe only where clocks never stop: in a
@@ -104,7 +104,7 @@ pub struct NodeFlags {
     #[arg(long, value_name = "ENTRIES")]
     snapshot_entries: Option<u64>,
     /// Or after this many bytes of entries [default: 67108864].
-    #[arg(long, value_name = "BYTES")]
+    #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
     snapshot_bytes: Option<u64>,
     /// How many entries before the end of a snapshot to keep, for nodes that are slightly behind
     /// [default: a tenth of --snapshot-entries, 10000 at most].
@@ -113,7 +113,7 @@ pub struct NodeFlags {
     /// Disk space to reserve, in bytes. When the disk is full, the node uses it to keep running,
     /// but as leader refuses writes of clients until there is space again. 0: none [default:
     /// 25165824; 20971520 at least].
-    #[arg(long, value_name = "BYTES")]
+    #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
     disk_reserve: Option<u64>,
     /// Further addresses for clients, each http:// or https://. Without a value: etcd's usual
     /// address, 127.0.0.1:2379.
@@ -136,13 +136,14 @@ pub struct NodeFlags {
     #[arg(long, value_name = "VERSION", value_parser = version)]
     etcd_version: Option<String>,
     /// Size of the store above which it takes no more data [default: 0, no limit].
-    #[arg(long, value_name = "BYTES")]
+    #[arg(long, value_name = "BYTES", value_parser = units::bytes)]
     quota_bytes: Option<u64>,
     /// Write backups to this folder, which should be on another disk than the data.
     #[arg(long, value_name = "DIR")]
     backup_dir: Option<PathBuf>,
     /// Time between two of these backups [default: 3600].
-    #[arg(long, value_name = "SECONDS", requires = "backup_dir", value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
+    #[arg(long, value_name = "SECONDS", requires = "backup_dir")]
+    #[arg(value_parser = units::within::<u64>(units::seconds, 1..=31_536_000))]
     backup_interval: Option<u64>,
     /// How many of these backups are kept [default: 24].
     #[arg(long, value_name = "FILES", requires = "backup_dir", value_parser = clap::value_parser!(u16).range(1..))]
@@ -151,8 +152,8 @@ pub struct NodeFlags {
     /// wait [default: 32768, which is also the most].
     #[arg(long, value_name = "CALLS", value_parser = clap::value_parser!(u32).range(1..))]
     max_concurrent_streams: Option<u32>,
-    /// How long the token of a user is valid.
-    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=31_536_000))]
+    /// How long the token of a user is valid [default: 300].
+    #[arg(long, value_name = "SECONDS", value_parser = units::within::<u64>(units::seconds, 1..=31_536_000))]
     token_seconds: Option<u64>,
     #[command(flatten)]
     placement: raftwerk_server::options::placement::PlacementOptions,

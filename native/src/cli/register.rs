@@ -14,6 +14,7 @@ use hyper::http::Method;
 use raftwerk_api::dns::{DOMAIN, RECORD_BYTES, key_of};
 use raftwerk_disk::identity::new_id;
 use raftwerk_peers::seeds;
+use raftwerk_server::options::units;
 use raftwerk_server::signals::Signals;
 use raftwerk_wire::lease::NewLease;
 use serde_json::json;
@@ -56,7 +57,7 @@ pub struct RegisterFlags {
     text: Option<String>,
     /// Time of the lease: if this process dies, the record stays this long.
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
-    #[arg(value_parser = value_parser!(u64).range(2..=86_400))]
+    #[arg(value_parser = units::within::<u64>(units::seconds, 2..=86_400))]
     ttl: u64,
     #[command(flatten)]
     pub(super) reach: ClientFlags,

@@ -67,7 +67,7 @@ fn what_is_wrong_is_said() {
 fn a_node_is_described_by_its_flags() {
     let line = "node --id 2 --data d --listen 127.0.0.1:7902 --advertise http://h:7902 \
                 --cluster 00ff --initial-cluster 1=http://h:7901,2=http://h:7902 --enable-chaos \
-                --heartbeat-ms 20 --election-ms-min 200 --election-ms-max 400";
+                --heartbeat-ms 20 --election-ms-min 200ms --election-ms-max 0.4s";
     let Ok(Verb::Node(flags)) = parse(line) else {
         panic!("node")
     };

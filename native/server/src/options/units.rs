@@ -1,0 +1,86 @@
+//! Parsers for flags that take a duration or a size. A bare number has the unit of its flag.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// Milliseconds, such as `250` or `5s`.
+///
+/// # Errors
+/// What it must look like.
+pub fn millis(text: &str) -> Result<u64, String> {
+    count(text, Duration::from_millis(1), "milliseconds")
+}
+
+/// Seconds, such as `90` or `1m30s`.
+///
+/// # Errors
+/// What it must look like.
+pub fn seconds(text: &str) -> Result<u64, String> {
+    count(text, Duration::from_secs(1), "seconds")
+}
+
+/// Bytes, such as `1024`, `2GB` (powers of 1,000) or `2GiB` (powers of 1,024).
+///
+/// # Errors
+/// What it must look like.
+pub fn bytes(text: &str) -> Result<u64, String> {
+    // The library would round a fraction of a byte.
+    let has_unit = text.ends_with(char::is_alphabetic);
+    let size = text.parse().ok();
+    size.or_else(|| parse_size::parse_size(text).ok().filter(|_| has_unit))
+        .ok_or_else(|| "it must be a number of bytes, or a size such as 64MiB or 2GB".to_string())
+}
+
+/// One of these parsers, for a flag with bounds.
+pub fn within<T: TryFrom<u64>>(
+    parse: fn(&str) -> Result<u64, String>,
+    bounds: RangeInclusive<u64>,
+) -> impl Fn(&str) -> Result<T, String> + Clone {
+    move |text| {
+        let number = parse(text)?;
+        let fitting = T::try_from(number)
+            .ok()
+            .filter(|_| bounds.contains(&number));
+        fitting.ok_or_else(|| format!("{number} is not in {bounds:?}"))
+    }
+}
+
+fn count(text: &str, unit: Duration, name: &str) -> Result<u64, String> {
+    let with_unit = || {
+        let (all, one) = (
+            humantime::parse_duration(text).ok()?.as_nanos(),
+            unit.as_nanos(),
+        );
+        u64::try_from(all / one).ok().filter(|_| all % one == 0)
+    };
+    text.parse().ok().or_else(with_unit).ok_or_else(|| {
+        format!("it must be a whole number of {name}, bare or with units such as 30s or 1h30m")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bare_number_has_the_unit_of_its_flag_and_nothing_is_rounded() {
+        assert_eq!(
+            ["250", "5s", "1.5s"].map(millis),
+            [250, 5_000, 1_500].map(Ok)
+        );
+        assert_eq!(["90", "1m30s", "2000ms"].map(seconds), [90, 90, 2].map(Ok));
+        assert_eq!(
+            ["7", "2GB", "2 GiB"].map(bytes),
+            [7, 2_000_000_000, 2 << 30].map(Ok)
+        );
+        for wrong in ["", "-1", "1.5", "500ms", "2GB", "99999999999999999999"] {
+            assert!(seconds(wrong).unwrap_err().contains("seconds"), "{wrong}");
+        }
+        for wrong in ["", "-1", "1.5", "5s", "99EB"] {
+            assert!(bytes(wrong).is_err(), "{wrong}");
+        }
+        let bounded = within::<u8>(seconds, 1..=60);
+        assert_eq!(bounded("1m"), Ok(60));
+        assert!(bounded("61").is_err() && bounded("0s").is_err());
+    }
+}
