@@ -31,7 +31,7 @@ pub mod start;
 pub use join::aside::set_aside_if_removed;
 pub use start::Node;
 
-use crate::options::{DEFAULT_LISTEN, NodeOptions};
+use crate::options::NodeOptions;
 use crate::signals::Signals;
 use raftwerk_channels::error::NodeError;
 use raftwerk_net::client::Client;
@@ -105,7 +105,8 @@ pub async fn run(mut options: NodeOptions, mut signals: Signals) -> Result<Endin
 /// Starts a node. Reading the log may take long and must not delay signals; it may be interrupted
 /// at any moment. Also returns a client for the nodes of `--join`.
 async fn begin(options: &mut NodeOptions) -> Result<(Node, Client), NodeError> {
-    check_early(options)?;
+    options.check_early()?;
+    options.check_data()?;
     let listener = start::listen(options.listen)?;
     let mut client = Client::default();
     if !options.join.is_empty() {
@@ -125,19 +126,4 @@ async fn begin(options: &mut NodeOptions) -> Result<(Node, Client), NodeError> {
     let started = spawn_blocking(move || Node::start(options, listener)).await;
     let node = started.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))?;
     Ok((node, client))
-}
-
-/// Finds mistakes in the flags before the node waits for its id or its address.
-fn check_early(options: &NodeOptions) -> Result<(), NodeError> {
-    let mut complete = options.clone();
-    if options.names.assigned_id {
-        complete.id = options.id.max(1);
-    }
-    if !options.join.is_empty() {
-        complete
-            .advertise
-            .get_or_insert(format!("http://{DEFAULT_LISTEN}"));
-    }
-    complete.check().map_err(NodeError::Options)?;
-    options.check_data()
 }

@@ -4,6 +4,7 @@
 //! describes each in one sentence that names the flag.
 
 mod api;
+mod early;
 mod listen;
 pub mod names;
 pub mod paths;
@@ -208,8 +209,7 @@ impl NodeOptions {
     }
 
     /// The errors that do not depend on the node's place in its cluster.
-    #[must_use]
-    pub fn wrong_values(&self) -> Vec<String> {
+    fn wrong_values(&self) -> Vec<String> {
         let (config, mut wrong) = (self.config(0), Vec::new());
         if let Err(reasons) = config.validate() {
             wrong.extend(reasons.iter().map(|why| with_flags(why)));

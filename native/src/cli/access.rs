@@ -9,6 +9,7 @@ use clap::Args;
 use hyper::body::Bytes;
 use hyper::http::{HeaderMap, HeaderValue, Method, header};
 use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission};
+use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 use std::io::{BufRead, IsTerminal, Read};
 
@@ -76,8 +77,18 @@ pub async fn access(to: &Endpoints, change: Option<&AccessChange>) -> Result<Out
     if change["password"] == "-" {
         change["password"] = read_password()?.into();
     }
-    to.ask(Method::POST, PATH, change.to_string().into())
-        .await?;
+    let asked = to.ask(Method::POST, PATH, change.to_string().into()).await;
+    asked.map_err(|mut failure| {
+        // Whoever has swapped two names needs to see which was taken for which.
+        if failure.answer == Some(ErrorKind::NotPossible) {
+            let named = |kind| Some(format!("{kind} {}", change.get(kind)?));
+            let names: Vec<String> = ["user", "role"].into_iter().filter_map(named).collect();
+            if !names.is_empty() {
+                failure.detail += &format!(" ({})", names.join(", "));
+            }
+        }
+        failure
+    })?;
     Ok(Output::line(json!({}), "done".to_string()))
 }
 

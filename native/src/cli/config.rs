@@ -6,7 +6,7 @@
 mod file;
 
 use super::node::NodeFlags;
-use super::output::{Failure, Output};
+use super::output::{Failure, Output, warn};
 use super::{Verb, variables};
 use clap::parser::ValueSource;
 use clap::{Arg, Args, Command};
@@ -70,6 +70,15 @@ fn name(flag: &Arg) -> &str {
     flag.get_long().unwrap_or_default()
 }
 
+/// The default that the help of a flag names.
+fn default_of(flag: &Arg) -> String {
+    let help = flag.get_help().map(ToString::to_string).unwrap_or_default();
+    let named = help
+        .split_once("[default: ")
+        .and_then(|(_, rest)| rest.split_once(']'));
+    named.map_or("-", |(default, _)| default).to_string()
+}
+
 impl Settings {
     /// Reads all sources, if these words run `node` or `config`.
     ///
@@ -129,8 +138,8 @@ impl Settings {
         added.filter_map(Setting::word)
     }
 
-    /// The values that `node` would refuse. Those that are missing may still be added.
-    fn check(&self) -> Result<(), String> {
+    /// The errors and the warnings that `node` would have. What is missing may still be added.
+    fn check(&self) -> Result<Vec<String>, String> {
         let given = self.0.iter().filter(|one| one.source != Source::Default);
         let lacks_data = !given.clone().any(|one| name(&one.flag) == "data");
         let start = ["raftwerk", "node"].into_iter();
@@ -138,8 +147,8 @@ impl Settings {
             .chain(lacks_data.then_some("--data=."))
             .map(OsString::from);
         match super::parse(start.chain(given.filter_map(Setting::word))) {
-            Ok(Verb::Node(flags)) => flags.check_values(),
-            Ok(_) => Ok(()),
+            Ok(Verb::Node(flags)) => flags.check(!lacks_data),
+            Ok(_) => Ok(Vec::new()),
             Err(why) => Err(why.to_string()),
         }
     }
@@ -149,7 +158,8 @@ impl Settings {
     /// # Errors
     /// A node would refuse one of them.
     pub fn show(&self) -> Result<Output, Failure> {
-        self.check().map_err(|why| Failure::new("usage", why))?;
+        let warnings = self.check().map_err(|why| Failure::new("usage", why))?;
+        warnings.iter().for_each(|warning| warn(warning));
         let (mut all, mut lines) = (Map::new(), Vec::new());
         let lengths = self.0.iter().map(|one| name(&one.flag).len());
         let width = lengths.max().unwrap_or_default();
@@ -172,7 +182,7 @@ impl Settings {
             all.insert(name.into(), json!({"value": value, "source": source}));
             lines.push(format!(
                 "{name:width$}  {source:13}{}",
-                value.as_deref().unwrap_or("-")
+                value.as_deref().unwrap_or(&default_of(flag))
             ));
         }
         Ok(Output::line(all.into(), lines.join("\n")))

@@ -8,7 +8,6 @@ use crate::ui;
 use clap::Args;
 use listen::Listen;
 use previous_run::PreviousRun;
-use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::{JOINING_FILE, private};
 use raftwerk_net::tls::TlsOptions;
@@ -242,17 +241,18 @@ impl NodeFlags {
         })
     }
 
-    /// Checks the values that do not depend on the node's place in its cluster.
+    /// Runs those checks of a node that change nothing; returns its warnings.
     ///
     /// # Errors
-    /// Why a node would refuse them.
-    pub fn check_values(self) -> Result<(), String> {
-        let mut options = self.given()?;
-        options.id = options.id.max(1);
-        match options.wrong_values() {
-            wrong if wrong.is_empty() => Ok(()),
-            wrong => Err(NodeError::Options(wrong).to_string()),
+    /// Why a node would refuse these flags.
+    pub fn check(self, has_data: bool) -> Result<Vec<String>, String> {
+        let options = self.given()?;
+        if has_data {
+            options.check_data().map_err(|why| why.to_string())?;
         }
+        let warnings = options.gaps();
+        options.check_given().map_err(|why| why.to_string())?;
+        Ok(warnings)
     }
 
     /// The options of the node, from its flags and from its data directory.

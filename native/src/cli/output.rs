@@ -29,6 +29,11 @@ pub struct Failure {
     pub detail: String,
 }
 
+/// A warning, on standard error.
+pub fn warn(text: &str) {
+    complain(&format!("raftwerk: WARNING: {text}"));
+}
+
 impl Output {
     /// A line for people, and JSON.
     pub fn line(json: Value, line: String) -> Output {

@@ -22,6 +22,8 @@ const LAG: Duration = Duration::from_millis(700);
 /// Pause before all are asked again when none answered.
 const PAUSE: Duration = Duration::from_millis(100);
 
+const NEEDS_USER: &str = "it needs a valid user: use --user NAME:PASSWORD";
+
 /// The status of a node, or why there is none.
 type Report = Result<Status, String>;
 
@@ -104,6 +106,13 @@ async fn endpoints(to: &Endpoints) -> Result<BTreeMap<String, Report>, Failure> 
         if answers.values().any(Result::is_ok) {
             return Ok(answers);
         }
+        let refuses = |report: &Report| report.as_ref().is_err_and(|why| why == NEEDS_USER);
+        if let Some((url, _)) = answers.iter().find(|(_, report)| refuses(report)) {
+            return Err(Failure::new(
+                "unauthenticated",
+                format!("{url}: {NEEDS_USER}"),
+            ));
+        }
         if Instant::now() + PAUSE >= until {
             let reasons = answers.iter().filter_map(|(url, report)| {
                 let why = report.as_ref().err()?;
@@ -143,7 +152,7 @@ async fn ask(to: &Endpoints, url: &str, patience: Duration) -> Report {
     let answer = to.ask_one(&url, patience).await;
     let answer = answer.map_err(|why| why.to_string())?;
     if answer.status == 401 {
-        return Err("it needs a valid user: use --user NAME:PASSWORD".to_string());
+        return Err(NEEDS_USER.to_string());
     }
     if !answer.status.is_success() {
         return Err(format!("it answered {}", answer.status));

@@ -11,6 +11,7 @@ use raftwerk_api::limits::TXN_BYTES;
 use raftwerk_wire::transaction::{StepResult, Txn, TxnResult};
 use serde_json::json;
 use std::io::Read;
+use std::path::Path;
 
 pub const HELP: &str = "\
 Take a lock, and write a key only together with it:
@@ -36,21 +37,20 @@ pub struct TxnFlags {
 
 /// `txn JSON`.
 pub async fn txn(to: &Endpoints, flags: &TxnFlags) -> Result<Output, Failure> {
-    let mut text = flags.transaction.clone();
-    if text == "-" {
-        text.clear();
-        // One byte more than allowed is enough to notice that it is too long.
-        let limit = TXN_BYTES as u64 + 1;
-        let done = std::io::stdin()
-            .lock()
-            .take(limit)
-            .read_to_string(&mut text);
-        done.map_err(|why| Failure::new("input", format!("cannot read the transaction: {why}")))?;
-    }
+    let text = match flags.transaction.as_str() {
+        "-" => read_input().map_err(|why| Failure::new("input", why))?,
+        text => text.to_string(),
+    };
     // A mistake is found here even if there is no leader.
     serde_json::from_str::<Txn>(&text).map_err(|error| {
-        let why = format!("this is not a transaction: {error}; see `raftwerk help txn`");
-        Failure::new("bad_txn", why)
+        let advice = match Path::new(&text).is_file() {
+            true => "to read a file, use `raftwerk txn - < FILE`",
+            false => "see `raftwerk help txn`",
+        };
+        Failure::new(
+            "bad_txn",
+            format!("this is not a transaction: {error}; {advice}"),
+        )
     })?;
     let (_, answer) = to.ask(Method::POST, "/v1/txn", Bytes::from(text)).await?;
     let result: TxnResult = read(&answer)?;
@@ -65,6 +65,20 @@ pub async fn txn(to: &Endpoints, flags: &TxnFlags) -> Result<Output, Failure> {
         plain: plain.into_bytes(),
         note: None,
     })
+}
+
+fn read_input() -> Result<String, String> {
+    // One byte more than allowed is enough to notice that it is too long.
+    let (mut input, mut bytes) = (std::io::stdin().take(TXN_BYTES as u64 + 1), Vec::new());
+    let length = input.read_to_end(&mut bytes);
+    if length.map_err(|why| format!("cannot read the transaction: {why}"))? > TXN_BYTES {
+        return Err(format!(
+            "a transaction has at most {TXN_BYTES} bytes of JSON"
+        ));
+    }
+    let text = String::from_utf8(bytes).map_err(|_| "the transaction is not UTF-8 text")?;
+    // Some editors begin a file with a byte order mark.
+    Ok(text.trim_start_matches('\u{feff}').to_string())
 }
 
 /// What was read, one key per line as in `list`, and what was deleted.

@@ -2,7 +2,8 @@
 
 use super::files::{Files, at};
 use super::self_signed::SelfSignedVerifier;
-use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, authority, provider};
+use super::{ClientTlsOptions, NODE_PROTOCOL, Sources, TlsOptions, authority, provider};
+use std::path::PathBuf;
 use std::sync::Arc;
 use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use tokio_rustls::rustls::pki_types::{
@@ -138,6 +139,35 @@ impl Configs {
             nodes: nodes.transpose()?,
             files,
         })
+    }
+}
+
+impl TlsOptions {
+    /// Reads the files as a node does, but makes no authority. `nodes`: they use TLS among themselves.
+    ///
+    /// # Errors
+    /// Which file cannot be used, and why.
+    pub fn check_files(&self, nodes: bool) -> Result<(), String> {
+        if !self.need_authority(nodes) {
+            let sources = Sources {
+                given: self.clone(),
+                folder: PathBuf::new(),
+                hosts: Vec::new(),
+                node_host: nodes.then(String::new),
+            };
+            return Configs::read(&sources).map(drop);
+        }
+        let mut files = Files::default();
+        if let (Some(cert), Some(key)) = (&self.tls_cert, &self.tls_key) {
+            files.identity(cert, key)?;
+        }
+        if let Some(path) = &self.client_ca {
+            files.authorities(path)?;
+        }
+        if let Some(path) = &self.client_crl {
+            files.revocations(path)?;
+        }
+        Ok(())
     }
 }
 

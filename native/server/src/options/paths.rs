@@ -28,7 +28,7 @@ impl NodeOptions {
     ///
     /// # Errors
     /// It is neither the directory of a node, nor a place for a new one.
-    pub(crate) fn check_data(&self) -> Result<(), NodeError> {
+    pub fn check_data(&self) -> Result<(), NodeError> {
         location::check(&self.data, Owner::Node, &self.named_files()).map_err(NodeError::Data)
     }
 }

@@ -79,6 +79,7 @@ pub fn bounds(text: &str) -> Result<(String, String), String> {
 
 fn range(text: &str) -> Result<RangeChange, String> {
     let (range, keys) = text
+        .trim_start()
         .split_once('=')
         .ok_or("it must look like NAME=FROM..TO")?;
     let (name, (from, to)) = (name(range)?, bounds(keys)?);
@@ -87,6 +88,7 @@ fn range(text: &str) -> Result<RangeChange, String> {
 
 fn port(text: &str) -> Result<(u16, String), String> {
     let pair = text
+        .trim()
         .split_once('=')
         .and_then(|(port, range)| Some((port.parse().ok()?, range)));
     let (port, range) = pair.ok_or("it must look like PORT=NAME")?;

@@ -59,6 +59,16 @@ fn a_mistake_in_the_file_is_named() {
             &b"id = 1\nlisen = ':1'"[..],
             "node.toml: line 2: unknown setting",
         ),
+        (
+            b"id = 2\ninitial-cluster = '1=:1'",
+            "does not name this node",
+        ),
+        (b"client-ca = 'ca.pem'", "needs TLS"),
+        (
+            b"listen = 'https://:1'\nclient-ca = 'ca.pem'",
+            "ca.pem cannot be used",
+        ),
+        (b"quota-bytes = '2 apples'", "such as 64MiB"),
         (b"id = -1", "not valid for id"),
         (b"data = '~/raft'", "a shell"),
         (b"id = [1]", "the type array"),

@@ -22,7 +22,7 @@ fn a_watch_passes_nginx_and_its_header_is_never_ahead_of_its_events() {
 #[test]
 fn any_user_lists_alarms_and_a_watch_is_told_that_its_token_is_not_valid() {
     let site = Site::new();
-    let _node = site.node(1, ALONE);
+    let _node = site.node(1, &format!("{ALONE} --etcd-listen @2"));
     for change in [
         "add-user root pw",
         "grant root root",
@@ -31,6 +31,9 @@ fn any_user_lists_alarms_and_a_watch_is_told_that_its_token_is_not_valid() {
     ] {
         site.says(&format!("access {change} --timeout 60 --endpoint @1"), DONE);
     }
+    site.says("status --timeout 600 --endpoint @2", "needs a valid user");
+    let swapped = "access grant root ada --user root:pw --endpoint @1";
+    site.says(swapped, r#"(user "root", role "ada")"#);
     let alarm = |action| format!(r#"-d {{"action":"{action}"}} http://@1/v3/maintenance/alarm"#);
     site.answers(&alarm("GET"), "user name is empty");
     site.answers(&format!("-u ada:pw {}", alarm("GET")), "200 OK");

@@ -27,3 +27,23 @@ async fn a_transaction_prints_what_it_did() {
     }
     assert_eq!(code(&run(&fleet, &["get", "lock", "--revision", "9"])), 2);
 }
+
+#[test]
+fn a_mistake_in_passing_a_transaction_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("t.json");
+    let long = " ".repeat(4 << 20);
+    for (word, text, part) in [
+        (file.to_str().unwrap(), "{}", "txn - < FILE"),
+        ("-", &long, "at most"),
+        ("-", "\u{feff}{\"iff\":[]}", "iff"),
+    ] {
+        std::fs::write(&file, text).unwrap();
+        let mut txn = std::process::Command::new(crate::rig::PROGRAM);
+        txn.args(["txn", word])
+            .stdin(std::fs::File::open(&file).unwrap());
+        let output = txn.output().unwrap();
+        let why = String::from_utf8_lossy(&output.stderr);
+        assert!(code(&output) == 1 && why.contains(part), "{why}");
+    }
+}
