@@ -255,11 +255,14 @@ fn invalid(why: String) -> clap::Error {
 /// Runs the command of this process to its end.
 #[must_use]
 pub fn main() -> ExitCode {
-    let words: Vec<_> = std::env::args_os().collect();
-    let settings = match config::Settings::read(Cli::command(), &words) {
+    let mut words: Vec<_> = std::env::args_os().collect();
+    let settings = match config::Settings::read(Cli::command(), &mut words) {
         Ok(settings) => settings,
         Err(why) => return refused(&invalid(why)),
     };
+    for warning in &settings.warnings {
+        output::warn(warning);
+    }
     let verb = match parse(words.into_iter().chain(settings.words())) {
         Ok(verb) => verb,
         Err(error) => return refused(&error),

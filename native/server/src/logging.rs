@@ -31,17 +31,21 @@ pub struct LogOptions {
     log_format: LogFormat,
 }
 
+// The aliases are the values that only etcd has.
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum LogLevel {
+    #[value(aliases = ["panic", "fatal"])]
     Error,
     Warn,
     #[default]
+    #[value(alias = "debug")]
     Info,
 }
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum LogFormat {
     #[default]
+    #[value(alias = "console")]
     Text,
     Json,
 }

@@ -1,8 +1,9 @@
 //! The flags of a node from three sources: the command line before the environment before a file.
 //!
 //! Values of the other two sources are appended to the command line. So every flag of `node` can be
-//! set in all three ways, and one parser checks them.
+//! set in all three ways, and one parser checks them. The settings of etcd come last (`etcd`).
 
+mod etcd;
 mod file;
 
 use super::node::NodeFlags;
@@ -10,6 +11,7 @@ use super::output::{Failure, Output, warn};
 use super::{Verb, variables};
 use clap::parser::ValueSource;
 use clap::{Arg, Args, Command};
+use etcd::EtcdSettings;
 use serde_json::{Map, json};
 use std::error::Error;
 use std::ffi::{OsStr, OsString};
@@ -25,7 +27,10 @@ TOML file of --config:
 
 Durations and sizes take units, such as 5s or 2GB; a bare number has the unit that the flag names.
 
-A flag overrides the environment, which overrides the file. `raftwerk config` shows the result.";
+A flag overrides the environment, which overrides the file. `raftwerk config` shows the result.
+
+A node also takes etcd's flags, its YAML file (--config-file) and, without --data, its ETCD_
+variables. docs/moving-from-etcd.md says what becomes of each.";
 
 /// The name of the flag that names the file.
 const CONFIG: &str = "config";
@@ -41,7 +46,11 @@ pub struct ConfigFlags {
 
 /// The values of all flags of a node. It is empty for other commands.
 #[derive(Debug, Default)]
-pub struct Settings(Vec<Setting>);
+pub struct Settings {
+    all: Vec<Setting>,
+    /// About settings that have no effect.
+    pub warnings: Vec<String>,
+}
 
 #[derive(Debug)]
 struct Setting {
@@ -56,6 +65,7 @@ enum Source {
     Flag,
     Environment,
     File,
+    Etcd,
     Default,
 }
 
@@ -64,6 +74,10 @@ pub fn flags() -> Vec<Arg> {
     let node = NodeFlags::augment_args(Command::new("node"));
     let shown = node.get_arguments().filter(|flag| !flag.is_hide_set());
     shown.map(|flag| flag.clone().required(false)).collect()
+}
+
+fn is_flag(wanted: &str) -> bool {
+    flags().iter().any(|flag| name(flag) == wanted)
 }
 
 fn name(flag: &Arg) -> &str {
@@ -80,21 +94,24 @@ fn default_of(flag: &Arg) -> String {
 }
 
 impl Settings {
-    /// Reads all sources, if these words run `node` or `config`.
+    /// Reads all sources, if these words run `node` or `config`. Takes the flags of etcd out of them.
     ///
     /// # Errors
     /// A value of the environment or of the file is wrong.
-    pub fn read(program: Command, words: &[OsString]) -> Result<Settings, String> {
+    pub fn read(program: Command, words: &mut Vec<OsString>) -> Result<Settings, String> {
+        let is_node = words
+            .get(1)
+            .is_some_and(|verb| verb == "node" || verb == "config");
+        // The nodes of `play` must not take over what is meant for another node.
+        if !is_node || words.iter().any(|word| word == "--exit-with-parent") {
+            return Ok(Self::default());
+        }
+        let etcd = EtcdSettings::take_flags(words);
         // A flag that is missing may still come from another source.
-        let matches = program.ignore_errors(true).try_get_matches_from(words);
+        let matches = program.ignore_errors(true).try_get_matches_from(&*words);
         let matches = matches.unwrap_or_default();
-        let given = match matches.subcommand() {
-            // The nodes of `play` must not take over what is meant for another node.
-            _ if words.iter().any(|word| word == "--exit-with-parent") => {
-                return Ok(Self::default());
-            }
-            Some(("node" | "config", given)) => given,
-            _ => return Ok(Self::default()),
+        let Some((_, given)) = matches.subcommand() else {
+            return Ok(Self::default());
         };
         let mut settings = Settings::default();
         for flag in flags() {
@@ -116,31 +133,36 @@ impl Settings {
                 let offered = setting.offer(value, Source::Environment);
                 offered.map_err(|why| format!("{variable}: {why}"))?;
             }
-            settings.0.push(setting);
+            settings.all.push(setting);
         }
         if let Some(path) = settings.find(CONFIG).and_then(|file| file.value.clone()) {
             let read = file::read(Path::new(&path), &mut settings);
             read.map_err(|why| format!("{}: {why}", path.display()))?;
         }
+        etcd.apply(&mut settings)?;
         Ok(settings)
     }
 
-    fn find(&mut self, wanted: &str) -> Option<&mut Setting> {
-        self.0.iter_mut().find(|one| name(&one.flag) == wanted)
+    fn get(&self, wanted: &str) -> Option<&Setting> {
+        self.all.iter().find(|one| name(&one.flag) == wanted)
     }
 
-    /// What the environment and the file add to the command line.
+    fn find(&mut self, wanted: &str) -> Option<&mut Setting> {
+        self.all.iter_mut().find(|one| name(&one.flag) == wanted)
+    }
+
+    /// What the other sources add to the command line.
     pub fn words(&self) -> impl Iterator<Item = OsString> {
         let added = self
-            .0
+            .all
             .iter()
-            .filter(|one| matches!(one.source, Source::Environment | Source::File));
+            .filter(|one| !matches!(one.source, Source::Flag | Source::Default));
         added.filter_map(Setting::word)
     }
 
     /// The errors and the warnings that `node` would have. What is missing may still be added.
     fn check(&self) -> Result<Vec<String>, String> {
-        let given = self.0.iter().filter(|one| one.source != Source::Default);
+        let given = self.all.iter().filter(|one| one.source != Source::Default);
         let lacks_data = !given.clone().any(|one| name(&one.flag) == "data");
         let start = ["raftwerk", "node"].into_iter();
         let start = start
@@ -161,18 +183,19 @@ impl Settings {
         let warnings = self.check().map_err(|why| Failure::new("usage", why))?;
         warnings.iter().for_each(|warning| warn(warning));
         let (mut all, mut lines) = (Map::new(), Vec::new());
-        let lengths = self.0.iter().map(|one| name(&one.flag).len());
+        let lengths = self.all.iter().map(|one| name(&one.flag).len());
         let width = lengths.max().unwrap_or_default();
         for Setting {
             flag,
             value,
             source,
-        } in &self.0
+        } in &self.all
         {
             let source = match source {
                 Source::Flag => "flag",
                 Source::Environment => "environment",
                 Source::File => "file",
+                Source::Etcd => "etcd",
                 Source::Default => "default",
             };
             let (name, value) = (

@@ -2,8 +2,7 @@
 //!
 //! They are not refused, since the environment is shared with other programs.
 
-use super::config;
-use super::output::complain;
+use super::{config, output};
 use raftwerk_api::login::supervisor;
 
 const PREFIX: &str = "RAFTWERK_";
@@ -16,19 +15,18 @@ const OF_CLIENTS: [&str; 7] = ["ENDPOINT", "USER", "CACERT", "CERT", "CERT_KEY",
 #[rustfmt::skip]
 const OF_THE_BUILD: [&str; 8] = ["AXE", "BASELINE", "BIN", "DIST", "NO_PAGE", "PAGE", "RELEASED", "SCHEMATHESIS"];
 
-/// Prints the warnings. A node may have taken the place of etcd, so it also names those of etcd.
+/// Prints the warnings.
 pub fn warn(is_node: bool) {
     for (name, _) in std::env::vars_os() {
         let name = name.to_string_lossy();
-        let is_unknown = match name.strip_prefix(PREFIX) {
-            Some(rest) => !is_known(&name, rest),
-            None => is_node && name.starts_with("ETCD_"),
-        };
+        let is_unknown = name
+            .strip_prefix(PREFIX)
+            .is_some_and(|rest| !is_known(&name, rest));
         if is_unknown && !is_from_kubernetes(&name) {
             let list = if is_node { "help node" } else { "help get" };
-            complain(&format!(
-                "raftwerk: WARNING: the variable {name} is unknown, and has no effect; `raftwerk \
-                 {list}` explains the variables"
+            output::warn(&format!(
+                "the variable {name} is unknown, and has no effect; `raftwerk {list}` explains the \
+                 variables"
             ));
         }
     }
@@ -40,7 +38,7 @@ pub fn of_flag(id: &str) -> String {
 }
 
 /// Kubernetes gives each pod variables for the services beside it, such as `RAFTWERK_PORT_7878_TCP`.
-fn is_from_kubernetes(name: &str) -> bool {
+pub fn is_from_kubernetes(name: &str) -> bool {
     let names_a_service = |word| ["PORT", "SERVICE"].contains(&word);
     std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() && name.split('_').any(names_a_service)
 }

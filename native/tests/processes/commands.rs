@@ -3,6 +3,7 @@
 mod access;
 mod between;
 mod config;
+mod etcd_flags;
 mod gateway;
 mod lease;
 mod lock;

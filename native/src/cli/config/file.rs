@@ -14,8 +14,14 @@ const FILE_BYTES: u64 = 64 << 10;
 /// Sets the flags that have no value yet.
 pub fn read(path: &Path, settings: &mut Settings) -> Result<(), String> {
     let text = text(path)?;
-    let entries: BTreeMap<Spanned<String>, Value> =
-        toml::from_str(&text).map_err(|why| why.to_string().trim_end().to_string())?;
+    let entries: BTreeMap<Spanned<String>, Value> = toml::from_str(&text).map_err(|why| {
+        let is_yaml = |line: &str| line.contains(": ") && !line.contains(['=', '#']);
+        let advice = match text.lines().any(is_yaml) {
+            true => "\nIt looks like YAML. For the file of etcd, use --config-file",
+            false => "",
+        };
+        format!("{}{advice}", why.to_string().trim_end())
+    })?;
     let mut seen = BTreeSet::new();
     for (key, value) in &entries {
         let line = 1 + text
@@ -32,7 +38,8 @@ pub fn read(path: &Path, settings: &mut Settings) -> Result<(), String> {
     Ok(())
 }
 
-fn text(path: &Path) -> Result<String, String> {
+/// The text of a config file.
+pub fn text(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES + 1).read_to_end(&mut bytes));
     if read.map_err(|why| format!("cannot read it: {why}"))? as u64 > FILE_BYTES {

@@ -69,6 +69,7 @@ fn a_mistake_in_the_file_is_named() {
             "ca.pem cannot be used",
         ),
         (b"quota-bytes = '2 apples'", "such as 64MiB"),
+        (b"name: a", "use --config-file"),
         (b"id = -1", "not valid for id"),
         (b"data = '~/raft'", "a shell"),
         (b"id = [1]", "the type array"),

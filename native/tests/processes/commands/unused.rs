@@ -116,7 +116,9 @@ fn a_flag_without_effect_and_a_word_for_the_shell_are_refused() {
 #[test]
 fn an_unknown_variable_gets_a_warning_and_fails_nothing() {
     let mut config = Command::new(PROGRAM);
-    config.arg("config").env_clear();
+    config
+        .args(["config", "--data", "/no/such/folder"])
+        .env_clear();
     for name in [
         "RAFTWERK_HEARTBEAT",
         "ETCD_NAME",

@@ -47,7 +47,12 @@ impl Site {
         let cluster = &self.addresses.cluster;
         let line =
             format!("node --id {id} --data n{id} --cluster {cluster} --disk-reserve 0 {flags}");
-        let mut command = self.command(PROGRAM, &line);
+        self.start(id, &line)
+    }
+
+    /// The same with a whole command line.
+    pub fn start(&self, id: u64, line: &str) -> Running {
+        let mut command = self.command(PROGRAM, line);
         command.stderr(File::create(self.path().join(format!("{id}.log"))).unwrap());
         let node = Running::start(command);
         self.logs(id, "listens on");
@@ -68,9 +73,11 @@ impl Site {
 
     /// The same for a request of curl.
     pub fn answers(&self, line: &str, words: &str) {
-        until(words, || {
-            self.run("curl", &format!("-sSi --noproxy * -m 3 {line}"))
-        });
+        until(words, || self.curl(line));
+    }
+
+    pub fn curl(&self, line: &str) -> String {
+        self.run("curl", &format!("-sSi --noproxy * -m 3 {line}"))
     }
 
     fn run(&self, program: &str, line: &str) -> String {

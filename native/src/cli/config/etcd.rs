@@ -1,0 +1,260 @@
+//! The flags, variables and YAML file of etcd, as a further source of a node's flags.
+//!
+//! Guarantee: each setting is translated, asks for what a node does anyway, gets a warning, or is
+//! refused. `table` says which.
+
+mod members;
+mod table;
+mod yaml;
+
+use super::{Settings, Source, file, is_flag};
+use crate::cli::variables::is_from_kubernetes;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::Path;
+use table::{Meaning, meaning};
+
+/// The settings of etcd that a node was given, by the names in `table`.
+#[derive(Debug, Default)]
+pub struct EtcdSettings(BTreeMap<String, Given>);
+
+#[derive(Debug)]
+struct Given {
+    value: String,
+    /// How it was written, for messages.
+    written: String,
+}
+
+/// The name of a flag in `table`.
+fn plain(name: &str) -> &str {
+    name.strip_prefix("experimental-").unwrap_or(name)
+}
+
+impl EtcdSettings {
+    /// Takes etcd's flags out of the command line of a node. Those that are also ours stay.
+    pub fn take_flags(words: &mut Vec<OsString>) -> EtcdSettings {
+        let mut taken = EtcdSettings::default();
+        let mut rest = std::mem::take(words).into_iter().peekable();
+        while let Some(word) = rest.next() {
+            let flag = word.to_str().and_then(|word| word.strip_prefix("--"));
+            let flag = flag.unwrap_or_default();
+            // A node has no arguments besides its flags, so a word that is not a flag is a value.
+            let next = rest.peek().and_then(|next| next.to_str());
+            let next = next.filter(|next| !next.starts_with('-') && !flag.contains('='));
+            let (name, value) = flag
+                .split_once('=')
+                .unwrap_or((flag, next.unwrap_or("true")));
+            let is_etcds = match name {
+                "initial-cluster" => !value.split(',').any(|one| crate::cli::member(one).is_ok()),
+                _ => meaning(plain(name)).is_some() && !is_flag(name),
+            };
+            if !is_etcds {
+                words.push(word);
+                continue;
+            }
+            // As in etcd, the last one counts.
+            taken.0.remove(plain(name));
+            taken.add(name, value, format!("--{name}"));
+            if next.is_some() {
+                rest.next();
+            }
+        }
+        taken
+    }
+
+    /// Adds the variables and the file, and sets those flags of the node that have no value yet.
+    ///
+    /// # Errors
+    /// Every setting that is refused, with what to use instead.
+    pub fn apply(mut self, settings: &mut Settings) -> Result<(), String> {
+        let has_own_data = settings.is_set("data");
+        self.read_variables(has_own_data, &mut settings.warnings);
+        if let Some(path) = self.value("config-file").map(str::to_string) {
+            self.read_file(&path)
+                .map_err(|why| format!("{path}: {why}"))?;
+        }
+        let refused = self.0.iter().filter_map(|(name, given)| {
+            let why = given.translate(name, settings).err()?;
+            Some(format!("{}: {why}", given.written))
+        });
+        let refused: Vec<String> = refused.collect();
+        if !refused.is_empty() {
+            return Err(refused.join("\n"));
+        }
+        let replaces_etcd = !has_own_data && !self.0.is_empty();
+        if replaces_etcd {
+            settings.offer("listen", "localhost:2380")?;
+            settings.offer("etcd-listen", "localhost:2379")?;
+        }
+        self.place(settings, replaces_etcd)
+    }
+
+    /// Takes a value, unless an earlier source has set one.
+    fn add(&mut self, name: &str, value: &str, written: String) {
+        if !value.is_empty() {
+            let value = value.to_string();
+            self.0
+                .entry(plain(name).to_string())
+                .or_insert(Given { value, written });
+        }
+    }
+
+    fn value(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(|given| given.value.as_str())
+    }
+
+    /// A node with `--data` may share its environment with an etcd, and must not take its ports.
+    fn read_variables(&mut self, has_own_data: bool, warnings: &mut Vec<String>) {
+        for (variable, value) in std::env::vars_os() {
+            let variable = variable.to_string_lossy();
+            let Some(name) = variable.strip_prefix("ETCD_") else {
+                continue;
+            };
+            let (name, written) = (
+                name.to_lowercase().replace('_', "-"),
+                format!("the variable {variable}"),
+            );
+            match meaning(plain(&name)) {
+                None if is_from_kubernetes(&variable) => {}
+                None => warnings.push(format!("{written} is unknown, and has no effect")),
+                Some(meaning) if has_own_data => warnings.push(format!(
+                    "{written} is not read, since the node has --data. In Raftwerk: {meaning}"
+                )),
+                Some(_) => self.add(&name, &value.to_string_lossy(), written),
+            }
+        }
+    }
+
+    fn read_file(&mut self, path: &str) -> Result<(), String> {
+        for (name, value) in yaml::read(&file::text(Path::new(path))?)? {
+            self.add(&name, &value, format!("{name} in {path}"));
+        }
+        Ok(())
+    }
+
+    /// Sets the flags with which a first member begins its cluster.
+    fn place(&self, settings: &mut Settings, replaces_etcd: bool) -> Result<(), String> {
+        let own = ["id", "join", "initial-cluster"];
+        if let Some(own) = own.into_iter().find(|own| settings.is_set(own)) {
+            let unused = self
+                .0
+                .iter()
+                .filter(|(name, _)| name.starts_with("initial-cluster"));
+            let unused = unused.map(|(_, given)| given.overridden_by(own));
+            settings.warnings.extend(unused);
+            return Ok(());
+        }
+        let name = settings.text("name").unwrap_or("default".to_string());
+        let url = settings.text("advertise");
+        let alone = format!(
+            "{name}={}",
+            url.as_deref().unwrap_or("http://localhost:2380")
+        );
+        let Some(list) = self
+            .value("initial-cluster")
+            .or(replaces_etcd.then_some(&alone))
+        else {
+            return Ok(());
+        };
+        let token = self
+            .value("initial-cluster-token")
+            .unwrap_or("etcd-cluster");
+        let flags = members::flags(list, token, &name);
+        let data = settings.text("data");
+        // The members may have changed since the first start, and the list with them.
+        let restarts = data.is_some_and(|data| Path::new(&data).join("identity.json").exists());
+        if restarts {
+            let mut own = flags
+                .iter()
+                .flatten()
+                .filter(|(flag, _)| *flag == "advertise");
+            return own.try_for_each(|(flag, url)| settings.offer(flag, url));
+        }
+        if self
+            .value("initial-cluster-state")
+            .is_some_and(|state| state != "new")
+        {
+            let why = "--initial-cluster-state must be `new`. To join a running cluster, leave out \
+                       `etcdctl member add`, and use --join with the URL of a member";
+            return Err(why.to_string());
+        }
+        let flags = flags.map_err(|why| format!("--initial-cluster: {why}"))?;
+        flags
+            .iter()
+            .try_for_each(|(flag, value)| settings.offer(flag, value))
+    }
+}
+
+impl Given {
+    fn translate(&self, name: &str, settings: &mut Settings) -> Result<(), String> {
+        let (value, written) = (self.value.as_str(), &self.written);
+        match meaning(name).ok_or("this setting is unknown")? {
+            Meaning::Flag(ours) => self.set(settings, ours, value),
+            Meaning::Unneeded(usual, _) | Meaning::Refused(usual, _) if usual.contains(&value) => {
+                Ok(())
+            }
+            Meaning::Unneeded(_, why) => {
+                settings
+                    .warnings
+                    .push(format!("{written} has no effect: {why}"));
+                Ok(())
+            }
+            refused @ Meaning::Refused(..) => Err(refused.to_string()),
+            Meaning::Read(_) => match name {
+                "listen-peer-urls" => self.set_first(settings, "listen"),
+                "initial-advertise-peer-urls" => self.set_first(settings, "advertise"),
+                // It cannot switch off what the next one switches on.
+                "client-cert-auth" if value != "false" => {
+                    self.set(settings, "require-client-cert", value)
+                }
+                "trusted-ca-file" => {
+                    self.set(settings, "client-ca", value)?;
+                    self.set(settings, "require-client-cert", "true")
+                }
+                _ => Ok(()),
+            },
+        }
+    }
+
+    fn set(&self, settings: &mut Settings, ours: &str, value: &str) -> Result<(), String> {
+        if settings.is_set(ours) && settings.text(ours).as_deref() != Some(value) {
+            settings.warnings.push(self.overridden_by(ours));
+        }
+        settings.offer(ours, value)
+    }
+
+    fn set_first(&self, settings: &mut Settings, ours: &str) -> Result<(), String> {
+        let (first, others) = self.value.split_once(',').unwrap_or((&self.value, ""));
+        if !others.is_empty() {
+            let warning = format!(
+                "{}: a node has one such URL, so {others} is not used",
+                self.written
+            );
+            settings.warnings.push(warning);
+        }
+        self.set(settings, ours, first)
+    }
+
+    fn overridden_by(&self, ours: &str) -> String {
+        format!("{} has no effect, since --{ours} is set", self.written)
+    }
+}
+
+impl Settings {
+    fn text(&self, flag: &str) -> Option<String> {
+        let value = self.get(flag)?.value.as_ref()?;
+        Some(value.to_string_lossy().into_owned())
+    }
+
+    fn is_set(&self, flag: &str) -> bool {
+        self.get(flag)
+            .is_some_and(|one| one.source != Source::Default)
+    }
+
+    fn offer(&mut self, flag: &str, value: &str) -> Result<(), String> {
+        let setting = self
+            .find(flag)
+            .expect("the table names only flags of a node");
+        setting.offer(value.into(), Source::Etcd)
+    }
+}

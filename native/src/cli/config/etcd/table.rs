@@ -1,0 +1,162 @@
+//! What each flag of etcd 3.4 to 3.6 means for a node. docs/moving-from-etcd.md has this table.
+
+use Meaning::{Flag, Read, Refused, Unneeded};
+use std::fmt::{self, Display, Formatter};
+
+/// What becomes of a flag. The lists have the values that ask for what a node does anyway.
+#[derive(Clone, Copy, Debug)]
+pub enum Meaning {
+    /// Its value is that of this flag of ours.
+    Flag(&'static str),
+    /// It is translated by a rule of its own, into what these words name.
+    Read(&'static str),
+    /// It gets a warning, with this reason.
+    Unneeded(&'static [&'static str], &'static str),
+    /// The node does not start, since it would be less safe or do something else than is asked.
+    Refused(&'static [&'static str], &'static str),
+}
+
+/// The names in a row are separated by spaces, and lack the prefix `experimental-`.
+#[rustfmt::skip]
+const TABLE: &[(&str, Meaning)] = &[
+    ("name", Flag("name")),
+    ("data-dir", Flag("data")),
+    ("listen-peer-urls", Read("`--listen`, which takes one URL and also serves clients")),
+    ("initial-advertise-peer-urls", Read("`--advertise`, which takes one URL")),
+    ("listen-client-urls", Flag("etcd-listen")),
+    ("advertise-client-urls", Flag("etcd-advertise")),
+    ("listen-metrics-urls", Flag("listen-metrics-urls")),
+    ("initial-cluster initial-cluster-token",
+     Read("`--initial-cluster`, `--id` and `--cluster`, with ids derived as in etcd")),
+    ("initial-cluster-state", Read("`new`, or a restart; a new member of a running cluster needs `--join`")),
+    ("config-file", Read("`--config`, which takes TOML")),
+    ("heartbeat-interval", Flag("heartbeat-ms")),
+    ("election-timeout", Flag("election-ms-min")),
+    ("snapshot-count", Flag("snapshot-entries")),
+    ("snapshot-catchup-entries", Flag("snapshot-keep")),
+    ("quota-backend-bytes", Flag("quota-bytes")),
+    ("max-concurrent-streams", Flag("max-concurrent-streams")),
+    ("auth-token-ttl", Flag("token-seconds")),
+    ("log-level", Flag("log-level")),
+    ("log-format", Flag("log-format")),
+    ("cert-file", Flag("tls-cert")),
+    ("key-file", Flag("tls-key")),
+    ("trusted-ca-file", Read("`--client-ca` with `--require-client-cert`")),
+    ("client-cert-auth", Read("`--require-client-cert`")),
+    ("client-crl-file", Flag("client-crl")),
+    ("peer-cert-file", Flag("peer-cert")),
+    ("peer-key-file", Flag("peer-key")),
+    ("peer-trusted-ca-file", Flag("peer-ca")),
+    ("auto-tls",
+     Unneeded(&["false"], "a node that is given no certificate makes one, signed by the authority in `--tls-dir`")),
+    ("peer-auto-tls self-signed-cert-validity",
+     Unneeded(&["false"], "nodes that are given no certificates need a copy of the same `--tls-dir`, which does not \
+      expire")),
+    ("peer-client-cert-auth",
+     Unneeded(&["true"], "with `https://`, nodes always show certificates to each other")),
+    ("pre-vote strict-reconfig-check enable-grpc-gateway socket-reuse-address",
+     Unneeded(&["true"], "this is always on")),
+    ("initial-corrupt-check corrupt-check-time compact-hash-check-enabled compact-hash-check-time",
+     Unneeded(&[], "a node checks the checksums of its files at every start; `etcdctl endpoint hashkv` compares \
+      nodes")),
+    ("auto-compaction-mode auto-compaction-retention compaction-batch-limit \
+      compaction-sleep-interval",
+     Unneeded(&[], "history compacts itself")),
+    ("enable-lease-checkpoint enable-lease-checkpoint-persist",
+     Unneeded(&["true"], "a new leader always goes on counting a lease")),
+    ("watch-progress-notify-interval",
+     Unneeded(&[], "a quiet watch that asks for it gets its progress within 10 seconds")),
+    ("max-snapshots max-wals backend-batch-interval backend-batch-limit \
+      backend-bbolt-freelist-type bootstrap-defrag-threshold-megabytes stop-grpc-service-on-defrag \
+      txn-mode-write-with-shared-buffer memory-mlock unsafe-no-fsync",
+     Unneeded(&[], "Raftwerk's storage has no such choice")),
+    ("grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout raft-read-timeout \
+      raft-write-timeout socket-reuse-port initial-election-tick-advance max-learners \
+      downgrade-check-time feature-gates bcrypt-cost v2-deprecation",
+     Unneeded(&[], "Raftwerk has no such choice")),
+    ("logger log-outputs log-package-levels debug enable-log-rotation log-rotation-config-json \
+      warning-apply-duration warning-unary-request-duration",
+     Unneeded(&[], "a node logs to standard error; see `--log-level` and `--log-format`")),
+    ("metrics enable-pprof enable-distributed-tracing distributed-tracing-address \
+      distributed-tracing-service-name distributed-tracing-instance-id \
+      distributed-tracing-sampling-rate",
+     Unneeded(&["false"], "`/metrics` is always complete, and there is no profiling or tracing")),
+    ("cors", Unneeded(&[], "pages of other origins are always refused")),
+    ("proxy-failure-wait proxy-refresh-interval proxy-dial-timeout proxy-write-timeout \
+      proxy-read-timeout discovery-fallback",
+     Unneeded(&[], "there is no proxy mode")),
+    ("max-txn-ops", Refused(&["128"], "this limit is fixed")),
+    ("max-request-bytes", Refused(&["1572864"], "this limit is fixed")),
+    ("wal-dir", Refused(&[], "the log is in `--data`; put that on the fast disk")),
+    ("listen-client-http-urls", Refused(&[], "every URL of `--etcd-listen` serves both gRPC and HTTP")),
+    ("discovery discovery-proxy discovery-srv discovery-srv-name discovery-token \
+      discovery-endpoints",
+     Refused(&[], "use `--join NAME:PORT` or `--join srv://DOMAIN`, with `--expect`")),
+    ("force-new-cluster", Refused(&["false"], "use `raftwerk recover`")),
+    ("enable-v2 enable-v2v3 proxy",
+     Refused(&["false", "off"], "there is no v2 API; any node passes requests on")),
+    ("auth-token",
+     Refused(&["simple"], "there is no JWT; all nodes accept the tokens that one has signed (`--token-seconds`)")),
+    ("host-whitelist", Refused(&["*"], "only browsers are limited to the names in `--allowed-hosts`")),
+    ("cipher-suites",
+     Refused(&[], "only AEAD ciphers with forward secrecy are offered, and they cannot be chosen")),
+    ("tls-min-version", Refused(&["TLS1.2"], "TLS 1.2 and 1.3 are always offered")),
+    ("tls-max-version", Refused(&["TLS1.3"], "TLS 1.2 and 1.3 are always offered")),
+    ("peer-crl-file", Refused(&[], "`--client-crl` also applies to nodes")),
+    ("client-cert-file client-key-file peer-client-cert-file peer-client-key-file",
+     Refused(&[], "`--peer-cert` must be valid for a server and for a client")),
+    ("peer-cert-allowed-cn peer-cert-allowed-hostname",
+     Refused(&[], "every certificate of `--peer-ca` that is valid for a server is a node; give the nodes an \
+      authority of their own")),
+    ("client-cert-allowed-cn client-cert-allowed-hostname",
+     Refused(&[], "enable users: the common name of a certificate is its user (`raftwerk help access`)")),
+    ("peer-skip-client-san-verification",
+     Unneeded(&["true"], "the names in the certificate of a node that connects are never checked")),
+];
+
+/// `None`: etcd has no such flag.
+pub fn meaning(name: &str) -> Option<Meaning> {
+    let row = TABLE
+        .iter()
+        .find(|(names, _)| names.split(' ').any(|one| one == name));
+    row.map(|(_, meaning)| *meaning)
+}
+
+impl Display for Meaning {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Flag(ours) => write!(f, "`--{ours}`"),
+            Read(words) => f.write_str(words),
+            Unneeded(_, why) => write!(f, "no effect: {why}"),
+            Refused([], why) => write!(f, "refused: {why}"),
+            Refused(values, why) => write!(f, "refused unless `{}`: {why}", values.join("` or `")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::config::is_flag;
+
+    #[test]
+    fn the_page_has_this_table() {
+        let row = |(names, meaning): &(&str, Meaning)| {
+            format!("| `--{}` | {meaning} |\n", names.replace(' ', "`, `--"))
+        };
+        let table = format!("|---|---|\n{}\n", TABLE.iter().map(row).collect::<String>());
+        let page = include_str!("../../../../../docs/moving-from-etcd.md");
+        assert!(page.contains(&table), "the page must have:\n{table}");
+    }
+
+    #[test]
+    fn the_table_names_only_flags_that_exist_and_denies_none() {
+        for (names, meaning) in TABLE {
+            match meaning {
+                Flag(ours) => assert!(is_flag(ours), "{ours}"),
+                Read(_) => {}
+                Unneeded(..) | Refused(..) => assert!(!names.split(' ').any(is_flag), "{names}"),
+            }
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! The file of etcd's `--config-file`: YAML, with the names of its flags as keys.
+
+use saphyr_parser::{Event, Parser, ScalarStyle};
+
+/// Names of flags, with their values as on a command line.
+type Entries = Vec<(String, String)>;
+
+/// The settings in a file.
+pub fn read(text: &str) -> Result<Entries, String> {
+    let mut entries = Entries::new();
+    // The keys that lead to the next value, and the number of mappings around it.
+    let (mut keys, mut depth) = (Vec::<String>::new(), 0);
+    let mut list: Option<Vec<String>> = None;
+    for event in Parser::new_from_str(text.trim_start_matches('\u{feff}')) {
+        let (event, span) = event.map_err(|why| why.to_string())?;
+        let wants_key = keys.len() < depth;
+        let value = match (event, &mut list) {
+            (Event::Scalar(item, ..), Some(items)) => {
+                items.push(item.into_owned());
+                continue;
+            }
+            (Event::Scalar(key, ..), None) if wants_key => {
+                keys.push(key.into_owned());
+                continue;
+            }
+            (Event::Scalar(text, ScalarStyle::Plain, ..), None)
+                if ["~", "null"].contains(&&*text) =>
+            {
+                String::new()
+            }
+            (Event::Scalar(text, ..), None) if depth > 0 => text.into_owned(),
+            (Event::SequenceStart(..), None) if depth > 0 && !wants_key => {
+                list = Some(Vec::new());
+                continue;
+            }
+            (Event::SequenceEnd, _) => list.take().unwrap_or_default().join(","),
+            (Event::MappingStart(..), None) if !wants_key => {
+                depth += 1;
+                continue;
+            }
+            (Event::MappingEnd, _) => {
+                depth -= 1;
+                keys.pop();
+                continue;
+            }
+            (
+                Event::StreamStart
+                | Event::DocumentStart(_)
+                | Event::DocumentEnd
+                | Event::StreamEnd,
+                _,
+            ) => continue,
+            _ => {
+                return Err(format!(
+                    "line {}: it must have the form `name: value`",
+                    span.start.line()
+                ));
+            }
+        };
+        if !value.is_empty() {
+            entries.push((flag(&keys), value));
+        }
+        keys.pop();
+    }
+    Ok(entries)
+}
+
+/// The flag that these keys stand for.
+fn flag(keys: &[String]) -> String {
+    let [section, key] = keys else {
+        return keys.join(".");
+    };
+    match (section.as_str(), key.starts_with("allowed-")) {
+        ("client-transport-security", false) => key.clone(),
+        ("client-transport-security", true) => format!("client-cert-{key}"),
+        ("peer-transport-security", false) => format!("peer-{key}"),
+        ("peer-transport-security", true) => format!("peer-cert-{key}"),
+        _ => keys.join("."),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sections_lists_and_empty_values_become_flags() {
+        let text = "name: 'a' # comment\nwal-dir:\npeer-transport-security:\n  cert-file: p.pem\n  \
+                    key-file: ~\n  allowed-cn: [x,\n    y]\nclient-transport-security:\n  \
+                    client-cert-auth: true\nother: {a: 1}\nmax-wals: 5";
+        let entries = read(text).unwrap();
+        let entries = entries
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"));
+        assert_eq!(
+            entries.collect::<Vec<_>>().join(" "),
+            "name=a peer-cert-file=p.pem peer-cert-allowed-cn=x,y client-cert-auth=true other.a=1 max-wals=5"
+        );
+        for wrong in ["name = 'a'", "- a", "a: &x 1\nb: *x", "a: [[1]]", "a: 'b"] {
+            assert!(read(wrong).is_err(), "{wrong}");
+        }
+    }
+}

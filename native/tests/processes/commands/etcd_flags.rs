@@ -1,0 +1,128 @@
+//! A node with the flags, the variables and the file of etcd.
+
+use super::tls::authority::Authority;
+use super::tls::site::Site;
+use super::{PROGRAM, code};
+use serde_json::Value;
+use std::process::Command;
+
+/// The flags that kubeadm gives etcd.
+fn kubeadm(n: u64, members: &str) -> String {
+    let clients = n + 2;
+    format!(
+        "node --name=m{n} --data-dir=n{n} --initial-cluster={members} --snapshot-count=10000 \
+         --listen-peer-urls=https://@{n} --initial-advertise-peer-urls=https://@{n} \
+         --listen-client-urls=https://@{clients} --advertise-client-urls=https://@{clients} \
+         --listen-metrics-urls=http://127.0.0.1:0 --client-cert-auth=true --peer-client-cert-auth=true \
+         --cert-file=node.pem --key-file=node.key --trusted-ca-file=ca.pem \
+         --peer-cert-file=node.pem --peer-key-file=node.key --peer-trusted-ca-file=ca.pem \
+         --experimental-initial-corrupt-check=true --experimental-watch-progress-notify-interval=5s \
+         --disk-reserve 0"
+    )
+}
+
+#[test]
+fn a_cluster_starts_with_the_flags_of_kubeadm_and_a_restart_ignores_the_first_members() {
+    let site = Site::new();
+    let authority = Authority::new(site.path(), "ca");
+    authority.sign("node");
+    authority.sign("client");
+    let members = "m1=https://@1,m2=https://@2";
+    let [_first, second] = [1, 2].map(|n| site.start(n, &kubeadm(n, members)));
+    let client = "--cacert ca.pem --cert client.pem --key client.key";
+    let put = format!("put city Basel {client} --endpoint https://@4");
+    site.says(&put, "status: 0");
+    site.logs(1, "--experimental-initial-corrupt-check has no effect");
+    site.says(
+        "get city --cacert ca.pem --endpoint https://@3",
+        "is missing",
+    );
+    let metrics = format!("{client} https://@3/metrics");
+    crate::rig::until("a round trip to the other node", || {
+        let text = site.curl(&metrics);
+        let (_, rest) = text.split_once("round_trip_time_seconds_count ")?;
+        (!rest.starts_with('0')).then_some(())
+    });
+    drop(second);
+    let changed = kubeadm(2, "m2=https://@2") + " --initial-cluster-state existing";
+    let _second = site.start(2, &changed);
+    site.says(&put, "status: 0");
+}
+
+/// The flags that `config` shows as `NAME=VALUE` if it accepts them, and its warnings or errors.
+fn config(line: &str, variables: &[(&str, &str)], file: &str) -> (Option<String>, String) {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("etcd.yml"), file).unwrap();
+    let mut command = Command::new(PROGRAM);
+    command
+        .current_dir(&folder)
+        .env_clear()
+        .envs(variables.iter().copied());
+    let output = command
+        .args(["config", "--json"])
+        .args(line.split_whitespace())
+        .output()
+        .unwrap();
+    let shown: Value = serde_json::from_slice(&output.stdout).unwrap();
+    if code(&output) != 0 {
+        return (None, shown.to_string());
+    }
+    let set = shown
+        .as_object()
+        .unwrap()
+        .iter()
+        .filter(|(_, one)| one["source"] != "default");
+    let set = set.map(|(name, one)| format!(" {name}={}", one["value"].as_str().unwrap()));
+    (
+        Some(set.collect()),
+        String::from_utf8(output.stderr).unwrap(),
+    )
+}
+
+#[test]
+fn a_flag_overrides_a_variable_which_overrides_the_file_and_ours_override_all() {
+    let variables = [("ETCD_SNAPSHOT_COUNT", "20"), ("ETCD_AUTH_TOKEN_TTL", "2")];
+    let file = "data-dir: d\nsnapshot-count: 30\nauth-token-ttl: 3\nquota-backend-bytes: 3\nlog-level: debug";
+    let line = "--config-file etcd.yml --snapshot-count 10 --pre-vote --quota-bytes 1GB";
+    let (shown, warnings) = config(line, &variables, file);
+    let shown = shown.expect(&warnings);
+    for part in [
+        " data=d",
+        " snapshot-entries=10",
+        " token-seconds=2",
+        " quota-bytes=1GB",
+        " etcd-listen=localhost:2379",
+    ] {
+        assert!(shown.contains(part), "{part} in {shown}");
+    }
+    let warning = "quota-backend-bytes in etcd.yml has no effect, since --quota-bytes is set";
+    assert_eq!(warnings, format!("raftwerk: WARNING: {warning}\n"));
+}
+
+#[test]
+fn no_setting_of_etcd_is_ignored_in_silence() {
+    let allowed = "peer-transport-security:\n  allowed-cn: node";
+    for (line, file, part) in [
+        (
+            "--cipher-suites X --wal-dir w",
+            "",
+            "put that on the fast disk",
+        ),
+        ("--tls-min-version=TLS1.3", "", "refused unless `TLS1.2`"),
+        (
+            "--config-file etcd.yml",
+            allowed,
+            "an authority of their own",
+        ),
+        ("--config-file etcd.yml", "client-cert-aut: true", "unknown"),
+        ("--client-cert-auth", "", "--client-ca"),
+        ("--initial-cluster a=http://h:1", "", "check --name"),
+        ("--initial-cluster-state existing", "", "--join"),
+    ] {
+        let (shown, why) = config(line, &[], file);
+        assert!(shown.is_none() && why.contains(part), "{line}: {why}");
+    }
+    let (shown, warning) = config("--data d", &[("ETCD_CLIENT_CERT_AUTH", "true")], "");
+    assert_eq!(shown.as_deref(), Some(" data=d"));
+    assert!(warning.contains("--require-client-cert"), "{warning}");
+}
