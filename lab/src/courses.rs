@@ -9,8 +9,8 @@ mod commit_notice;
 mod hard;
 mod late;
 
-use crate::service;
 use crate::storm::{Effort, Judges, Report, rage, report, settle};
+use crate::{real_log, service};
 use raftwerk_sim::{Churn, Clocks, FaultPlan, Purpose, Setup, Stream, Watch, Workload, World};
 use std::any::Any;
 
@@ -28,7 +28,7 @@ pub struct Course {
 }
 
 /// All of them.
-pub static COURSES: [Course; 19] = [
+pub static COURSES: [Course; 20] = [
     Course {
         name: "storm",
         about: "A random world with random faults, then healing and proof of life.",
@@ -164,6 +164,13 @@ pub static COURSES: [Course; 19] = [
                 lock, lists, watches, transactions and compaction.",
         setup: service::setup,
         play: service::play,
+    },
+    Course {
+        name: "real-log",
+        about: "A storm in which three groups share the server's log on each node, on a file system \
+                in memory that fails, fills up, and loses what was not synced.",
+        setup: real_log::setup,
+        play: real_log::play,
     },
 ];
 

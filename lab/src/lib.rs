@@ -9,6 +9,7 @@
 //! | `ranges`   | a storm over a partitioned store, and its readers                |
 //! | `service`  | a storm with leases, locks, lists and watches                    |
 //! | `joining`  | a storm in which nodes found a cluster, join it and leave it     |
+//! | `real_log` | a storm over the server's log and snapshot files, in memory      |
 //! | `courses`  | other ways to look for violations                                |
 //! | `linear`   | the first judge: linearizability of what clients saw             |
 //! | `refine`   | the second judge: whether Figure 2 of the paper allows a trace   |
@@ -24,6 +25,7 @@ pub mod figures;
 pub mod joining;
 pub mod linear;
 mod ranges;
+mod real_log;
 pub mod refine;
 #[cfg(feature = "sabotage")]
 pub mod sabotage;

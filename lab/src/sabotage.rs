@@ -14,6 +14,7 @@ mod table;
 use crate::courses::Course;
 use crate::storm::{Effort, replay};
 pub use fourteen::{Lesson, lessons};
+pub(crate) use planted::planted_in_files;
 pub use planted::{JOINING, Planted};
 use raftwerk_core::{Rule, Switches};
 pub use raftwerk_sim::HARM;
@@ -30,7 +31,9 @@ pub enum Target {
     /// A rule that the hosts of all nodes keep.
     Host(&'static Careless),
     /// A rule of the replicas or of their watches.
-    Node(&'static Planted),
+    Node(&'static Planted<raftwerk_node::Fault>),
+    /// A rule of the server's files.
+    Files(&'static Planted<raftwerk_disk::sabotage::Fault>),
 }
 
 /// A rule of the host around a core.
@@ -82,6 +85,7 @@ impl Plan {
             Target::Option(option) => option.name,
             Target::Host(host) => host.name,
             Target::Node(node) => node.name,
+            Target::Files(files) => files.name,
         }
     }
 
@@ -92,7 +96,7 @@ impl Plan {
             Target::Rule(rule) => rule.section(),
             Target::Option(option) => option.section,
             Target::Host(host) => host.section,
-            Target::Node(_) => "-",
+            Target::Node(_) | Target::Files(_) => "-",
         }
     }
 
@@ -104,13 +108,17 @@ impl Plan {
             Target::Option(option) => option.what,
             Target::Host(host) => host.what,
             Target::Node(node) => node.what,
+            Target::Files(files) => files.what,
         }
     }
 
     /// Whether it is a rule of the core, and so the test is one of the core's.
     #[must_use]
     pub fn is_of_core(&self) -> bool {
-        !matches!(self.broken, Target::Host(_) | Target::Node(_))
+        !matches!(
+            self.broken,
+            Target::Host(_) | Target::Node(_) | Target::Files(_)
+        )
     }
 
     /// Whether a check can fail because of this rule. If another check fails, an unintended rule is
@@ -152,6 +160,7 @@ impl Plan {
             Target::Option(option) => (option.off)(&mut setup.switches),
             Target::Host(host) => setup.careless = Some(host.rule),
             Target::Node(node) => setup.planted = Some(node.fault),
+            Target::Files(files) => setup.planted_in_files = Some(files.fault as u8),
         }
         setup
     }
@@ -162,7 +171,7 @@ impl Plan {
     /// and some checks run only at the end of a course.
     #[must_use]
     pub fn run(&self, seed: u64, steps: u64, check: &str, tries: u64) -> Option<Run> {
-        if let Target::Node(_) = self.broken {
+        if let Target::Node(_) | Target::Files(_) = self.broken {
             return None;
         }
         let mut world = World::recorded(&self.setup(seed), false);
@@ -178,7 +187,7 @@ impl Plan {
 
 /// Checks that cover a single subject, each with the prefixes of the rules that can make it fail.
 /// All other checks may fail whatever rule is broken.
-const NARROW: [(&str, &str); 18] = [
+const NARROW: [(&str, &str); 19] = [
     ("Bounded log", "c5-"),
     ("Commit rule", "r13-"),
     ("Complete watches", "watch-"),
@@ -202,6 +211,7 @@ const NARROW: [(&str, &str); 18] = [
     ("Session answers identical", "c1- s11- wrong-caller"),
     ("Silence kept", "l8- l9-"),
     ("Snapshots hold the past", "s"),
+    ("Synced data survives", "log-"),
     ("Votes for complete logs", "e5- e6- e16- d3-"),
 ];
 

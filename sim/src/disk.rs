@@ -19,6 +19,7 @@ use damage::Damage;
 pub(crate) use damage::NextWrite;
 pub(crate) use device::Device;
 use raftwerk_core::{Condition, Durable, HardState, Index, LogId, SnapshotMeta, Write, WriteSeq};
+use raftwerk_kv::Store;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
@@ -38,6 +39,10 @@ pub(crate) struct Disk {
     /// Bytes left for the log; `None` for no limit. Term and vote are overwritten in place, and
     /// snapshots have their own space (trap D7).
     pub room: Option<u64>,
+    /// For real files beneath it (`world::real_files`): their log is using its reserve; and their
+    /// record of what was applied, for the next start.
+    pub uses_reserve: bool,
+    pub applied: Option<LogId>,
     /// Damage to the log.
     pub damage: Damage,
     /// Random faults that happened to it.
@@ -73,6 +78,15 @@ impl Disk {
         self
     }
 
+    /// Replaces the content of the device. `store` is the one in the snapshot.
+    pub fn restore(&mut self, durable: Durable, store: &Store) {
+        let snapshot = durable.snapshot.clone();
+        let first = durable.entries.first().map(|entry| entry.id.index.prev().0);
+        self.device = Disk::new(durable).device;
+        self.device.snapshot = snapshot.map(|meta| Arc::new(Snapshot::of(store, meta)));
+        self.device.base = first.unwrap_or(self.device.covered());
+    }
+
     /// Submits a write.
     pub fn submit(&mut self, write: Write, cause: u64) {
         self.waiting.push_back((write, cause));
@@ -84,6 +98,11 @@ impl Disk {
             .iter_mut()
             .skip(from)
             .for_each(|waiting| waiting.1 = cause);
+    }
+
+    /// The unfinished writes, oldest first.
+    pub fn unsynced(&self) -> impl Iterator<Item = &Write> {
+        self.waiting.iter().map(|(write, _)| write)
     }
 
     /// Number of unfinished writes.
@@ -187,7 +206,7 @@ impl Disk {
 
     /// Whether only the reserve for writes that cannot be refused is left.
     pub fn is_low(&self) -> bool {
-        self.room.is_some_and(|room| room < SPACE_RESERVE)
+        self.uses_reserve || self.room.is_some_and(|room| room < SPACE_RESERVE)
     }
 
     /// The running sync fails. Some complete writes from its beginning may be on the device; the

@@ -13,6 +13,7 @@ use crate::clock::Clock;
 use crate::disk::{Disk, SyncResult};
 use crate::faults::{Class, FaultCounts};
 use crate::network::Flight;
+use crate::node_events::LABORATORY;
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{DiskModel, HostModel, Setup};
@@ -154,7 +155,11 @@ impl Node {
         let raft = Raft::boot(config, durable, self.time(now));
         let mut raft = raft.map_err(|why| format!("S{} cannot start: {why}", self.id))?;
         raft.listen(listen);
-        let replica = Replica::new(raft, store.unwrap_or_default(), self.options(setup, now));
+        let mut options = self.options(setup, now);
+        if LABORATORY && let Some(applied) = self.disk.applied.take() {
+            options.starting &= !raft.recall(applied);
+        }
+        let replica = Replica::new(raft, store.unwrap_or_default(), options);
         self.applying = replica.applied().0;
         self.replica = Some(Box::new(replica));
         self.condition = NodeCondition::Up;

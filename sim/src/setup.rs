@@ -81,6 +81,10 @@ pub struct Setup {
     #[cfg(feature = "sabotage")]
     #[serde(skip)]
     pub planted: Option<raftwerk_node::Fault>,
+    /// The same for real files beneath the disks, by its number in the crate `raftwerk-disk`.
+    #[cfg(feature = "sabotage")]
+    #[serde(skip)]
+    pub planted_in_files: Option<u8>,
     /// Only checks of harm count ([`HARM`](crate::HARM)), not those of how it is prevented.
     #[cfg(feature = "sabotage")]
     #[serde(default)]
@@ -288,6 +292,8 @@ impl Setup {
             careless: None,
             #[cfg(feature = "sabotage")]
             planted: None,
+            #[cfg(feature = "sabotage")]
+            planted_in_files: None,
             #[cfg(feature = "sabotage")]
             only_harm: false,
         }

@@ -15,6 +15,7 @@ mod inside;
 mod journal;
 mod look;
 mod may;
+mod real_files;
 mod settings;
 mod snapshots;
 mod survive;
@@ -34,6 +35,7 @@ use raftwerk_wire::view::EventView;
 use std::sync::Arc;
 
 pub use look::Counts;
+pub use real_files::SnapshotFiles;
 
 /// A cluster at one moment, able to go one event further. Cheap to clone.
 #[derive(Clone, Debug)]

@@ -195,11 +195,12 @@ pub const STEPS: &[Step] = &[
     step(
         "storm",
         When::Full,
-        "200 seeds with ranges, and 30 with leases, locks and watches",
+        "200 seeds with ranges, 30 with leases, locks and watches, and 20 over the real log",
         |workspace| {
             cargo(workspace, &format!("{} --no-run", sabotage::tests()))?;
             storm(workspace, "--seeds 200 --order 10")?;
-            storm(workspace, "--course service --seeds 30 --order 10")
+            storm(workspace, "--course service --seeds 30 --order 10")?;
+            storm(workspace, "--course real-log --seeds 20 --order 10")
         },
     ),
     step(
@@ -257,11 +258,15 @@ pub const STEPS: &[Step] = &[
     step(
         "storm-long",
         When::Soak,
-        "3,000 other seeds and 300 with leases, locks and watches, each with a linearizability check",
+        "3,000 other seeds, 300 with leases, locks and watches, and 1,000 over the real log",
         |workspace| {
             let storm = format!("{OPTIMISED_LAB} storm -- --json --first 3000");
             cargo(workspace, &format!("{storm} --seeds 3000"))?;
-            cargo(workspace, &format!("{storm} --seeds 300 --course service"))
+            cargo(workspace, &format!("{storm} --seeds 300 --course service"))?;
+            cargo(
+                workspace,
+                &format!("{storm} --seeds 1000 --course real-log"),
+            )
         },
     ),
     step(

@@ -7,7 +7,6 @@ use super::calm::{act, idle, play, put, put_by, started, until};
 use crate::storm::Judges;
 use raftwerk_core::Limits;
 use raftwerk_sim::{Intervention, Setup, World};
-use std::any::Any;
 
 /// Four nodes, so that the removed one and two others are a majority.
 pub(super) fn four(seed: u64) -> Setup {
@@ -129,10 +128,7 @@ pub(super) fn lied(world: &mut World, _: u64) {
     act(world, Intervention::StallDisk(leader));
     world.let_disk_lie(node, 1);
     // Figure 2 assumes honest disks.
-    let onlooker = world.onlooker().map(|onlooker| onlooker as &mut dyn Any);
-    if let Some(judges) = onlooker.and_then(|onlooker| onlooker.downcast_mut::<Judges>()) {
-        judges.close_the_paper();
-    }
+    Judges::close_the_paper(world);
     put(world, leader, "late");
     let timing = world.setup().timing;
     play(world, timing.heartbeat.0);

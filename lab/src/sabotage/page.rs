@@ -104,8 +104,9 @@ const OF_HOSTS: &str = "
 ## Rules of the host around a core
 
 Their tests are not part of the core: they show what the rule is for. The faults of the course
-`service` lie in the crate `node`, which the server runs (`node/src/replica/sabotage.rs`). To replay
-one, pass `--only` and its name to the command above in place of `--write`.
+`service` lie in the crate `node` (`node/src/replica/sabotage.rs`), and those of `real-log` in the
+crate `disk` (`native/disk/src/sabotage.rs`); the server runs both. To replay one, pass `--only` and
+its name to the command above in place of `--write`.
 
 ";
 

@@ -1,22 +1,58 @@
 //! The faults that are planted in the crate `raftwerk-node`, for the course `service` and the storm
-//! of joining.
+//! of joining, and in `raftwerk-disk`, for the course `real-log`.
 
 use crate::joining::Check;
+use raftwerk_disk::sabotage::Fault as FileFault;
 use raftwerk_node::Fault;
+use raftwerk_sim::Setup;
 
-/// A fault of all replicas.
+/// A fault of all nodes.
 #[derive(Debug)]
-pub struct Planted {
-    pub(crate) fault: Fault,
+pub struct Planted<F = Fault> {
+    pub(crate) fault: F,
     pub(super) name: &'static str,
     pub(super) what: &'static str,
 }
 
-const fn planted(fault: Fault, name: &'static str, what: &'static str) -> Planted {
+const fn planted<F>(fault: F, name: &'static str, what: &'static str) -> Planted<F> {
     Planted { fault, name, what }
 }
 
-pub(super) const PLANTED: [Planted; 26] = [
+/// The fault of the files that a setup names.
+pub(crate) fn planted_in_files(setup: &Setup) -> Option<FileFault> {
+    let mut faults = IN_FILES.iter().map(|planted| planted.fault);
+    faults.find(|fault| Some(*fault as u8) == setup.planted_in_files)
+}
+
+pub(super) const IN_FILES: [Planted<FileFault>; 5] = [
+    planted(
+        FileFault::NoSync,
+        "log-no-sync",
+        "The log acknowledges a write before its sync.",
+    ),
+    planted(
+        FileFault::NoDirectorySync,
+        "log-name-unsynced",
+        "The name of a new file of the log is not synced.",
+    ),
+    planted(
+        FileFault::TrimsPastQuietGroup,
+        "log-trims-quiet-group",
+        "The shared log is trimmed past a quiet group.",
+    ),
+    planted(
+        FileFault::TrimLosesVote,
+        "log-trims-vote",
+        "A vote is lost when the log is trimmed.",
+    ),
+    planted(
+        FileFault::RangesUnrecorded,
+        "log-applied-unrecorded",
+        "What a range has applied is not recorded.",
+    ),
+];
+
+pub(super) const PLANTED: [Planted<Fault>; 26] = [
     planted(
         Fault::NoWaitForSync,
         "ack-before-sync",

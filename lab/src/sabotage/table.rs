@@ -1,7 +1,7 @@
 //! The plan for every rule: which nodes break it, what is played, and which test of the core
 //! notices too.
 
-use super::planted::PLANTED;
+use super::planted::{IN_FILES, PLANTED};
 use super::{Careless, Optional, Plan, Target, Who};
 use crate::courses::Course;
 use raftwerk_core::Rule;
@@ -206,6 +206,11 @@ lock-cleanup-of-holder all service a_holder_that_asks_again_and_gives_up_keeps_t
 lock-without-key all service a_waiter_whose_key_is_gone_gets_no_lock
 lock-without-claim all service a_late_cleanup_leaves_the_lock_that_another_call_was_granted
 lock-late-unlock all service a_late_unlock_misses_the_next_turn
+log-no-sync all real-log the_storm_notices_every_fault_of_the_files
+log-name-unsynced all real-log the_storm_notices_every_fault_of_the_files
+log-trims-quiet-group all real-log the_storm_notices_every_fault_of_the_files
+log-trims-vote all real-log the_storm_notices_every_fault_of_the_files
+log-applied-unrecorded all real-log the_storm_notices_every_fault_of_the_files
 ";
 
 /// The plan for every rule, in the order of the core's table; then the optional ones.
@@ -218,6 +223,7 @@ pub fn plans() -> Vec<Plan> {
     let options = OPTIONS.iter().map(Target::Option);
     let hosts = HOSTS.iter().map(Target::Host);
     let hosts = hosts.chain(PLANTED.iter().map(Target::Node));
+    let hosts = hosts.chain(IN_FILES.iter().map(Target::Files));
     rules.chain(options).chain(hosts).map(plan).collect()
 }
 
@@ -227,6 +233,7 @@ fn plan(broken: Target) -> Plan {
         Target::Option(option) => option.name,
         Target::Host(host) => host.name,
         Target::Node(node) => node.name,
+        Target::Files(files) => files.name,
     };
     let row = rows().find(|row| row[0] == name);
     let [_, who, course, test] = row.expect("every rule has a row");

@@ -10,6 +10,7 @@ use crate::linear::{self, Limit, Recorder, Verdict};
 use crate::refine::Machine;
 use raftwerk_sim::{Onlooker, Watch, World};
 use raftwerk_wire::view::show_bytes;
+use std::any::Any;
 
 /// How much the judges do for a storm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,10 +68,13 @@ impl Judges {
         }
     }
 
-    /// From here on something happens that the paper rules out, so the reference machine stops
-    /// reading.
-    pub fn close_the_paper(&mut self) {
-        self.machine = None;
+    /// From here on something happens that the paper rules out, so the reference machine of the
+    /// judges inside this world stops reading.
+    pub fn close_the_paper(world: &mut World) {
+        let onlooker = world.onlooker().map(|onlooker| onlooker as &mut dyn Any);
+        if let Some(judges) = onlooker.and_then(|onlooker| onlooker.downcast_mut::<Judges>()) {
+            judges.machine = None;
+        }
     }
 
     /// The end of the run: are the clients' answers linearizable?

@@ -15,6 +15,20 @@
 //! | `backup`         | the format of backup files                                   |
 //! | `older_versions` | what only the files of older versions need                   |
 
+/// Whether a fault of `sabotage` is planted. Without that feature this is the constant `false`.
+#[cfg(feature = "sabotage")]
+macro_rules! broken {
+    ($planted:expr, $fault:ident) => {
+        $planted == Some(crate::sabotage::Fault::$fault)
+    };
+}
+#[cfg(not(feature = "sabotage"))]
+macro_rules! broken {
+    ($planted:expr, $fault:ident) => {
+        cfg!(feature = "sabotage")
+    };
+}
+
 pub mod backup;
 pub mod boot;
 pub mod flusher;
@@ -23,5 +37,7 @@ pub mod inspect;
 pub mod limits;
 pub mod older_versions;
 pub mod recover;
+#[cfg(feature = "sabotage")]
+pub mod sabotage;
 pub mod snapshots;
 pub mod wal;

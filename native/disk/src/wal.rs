@@ -322,6 +322,10 @@ impl<F: Files> Wal<F> {
             self.copy_if_due();
             self.flush()?;
         }
+        #[cfg(feature = "sabotage")]
+        if broken!(self.files.fault(), TrimsPastQuietGroup) {
+            self.encoder.content.overlook_quiet_groups();
+        }
         // The oldest files go first, so that the rest is a log at any time.
         while let Some(name) = self.encoder.content.useless() {
             let what = format!("removing the log file {name}");
@@ -370,10 +374,13 @@ impl<F: Files> Wal<F> {
             done.map_err(io_error(format_args!("writing the log file {}", wal.name)))?;
             Ok(until)
         })?;
-        self.file.sync().map_err(sync_error(format_args!(
-            "syncing the log file {}",
-            self.name
-        )))?;
+        if !broken!(self.files.fault(), NoSync) {
+            let synced = self.file.sync();
+            synced.map_err(sync_error(format_args!(
+                "syncing the log file {}",
+                self.name
+            )))?;
+        }
         self.offset = end;
         self.length = self.length.max(written);
         self.encoder.content.set_length(end);
@@ -407,7 +414,9 @@ impl<F: Files> Wal<F> {
                 made => break made?,
             }
         };
-        sync_dir(&self.files)?;
+        if !broken!(self.files.fault(), NoDirectorySync) {
+            sync_dir(&self.files)?;
+        }
         (self.name, self.file) = made;
         (self.offset, self.length, self.roll) = (0, 0, false);
         self.encoder.continue_in(&self.name, self.opening);

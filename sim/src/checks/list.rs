@@ -37,23 +37,30 @@ pub(crate) enum Check {
     Refinement,
     Watches,
     Leases,
+    Files,
     Tickets,
     Progress,
     Availability,
 }
 
 impl Check {
+    /// The check of a violation.
+    pub fn named(name: &str) -> Check {
+        let found = ALL.iter().find(|(_, known, _)| *known == name);
+        found.expect("every check is listed").0
+    }
+
     /// Whether it applies to every world, after every event or when a run is healed.
     pub fn is_everywhere(self) -> bool {
         !matches!(
             self,
-            Check::History | Check::Refinement | Check::Watches | Check::Leases
+            Check::History | Check::Refinement | Check::Watches | Check::Leases | Check::Files
         )
     }
 }
 
 /// Every check with its name and its statement.
-pub(super) const ALL: [(Check, &str, &str); 37] = [
+pub(super) const ALL: [(Check, &str, &str); 38] = [
     (
         Check::Node,
         "Node invariants",
@@ -244,6 +251,11 @@ pub(super) const ALL: [(Check, &str, &str); 37] = [
         "Leases keep their time",
         "A lease ends neither early nor much too late, and a lock has one holder; checked in some \
          storms.",
+    ),
+    (
+        Check::Files,
+        "Synced data survives",
+        "The server's files keep what was synced or recorded; checked in some storms.",
     ),
     (
         Check::Tickets,

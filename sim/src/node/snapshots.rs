@@ -91,6 +91,12 @@ impl Snapshots {
         self.pace
     }
 
+    /// The own snapshot and the received one that are complete, but not on disk yet.
+    pub fn unsynced(&self) -> (Option<&Arc<Snapshot>>, Option<&Arc<Snapshot>>) {
+        let own = self.taking.as_ref().map(|(snapshot, _)| snapshot);
+        (own, self.syncing.as_ref().map(|one| &one.snapshot))
+    }
+
     /// When the node's own snapshot is on disk.
     pub fn taken_at(&self) -> u64 {
         self.taking.as_ref().map_or(NEVER, |taking| taking.1)

@@ -42,7 +42,8 @@ fn encode(group: u32, applied: LogId) -> String {
 }
 
 /// The records in the file that are not damaged.
-pub(crate) fn decode(bytes: &[u8]) -> Applied {
+#[must_use]
+pub fn decode(bytes: &[u8]) -> Applied {
     let text = String::from_utf8_lossy(bytes);
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     let record = |pair: &[&str]| {
@@ -69,6 +70,39 @@ pub(crate) fn add<F: Files>(data: &F, more: &Applied) -> io::Result<()> {
     let records = all.iter().map(|(group, applied)| encode(*group, *applied));
     file.write_at(0, records.collect::<String>().as_bytes())?;
     file.sync()
+}
+
+/// The records of all groups, which are always written together.
+#[derive(Debug)]
+pub struct Records {
+    lines: BTreeMap<u32, String>,
+    /// A rule that they break.
+    #[cfg(feature = "sabotage")]
+    pub fault: Option<crate::sabotage::Fault>,
+}
+
+impl Records {
+    /// Begins with those that the file holds.
+    #[must_use]
+    pub fn new(found: &Applied) -> Records {
+        let mut records = Records {
+            lines: BTreeMap::new(),
+            #[cfg(feature = "sabotage")]
+            fault: None,
+        };
+        records.update(found);
+        records
+    }
+
+    /// Replaces those of some groups, and returns the content of the file.
+    pub fn update(&mut self, newer: &Applied) -> String {
+        for (group, applied) in newer {
+            if *group == MAIN || !broken!(self.fault, RangesUnrecorded) {
+                self.lines.insert(*group, encode(*group, *applied));
+            }
+        }
+        self.lines.values().map(String::as_str).collect()
+    }
 }
 
 /// What the thread has to do.
@@ -211,15 +245,12 @@ fn write(file: &mut Option<File>, path: &Path, text: &str) -> io::Result<()> {
 /// Writes what is in the mailbox until that is closed. A write that fails is not repeated, since
 /// the next one replaces it; the log notices a broken disk.
 fn keep(path: &Path, mailbox: &Mailbox, known: &Applied) {
-    let encoded = |(group, applied): (&u32, &LogId)| (*group, encode(*group, *applied));
-    let mut records: BTreeMap<u32, String> = known.iter().map(encoded).collect();
+    let mut records = Records::new(known);
     let (mut file, mut synced) = (None, Instant::now());
     loop {
         let Task { applied, ended } = mailbox.take();
         if !applied.is_empty() {
-            records.extend(applied.iter().map(encoded));
-            let text: String = records.values().map(String::as_str).collect();
-            let _ = write(&mut file, path, &text);
+            let _ = write(&mut file, path, &records.update(&applied));
         }
         if ended {
             return;

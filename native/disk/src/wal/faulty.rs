@@ -3,7 +3,7 @@
 
 use super::{Files, LogFile};
 use raftwerk_core::rng::Rng;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -34,6 +34,8 @@ struct Disk {
     space: Option<u64>,
     /// How many more attempts to create a file fail, as if the process had too many open files.
     no_file: u32,
+    #[cfg(feature = "sabotage")]
+    fault: Option<crate::sabotage::Fault>,
 }
 
 /// The directory; clones are the same one.
@@ -89,6 +91,12 @@ impl MemFiles {
         self.lock().no_file = tries;
     }
 
+    /// Lets the log in this directory break a rule, also after crashes.
+    #[cfg(feature = "sabotage")]
+    pub fn plant(&self, fault: Option<crate::sabotage::Fault>) {
+        self.lock().fault = fault;
+    }
+
     /// Bytes of all files together.
     pub fn used(&self) -> u64 {
         let contents: Vec<_> = self.lock().visible.values().cloned().collect();
@@ -122,19 +130,7 @@ impl MemFiles {
         });
         let disk = self.lock();
         let mut after = Disk::default();
-        let mut names: Vec<&String> = disk.visible.keys().chain(disk.durable.keys()).collect();
-        names.sort();
-        names.dedup();
-        for name in names {
-            let (now, safe) = (disk.visible.get(name), disk.durable.get(name));
-            let keep_now = match how {
-                Crash::Process => true,
-                Crash::Lose => false,
-                Crash::Tear(_) | Crash::Garble { .. } => coin(&mut random),
-            };
-            let Some(content) = (if keep_now { now } else { safe }) else {
-                continue;
-            };
+        for (name, content) in disk.names_after(how, &mut random) {
             let content = content.lock().expect("not poisoned");
             let bytes = match how {
                 Crash::Process => content.visible.clone(),
@@ -152,6 +148,8 @@ impl MemFiles {
                 .insert(name.clone(), Arc::new(Mutex::new(content)));
         }
         after.space = disk.space;
+        #[cfg(feature = "sabotage")]
+        after.fault.clone_from(&disk.fault);
         after.durable.clone_from(&after.visible);
         MemFiles(Arc::new(Mutex::new(after)))
     }
@@ -171,6 +169,35 @@ impl MemFiles {
         let mut content = disk.visible[name].lock().expect("not poisoned");
         content.durable.clone_from(&bytes);
         content.visible = bytes;
+    }
+}
+
+impl Disk {
+    /// The files that a crash leaves. Each name is as it is now, or as it was synced.
+    fn names_after(&self, how: Crash, random: &mut Rng) -> BTreeMap<&String, &Arc<Mutex<Content>>> {
+        let names: BTreeSet<&String> = self.visible.keys().chain(self.durable.keys()).collect();
+        let mut left = BTreeMap::new();
+        for name in names {
+            let keep_now = match how {
+                Crash::Process => true,
+                Crash::Lose => false,
+                Crash::Tear(_) | Crash::Garble { .. } => coin(random),
+            };
+            let files = if keep_now {
+                &self.visible
+            } else {
+                &self.durable
+            };
+            left.extend(files.get_key_value(name));
+        }
+        // A rename is atomic: the file does not lose both of its names.
+        for (name, content) in &self.visible {
+            let is_it = |other: &Arc<Mutex<Content>>| Arc::ptr_eq(content, other);
+            if self.durable.values().any(is_it) && !left.values().copied().any(is_it) {
+                left.insert(name, content);
+            }
+        }
+        left
     }
 }
 
@@ -277,6 +304,11 @@ impl Files for MemFiles {
         let space = self.lock().space?;
         Some(space.saturating_sub(self.used()))
     }
+
+    #[cfg(feature = "sabotage")]
+    fn fault(&self) -> Option<crate::sabotage::Fault> {
+        self.lock().fault
+    }
 }
 
 impl MemFile {
@@ -322,7 +354,7 @@ impl LogFile for MemFile {
             } = &mut *content;
             durable.resize(visible.len(), 0);
             for range in dirty {
-                let range = range.start..range.end.min(visible.len());
+                let range = range.start.min(visible.len())..range.end.min(visible.len());
                 durable[range.clone()].copy_from_slice(&visible[range]);
             }
         }

@@ -67,6 +67,12 @@ impl<F: Files> Wal<F> {
         }
         let watermark = watermark::open(&files)?;
         let mut encoder = Encoder::new(scan.content, scan.format, scan.next);
+        #[cfg(feature = "sabotage")]
+        if let Some(oldest) = segments.first()
+            && broken!(files.fault(), TrimLosesVote)
+        {
+            encoder.content.forget_votes_before(oldest.first);
+        }
         let (name, file, offset, length) = match segments.pop().zip(end) {
             Some((mut last, end)) => {
                 opening.format = opening.format.max(scan.format);

@@ -66,7 +66,9 @@ impl<F: Files> Wal<F> {
             if there.is_ok_and(|there| there >= bytes) {
                 return true;
             }
-            let _ = self.files.remove(RESERVE);
+            if !free_reserve(&self.files) {
+                return false;
+            }
         }
         if self
             .files
@@ -76,7 +78,7 @@ impl<F: Files> Wal<F> {
             return false;
         }
         let made = self.files.create(RESERVE).and_then(|mut file| {
-            let (mut at, mut piece) = (0, noise(PIECE));
+            let (mut at, mut piece) = (0, noise(bytes.min(PIECE as u64) as usize));
             while at < bytes {
                 piece.truncate(usize::try_from(bytes - at).unwrap_or(PIECE));
                 file.write_at(at, &piece)?;
