@@ -198,7 +198,7 @@ const NARROW: [(&str, &str); 19] = [
     ("Handing over", "e13- m11-"),
     (
         "Leases keep their time",
-        "lease- lock- read-before-apply wrong-caller",
+        "lease- lock- read-before-apply wrong-caller forward-wrong-caller",
     ),
     ("Looking back", "r9- r10-"),
     ("Members one step at a time", "m s6-forget-members"),

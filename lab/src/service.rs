@@ -8,12 +8,16 @@
 //! | `leases`    | what was promised to those clients, and whether it is kept              |
 //! | `lockers`   | clients that take a lock; `lock_calls`: their calls at the nodes        |
 //! | `watchers`  | clients that watch keys; `model`: what they and lists must get          |
+//! | `writers`   | clients that check what becomes of a write that is forwarded            |
+//! | `forwarding`, `connections` | how the requests of owners and writers reach the leader |
 //! | `abandoned` | after healing: leases that nobody renews, while the leader changes      |
 //!
 //! These clients are not interventions, so a failing seed replays but has no link.
 
 mod abandoned;
 mod commands;
+mod connections;
+mod forwarding;
 mod leases;
 mod lock_calls;
 mod lockers;
@@ -22,9 +26,11 @@ mod owners;
 #[cfg(test)]
 mod tests;
 mod watchers;
+mod writers;
 
 use crate::storm::{rage, settle};
 use commands::Commands;
+use forwarding::{Client, Forwarding};
 use leases::LeaseJudge;
 use lock_calls::FIRST_REQUEST;
 use lockers::Lockers;
@@ -32,6 +38,7 @@ use model::Model;
 use owners::Owner;
 use raftwerk_sim::{Churn, NodeEvent, Purpose, Setup, Stream, Watch, World};
 use watchers::Watchers;
+use writers::Writers;
 
 const OWNERS: u64 = 3;
 
@@ -62,6 +69,8 @@ struct Clients {
     owners: Vec<Owner>,
     lockers: Lockers,
     watchers: Watchers,
+    writers: Writers,
+    forwarding: Forwarding,
     leases: LeaseJudge,
     model: Model,
 }
@@ -74,6 +83,8 @@ impl Clients {
             owners: (0..OWNERS).map(|number| Owner::new(seed, number)).collect(),
             lockers: Lockers::new(seed),
             watchers: Watchers::new(world.setup()),
+            writers: Writers::new(seed),
+            forwarding: Forwarding::new(seed),
             leases: LeaseJudge::default(),
             model: Model::default(),
         }
@@ -82,6 +93,7 @@ impl Clients {
     fn play(&mut self, world: &mut World, steps: u64) {
         rage(world, steps, self);
         self.commands = None;
+        self.forwarding.is_calm = true;
         self.owners.iter_mut().for_each(Owner::rest);
         self.lockers.rest(world);
         settle(world, self);
@@ -106,12 +118,17 @@ impl Clients {
                     continue;
                 }
                 NodeEvent::Replied(call, reply) => {
-                    let owner = &mut self.owners[(call % OWNERS) as usize];
-                    owner.replied(world, *call, reply, &store);
+                    self.forwarding.replied(world, *call, reply.clone(), store);
                     continue;
                 }
-                NodeEvent::Applied(..) => self.leases.applied(world, &store),
-                NodeEvent::Started => self.lockers.calls.lose(node),
+                NodeEvent::Applied(entry, answer) => {
+                    self.leases.applied(world, &store);
+                    self.writers.applied(world, store.applied(), entry, answer);
+                }
+                NodeEvent::Started => {
+                    self.lockers.calls.lose(node);
+                    self.forwarding.started(node);
+                }
                 NodeEvent::Installed => {}
             }
             self.watchers.observe(world.setup(), node, &event, store);
@@ -128,9 +145,18 @@ impl Watch for Clients {
         }
         self.observe(world);
         self.watchers.look(world, &self.model);
-        for at in 0..self.owners.len() {
-            if self.owners[at].look(world, &mut self.leases, &self.model) {
-                self.observe(world);
+        for owner in &mut self.owners {
+            owner.look(world, &mut self.forwarding, &mut self.leases, &self.model);
+        }
+        if self.forwarding.look(world) {
+            self.observe(world);
+        }
+        for (client, response) in self.forwarding.responses.drain(..) {
+            match client {
+                Client::Owner(call) => {
+                    self.owners[(call % OWNERS) as usize].responded(world, call, response);
+                }
+                Client::Writer(number) => self.writers.responded(world, number, &response),
             }
         }
         self.lockers.look(world, self.leases.newest(), &self.model);
@@ -139,6 +165,7 @@ impl Watch for Clients {
         }
         if let Some(commands) = &mut self.commands {
             commands.look(world);
+            self.writers.look(world, &mut self.forwarding);
         }
     }
 }

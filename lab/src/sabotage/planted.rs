@@ -52,7 +52,7 @@ pub(super) const IN_FILES: [Planted<FileFault>; 5] = [
     ),
 ];
 
-pub(super) const PLANTED: [Planted<Fault>; 26] = [
+pub(super) const PLANTED: [Planted<Fault>; 29] = [
     planted(
         Fault::NoWaitForSync,
         "ack-before-sync",
@@ -67,6 +67,21 @@ pub(super) const PLANTED: [Planted<Fault>; 26] = [
         Fault::ReadsBeforeApply,
         "read-before-apply",
         "A read is served before the store has reached its read point.",
+    ),
+    planted(
+        Fault::RetriesUnknown,
+        "forward-twice",
+        "A write is tried again after it may have been executed.",
+    ),
+    planted(
+        Fault::ForgetsUnknown,
+        "forward-nothing-done",
+        "A refusal after an attempt that may have been executed is reported as \"nothing was done\".",
+    ),
+    planted(
+        Fault::RepliesInOrder,
+        "forward-wrong-caller",
+        "The reply to a forwarded request goes to the caller of its batch that has waited longest.",
     ),
     planted(
         Fault::FollowerRenews,

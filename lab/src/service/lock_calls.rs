@@ -260,7 +260,11 @@ impl LockCalls {
         let leader = world.raft(call.node).and_then(|raft| raft.view().leader());
         let node = leader.map_or(call.node, |leader| leader.0);
         let request = Request::Write(raftwerk_kv::Request::from(command).encode().into());
-        let due = world.now() + self.long_delay(world);
+        let mut due = world.now() + self.long_delay(world);
+        // A cleanup can do harm only if it arrives after a later call was granted the lock.
+        if matches!(call.job, Job::CleanUp(_)) {
+            due += self.draw.below(200_000);
+        }
         self.send(world, call, node, due, request, None);
     }
 

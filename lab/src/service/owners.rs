@@ -1,19 +1,21 @@
 //! Clients that grant, renew, revoke and abandon leases, attach keys to them, and list keys.
 //!
 //! They act like etcd's clients. They have no session, and repeat a request at another node until it
-//! has an answer. Their requests and replies are delayed and lost as the world's are, but never
-//! doubled.
+//! has an answer. They ask any node, which finds the leader. Their requests and replies are delayed and
+//! lost as the world's are, but never doubled.
 
 use super::OWNERS;
+use super::forwarding::{Asked, Client, Forwarding, Response};
 use super::leases::LeaseJudge;
 use super::model::Model;
 use crate::linear::UNRECORDED;
-use raftwerk_core::{ReadPath, Refusal};
+use raftwerk_core::ReadPath;
 use raftwerk_kv::{
     Answer, Command, Compare, Keys, Lease, Operation, Put, Range, Relation, Store, StoreError,
     Target, Transaction,
 };
-use raftwerk_node::{ReadRefusal, Reply, Request, Subject, WriteOutcome};
+use raftwerk_node::forward::{Effect, Patience};
+use raftwerk_node::{Reply, Request, Subject, WriteOutcome};
 use raftwerk_sim::{Purpose, Stream, World};
 
 /// The ids of these leases begin above those of the world's own clients.
@@ -48,8 +50,7 @@ struct Call {
 #[derive(Debug)]
 enum Message {
     Request(Request),
-    /// With the store that a read is answered from.
-    Reply(Reply, Box<Store>),
+    Response(Response),
 }
 
 /// A client.
@@ -110,10 +111,9 @@ impl Owner {
         self.plan.clear();
     }
 
-    /// A node sends a reply.
-    pub fn replied(&mut self, world: &World, number: u64, reply: &Reply, store: &Store) {
-        let reply = Message::Reply(reply.clone(), Box::new(store.clone()));
-        let message = self.travel(world, reply);
+    /// A node sends a response.
+    pub fn responded(&mut self, world: &World, number: u64, response: Response) {
+        let message = self.travel(world, Message::Response(response));
         if let Some(call) = self.call.as_mut().filter(|_| number == self.number) {
             call.message = message;
         }
@@ -127,25 +127,42 @@ impl Owner {
         (!is_lost).then_some((due, message))
     }
 
-    /// Does what is due. Returns whether a node got a request.
-    pub fn look(&mut self, world: &mut World, judge: &mut LeaseJudge, model: &Model) -> bool {
+    /// Does what is due.
+    pub fn look(
+        &mut self,
+        world: &mut World,
+        nodes: &mut Forwarding,
+        judge: &mut LeaseJudge,
+        model: &Model,
+    ) {
         let now = world.now();
         let Some(call) = &mut self.call else {
             if now >= self.wake {
                 self.send(world, judge);
             }
-            return false;
+            return;
         };
         let (ask, sent, floor) = (call.ask, call.sent, call.floor);
         match call.message.take_if(|(due, _)| *due <= now) {
-            _ if now >= call.give_up => self.retry(world, ask, None),
+            _ if now >= call.give_up => self.retry(world, ask),
             Some((due, Message::Request(request))) => {
-                if world.call(self.node, self.number, request.clone()) {
-                    return true;
+                let asked = Asked {
+                    client: Client::Owner(self.number),
+                    node: self.node,
+                    request: request.clone(),
+                    effect: match request {
+                        Request::Read { .. } => Effect::None,
+                        _ => Effect::Once,
+                    },
+                    patience: Patience::Election,
+                    pace: 1,
+                    give_up: call.give_up,
+                };
+                if !nodes.ask(world, asked) {
+                    call.message = Some((due, Message::Request(request)));
                 }
-                call.message = Some((due, Message::Request(request)));
             }
-            Some((_, Message::Reply(reply, store))) => {
+            Some((_, Message::Response(Response::Served(node, reply, store)))) => {
                 self.call = None;
                 self.wake = now + self.draw.within(1_000, 120_000);
                 match reply {
@@ -153,35 +170,20 @@ impl Owner {
                         self.revision = self.revision.max(store.revision());
                         self.written(world, judge, ask, sent, &write.answer);
                     }
-                    Reply::Read(Ok(_)) if ask == Ask::List => {
-                        self.listed(world, model, floor, &store);
-                    }
-                    Reply::Read(Ok(_)) => self.renewed(world, judge, sent, &store),
-                    Reply::Write(WriteOutcome::Refused(why))
-                    | Reply::Read(Err(ReadRefusal::Refused(why))) => {
-                        self.retry(world, ask, Some(why));
-                    }
-                    _ => self.retry(world, ask, None),
+                    _ if ask == Ask::List => self.listed(world, model, floor, &store),
+                    _ => self.renewed(world, judge, node, sent, &store),
                 }
             }
+            Some((_, Message::Response(_))) => self.retry(world, ask),
             None => {}
         }
-        false
     }
 
-    fn retry(&mut self, world: &World, ask: Ask, why: Option<Refusal>) {
+    fn retry(&mut self, world: &World, ask: Ask) {
         self.call = None;
         self.plan.push(ask);
-        (self.node, self.wake) = match why {
-            Some(Refusal::NotLeader {
-                hint: Some(leader), ..
-            }) => (leader.0, 0),
-            _ => {
-                let setup = world.setup();
-                let node = self.draw.within(1, setup.nodes);
-                (node, world.now() + setup.patience.backoff)
-            }
-        };
+        self.node = self.draw.within(1, world.setup().nodes);
+        self.wake = world.now() + world.setup().patience.backoff;
     }
 
     fn choose(&mut self, world: &World, judge: &LeaseJudge) -> Option<Ask> {
@@ -282,12 +284,19 @@ impl Owner {
         }
     }
 
-    fn renewed(&mut self, world: &mut World, judge: &mut LeaseJudge, sent: u64, store: &Store) {
+    fn renewed(
+        &mut self,
+        world: &mut World,
+        judge: &mut LeaseJudge,
+        node: u64,
+        sent: u64,
+        store: &Store,
+    ) {
         let Some(lease) = self.lease.and_then(|own| store.lease(own.id)) else {
             return self.gone(world, judge);
         };
         judge.acknowledged(world, lease, sent);
-        self.renewer = Some(self.node);
+        self.renewer = Some(node);
         // Only the last renewal of a lease shows whether it was kept.
         if self.draw.below(5) == 0 {
             self.abandon();

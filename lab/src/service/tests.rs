@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
-    let mut totals = [0; 14];
+    let mut totals = [0; 18];
     for seed in 0..20 {
         let mut world = World::new(&setup(seed));
         let mut clients = Clients::new(&world);
@@ -12,7 +12,12 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
         assert_eq!(world.violation(), None, "seed {seed}");
         let (leases, watches) = (clients.leases.counts, clients.watchers.counts);
         let struck = |class| world.struck().each().find(|one| one.0 == class).unwrap().1;
+        let forwards = clients.forwarding.counts;
         let counts = [
+            forwards.forwarded,
+            forwards.batches,
+            forwards.waits,
+            forwards.unknown,
             leases.promises,
             leases.expired,
             leases.gone,

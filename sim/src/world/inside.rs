@@ -5,7 +5,7 @@ use super::World;
 use crate::checks::{Check, ModelChange};
 use crate::clients::{Env, FinishedOperation};
 use crate::intervention::Op;
-use crate::network::Content;
+use crate::network::{Content, Place};
 use crate::node::Attempt;
 use crate::node_events::NodeEvent;
 use crate::watch::Onlooker;
@@ -73,6 +73,13 @@ impl World {
         self.drain(at, 0);
         self.settle();
         true
+    }
+
+    /// Whether a message from one node would get through to another now.
+    #[must_use]
+    pub fn reaches(&self, from: u64, to: u64) -> bool {
+        !self.network.is_cut(Place::Node(from), Place::Node(to))
+            && !self.network.is_clogged(from, to)
     }
 
     /// What the replicas have done since the last call, in order: the node, the event, and the store
