@@ -101,6 +101,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is close to its limit of pending requests. Reduce the load."
 
+      - alert: RaftwerkHistoryShort
+        expr: increase(raftwerk_compactions_forced_total[10m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} compacts revisions before their time. Raise --history-bytes."
+
       - alert: RaftwerkQuotaNear
         expr: etcd_mvcc_db_total_size_in_bytes{job=~".*raftwerk.*"} > 0.8 * etcd_server_quota_backend_bytes
         for: 5m

@@ -103,8 +103,8 @@ pub(crate) struct Reader<'a> {
     rest: &'a [u8],
     /// Whether a value above [`crate::MAX_VALUE_BYTES`] was read, which older formats do not allow.
     pub long_value: bool,
-    /// The same for a key above [`crate::MAX_SHORT_KEY_BYTES`].
-    pub long_key: bool,
+    /// The same for a key above [`crate::MAX_SHORT_KEY_BYTES`], or anything above [`crate::Limits::USUAL`].
+    pub beyond_format_5: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -112,7 +112,7 @@ impl<'a> Reader<'a> {
         Self {
             rest: bytes,
             long_value: false,
-            long_key: false,
+            beyond_format_5: false,
         }
     }
 

@@ -1,7 +1,7 @@
 //! The content of a log entry: commands, and the request that adds a session to one.
 //!
 //! Assumes nothing about its input: [`Command::validate`] reports what is wrong, and
-//! [`Request::decode`](crate::Request::decode) accepts nothing that `validate` refuses.
+//! [`Request::decode`](crate::Request::decode) accepts nothing that is wrong within the highest limits.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use std::sync::Arc;
 use crate::import::ImportStep;
 use crate::lease_note::LeaseNote;
 use crate::limits::{
-    MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES, MAX_OPERATIONS,
-    MAX_TRANSACTION_BYTES,
+    Limits, MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES,
+    MAX_OPERATIONS, MAX_TRANSACTION_BYTES,
 };
 use crate::transaction::{Operation, Transaction};
 
@@ -138,7 +138,7 @@ pub struct Request {
     pub command: Command,
 }
 
-/// Why a command is refused.
+/// Why a command is refused. The texts name the usual [`Limits`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommandError {
     /// The key has no bytes.
@@ -216,24 +216,30 @@ impl Command {
         }
     }
 
-    /// Checks that the command respects the limits. A host calls this before it proposes. The pieces
+    /// Checks that the command respects the usual limits. A host calls this before it proposes. The pieces
     /// of an import have further rules, which only [`Request::decode`] checks.
     pub fn validate(&self) -> Result<(), CommandError> {
+        self.validate_within(Limits::USUAL)
+    }
+
+    /// The same for other limits.
+    pub fn validate_within(&self, limits: Limits) -> Result<(), CommandError> {
+        let fits = |value: &[u8]| check_value(value, limits);
         match self {
             Self::Put { key, value } => {
                 check_key(key)?;
-                check_value(value)
+                fits(value)
             }
             Self::Delete { key } => check_key(key),
             Self::CompareAndSet { key, expect, value } => {
                 check_key(key)?;
                 if let Expect::Value(expected) = expect {
-                    check_value(expected)?;
+                    fits(expected)?;
                 }
-                value.as_deref().map_or(Ok(()), check_value)
+                value.as_deref().map_or(Ok(()), fits)
             }
-            Self::Transaction(transaction) => transaction.validate(),
-            Self::SetSettings { value, .. } => check_value(value),
+            Self::Transaction(transaction) => transaction.validate_within(limits),
+            Self::SetSettings { value, .. } => check_value(value, Limits::USUAL),
             Self::GrantLease { seconds, .. } if !(1..=MAX_LEASE_SECONDS).contains(seconds) => {
                 Err(CommandError::BadLeaseTime)
             }
@@ -244,6 +250,20 @@ impl Command {
             | Self::RevokeLeases { .. }
             | Self::Import { .. } => Ok(()),
         }
+    }
+
+    /// Whether its values and operations are within [`Limits::USUAL`].
+    pub(crate) fn has_usual_size(&self) -> bool {
+        let checked = match self {
+            Self::Transaction(transaction) => transaction.check_size(Limits::USUAL),
+            _ => self.validate(),
+        };
+        !matches!(
+            checked,
+            Err(CommandError::ValueTooLong { .. }
+                | CommandError::TransactionTooLong { .. }
+                | CommandError::TooManyOperations)
+        )
     }
 
     /// Length of the longest key that it reads or changes; 0 for a command that is not about keys.
@@ -361,9 +381,9 @@ pub(crate) fn check_key(key: &[u8]) -> Result<(), CommandError> {
     }
 }
 
-pub(crate) fn check_value(value: &[u8]) -> Result<(), CommandError> {
+pub(crate) fn check_value(value: &[u8], limits: Limits) -> Result<(), CommandError> {
     match value.len() {
-        bytes if bytes > MAX_LONG_VALUE_BYTES => Err(CommandError::ValueTooLong { bytes }),
+        bytes if bytes > limits.value_bytes => Err(CommandError::ValueTooLong { bytes }),
         _ => Ok(()),
     }
 }

@@ -1,9 +1,9 @@
 //! The bytes of requests; `answer` has those of answers and key records.
 //!
 //! Guarantees: there is one encoding for each value, and decoding accepts nothing that
-//! [`Command::validate`] refuses. A request consists of version, session flag and tag, command,
+//! is beyond [`Limits::HIGHEST`]. A request consists of version, session flag and tag, command,
 //! from version 3 on the detail of the answer, and a checksum. The first request of version 4 makes
-//! the store keep past versions.
+//! the store keep past versions, and the first of version 6 lifts their fixed limits.
 //!
 //! **To change the format**, a limit or the effect of an entry: add a version, and write it only
 //! for what the older ones cannot express. Entries of older versions keep their exact meaning,
@@ -24,13 +24,14 @@ use crate::command::{
     Command, Detail, Expect, Payload, Request, SessionTag, check_key, check_value,
 };
 use crate::digest::Digest;
-use crate::limits::{MAX_OPERATIONS, MAX_SHORT_KEY_BYTES, MAX_VALUE_BYTES};
+use crate::limits::{Limits, MAX_LONG_VALUE_BYTES, MAX_SHORT_KEY_BYTES, MAX_VALUE_BYTES};
 pub(crate) use answer::{Form, read_answer, read_key_value, write_answer, write_key_value};
 pub(crate) use import::{read_piece, write_piece};
 use import::{read_step, write_step};
 use transaction::{read_transaction, write_transaction};
 
-/// The newest version of the request format: imports, and keys above [`MAX_SHORT_KEY_BYTES`].
+/// The newest version of the request format: imports, keys above [`MAX_SHORT_KEY_BYTES`], and
+/// commands above [`Limits::USUAL`].
 pub const REQUEST_VERSION: u8 = 6;
 /// The version with settings, and values above [`MAX_VALUE_BYTES`].
 pub const SETTINGS_VERSION: u8 = 5;
@@ -57,7 +58,11 @@ impl Request {
     pub fn encode_with(&self, detail: Detail) -> Vec<u8> {
         let version = match (&self.command, detail) {
             (Command::Import { .. }, _) => REQUEST_VERSION,
-            (command, _) if command.longest_key() > MAX_SHORT_KEY_BYTES => REQUEST_VERSION,
+            (command, _)
+                if command.longest_key() > MAX_SHORT_KEY_BYTES || !command.has_usual_size() =>
+            {
+                REQUEST_VERSION
+            }
             (
                 Command::Transaction(_)
                 | Command::Compact { .. }
@@ -80,7 +85,7 @@ impl Request {
         entry
     }
 
-    /// The same request in version 4 or 5, so that the store keeps past versions from there on.
+    /// The same request in version 4, 5 or 6, so that the store follows that version from there on.
     /// `None`: it has at least that version, or cannot be read.
     #[must_use]
     pub fn raised(entry: &[u8], version: u8) -> Option<Vec<u8>> {
@@ -191,7 +196,7 @@ impl Request {
             _ => Detail::Unbounded,
         };
         if (from.long_value && version < SETTINGS_VERSION)
-            || (from.long_key && version < REQUEST_VERSION)
+            || (from.beyond_format_5 && version < REQUEST_VERSION)
         {
             return Err(DecodeError::Inconsistent("format version"));
         }
@@ -307,8 +312,12 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
             session: from.number()?,
         },
         6 if version >= TRANSACTION_VERSION => {
-            let transaction = read_transaction(from, MAX_OPERATIONS)?;
-            transaction.validate()?;
+            let limits = match version {
+                REQUEST_VERSION.. => Limits::HIGHEST,
+                _ => Limits::USUAL,
+            };
+            let transaction = read_transaction(from, limits.operations)?;
+            transaction.validate_within(limits)?;
             Command::Transaction(transaction)
         }
         7 if version >= TRANSACTION_VERSION => Command::Compact {
@@ -361,13 +370,14 @@ fn read_detail(from: &mut Reader, version: u8) -> Result<Detail, DecodeError> {
 pub(crate) fn read_key(from: &mut Reader) -> Result<Payload, DecodeError> {
     let key = from.string()?;
     check_key(key)?;
-    from.long_key |= key.len() > MAX_SHORT_KEY_BYTES;
+    from.beyond_format_5 |= key.len() > MAX_SHORT_KEY_BYTES;
     Ok(key.into())
 }
 
 pub(crate) fn read_value(from: &mut Reader) -> Result<Payload, DecodeError> {
     let value = from.string()?;
-    check_value(value)?;
+    check_value(value, Limits::HIGHEST)?;
+    from.beyond_format_5 |= value.len() > MAX_LONG_VALUE_BYTES;
     from.long_value |= value.len() > MAX_VALUE_BYTES;
     Ok(value.into())
 }

@@ -13,9 +13,10 @@
 //! (restoring), then the helpers: versions, leases, sessions, snapshot, table, codec, digest.
 //!
 //! **The past.** A revision is one entry that changed something. Every version can be read, and every
-//! change watched, back to the compaction revision, which [`Command::Compact`] raises and the store
-//! itself when it keeps too much ([`MAX_KEPT_CHANGES`], [`MAX_KEPT_BYTES`]). This begins with the
-//! first request of format 4: older members know only the latest changes.
+//! change watched, back to the compaction revision, which [`Command::Compact`] raises. This begins with
+//! the first request of format 4: older members know only the latest changes. Until the first request
+//! of format 6, the store also compacts itself ([`MAX_KEPT_CHANGES`], [`MAX_KEPT_BYTES`]). From then
+//! on its host has to bound the past ([`Store::history_bytes`], [`Store::compaction_step`]).
 //!
 //! **Version skew.** [`Answer::Malformed`] means that this build cannot read an entry. A newer
 //! build would execute it, so a replica that gets this answer must stop there
@@ -63,12 +64,13 @@ pub use import::ImportStep;
 pub use lease_note::LeaseNote;
 pub use leases::Lease;
 pub use limits::{
-    MAX_ALL_OPERATIONS, MAX_HISTORY_BYTES, MAX_HISTORY_CHANGES, MAX_KEPT_BYTES, MAX_KEPT_CHANGES,
-    MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES, MAX_OPERATIONS, MAX_REMEMBERED_BYTES,
-    MAX_SESSIONS, MAX_SHORT_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_VALUE_BYTES,
+    Limits, MAX_ALL_OPERATIONS, MAX_HISTORY_BYTES, MAX_HISTORY_CHANGES, MAX_KEPT_BYTES,
+    MAX_KEPT_CHANGES, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES, MAX_OPERATIONS,
+    MAX_REMEMBERED_BYTES, MAX_SESSIONS, MAX_SHORT_KEY_BYTES, MAX_TRANSACTION_BYTES,
+    MAX_VALUE_BYTES,
 };
 pub use range::{Keys, Order, Range, RangeResult};
 pub use session::SessionInfo;
-pub use store::{Page, Store};
+pub use store::{COMPACTION_STEP, Page, Store};
 pub use transaction::{Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction};
 pub use watch::{Event, Update, Watch, Watchers};

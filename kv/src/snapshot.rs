@@ -11,7 +11,7 @@
 //! | 1       | keys, sessions, latest changes                           | `latest`   |
 //! | 2       | sessions, leases, state at the compaction, changes since | `versions` |
 //! | 3       | settings, then as 2, with positions and longer values    | `versions` |
-//! | 4       | the state of imports, then as 3, with longer keys        | `versions` |
+//! | 4       | the state of imports, then as 3, with higher limits      | `versions` |
 //!
 //! All in ascending order, sessions with their kept answers. Guarantees: equal stores give equal
 //! bytes. Decoding accepts only bytes that are encoded to the same bytes again, checks that the parts
@@ -100,7 +100,7 @@ impl Store {
             _ => store.read_versions(&mut from, revision)?,
         }
         if (from.long_value && version < SETTINGS_VERSION)
-            || (from.long_key && version < IMPORTS_VERSION)
+            || (from.beyond_format_5 && version < IMPORTS_VERSION)
         {
             return Err(DecodeError::Inconsistent("format version"));
         }

@@ -5,12 +5,14 @@
 //!
 //! Guarantees: equal sequences of `apply` give equal stores; every entry gets an answer.
 //!
-//! `read` has the reads, `transaction` the transactions.
+//! `read` has the reads, `transaction` the transactions, and `compaction` forgets the past.
 
+mod compaction;
 mod read;
 mod records;
 mod transaction;
 
+pub use compaction::COMPACTION_STEP;
 pub use read::Page;
 
 use std::hash::{Hash, Hasher};
@@ -389,8 +391,14 @@ impl Store {
         if changes.is_empty() {
             return;
         }
+        let compacts_itself = self.compacts_itself();
         match &mut self.past {
-            Past::Versions(versions) => versions.push(revision, changes),
+            Past::Versions(versions) => {
+                versions.push(revision, changes);
+                if compacts_itself {
+                    versions.compact_to_fixed_limits(revision);
+                }
+            }
             Past::Changes(history) => {
                 for KeyChange { key, .. } in changes {
                     history.push(match self.keys.get(&key) {
@@ -410,27 +418,6 @@ impl Store {
             KeyChange::new(key, after)
         };
         keys.map(change).collect()
-    }
-
-    fn compact(&mut self, revision: u64) -> Result<(), StoreError> {
-        let Past::Versions(versions) = &mut self.past else {
-            return Ok(());
-        };
-        let compacted = versions.compacted();
-        match revision {
-            // As in etcd, where clients ask for it before they know of a compaction.
-            0 if compacted == 0 => Ok(()),
-            _ if revision > self.revision => Err(StoreError::Future {
-                revision: self.revision,
-            }),
-            _ if revision <= compacted => Err(StoreError::Compacted {
-                revision: compacted,
-            }),
-            _ => {
-                versions.compact(revision);
-                Ok(())
-            }
-        }
     }
 
     fn grant(&mut self, index: u64, id: i64, seconds: u64) -> Result<Answer, StoreError> {

@@ -7,7 +7,7 @@
 
 use crate::answer::KeyValue;
 use crate::command::{CommandError, Payload, check_key, check_value};
-use crate::limits::{MAX_ALL_OPERATIONS, MAX_OPERATIONS, MAX_TRANSACTION_BYTES};
+use crate::limits::{Limits, MAX_OPERATIONS};
 use crate::range::{Keys, Range, RangeResult};
 
 /// Compares keys, and executes one of two lists of operations.
@@ -179,18 +179,34 @@ impl Transaction {
         longest
     }
 
-    /// Checks the limits, and that no key can be changed twice.
+    /// Checks the usual limits, and that no key can be changed twice.
     ///
     /// # Errors
     /// Names the broken rule.
     pub fn validate(&self) -> Result<(), CommandError> {
-        let mut total = Total::default();
-        total.add(self, MAX_OPERATIONS)?;
-        if total.bytes > MAX_TRANSACTION_BYTES {
+        self.validate_within(Limits::USUAL)
+    }
+
+    /// The same for other limits.
+    ///
+    /// # Errors
+    /// Names the broken rule.
+    pub fn validate_within(&self, limits: Limits) -> Result<(), CommandError> {
+        self.check_size(limits)?;
+        check_changes(&self.success)?;
+        check_changes(&self.failure)
+    }
+
+    pub(crate) fn check_size(&self, limits: Limits) -> Result<(), CommandError> {
+        let mut total = Total {
+            limits,
+            operations: 0,
+            bytes: 0,
+        };
+        total.add(self, limits.operations)?;
+        if total.bytes > limits.transaction_bytes() {
             return Err(CommandError::TransactionTooLong { bytes: total.bytes });
         }
-        changes(&self.success)?;
-        changes(&self.failure)?;
         Ok(())
     }
 
@@ -209,12 +225,14 @@ impl Transaction {
 /// inside.
 pub(crate) fn room_inside(room: usize, parts: [usize; 3]) -> Result<usize, CommandError> {
     let most = parts.into_iter().fold(0, usize::max);
-    room.checked_sub(most)
-        .ok_or(CommandError::TooManyOperations)
+    let left = room
+        .checked_sub(most)
+        .ok_or(CommandError::TooManyOperations)?;
+    Ok(left.min(MAX_OPERATIONS))
 }
 
-#[derive(Default)]
 struct Total {
+    limits: Limits,
     operations: usize,
     bytes: usize,
 }
@@ -229,7 +247,7 @@ impl Total {
         let parts = [compares.len(), success.len(), failure.len()];
         let room = room_inside(room, parts)?;
         self.operations += parts.iter().sum::<usize>();
-        if self.operations > MAX_ALL_OPERATIONS {
+        if self.operations > self.limits.all_operations() {
             return Err(CommandError::TooManyOperations);
         }
         for Compare { keys, target, .. } in compares {
@@ -261,52 +279,65 @@ impl Total {
 
     fn value(&mut self, value: &Payload) -> Result<(), CommandError> {
         self.bytes += value.len();
-        check_value(value)
+        check_value(value, self.limits)
     }
 }
 
-/// What operations may change.
+/// What the operations of one branch may change, each beside the place of its operation.
 #[derive(Default)]
 struct Changes<'a> {
-    puts: Vec<&'a [u8]>,
-    deletes: Vec<&'a Keys>,
+    /// In ascending order, so that a long transaction does not compare every key with every other.
+    puts: Vec<(&'a [u8], usize)>,
+    deletes: Vec<(&'a Keys, usize)>,
 }
 
 impl<'a> Changes<'a> {
-    /// Whether both may change the same key, and one of them sets it.
-    fn meets(&self, other: &Changes) -> bool {
-        let removes = |all: &Changes, key: &[u8]| all.deletes.iter().any(|keys| keys.contains(key));
-        let mut own = self.puts.iter();
-        let mut others = other.puts.iter();
-        own.any(|key| other.puts.contains(key) || removes(other, key))
-            || others.any(|key| removes(self, key))
+    /// Only one branch of a transaction inside is executed, so both count as one operation, and may
+    /// change the same key.
+    fn add(&mut self, operation: &'a Operation, place: usize) -> Result<(), CommandError> {
+        match operation {
+            Operation::Range(_) => {}
+            Operation::Put(put) => {
+                match self.puts.binary_search_by(|(key, _)| (*key).cmp(&put.key)) {
+                    Ok(at) if self.puts[at].1 == place => {}
+                    Ok(_) => return Err(CommandError::KeyChangedTwice),
+                    Err(at) => self.puts.insert(at, (&put.key, place)),
+                }
+            }
+            Operation::Delete { keys, .. } => self.deletes.push((keys, place)),
+            Operation::Transaction(inner) => {
+                for operation in inner.success.iter().chain(&inner.failure) {
+                    self.add(operation, place)?;
+                }
+            }
+        }
+        Ok(())
     }
 
-    fn extend(&mut self, other: Changes<'a>) {
-        self.puts.extend(other.puts);
-        self.deletes.extend(other.deletes);
+    /// Whether one operation may remove a key that another sets.
+    fn removes_a_put(&self) -> bool {
+        self.deletes.iter().any(|(keys, place)| {
+            let first = self.puts.partition_point(|(key, _)| keys.begins_after(key));
+            let mut removed = self.puts[first..]
+                .iter()
+                .take_while(|(key, _)| keys.contains(key));
+            removed.any(|(_, other)| other != place)
+        })
     }
 }
 
-/// What these operations may change together. Only one branch of a transaction inside is executed,
-/// so its branches may change the same key.
-fn changes(operations: &[Operation]) -> Result<Changes<'_>, CommandError> {
-    let mut all = Changes::default();
-    for operation in operations {
-        let mut next = Changes::default();
-        match operation {
-            Operation::Range(_) => {}
-            Operation::Put(put) => next.puts.push(&put.key),
-            Operation::Delete { keys, .. } => next.deletes.push(keys),
-            Operation::Transaction(inner) => {
-                next = changes(&inner.success)?;
-                next.extend(changes(&inner.failure)?);
-            }
+/// Checks that no two operations of a branch may change the same key, unless both remove it.
+fn check_changes(operations: &[Operation]) -> Result<(), CommandError> {
+    let mut changes = Changes::default();
+    for (place, operation) in operations.iter().enumerate() {
+        if let Operation::Transaction(inner) = operation {
+            check_changes(&inner.success)?;
+            check_changes(&inner.failure)?;
         }
-        if all.meets(&next) {
-            return Err(CommandError::KeyChangedTwice);
-        }
-        all.extend(next);
+        changes.add(operation, place)?;
     }
-    Ok(all)
+    if changes.removes_a_put() {
+        return Err(CommandError::KeyChangedTwice);
+    }
+    Ok(())
 }

@@ -3,8 +3,6 @@
 //!
 //! The current versions are not repeated here. A version that ended at a revision up to the compaction
 //! revision is gone: the state *at* that revision can still be read, and its changes are still known.
-//! The store compacts itself when [`MAX_KEPT_CHANGES`] or [`MAX_KEPT_BYTES`] is exceeded, in the same
-//! way on every replica.
 //!
 //! Versions are kept in the order in which they ended, so a write adds at one end and compacts at the
 //! other. A read of the past walks back from a later version of its key. [`Signpost`]s keep that walk
@@ -21,6 +19,9 @@ use crate::table::{Row, Rows, Table};
 
 /// Of this many versions of a key, one has a signpost.
 const SIGNPOST_EVERY: u64 = 16;
+
+/// The memory that a change takes beside the key and the value that it replaced, about.
+const CHANGE_BYTES: u64 = 200;
 
 /// What one revision changed, in the order in which it did.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -159,6 +160,33 @@ impl Versions {
         self.bytes
     }
 
+    /// The memory that a compaction at the newest revision would free, about.
+    pub fn memory(&self) -> u64 {
+        let oldest = self.revisions.first();
+        let staying = oldest.filter(|oldest| oldest.number == self.compacted);
+        let changes = self.changes - staying.map_or(0, |oldest| oldest.changes.len());
+        self.bytes + CHANGE_BYTES * changes as u64
+    }
+
+    /// See [`crate::Store::compaction_step`].
+    pub fn step(&self, revisions: Range<u64>, bytes: u64, most_changes: usize) -> u64 {
+        let first = self.replaced.rank(|(until, _)| *until <= revisions.start);
+        let mut replaced = self.replaced.rows(first..self.replaced.len()).peekable();
+        let (mut last, mut changes, mut freed) = (revisions.start, 0, 0);
+        for next in self.after(revisions.start) {
+            let is_too_much = changes > 0 && changes + next.changes.len() > most_changes;
+            if next.number > revisions.end || freed >= bytes || is_too_much {
+                break;
+            }
+            (last, changes) = (next.number, changes + next.changes.len());
+            freed += CHANGE_BYTES * next.changes.len() as u64;
+            while let Some(old) = replaced.next_if(|old| old.id.0 == last) {
+                freed += old.bytes();
+            }
+        }
+        last
+    }
+
     /// The [`Position`] of the put that left a key as it was at the compaction revision.
     pub fn position(&self, key: &[u8]) -> u64 {
         self.positions.get(key).map_or(0, |position| position.1)
@@ -184,11 +212,15 @@ impl Versions {
         assert!(twin.is_none(), "a version is replaced once");
     }
 
-    /// Adds the changes of the newest revision. What is too much afterwards is compacted.
+    /// Adds the changes of the newest revision.
     pub fn push(&mut self, number: u64, changes: Vec<KeyChange>) {
         self.changes += changes.len();
         let changes = changes.into();
         self.revisions.insert(Revision { number, changes });
+    }
+
+    /// Compacts what is beyond the fixed limits. `number` is the newest revision.
+    pub fn compact_to_fixed_limits(&mut self, number: u64) {
         while (self.changes > MAX_KEPT_CHANGES || self.bytes > MAX_KEPT_BYTES)
             && self.compacted < number
         {

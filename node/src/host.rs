@@ -1,5 +1,6 @@
 //! What a replica needs to know from its driver, and what the driver may observe.
 
+use crate::retention::{CompactionCause, Retention};
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
 use raftwerk_kv::{Answer, Store};
 
@@ -21,6 +22,8 @@ pub struct Options {
     pub repeat_expired_reads: bool,
     /// The driver forwards writes to the leader, so only the leader's disk has to have space.
     pub forwarding: bool,
+    /// How much history the leader keeps; `None`: it never compacts.
+    pub retention: Option<Retention>,
     /// A rule that this replica breaks.
     #[cfg(feature = "sabotage")]
     pub fault: Option<crate::Fault>,
@@ -35,6 +38,7 @@ impl Options {
             stagger_snapshots: true,
             repeat_expired_reads: true,
             forwarding: true,
+            retention: Some(Retention::default()),
             ..Options::default()
         }
     }
@@ -47,6 +51,8 @@ pub enum Accepted {
     Write,
     /// The leader's own entry about leases, which is now the last entry of the log.
     Leases,
+    /// The leader's own compaction, which is now the last entry of the log.
+    Compaction(CompactionCause),
     /// A read.
     Read,
     /// A transfer of leadership.
@@ -64,6 +70,11 @@ pub trait Host {
     /// Whether the log may hold leases. A program whose host says no, such as the page, need not
     /// contain the code that counts their time.
     fn has_leases(&self) -> bool {
+        true
+    }
+
+    /// Whether [`Options::retention`] may be set. This, too, lets a program leave out the code.
+    fn may_compact(&self) -> bool {
         true
     }
 

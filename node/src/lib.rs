@@ -15,6 +15,7 @@
 //! | `forward`   | where a request is tried, and when it is tried again               |
 //! | `gathering` | writes that wait in order to share a round                         |
 //! | `leases`    | when leases end                                                    |
+//! | `retention` | when the leader compacts the history                               |
 //! | `locks`     | what a call of a lock or an election reads, writes and watches     |
 //! | `schedule`  | when a member takes a snapshot that is due                         |
 //! | `members`   | what a requested change makes of the members                       |
@@ -49,6 +50,7 @@ pub mod members;
 pub mod node;
 mod replica;
 mod request;
+mod retention;
 mod schedule;
 pub mod settings;
 pub mod unapplied;
@@ -63,4 +65,5 @@ pub use request::{
     AdminEnd, AdminOutcome, AdminRequest, AppliedWrite, ReadPermit, ReadRefusal, Reply, Request,
     Subject, WriteOutcome,
 };
+pub use retention::{CompactionCause, Retention};
 pub use waiting::Stage;

@@ -2,6 +2,7 @@
 
 mod admin;
 mod applying;
+mod compaction;
 mod leases;
 mod reads;
 #[cfg(feature = "sabotage")]
@@ -13,6 +14,7 @@ use crate::gathering::Gathering;
 use crate::host::{Accepted, Host, Options};
 use crate::leases::Deadlines;
 use crate::request::{ReadPermit, ReadRefusal, Reply, Request};
+use crate::retention::Compactor;
 use crate::waiting::{Stage, Waiting};
 use raftwerk_core::trace::{Event, Role, Timer};
 use raftwerk_core::{
@@ -95,6 +97,9 @@ pub struct Replica<C> {
     replies: VecDeque<(C, Reply)>,
     /// When leases end.
     leases: Deadlines,
+    /// When history ends, and the entry of this leader's last compaction.
+    compactor: Compactor,
+    compacting: Index,
     sent: applying::LastSent,
     snapshots: snapshots::SnapshotWork,
     /// The store has not caught up yet with what it held before the last restart.
@@ -129,6 +134,8 @@ impl<C> Replica<C> {
             late_renewals: Vec::new(),
             replies: VecDeque::new(),
             leases,
+            compactor: Compactor::default(),
+            compacting: Index(0),
             sent: applying::LastSent::default(),
             snapshots: snapshots::SnapshotWork::default(),
             starting: options.starting,
@@ -176,8 +183,8 @@ impl<C> Replica<C> {
         }
     }
 
-    /// Ends a round of inputs: proposes the writes that have waited long enough, and the end of
-    /// leases whose time is over.
+    /// Ends a round of inputs: proposes the writes that have waited long enough, the end of leases
+    /// whose time is over, and a compaction that is due.
     pub fn advance(&mut self, now: Time, host: &mut impl Host) {
         #[cfg(feature = "sabotage")]
         self.skip_sync(now);
@@ -192,6 +199,9 @@ impl<C> Replica<C> {
         if host.has_leases() {
             self.count_leases(now);
             self.end_leases(now, host);
+        }
+        if host.may_compact() {
+            self.compact(now, host);
         }
     }
 

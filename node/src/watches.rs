@@ -107,6 +107,7 @@ impl<R: Clone> OpenWatches<R> {
 
     /// An entry was applied.
     pub fn note(&mut self, store: &Store) {
+        self.uncompacted.applied(store);
         if !broken!(self.fault, NotesOncePerTurn) {
             self.waiting.note(store);
         }

@@ -20,9 +20,9 @@ use crate::setup::{DiskModel, HostModel, Setup};
 use crate::snapshot::Snapshot;
 pub(crate) use clients::Attempt;
 use clients::SimReplica;
-use raftwerk_core::{Durable, Raft, Time};
+use raftwerk_core::{Durable, Raft, Span, Time};
 use raftwerk_kv::Store;
-use raftwerk_node::{Input, Options, Replica};
+use raftwerk_node::{Input, Options, Replica, Retention};
 use raftwerk_wire::view::NodeCondition;
 pub(crate) use snapshots::{ChunkOutcome, Sending, Snapshots, StreamStart};
 use std::collections::VecDeque;
@@ -185,7 +185,12 @@ impl Node {
 
     fn options(&self, setup: &Setup, now: u64) -> Options {
         let options = if setup.as_server {
-            Options::server()
+            // Runs are short and values small. Members differ, as they may in a real cluster.
+            let (time, bytes) = (Some(Span::millis(100 * self.id)), 1_000 << (setup.seed % 8));
+            Options {
+                retention: Some(Retention { time, bytes }),
+                ..Options::server()
+            }
         } else {
             Options::default()
         };

@@ -112,6 +112,10 @@ class Raftwerk(Cluster):
         quota="--quota-bytes={}",
         token_seconds="--token-seconds={}",
         snapshot_entries="--snapshot-entries={}",
+        request_bytes="--max-request-bytes={}",
+        operations="--max-txn-ops={}",
+        history_seconds="--history-seconds={}",
+        history_bytes="--history-bytes={}",
     )
 
     TLS = [
@@ -145,6 +149,9 @@ class Etcd(Cluster):
         quota="--quota-backend-bytes={}",
         token_seconds="--auth-token-ttl={}",
         snapshot_entries="--snapshot-count={}",
+        request_bytes="--max-request-bytes={}",
+        operations="--max-txn-ops={}",
+        history_seconds="--auto-compaction-retention={}s",
     )
 
     TLS = [

@@ -20,7 +20,10 @@
 
 use crate::newer::Newer;
 use raftwerk_core::{Entry, EntryBody, LogId};
-use raftwerk_kv::{REQUEST_VERSION, Request};
+use raftwerk_kv::{Limits, REQUEST_VERSION, Request};
+
+/// Longest command that a server proposes: the longest value, with room for keys and numbers.
+pub const MAX_COMMAND_BYTES: usize = Limits::HIGHEST.value_bytes + (2 << 20);
 
 /// The first of these entries that is not what was proposed.
 pub fn damaged<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Option<LogId> {

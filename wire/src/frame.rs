@@ -26,6 +26,7 @@ mod chunk;
 
 pub use chunk::{Chunk, Got, MAX_CHUNK_BYTES};
 
+use crate::entries::MAX_COMMAND_BYTES;
 use crate::ranges::LeaderReport;
 use raftwerk_core::{Body, ClusterId, Message, NodeId};
 use serde::{Deserialize, Serialize};
@@ -34,9 +35,9 @@ use std::fmt;
 /// Version of frames and handshake; both sides must speak the same.
 pub const PROTOCOL: u8 = 4;
 
-/// Longest frame. The largest command is 2 MiB (`Limits::command_bytes`); an append holds one
-/// such command or 256 KiB of smaller ones.
-pub const MAX_FRAME_BYTES: usize = 3 << 20;
+/// Longest frame. An append holds one command, or 256 KiB of smaller ones. Up to feature level 5 the
+/// limit is 3 MiB, and every command of those request formats fits into that.
+pub const MAX_FRAME_BYTES: usize = MAX_COMMAND_BYTES + (1 << 20);
 
 /// Most entries in one append: 256 KiB of the smallest entries is half of it.
 pub const MAX_FRAME_ENTRIES: usize = 16_384;

@@ -50,9 +50,9 @@ pub const FORMAT_LEVEL: u8 = 6;
 /// Length of a header.
 pub const HEADER_BYTES: usize = 40;
 
-/// Longest body. A write with more is cut into several records; an entry (2 MiB at most)
-/// always fits.
-pub const MAX_BODY_BYTES: usize = 4 << 20;
+/// Longest body. A write with more is cut into several records; an entry always fits.
+/// Only one of request format 6 can make it longer than the 4 MiB that older versions read.
+pub const MAX_BODY_BYTES: usize = crate::entries::MAX_COMMAND_BYTES + (2 << 20);
 
 /// Longest padding: a block.
 const MAX_PADDING_BYTES: u32 = 4 << 10;

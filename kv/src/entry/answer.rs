@@ -4,7 +4,7 @@ use super::transaction::{read_answers, write_answers};
 use super::{read_key, read_value};
 use crate::answer::{Answer, KeyValue, StoreError};
 use crate::codec::{DecodeError, Reader, Sink};
-use crate::limits::MAX_OPERATIONS;
+use crate::limits::Limits;
 
 /// How key records are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -224,7 +224,7 @@ pub(crate) fn read_answer(from: &mut Reader, form: Form) -> Result<Answer, Decod
         9 if form != Form::First => Answer::Transaction {
             succeeded: from.flag("comparison result")?,
             revision: from.number()?,
-            answers: read_answers(from, MAX_OPERATIONS)?,
+            answers: read_answers(from, Limits::HIGHEST.operations)?,
         },
         10 if form != Form::First => Answer::Compacted {
             revision: from.number()?,

@@ -182,7 +182,7 @@ fn read_keys(from: &mut Reader) -> Result<Keys, DecodeError> {
         found => return choice("interval", found),
     };
     keys.validate()?;
-    from.long_key |= keys.longest_key() > MAX_SHORT_KEY_BYTES;
+    from.beyond_format_5 |= keys.longest_key() > MAX_SHORT_KEY_BYTES;
     Ok(keys)
 }
 

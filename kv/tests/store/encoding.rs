@@ -3,8 +3,8 @@
 
 use proptest::prelude::*;
 use raftwerk_kv::{
-    Command, CommandError, DecodeError, Detail, Expect, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES,
-    MAX_SESSIONS, REQUEST_VERSION, Request, SessionTag, Store,
+    Command, CommandError, DecodeError, Detail, Expect, Limits, MAX_KEY_BYTES, MAX_SESSIONS,
+    REQUEST_VERSION, Request, SessionTag, Store,
 };
 
 use crate::Log;
@@ -30,7 +30,7 @@ fn check_store(bytes: &[u8]) {
 
 fn check_request(bytes: &[u8]) {
     if let Ok((request, detail)) = Request::decode_with_detail(bytes) {
-        assert_eq!(request.command.validate(), Ok(()));
+        assert_eq!(request.command.validate_within(Limits::HIGHEST), Ok(()));
         let encoded = request.encode_with(detail);
         let raised = Request::raised(&encoded, bytes[0].max(4));
         assert!(encoded == bytes || raised.as_deref() == Some(bytes));
@@ -172,13 +172,13 @@ fn an_empty_store_comes_back() {
 fn limits_hold_at_the_door() {
     let decode = |command: Command| Request::decode(&Request::from(command).encode());
     let refused = |error| Err(DecodeError::Refused(error));
-    let (key, value) = (vec![1; MAX_KEY_BYTES], vec![2; MAX_LONG_VALUE_BYTES]);
+    let (key, value) = (vec![1; MAX_KEY_BYTES], vec![2; Limits::HIGHEST.value_bytes]);
     assert!(decode(Command::put(&key, &value)).is_ok());
     assert_eq!(decode(Command::delete("")), refused(CommandError::EmptyKey));
     let bytes = MAX_KEY_BYTES + 1;
     let command = Command::delete([&key[..], &[1]].concat());
     assert_eq!(decode(command), refused(CommandError::KeyTooLong { bytes }));
-    let bytes = MAX_LONG_VALUE_BYTES + 1;
+    let bytes = value.len() + 1;
     let long = [&value[..], &[2]].concat();
     let command = Command::put("k", &long);
     assert_eq!(

@@ -514,7 +514,7 @@ fn t23_t24_the_number_of_operations() {
         let entry = Request::from(Command::Transaction(transaction.clone())).encode();
         assert_eq!(
             transaction.validate().is_ok(),
-            Request::decode(&entry).is_ok()
+            Request::version_of(&entry) == 4 && Request::decode(&entry).is_ok()
         );
         transaction.validate()
     };

@@ -6,6 +6,7 @@ mod forged;
 mod golden;
 mod history;
 mod import;
+mod limits;
 mod model;
 mod past;
 mod plain;

@@ -1,8 +1,8 @@
 //! The past is bounded, and its size does not slow down what does not look at all of it.
 
 use raftwerk_kv::{
-    Command, Keys, MAX_KEPT_BYTES, MAX_KEPT_CHANGES, MAX_VALUE_BYTES, Operation, Put, Range, Store,
-    Transaction,
+    Command, Keys, MAX_KEPT_BYTES, MAX_KEPT_CHANGES, MAX_VALUE_BYTES, Operation, Put, Range,
+    Request, Store, Transaction,
 };
 
 use crate::{Log, bytes};
@@ -78,4 +78,45 @@ fn only_the_newest_revision_may_be_larger() {
     assert_eq!(Store::decode(&log.store.encode()).as_ref(), Ok(&log.store));
     log.put("x", "1");
     assert_eq!(log.store.oldest_revision(), newest + 1);
+}
+
+/// A store that has met format 6, with revisions 2 to 11 of one key, each with 1,000 bytes.
+fn without_fixed_limits() -> Log {
+    let mut log = Log::default();
+    let first = Request::from(Command::Compact { revision: 0 }).encode();
+    log.append(Request::raised(&first, 6).expect("it is older"));
+    (0..10).for_each(|_| drop(log.put("x", &"v".repeat(999))));
+    log
+}
+
+#[test]
+fn format_6_lifts_the_fixed_limits_also_after_a_snapshot() {
+    let mut log = without_fixed_limits();
+    log.store = Store::decode(&log.store.encode()).unwrap();
+    assert!(!log.store.compacts_itself());
+    let success = (0..128).map(|key| Operation::Put(Put::new([key], "")));
+    let many = Command::Transaction(Transaction {
+        success: success.collect(),
+        ..Transaction::default()
+    });
+    (0..=MAX_KEPT_CHANGES / 128).for_each(|_| drop(log.submit(many.clone())));
+    assert_eq!(log.store.oldest_revision(), 0);
+    assert_eq!(Store::decode(&log.store.encode()), Ok(log.store));
+}
+
+#[test]
+fn a_step_of_a_compaction_ends_at_the_first_of_its_bounds() {
+    let mut log = without_fixed_limits();
+    let step = |revisions, bytes, changes| log.store.compaction_step(revisions, bytes, changes);
+    assert_eq!(step(0..99, u64::MAX, 99), 11);
+    assert_eq!(step(0..7, u64::MAX, 99), 7);
+    assert_eq!(step(3..11, u64::MAX, 2), 5);
+    assert_eq!(step(3..11, u64::MAX, 0), 4, "a revision is never divided");
+    assert_eq!((step(3..11, 1_200, 99), step(3..11, 1_201, 99)), (4, 5));
+    assert_eq!((step(0..1, 1, 99), step(11..11, 1, 99)), (0, 11));
+    assert_eq!(log.store.history_bytes(), 200 + 9 * 1_200);
+    for (revision, left) in [(5, 6 * 1_200), (11, 0)] {
+        log.submit(Command::Compact { revision });
+        assert_eq!(log.store.history_bytes(), left);
+    }
 }

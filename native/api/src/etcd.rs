@@ -40,8 +40,8 @@ use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_channels::watches::Watcher;
 use raftwerk_kv::{
-    Answer, Command, Compacted, Detail, Keys, Range, RangeResult, Request, Store, Transaction,
-    Watch,
+    Answer, Command, Compacted, Detail, Keys, Limits, Range, RangeResult, Request, Store,
+    Transaction, Watch,
 };
 use raftwerk_net::grpc::{Head, Messages, Status};
 use raftwerk_net::limits::GRPC_STREAMS;
@@ -75,6 +75,8 @@ pub(super) struct Etcd {
     /// Calls in progress on a gRPC connection. As in etcd, the gateway counts as one connection.
     pub most_streams: usize,
     gateway_streams: Arc<Semaphore>,
+    /// How large a request may be: as a whole, it is no longer than the longest value.
+    pub limits: Limits,
     /// Has a receiver for each key of a lock that a call may still have to remove.
     lock_cleanups: tokio::sync::watch::Sender<()>,
 }
@@ -92,6 +94,7 @@ impl Etcd {
             range_ports: options.range_ports.clone(),
             scales: options.scales,
             most_streams,
+            limits: options.request_limits,
             gateway_streams: Arc::new(Semaphore::new(most_streams)),
             lock_cleanups: tokio::sync::watch::Sender::default(),
         }
@@ -176,7 +179,9 @@ impl Call {
 
     /// Executes a command. What the store refuses is an error.
     async fn write(&self, command: Command) -> Result<Answer, Status> {
-        command.validate().map_err(errors::invalid)?;
+        command
+            .validate_within(self.etcd.limits)
+            .map_err(errors::invalid)?;
         self.group.check_claims(|| keys_of(&command))?;
         self.group
             .check_command::<Status>(&self.caller, &command)
@@ -231,7 +236,9 @@ impl Call {
         if !transaction.only_reads() {
             return self.write(Command::Transaction(transaction)).await;
         }
-        transaction.validate().map_err(errors::invalid)?;
+        transaction
+            .validate_within(self.etcd.limits)
+            .map_err(errors::invalid)?;
         if !self.group.has_store() {
             return self.look_elsewhere(transaction, fresh).await;
         }

@@ -328,6 +328,10 @@ impl listener::Protocols for Api {
         self.etcd.most_streams
     }
 
+    fn most_message_bytes(&self) -> usize {
+        self.etcd.limits.value_bytes + limits::GRPC_EXCESS_BYTES
+    }
+
     fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()> {
         Box::pin(async {
             forwarded::serve(&self.groups, upgrade)

@@ -88,10 +88,10 @@ pub(crate) const HTTP_REQUESTS: usize = 1_024;
 /// Calls of the etcd API in progress at the same time, streams included.
 pub(crate) const ETCD_CALLS: usize = 65_536;
 
-/// Longest request of the etcd API, as in etcd.
-pub(crate) const ETCD_REQUEST_BYTES: usize = 3 << 19;
+/// A message up to this much above `--max-request-bytes` is read, so that it gets etcd's own error.
+pub(crate) const GRPC_EXCESS_BYTES: usize = 512 << 10;
 
-/// Longest body of a request to its JSON gateway.
+/// Longest body of a request to etcd's JSON gateway, unless twice `--max-request-bytes` is more.
 pub(crate) const GATEWAY_BODY_BYTES: usize = 4 << 20;
 
 /// No further attempt of a call that needs a leader begins after this time.
@@ -113,7 +113,7 @@ pub const JSON_BODY_BYTES: usize = 64 << 10;
 pub const TXN_BYTES: usize = 3 << 20;
 
 /// Longest piece of a backup that is restored: the longest key fits with the longest value.
-pub(crate) const RESTORE_BYTES: usize = 2 << 20;
+pub(crate) const RESTORE_BYTES: usize = raftwerk_kv::Limits::HIGHEST.value_bytes + (512 << 10);
 
 /// Keys in one page of a list, unless asked for fewer.
 pub(crate) const LIST_DEFAULT: usize = 100;

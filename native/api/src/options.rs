@@ -35,6 +35,8 @@ pub struct ApiOptions {
     pub quota_bytes: Option<u64>,
     /// The backups that the node writes by itself.
     pub backups: Option<crate::BackupSchedule>,
+    /// `--max-request-bytes` and `--max-txn-ops`.
+    pub request_limits: raftwerk_kv::Limits,
     /// `--token-seconds`.
     pub token_seconds: Option<u64>,
     /// `--name`.

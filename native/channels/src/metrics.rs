@@ -83,6 +83,12 @@ pub struct Metrics {
     pub applied: Gauge,
     /// Revision of the store.
     pub revision: Gauge,
+    /// The oldest revision that can be read; 0 before the first compaction.
+    pub compacted: Gauge,
+    /// The memory of the history, about.
+    pub history_bytes: Gauge,
+    /// Compactions that this node has proposed because the history was above its bound.
+    pub forced_compactions: Counter,
     /// Keys in the store.
     pub keys: Gauge,
     /// Size of the keys and values, with their past versions.

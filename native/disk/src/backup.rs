@@ -31,7 +31,7 @@ pub use write::{Copy, Writer};
 #[doc(hidden)]
 pub use sha2::{Digest, Sha256};
 
-use raftwerk_kv::{KeyValue, Lease, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES, Payload};
+use raftwerk_kv::{KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES, Payload};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::io::{self, Read};
@@ -287,7 +287,7 @@ impl<R: Read> Reader<R> {
             _ => i64::from_le_bytes(self.take()?),
         };
         let (key, value) = (number(&fixed[24..]), number(&fixed[28..]));
-        if key == 0 || key > MAX_KEY_BYTES || value > MAX_LONG_VALUE_BYTES {
+        if key == 0 || key > MAX_KEY_BYTES || value > Limits::HIGHEST.value_bytes {
             return Err(Bad::Damaged("a record has an impossible length"));
         }
         let (key, value) = (self.bytes(key)?, self.bytes(value)?);

@@ -75,6 +75,11 @@ pub trait Service {
         crate::limits::GRPC_STREAMS
     }
 
+    /// The length of the longest request.
+    fn most_message_bytes(&self) -> usize {
+        crate::limits::GRPC_MESSAGE_BYTES
+    }
+
     /// The first call has begun, or the last one has ended.
     fn set_busy(&self, busy: bool);
 }
@@ -110,7 +115,9 @@ pub async fn serve(
                 Ok(Some((id, head, cancel))) => {
                     let (streams, deadline) = (streams.clone(), head.deadline);
                     let call = if head.is_call() {
-                        let responses = service.call(head, call::requests(streams.clone(), id));
+                        let requests =
+                            call::requests(streams.clone(), id, service.most_message_bytes());
+                        let responses = service.call(head, requests);
                         Either::Left(call::respond(streams, id, responses, deadline))
                     } else {
                         Either::Right(Box::pin(not_grpc::refuse(streams, id, head)))

@@ -59,7 +59,7 @@ pub const FORWARD_SILENCE: Duration = Duration::from_secs(2);
 /// Calls in progress on one gRPC connection.
 pub const GRPC_STREAMS: usize = 32_768;
 
-/// Longest message of a gRPC client, as in etcd.
+/// Longest message of a gRPC client, unless the service has another limit.
 pub const GRPC_MESSAGE_BYTES: usize = 2 << 20;
 
 /// Bytes that the calls of one connection have received and not read yet.

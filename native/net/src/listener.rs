@@ -40,6 +40,9 @@ pub trait Protocols: Send + Sync {
     /// The most calls in progress on one gRPC connection.
     fn most_calls(&self) -> usize;
 
+    /// The length of the longest request of a gRPC call.
+    fn most_message_bytes(&self) -> usize;
+
     /// Serves a connection over which another node forwards requests.
     fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()>;
 }

@@ -84,9 +84,9 @@ impl Peers {
         &self,
         request: Payload,
         members: &Members,
-        raise: bool,
+        store_format: u8,
     ) -> Result<Payload, u64> {
-        self.levels().in_common_form(request, members, raise)
+        self.levels().in_common_form(request, members, store_format)
     }
 
     /// Notes the level and the settings of a store that comes from a snapshot.

@@ -29,7 +29,7 @@ use raftwerk_disk::flusher::{DiskReport, LogQueue};
 use raftwerk_disk::identity::applied;
 use raftwerk_disk::snapshots::Snapshots;
 use raftwerk_kv::Store;
-use raftwerk_node::{Input, Options, Replica};
+use raftwerk_node::{Input, Options, Replica, Retention};
 use raftwerk_peers::Peers;
 use raftwerk_wire::client::Status;
 use std::pin::pin;
@@ -52,6 +52,8 @@ pub struct Parts {
     pub raft: Raft,
     /// The state that its snapshot holds, or an empty one.
     pub store: Store,
+    /// How much history it keeps when it leads.
+    pub retention: Retention,
     /// All input.
     pub inbox: Arc<Inbox>,
     /// The log thread.
@@ -118,6 +120,7 @@ impl EventLoop {
         let options = Options {
             node: parts.status.node,
             starting: !parts.applied.complete,
+            retention: Some(parts.retention),
             ..Options::server()
         };
         EventLoop {

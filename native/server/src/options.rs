@@ -4,6 +4,7 @@
 //! describes each in one sentence that names the flag.
 
 mod api;
+pub mod bounds;
 mod early;
 mod listen;
 pub mod names;
@@ -20,6 +21,7 @@ use raftwerk_core::autopilot::Policy;
 use raftwerk_core::{ClusterId, Config, Limits, NodeId, Span, Timing};
 use raftwerk_disk::limits::{RESERVE_BYTES, RESERVE_RECORDS};
 use raftwerk_net::tls::TlsOptions;
+use raftwerk_wire::entries::MAX_COMMAND_BYTES;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -105,6 +107,8 @@ pub struct NodeOptions {
     pub backups: Option<raftwerk_api::BackupSchedule>,
     /// `--max-concurrent-streams`: calls in progress on one connection of the etcd API.
     pub max_concurrent_streams: Option<u32>,
+    /// The bounds of the history and of requests.
+    pub bounds: bounds::BoundOptions,
     /// `--token-seconds`: how long the token of a user is valid.
     pub token_seconds: Option<u64>,
     /// The embedded page, served for paths outside `/v1/`; `None`: there is none.
@@ -174,6 +178,7 @@ impl NodeOptions {
             quota_bytes: None,
             backups: None,
             max_concurrent_streams: None,
+            bounds: bounds::BoundOptions::default(),
             token_seconds: None,
             page: None,
         }
@@ -327,6 +332,8 @@ impl NodeOptions {
     #[must_use]
     pub fn config(&self, seed: u64) -> Config {
         let mut config = Config::server(NodeId(self.id), self.cluster, seed);
+        // Whatever this node's flags, it may lead one that takes larger requests.
+        config.limits.command_bytes = MAX_COMMAND_BYTES as u64;
         let timing = &mut config.timing;
         config.switches.lease_reads = self.lease_reads;
         config.switches.snapshots = true;

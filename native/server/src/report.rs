@@ -75,6 +75,8 @@ pub fn gauges(metrics: &Metrics, raft: &Raft, store: &Store, waiting: usize) {
         (&metrics.commit, view.commit().0),
         (&metrics.applied, view.applied().0),
         (&metrics.revision, store.revision()),
+        (&metrics.compacted, store.oldest_revision()),
+        (&metrics.history_bytes, store.history_bytes()),
         (&metrics.keys, store.keys() as u64),
         (&metrics.bytes, store.bytes()),
         (&metrics.learner, u64::from(learner)),

@@ -27,6 +27,7 @@ use raftwerk_disk::wal::MAIN;
 use raftwerk_net::client::Client;
 use raftwerk_net::listener::Listener;
 use raftwerk_net::shutdown::{ShutdownPhase, Stages};
+use raftwerk_node::Retention;
 use raftwerk_node::admission::{REMOVED, asks_to_join};
 use raftwerk_peers::Peers;
 use raftwerk_peers::records::PeerDisks;
@@ -184,6 +185,7 @@ struct Common {
     inbox: Arc<Inbox>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
+    retention: Retention,
 }
 
 impl Common {
@@ -194,6 +196,7 @@ impl Common {
             inbox: Arc::new(Inbox::default()),
             observer: Arc::new(Observer::new(options.id, boot, Arc::clone(&metrics))),
             metrics,
+            retention: options.bounds.retention(options.quota_bytes),
         }
     }
 
@@ -234,6 +237,7 @@ impl Common {
         Parts {
             raft: main.raft,
             store: main.store,
+            retention: self.retention,
             inbox: Arc::clone(&self.inbox),
             group: 0,
             flusher: main.log,

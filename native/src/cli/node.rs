@@ -155,6 +155,8 @@ pub struct NodeFlags {
     #[arg(long, value_name = "SECONDS", value_parser = units::within::<u64>(units::seconds, 1..=31_536_000))]
     token_seconds: Option<u64>,
     #[command(flatten)]
+    bounds: raftwerk_server::options::bounds::BoundOptions,
+    #[command(flatten)]
     placement: raftwerk_server::options::placement::PlacementOptions,
     #[command(flatten)]
     tls: TlsOptions,
@@ -236,6 +238,7 @@ impl NodeFlags {
                 keep: self.backup_keep.unwrap_or(24).into(),
             }),
             max_concurrent_streams: self.max_concurrent_streams,
+            bounds: self.bounds,
             token_seconds: self.token_seconds,
             page: Some(ui::page),
         })

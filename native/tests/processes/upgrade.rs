@@ -6,7 +6,7 @@
 use super::load::Writers;
 use super::rig::{BOUND, Fleet, wait_for};
 use hyper::http::Method;
-use raftwerk_kv::SETTINGS_VERSION;
+use raftwerk_kv::REQUEST_VERSION;
 use raftwerk_wire::newer::LEVEL;
 use rustix::process::Signal;
 use std::time::Instant;
@@ -185,7 +185,7 @@ async fn after_the_upgrade_the_released_program_stays_out() {
     let (status, last) = upgrade.fleet.end_of(3).await;
     assert_ne!(status, Some(0));
     assert!(
-        last.contains(&format!("has layout {SETTINGS_VERSION}")),
+        last.contains(&format!("layout {REQUEST_VERSION}")),
         "{last}"
     );
     upgrade.start_as(3, true).await;

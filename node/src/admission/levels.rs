@@ -8,7 +8,8 @@
 //! | 4     | request format 4: transactions, leases, compaction; the store keeps past versions   |
 //! | 5     | request format 5: settings (users, alarms, members, ranges), values of 1.5 MiB      |
 //! | 6     | log format 3: all groups in one log (`raftwerk_disk::older_versions`);              |
-//! |       | request format 6: keys of 16 KiB, imports (restoring a whole backup)                |
+//! |       | request format 6: keys of 16 KiB, imports (restoring a whole backup), larger        |
+//! |       | values and transactions; the leader compacts the history                            |
 //!
 //! Each node sends its level when a connection is opened. The last known level of each peer is kept
 //! in the data directory, so that a leader also knows the levels of members that are down. Then:
@@ -136,8 +137,9 @@ impl Levels {
     }
 
     /// Converts a request to a form that all members understand. The older form has the same
-    /// effect, but a session keeps more of the answer. `raise` asks for format 5 if possible:
-    /// with the first request of that form, the store begins to keep past versions.
+    /// effect, but a session keeps more of the answer. A request is raised above the format of
+    /// the store if possible: with format 5 the store begins to keep past versions, and with format 6
+    /// it leaves their compaction to the leader.
     ///
     /// # Errors
     /// There is no such form: names the oldest member.
@@ -145,13 +147,15 @@ impl Levels {
         &mut self,
         request: Payload,
         members: &Members,
-        raise: bool,
+        store_format: u8,
     ) -> Result<Payload, u64> {
-        if raise
-            && self.all_understand(SETTINGS_VERSION, members)
-            && let Some(raised) = Request::raised(&request, SETTINGS_VERSION)
-        {
-            return Ok(raised.into());
+        for format in [REQUEST_VERSION, SETTINGS_VERSION] {
+            if format > store_format
+                && self.all_understand(format, members)
+                && let Some(raised) = Request::raised(&request, format)
+            {
+                return Ok(raised.into());
+            }
         }
         let level = Request::version_of(&request);
         if level <= FIRST_LEVEL || self.all_understand(level, members) {
@@ -187,9 +191,9 @@ mod tests {
     }
 
     /// The format in which node 1 proposes a request, if the nodes up to `last` are members.
-    fn form(levels: &mut Levels, request: Vec<u8>, last: u64, raise: bool) -> Result<u8, u64> {
+    fn form(levels: &mut Levels, request: Vec<u8>, last: u64, store_format: u8) -> Result<u8, u64> {
         let members = Members::of_voters((1..=last).map(NodeId));
-        let form = levels.in_common_form(request.into(), &members, raise);
+        let form = levels.in_common_form(request.into(), &members, store_format);
         form.map(|form| Request::version_of(&form))
     }
 
@@ -201,13 +205,13 @@ mod tests {
     #[test]
     fn nothing_above_the_lowest_level_is_proposed() {
         let mut levels = levels();
-        assert_eq!(form(&mut levels, with_detail(), 2, false), Ok(2));
+        assert_eq!(form(&mut levels, with_detail(), 2, 6), Ok(2));
         assert_eq!(levels.of(2), None, "not met");
         assert!(levels.note(2, 2) && !levels.note(2, 2));
-        assert_eq!(form(&mut levels, with_detail(), 2, false), Ok(2));
+        assert_eq!(form(&mut levels, with_detail(), 2, 6), Ok(2));
         assert_eq!(levels.check(2), Ok(()), "the log holds nothing newer");
         levels.note(2, 3);
-        assert_eq!(form(&mut levels, with_detail(), 2, false), Ok(3));
+        assert_eq!(form(&mut levels, with_detail(), 2, 6), Ok(3));
     }
 
     /// A transaction has no older form. A put has a newer one, which makes the store keep versions.
@@ -217,19 +221,26 @@ mod tests {
         let transaction = Command::Transaction(Transaction::default());
         let put = Command::put("x", "1");
         let long = Command::put("x", vec![0; raftwerk_kv::MAX_LONG_VALUE_BYTES]);
-        for (level, command, raise, expected) in [
-            (3, &transaction, true, Err(2)),
-            (3, &put, true, Ok(2)),
-            (4, &transaction, false, Ok(4)),
-            (4, &put, false, Ok(2)),
-            (4, &put, true, Ok(2)),
-            (4, &long, true, Err(2)),
-            (5, &long, true, Ok(5)),
-            (5, &put, true, Ok(5)),
+        for (level, command, store_format, expected) in [
+            (3, &transaction, 0, Err(2)),
+            (3, &put, 0, Ok(2)),
+            (4, &transaction, 6, Ok(4)),
+            (4, &put, 6, Ok(2)),
+            (4, &put, 0, Ok(2)),
+            (4, &long, 0, Err(2)),
+            (5, &long, 0, Ok(5)),
+            (5, &put, 0, Ok(5)),
+            (5, &put, 5, Ok(2)),
+            (6, &put, 5, Ok(6)),
+            (6, &put, 6, Ok(2)),
         ] {
             levels.note(2, level);
             let request = Request::from(command.clone()).encode();
-            assert_eq!(form(&mut levels, request, 2, raise), expected, "{level}");
+            assert_eq!(
+                form(&mut levels, request, 2, store_format),
+                expected,
+                "{level}"
+            );
         }
     }
 
@@ -238,7 +249,7 @@ mod tests {
     fn older_nodes_are_refused_once_the_log_holds_newer_entries() {
         let mut levels = levels();
         levels.note(2, 2);
-        assert_eq!(form(&mut levels, with_detail(), 1, false), Ok(3));
+        assert_eq!(form(&mut levels, with_detail(), 1, 6), Ok(3));
         let (node, level, needed) = (2, 2, 3);
         assert_eq!(
             levels.check(2),

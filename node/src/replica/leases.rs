@@ -27,7 +27,7 @@ impl<C> Replica<C> {
         let revoke = Command::RevokeLeases {
             leases: leases.clone(),
         };
-        if !self.propose_own(now, Request::from(revoke).encode(), host) {
+        if !self.propose_own(now, Request::from(revoke).encode(), Accepted::Leases, host) {
             self.leases.again(leases);
         }
     }
@@ -45,17 +45,9 @@ impl<C> Replica<C> {
 
     fn propose_note(&mut self, now: Time, note: Option<LeaseNote>, host: &mut impl Host) {
         if let Some(note) = note
-            && self.propose_own(now, note.encode(), host)
+            && self.propose_own(now, note.encode(), Accepted::Leases, host)
         {
             self.leases.proposed(&note);
         }
-    }
-
-    fn propose_own(&mut self, now: Time, command: Vec<u8>, host: &mut impl Host) -> bool {
-        let proposed = self.raft.propose(now, self.next_ticket(), command.into());
-        if proposed.is_ok() {
-            self.accepted(Accepted::Leases, host);
-        }
-        proposed.is_ok()
     }
 }

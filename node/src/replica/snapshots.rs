@@ -8,6 +8,10 @@ use crate::schedule::Schedule;
 use raftwerk_core::{Index, LogId, SnapshotMeta, Time};
 use raftwerk_kv::Store;
 
+/// A snapshot contains the history, which grows with the rate of writes. So that a write does not pay
+/// for ever more of it, one of the core's requests is left out for each time this many bytes.
+const HISTORY_BYTES_PER_REQUEST: u64 = 128 << 20;
+
 /// The snapshots that are due or in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SnapshotWork {
@@ -15,6 +19,8 @@ pub(super) struct SnapshotWork {
     pub wanted: bool,
     /// A snapshot is due when this schedule says so.
     schedule: Option<Schedule>,
+    /// Requests of the core that were left out since the last snapshot.
+    left_out: u64,
     /// A snapshot is being written.
     pub taking: bool,
     /// The last entry of the snapshot that has to replace the store next.
@@ -35,6 +41,7 @@ impl<C> Replica<C> {
         // `None` while a received snapshot is being installed.
         let meta = self.raft.snapshot_meta(self.applied)?;
         (work.wanted, work.schedule, work.taking) = (false, None, true);
+        work.left_out = 0;
         Some(meta)
     }
 
@@ -66,7 +73,9 @@ impl<C> Replica<C> {
 
     /// The core has asked for a snapshot.
     pub(super) fn snapshot_is_due(&mut self, at_least: Index) {
-        if self.options.stagger_snapshots {
+        if self.snapshots.left_out < self.store.history_bytes() / HISTORY_BYTES_PER_REQUEST {
+            self.snapshots.left_out += 1;
+        } else if self.options.stagger_snapshots {
             let schedule = || Schedule::new(self.raft.view(), at_least);
             self.snapshots.schedule.get_or_insert_with(schedule);
         } else {

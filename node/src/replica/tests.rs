@@ -423,3 +423,36 @@ fn a_damaged_entry_is_noticed_when_it_is_sent_again() {
     let again = send(2, vec![whole(), damaged_command()]);
     assert_eq!(again, Some(LogId::new(1, 3)));
 }
+
+#[test]
+fn only_a_leader_compacts_and_one_step_at_a_time() {
+    let (time, bytes) = (Some(Span::millis(100)), u64::MAX);
+    let mut rig = Rig::leading(Options {
+        retention: Some(crate::Retention { time, bytes }),
+        ..Options::default()
+    });
+    let first = raftwerk_kv::Request::raised(&encoded(Command::put("x", "1")), 6).unwrap();
+    assert!(is_applied(&rig.ask(Request::Write(first.into()))));
+    let entries = |rig: &Rig| rig.replica.raft().view().last().index.0;
+    let before = entries(&rig);
+    for _ in 0..5 {
+        rig.now = rig.now + Span::millis(100);
+        rig.drain();
+    }
+    assert_eq!(entries(&rig), before + 1);
+    assert!(is_applied(&rig.ask(put())));
+    assert_eq!(rig.replica.store().oldest_revision(), 2);
+    rig.step_down();
+    for _ in 0..5 {
+        rig.now = rig.now + Span::millis(100);
+        rig.sync();
+    }
+    assert_eq!(entries(&rig), before + 2);
+    rig.replica.input(rig.now, Input::Fire(Timer::Election));
+    (0..2).for_each(|_| assert_eq!(rig.run(), None));
+    assert_eq!(
+        rig.replica.store().oldest_revision(),
+        3,
+        "it counted as a follower"
+    );
+}

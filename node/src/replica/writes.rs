@@ -46,6 +46,21 @@ impl<C> Replica<C> {
         Ok(self.accepted(Accepted::Write, host))
     }
 
+    /// Proposes an entry of the leader itself, for which nobody waits. Returns whether it is in the log.
+    pub(super) fn propose_own(
+        &mut self,
+        now: Time,
+        command: Vec<u8>,
+        what: Accepted,
+        host: &mut impl Host,
+    ) -> bool {
+        let proposed = self.raft.propose(now, self.next_ticket(), command.into());
+        if proposed.is_ok() {
+            self.accepted(what, host);
+        }
+        proposed.is_ok()
+    }
+
     /// The core has ended a write or an admin request.
     pub(super) fn settle(&mut self, ticket: Ticket, outcome: Outcome) {
         match (self.waiting.stage(ticket), outcome) {

@@ -94,6 +94,27 @@ fn a_compaction_takes_nothing_from_a_watch_that_had_caught_up() {
 }
 
 #[test]
+fn a_large_revision_stays_readable_for_as_many_bytes_more_as_it_has() {
+    let (mut watches, mut store) = (Watches::new(1), Store::new());
+    let large = Command::put("a", vec![0; 1 << 20]);
+    let first = [Command::Compact { revision: 0 }, large.clone()];
+    turn(&mut watches, &mut store, first);
+    let mut watcher = open(&mut watches, with_previous(2), &store).unwrap();
+    let removal = [Command::delete("a"), Command::Compact { revision: 3 }];
+    turn(&mut watches, &mut store, removal);
+    turn(
+        &mut watches,
+        &mut store,
+        vec![large; WATCH_GRACE_BYTES as usize >> 20],
+    );
+    let update = watcher.try_next(&mut watches).unwrap().unwrap();
+    assert_eq!(
+        update.events[0].previous.as_ref().unwrap().value.len(),
+        1 << 20
+    );
+}
+
+#[test]
 fn a_later_watch_does_not_see_what_was_compacted() {
     let (mut watches, store, _behind) = overtaken();
     assert!(open(&mut watches, with_previous(2), &store).is_err());

@@ -1,17 +1,19 @@
 //! Copies of the store from just before the latest compactions.
 //!
 //! A client may write and at once compact at the newest revision. By then etcd has queued the events
-//! for its watchers. Ours have no queue, so they read them from a copy. The copies share their
+//! for its watchers. Ours have no queue, so they read them from a copy. The same holds when
+//! the leader compacts a revision that alone exceeds the bound of memory. The copies share their
 //! contents: together they hold at most the oldest one and what was written since.
 
 use raftwerk_kv::{Command, Request, Store};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// An open watch can still read what this many compactions by clients have removed.
+/// An open watch can still read what this many compactions have removed.
 pub(super) const WATCH_COMPACTIONS: usize = 64;
 
-/// It can until this many bytes of entries have followed the compaction.
+/// It can until this many bytes of entries have followed the compaction, and as many more as the
+/// compaction has removed. So a reader that is as fast as the writers finishes a revision of any size.
 pub(super) const WATCH_GRACE_BYTES: u64 = 32 << 20;
 
 /// No compaction is longer, so most writes need not be decoded twice.
@@ -33,6 +35,8 @@ pub(super) struct StoreCopies {
 struct StoreCopy {
     store: Arc<Store>,
     written: u64,
+    /// The bytes of history that the compaction has removed, once it is applied.
+    removed: Option<u64>,
     /// Later watches were opened after the compaction, and must not see what it removed.
     last_watch: u64,
 }
@@ -48,6 +52,7 @@ impl StoreCopies {
             self.copies.push_back(StoreCopy {
                 store: Arc::new(store.clone()),
                 written: self.written,
+                removed: None,
                 last_watch,
             });
         }
@@ -59,13 +64,23 @@ impl StoreCopies {
         self.applied = index;
     }
 
+    /// An entry was applied. If a copy was kept for it, notes how much it has removed.
+    pub fn applied(&mut self, store: &Store) {
+        if let Some(copy) = self.copies.back_mut().filter(|copy| copy.removed.is_none()) {
+            let before = copy.store.history_bytes();
+            copy.removed = Some(before.saturating_sub(store.history_bytes()));
+        }
+    }
+
     /// Removes the copies that are beyond the limits or of no use. The caller frees them.
     pub fn expire(&mut self, store: &Store, all_quiet: bool) -> Vec<Arc<Store>> {
         // A store that came as a snapshot shares nothing with them.
         let all = all_quiet || store.applied() != self.applied;
-        let is_old = |copy: &StoreCopy| all || self.written - copy.written > WATCH_GRACE_BYTES;
+        let is_old = |copy: &&StoreCopy| {
+            all || self.written - copy.written > WATCH_GRACE_BYTES + copy.removed.unwrap_or(0)
+        };
         let surplus = self.copies.len().saturating_sub(WATCH_COMPACTIONS);
-        let count = self.copies.partition_point(is_old).max(surplus);
+        let count = self.copies.iter().take_while(is_old).count().max(surplus);
         self.copies.drain(..count).map(|copy| copy.store).collect()
     }
 

@@ -53,9 +53,15 @@ impl Host for CheckedHost<'_> {
         LABORATORY
     }
 
+    fn may_compact(&self) -> bool {
+        LABORATORY
+    }
+
     fn accepted(&mut self, raft: &Raft, ticket: Ticket, what: Accepted) {
         let kind = match what {
-            Accepted::Write | Accepted::Leases => TicketKind::Entry(raft.view().last()),
+            Accepted::Write | Accepted::Leases | Accepted::Compaction(_) => {
+                TicketKind::Entry(raft.view().last())
+            }
             Accepted::Read => TicketKind::Read,
             Accepted::Transfer => TicketKind::Transfer,
             Accepted::Change => TicketKind::Change,

@@ -66,11 +66,11 @@ pub async fn serve(
         head.range = range.to_string().into();
     }
     let remote = request.extensions().get::<Arc<raftwerk_net::tls::Remote>>();
+    // Bytes grow by a third in JSON.
+    let most_bytes = GATEWAY_BODY_BYTES.max(2 * etcd.limits.value_bytes);
     let call = Call::new(etcd, head, None).at_port(remote.map_or(0, |remote| remote.port));
     if let Ok(upgrade) = upgrade {
-        let upgrade = upgrade
-            .protocols(["Bearer"])
-            .max_message_size(GATEWAY_BODY_BYTES);
+        let upgrade = upgrade.protocols(["Bearer"]).max_message_size(most_bytes);
         return upgrade.on_upgrade(|socket| converse(call, method, socket));
     }
     let allow = [(header::ALLOW, "POST")];
@@ -88,8 +88,7 @@ pub async fn serve(
     }
     let hangup = request.extensions().get::<Hangup>().cloned();
     let hangup = hangup.filter(|_| ENDED_BY_HANGUP.iter().any(|part| path.contains(part)));
-    let body =
-        raftwerk_net::request_body::read_limited(request.into_body(), GATEWAY_BODY_BYTES).await;
+    let body = raftwerk_net::request_body::read_limited(request.into_body(), most_bytes).await;
     let requests = match body {
         Ok(body) => requests(&method, body),
         Err(error) => stream::iter([Err(error.into())]).boxed(),

@@ -5,7 +5,9 @@ use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, lease, requests, responses};
 use crate::etcd::errors::refused;
 use crate::limits::LIST_MAX;
-use raftwerk_kv::{Answer, Command, Operation, Put, StoreError, Transaction};
+use raftwerk_kv::{
+    Answer, COMPACTION_STEP, Command, Operation, Put, Store, StoreError, Transaction,
+};
 use raftwerk_net::grpc::Status;
 use tokio::task::spawn_blocking;
 
@@ -82,11 +84,32 @@ pub async fn compact(
     request: pb::CompactionRequest,
 ) -> Result<pb::CompactionResponse, Status> {
     let revision = request.revision.try_into().or(Err(COMPACTED))?;
+    let store = call.store(true).await?;
+    for step in spawn_blocking(move || steps_before(&store, revision)).await? {
+        match call.write(Command::Compact { revision: step }).await {
+            // Otherwise the leader or another client has got there first.
+            Err(status) if status != COMPACTED => return Err(status),
+            _ => {}
+        }
+    }
     let Answer::Compacted { revision } = call.write(Command::Compact { revision }).await? else {
         return Err(WRONG_ANSWER);
     };
     let header = call.header(revision);
     Ok(pb::CompactionResponse { header })
+}
+
+/// The revisions at which to compact before this one, so that no entry holds up the nodes for long.
+fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
+    // A history with fixed limits is short, and a refused compaction must not change anything.
+    if store.compacts_itself() || revision > store.revision() {
+        return Vec::new();
+    }
+    let next = |last: &u64| {
+        let step = store.compaction_step(*last..revision, u64::MAX, COMPACTION_STEP);
+        (step > *last && step < revision).then_some(step)
+    };
+    std::iter::successors(next(&store.oldest_revision()), next).collect()
 }
 
 fn alone(operation: Operation) -> Command {

@@ -4,7 +4,7 @@ use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TIMED_OUT, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
 use super::{Call, auth, cluster, kv, lease, lock, maintenance, watch};
-use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS, ETCD_REQUEST_BYTES};
+use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt, TryStreamExt};
@@ -197,7 +197,8 @@ where
     let response = async move {
         // It keeps its part of the budget until it is answered.
         let request = only(&mut requests).await?;
-        let response = handler(call, decode(request.clone())?).await?;
+        let decoded = decode(&call, request.clone())?;
+        let response = handler(call, decoded).await?;
         encode(response).await
     };
     stream::once(response).boxed()
@@ -221,7 +222,8 @@ where
     S: Stream<Item = Result<R, Status>> + Send + 'static,
 {
     let own = call.clone();
-    let begun = async move { decode(only(&mut requests).await?).map(|one| handler(own, one)) };
+    let begun =
+        async move { decode(&own, only(&mut requests).await?).map(|one| handler(own, one)) };
     let responses = stream::once(begun).try_flatten();
     interruptible(call, responses.and_then(encode).boxed())
 }
@@ -237,7 +239,11 @@ where
     R: Message + 'static,
     S: Stream<Item = Result<R, Status>> + Send + 'static,
 {
-    let requests = requests.map(|request| decode(request?)).fuse().boxed();
+    let own = call.clone();
+    let requests = requests
+        .map(move |request| decode(&own, request?))
+        .fuse()
+        .boxed();
     let responses = handler(call.clone(), requests);
     interruptible(call, responses.and_then(encode).boxed())
 }
@@ -287,8 +293,8 @@ async fn only(requests: &mut Messages) -> Result<Bytes, Status> {
     requests.next().await.ok_or(missing)?
 }
 
-fn decode<Q: Message + Default>(request: Bytes) -> Result<Q, Status> {
-    if request.len() > ETCD_REQUEST_BYTES {
+fn decode<Q: Message + Default>(call: &Call, request: Bytes) -> Result<Q, Status> {
+    if request.len() > call.etcd.limits.value_bytes {
         return Err(TOO_LARGE);
     }
     Q::decode(request).map_err(|error| Code::InvalidArgument.because(error))

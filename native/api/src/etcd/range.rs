@@ -12,8 +12,16 @@ use raftwerk_wire::ranges::MAIN;
 /// Methods that are about the cluster, not about a store.
 const OF_MAIN: [&str; 5] = [".Cluster/", ".Auth/", ".Health/", "/Alarm", "/MoveLeader"];
 
-/// Methods that a node serves without a replica, by forwarding their reads and writes.
-const FORWARDABLE: [&str; 3] = [".KV/", "/LeaseGrant", "/LeaseRevoke"];
+/// Methods that a node serves without a replica, by forwarding their reads and writes. The steps of
+/// `Compact` need one store, so that call is passed on whole.
+const FORWARDABLE: [&str; 6] = [
+    "/Range",
+    "/Put",
+    "/Txn",
+    "/DeleteRange",
+    "/LeaseGrant",
+    "/LeaseRevoke",
+];
 
 /// Divides `/ranges/NAME/rest` into the name and `/rest`.
 pub fn split(path: &str) -> Option<(&str, &str)> {
@@ -76,7 +84,7 @@ impl Call {
                 .await?;
             let is_forwardable = || {
                 !self.head.forwarded
-                    && FORWARDABLE.iter().any(|part| path.contains(part))
+                    && FORWARDABLE.iter().any(|name| path.ends_with(name))
                     && older_versions::replicas_take_operations(&self.group)
             };
             if !self.group.has_store() && !is_forwardable() {

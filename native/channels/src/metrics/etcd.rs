@@ -126,6 +126,7 @@ impl Metrics {
             ("mvcc_db_total_size_in_use_in_bytes", "Size of the store", self.bytes.get()),
             ("debugging_mvcc_keys_total", "Keys in the store", self.keys.get()),
             ("debugging_mvcc_current_revision", "Newest revision", self.revision.get()),
+            ("debugging_mvcc_compact_revision", "Revision of the last compaction", self.compacted.get()),
             ("debugging_mvcc_watcher_total", "Open watches", self.watches.get()),
         ];
         for (name, help, value) in gauges {

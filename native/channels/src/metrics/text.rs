@@ -52,6 +52,8 @@ impl Metrics {
             ("commit_index", "Commit index", &self.commit),
             ("applied_index", "Applied index", &self.applied),
             ("store_revision", "Revision of the store", &self.revision),
+            ("store_compacted_revision", "Oldest revision that can be read; 0 is all", &self.compacted),
+            ("store_history_bytes", "Memory of the past revisions, about", &self.history_bytes),
             ("store_keys", "Keys in the store", &self.keys),
             ("store_bytes", "Keys and values, with their past versions", &self.bytes),
             ("learner", "1 while the node is a learner", &self.learner),
@@ -84,6 +86,7 @@ impl Metrics {
             ("snapshots_taken", "Snapshots written", &self.taken),
             ("snapshots_failed", "Snapshots that could not be written", &self.not_taken),
             ("snapshots_installed", "Snapshots installed from a leader", &self.installed),
+            ("compactions_forced", "Compactions proposed for lack of memory", &self.forced_compactions),
             ("log_writes", "Writes made durable", &self.writes),
         ];
         for (name, help, counter) in counters {

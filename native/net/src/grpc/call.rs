@@ -4,7 +4,7 @@ use super::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
 use super::streams::SharedStreams;
 use super::{Code, Messages, Status, deadline, hpack};
 use crate::budget::{ANSWERS, BODIES};
-use crate::limits::{BODY_TIMEOUT, BUDGET_SMALL, GRPC_MESSAGE_BYTES, SLOW_TIME_SHORT};
+use crate::limits::{BODY_TIMEOUT, BUDGET_SMALL, SLOW_TIME_SHORT};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
 use std::future::poll_fn;
@@ -21,22 +21,27 @@ const TEXT_BYTES: usize = 2_048;
 
 const CUT_OFF: Status = Code::Internal.says("the request ended in the middle of a message");
 
-/// The messages that the client sends.
-pub fn requests(streams: SharedStreams, id: u32) -> Messages {
+/// The messages that the client sends, each of at most `most` bytes.
+pub fn requests(streams: SharedStreams, id: u32, most: usize) -> Messages {
     let next = move |streams| async move {
-        let message = receive(&streams, id).await?;
+        let message = receive(&streams, id, most).await?;
         Ok(message.map(|message| (message, streams)))
     };
     stream::try_unfold(streams, next).boxed()
 }
 
-async fn receive(streams: &SharedStreams, id: u32) -> Result<Option<Bytes>, Status> {
+async fn receive(streams: &SharedStreams, id: u32, most: usize) -> Result<Option<Bytes>, Status> {
     let length = match take(streams, id, 5, 5).await[..] {
         [] => return Ok(None),
         [0, a, b, c, d] => u32::from_be_bytes([a, b, c, d]) as usize,
         [_, _, _, _, _] => return Err(Code::Unimplemented.says("send messages uncompressed")),
         _ => return Err(CUT_OFF),
     };
+    if length > most {
+        return Err(Code::ResourceExhausted.because(format!(
+            "grpc: received message larger than max ({length} vs. {most})"
+        )));
+    }
     let message = match length {
         ..=BUDGET_SMALL => take(streams, id, length, length).await.freeze(),
         _ => Box::pin(receive_large(streams, id, length)).await?,
@@ -48,12 +53,6 @@ async fn receive(streams: &SharedStreams, id: u32) -> Result<Option<Bytes>, Stat
 }
 
 async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Result<Bytes, Status> {
-    if length > GRPC_MESSAGE_BYTES {
-        return Err(Code::ResourceExhausted.because(format!(
-            "grpc: received message larger than max ({length} vs. {GRPC_MESSAGE_BYTES})"
-        )));
-    }
-
     let part = BODIES.take(length).await.ok_or(super::errors::BUSY)?;
     let mut message = Vec::with_capacity(length);
     let read = async {

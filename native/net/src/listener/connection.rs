@@ -112,6 +112,10 @@ impl grpc::Service for Calls {
         self.node.most_calls()
     }
 
+    fn most_message_bytes(&self) -> usize {
+        self.node.most_message_bytes()
+    }
+
     fn set_busy(&self, busy: bool) {
         self.activity.set_busy(busy);
     }

@@ -4,11 +4,16 @@ use super::Parts;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
-use raftwerk_kv::{Answer, Request, SETTINGS_VERSION, Store};
+use raftwerk_kv::{Answer, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
 use raftwerk_node::settings::Settings;
-use raftwerk_node::{Accepted, Host};
+use raftwerk_node::{Accepted, CompactionCause, Host};
 use raftwerk_peers::Peers;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tracing::warn;
+
+/// A leader warns at most this often that memory forces it to compact.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// See the module.
 pub(super) struct ServerHost {
@@ -21,6 +26,8 @@ pub(super) struct ServerHost {
     settings: Option<Arc<Settings>>,
     /// The revision of the store before the command that it executes.
     revision: u64,
+    /// When it last warned that memory forces it to compact.
+    warned: Option<Instant>,
 }
 
 impl ServerHost {
@@ -33,12 +40,28 @@ impl ServerHost {
             disk_full: false,
             settings: None,
             revision: 0,
+            warned: None,
         }
     }
 
     /// Fetches the settings once for a batch of entries, since that takes a lock.
     pub fn before_applying(&mut self) {
         self.settings = (self.group == 0).then(|| self.peers.settings.get());
+    }
+
+    fn note_forced_compaction(&mut self) {
+        self.metrics.forced_compactions.inc();
+        if self
+            .warned
+            .is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
+        {
+            self.warned = Some(Instant::now());
+            warn!(
+                "the history has reached its bound of memory, so revisions are compacted before their \
+                 time. Clients that fall behind have to read everything again; to keep more, raise \
+                 --history-bytes"
+            );
+        }
     }
 }
 
@@ -65,20 +88,24 @@ impl Host for ServerHost {
         members: &Members,
         store: &Store,
     ) -> Result<Payload, u64> {
-        let raise = store.settings().is_none();
+        let format = store.request_version();
         // The members of a range are replicas, which may move to any node. All nodes know the formats
         // up to the one that the map of ranges has needed.
-        if self.group != 0 && Request::version_of(&command) > SETTINGS_VERSION {
+        let may_be_newer =
+            format < REQUEST_VERSION || Request::version_of(&command) > SETTINGS_VERSION;
+        if self.group != 0 && may_be_newer {
             return self
                 .peers
-                .in_common_form(command, &self.peers.nodes(), raise);
+                .in_common_form(command, &self.peers.nodes(), format);
         }
-        self.peers.in_common_form(command, members, raise)
+        self.peers.in_common_form(command, members, format)
     }
 
     fn accepted(&mut self, _: &Raft, _: Ticket, what: Accepted) {
         if what == Accepted::Write {
             self.metrics.proposals.inc();
+        } else if what == Accepted::Compaction(CompactionCause::Memory) {
+            self.note_forced_compaction();
         }
     }
 

@@ -22,6 +22,7 @@ impl NodeOptions {
             enable_chaos: self.enable_chaos,
             quota_bytes: self.quota_bytes,
             backups: self.backups.clone(),
+            request_limits: self.bounds.request_limits(),
             token_seconds: self.token_seconds,
             name: self.name.clone(),
             etcd_version: self.etcd_version.clone(),

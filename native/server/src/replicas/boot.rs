@@ -58,6 +58,7 @@ impl Host {
             group,
             raft,
             store,
+            retention: self.options.bounds.retention(self.options.quota_bytes),
             inbox,
             flusher: log,
             snapshots,

@@ -73,6 +73,9 @@ impl EtcdSettings {
             self.read_file(&path)
                 .map_err(|why| format!("{path}: {why}"))?;
         }
+        if self.value("auto-compaction-mode") == Some("revision") {
+            self.0.remove("auto-compaction-retention");
+        }
         let refused = self.0.iter().filter_map(|(name, given)| {
             let why = given.translate(name, settings).err()?;
             Some(format!("{}: {why}", given.written))
@@ -203,6 +206,10 @@ impl Given {
             Meaning::Read(_) => match name {
                 "listen-peer-urls" => self.set_first(settings, "listen"),
                 "initial-advertise-peer-urls" => self.set_first(settings, "advertise"),
+                "auto-compaction-retention" if value.parse::<u64>().is_ok() => {
+                    self.set(settings, "history-seconds", &format!("{value}h"))
+                }
+                "auto-compaction-retention" => self.set(settings, "history-seconds", value),
                 // It cannot switch off what the next one switches on.
                 "client-cert-auth" if value != "false" => {
                     self.set(settings, "require-client-cert", value)

@@ -142,7 +142,11 @@ async fn a_large_revision_is_one_event_and_a_stopping_node_ends_the_stream() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_that_compaction_overtakes_gets_an_error_and_no_gap() {
-    let rig = Rig::started(1).await;
+    let mut rig = Rig::new(1);
+    let mut options = rig.options(1);
+    options.bounds.history_bytes = Some(4 << 20);
+    rig.start_with(options).expect("starts");
+    rig.leader().await;
     let mut slow = Watch::open(&rig, 1, "key=large").await;
     let mut quiet = Watch::open(&rig, 1, "key=quiet").await;
     // Escaping makes each event 6 MiB long, so the buffers of the sockets hold only a few.

@@ -100,6 +100,22 @@ fn a_flag_overrides_a_variable_which_overrides_the_file_and_ours_override_all() 
 }
 
 #[test]
+fn a_retention_counts_hours_unless_it_has_a_unit_or_is_in_revisions() {
+    for (flags, expected) in [
+        ("2", Some("2h")),
+        ("30m --auto-compaction-mode periodic", Some("30m")),
+        ("1000 --auto-compaction-mode revision", None),
+    ] {
+        let line = format!("--data-dir d --auto-compaction-retention {flags}");
+        let (shown, warnings) = config(&line, &[], "");
+        let shown = shown.expect(&warnings);
+        let mut settings = shown.split_whitespace();
+        let found = settings.find_map(|one| one.strip_prefix("history-seconds="));
+        assert_eq!((found, warnings.is_empty()), (expected, expected.is_some()));
+    }
+}
+
+#[test]
 fn no_setting_of_etcd_is_ignored_in_silence() {
     let allowed = "peer-transport-security:\n  allowed-cn: node";
     for (line, file, part) in [

@@ -12,7 +12,9 @@ use crate::etcd::proto::mvccpb;
 use prost::Message;
 use raftwerk_disk::backup::bolt::Database;
 use raftwerk_disk::backup::{Bad, Head, Preamble, Writer};
-use raftwerk_kv::{KeyValue, Lease, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES};
+use raftwerk_kv::{
+    KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES,
+};
 use raftwerk_node::access::{Access, Password, Permission, User};
 use raftwerk_wire::access::Right;
 use ring::digest::{Context, SHA256};
@@ -207,11 +209,12 @@ fn password(stored: &[u8]) -> Option<Password> {
 
 fn item(stored: mvccpb::KeyValue) -> Result<KeyValue, Bad> {
     let (key, value) = (stored.key.len(), stored.value.len());
-    if key > MAX_KEY_BYTES || value > MAX_LONG_VALUE_BYTES {
+    let most = Limits::HIGHEST.value_bytes;
+    if key > MAX_KEY_BYTES || value > most {
         let start = stored.key[..key.min(200)].escape_ascii();
         return Err(Bad::Unfit(format!(
             "the key that begins with \"{start}\" has {key} bytes and a value of {value} bytes, but \
-             the limits are {MAX_KEY_BYTES} and {MAX_LONG_VALUE_BYTES}: delete it in etcd, and save again"
+             the limits are {MAX_KEY_BYTES} and {most}: delete it in etcd, and save again"
         )));
     }
     Ok(KeyValue {

@@ -132,6 +132,7 @@ pub fn start_with(command: Option<Payload>) -> Rig {
     let mut event_loop = EventLoop::new(Parts {
         raft: Raft::boot(config, durable, clock::now()).expect("good"),
         store: Store::new(),
+        retention: raftwerk_node::Retention::default(),
         inbox: Arc::clone(&inbox),
         group: 0,
         flusher: Box::new(Flusher::start(wal, 0, |_, _| ()).queue(MAIN, complete, report)),

@@ -36,6 +36,9 @@ const TABLE: &[(&str, Meaning)] = &[
     ("snapshot-catchup-entries", Flag("snapshot-keep")),
     ("quota-backend-bytes", Flag("quota-bytes")),
     ("max-concurrent-streams", Flag("max-concurrent-streams")),
+    ("max-txn-ops", Flag("max-txn-ops")),
+    ("max-request-bytes", Flag("max-request-bytes")),
+    ("auto-compaction-retention", Read("`--history-seconds`; as in etcd, a bare number counts hours")),
     ("auth-token-ttl", Flag("token-seconds")),
     ("log-level", Flag("log-level")),
     ("log-format", Flag("log-format")),
@@ -59,9 +62,10 @@ const TABLE: &[(&str, Meaning)] = &[
     ("initial-corrupt-check corrupt-check-time compact-hash-check-enabled compact-hash-check-time",
      Unneeded(&[], "a node checks the checksums of its files at every start; `etcdctl endpoint hashkv` compares \
       nodes")),
-    ("auto-compaction-mode auto-compaction-retention compaction-batch-limit \
-      compaction-sleep-interval",
-     Unneeded(&[], "history compacts itself")),
+    ("auto-compaction-mode",
+     Unneeded(&["periodic"], "history is kept by time, so a retention in revisions is not used")),
+    ("compaction-batch-limit compaction-sleep-interval",
+     Unneeded(&[], "a compaction always takes short steps")),
     ("enable-lease-checkpoint enable-lease-checkpoint-persist",
      Unneeded(&["true"], "a new leader always goes on counting a lease")),
     ("watch-progress-notify-interval",
@@ -85,8 +89,6 @@ const TABLE: &[(&str, Meaning)] = &[
     ("proxy-failure-wait proxy-refresh-interval proxy-dial-timeout proxy-write-timeout \
       proxy-read-timeout discovery-fallback",
      Unneeded(&[], "there is no proxy mode")),
-    ("max-txn-ops", Refused(&["128"], "this limit is fixed")),
-    ("max-request-bytes", Refused(&["1572864"], "this limit is fixed")),
     ("wal-dir", Refused(&[], "the log is in `--data`; put that on the fast disk")),
     ("listen-client-http-urls", Refused(&[], "every URL of `--etcd-listen` serves both gRPC and HTTP")),
     ("discovery discovery-proxy discovery-srv discovery-srv-name discovery-token \

@@ -1,0 +1,54 @@
+//! Commands above the usual limits: only request format 6 has them, since older members stop at them.
+
+use raftwerk_kv::{
+    Answer, Command, CommandError, Limits, Operation, Put, Request, Store, Transaction,
+};
+
+use crate::Log;
+
+fn transaction(success: Vec<Operation>) -> Transaction {
+    Transaction {
+        success,
+        ..Transaction::default()
+    }
+}
+
+fn puts(count: usize, value_bytes: usize) -> Command {
+    let put = |key: usize| Operation::Put(Put::new(key.to_string(), vec![0; value_bytes]));
+    Command::Transaction(transaction((0..count).map(put).collect()))
+}
+
+#[test]
+fn a_larger_command_needs_format_6_and_survives_a_snapshot() {
+    let long = Command::put("x", vec![0; Limits::USUAL.value_bytes + 1]);
+    let most = puts(Limits::HIGHEST.operations, 0);
+    for command in [long, puts(129, 0), puts(3, 700_000), most] {
+        assert!(command.validate().is_err());
+        assert_eq!(command.validate_within(Limits::HIGHEST), Ok(()));
+        let mut log = Log::default();
+        let session = log.open();
+        log.submit(Request::tagged(session, 1, command));
+        assert_eq!((log.entries[1][0], log.store.revision()), (6, 2));
+        assert_eq!(Store::decode(&log.store.encode()).as_ref(), Ok(&log.store));
+        let mut older = log.entries[1].clone();
+        older.truncate(older.len() - 4);
+        older[0] = 5;
+        assert_eq!(log.append(Request::sealed(older)), Answer::Malformed);
+    }
+}
+
+#[test]
+fn format_6_has_limits_too_and_transactions_lie_no_deeper_in_it() {
+    let mut deep = transaction(Vec::new());
+    for _ in 0..130 {
+        deep = transaction(vec![Operation::Transaction(deep)]);
+    }
+    for command in [
+        puts(Limits::HIGHEST.operations + 1, 0),
+        Command::Transaction(deep),
+    ] {
+        let refusal = command.validate_within(Limits::HIGHEST);
+        assert_eq!(refusal, Err(CommandError::TooManyOperations));
+        assert_eq!(Log::default().submit(command), Answer::Malformed);
+    }
+}

@@ -1,0 +1,73 @@
+//! The flags that bound the history of keys, and the requests of the etcd API.
+
+use super::units::{self, within};
+use raftwerk_core::Span;
+use raftwerk_kv::{Limits, MAX_KEPT_BYTES};
+use raftwerk_node::Retention;
+
+/// The flags; `None` is the default.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct BoundOptions {
+    /// How long past revisions can be read and watched; 0 keeps them until --history-bytes is reached
+    /// [default: 10m].
+    #[arg(long, value_name = "SECONDS", value_parser = within::<u64>(units::seconds, 0..=31_536_000))]
+    pub history_seconds: Option<u64>,
+    /// Memory for the past revisions of `main`, and of each range; beyond it they go before their time
+    /// [default: 512MiB, or a quarter of --quota-bytes but at least 64MiB].
+    // A snapshot has to hold the history beside the keys.
+    #[arg(long, value_name = "BYTES", value_parser = within::<u64>(units::bytes, 1..=2 << 30))]
+    pub history_bytes: Option<u64>,
+    /// Longest request of the etcd API, up to 10MiB [default: 1.5MiB].
+    #[arg(long, value_name = "BYTES", value_parser = within::<usize>(units::bytes, 1..=Limits::HIGHEST.value_bytes as u64))]
+    pub max_request_bytes: Option<usize>,
+    /// Most comparisons, and most operations in each branch, of a transaction of the etcd API, up to
+    /// 16384 [default: 128].
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=Limits::HIGHEST.operations as i64))]
+    pub max_txn_ops: Option<u16>,
+}
+
+impl BoundOptions {
+    /// How much history this node keeps when it leads.
+    #[must_use]
+    pub fn retention(&self, quota_bytes: Option<u64>) -> Retention {
+        let usual = Retention::default();
+        // The history counts towards the quota, and must not raise its alarm by itself.
+        let within_quota = |quota: u64| (quota / 4).clamp(MAX_KEPT_BYTES, usual.bytes);
+        let bytes = self.history_bytes.or(quota_bytes.map(within_quota));
+        Retention {
+            time: match self.history_seconds {
+                None => usual.time,
+                Some(0) => None,
+                Some(seconds) => Some(Span::millis(seconds.saturating_mul(1_000))),
+            },
+            bytes: bytes.unwrap_or(usual.bytes),
+        }
+    }
+
+    /// How large a request of the etcd API may be.
+    #[must_use]
+    pub fn request_limits(&self) -> Limits {
+        Limits {
+            value_bytes: self.max_request_bytes.unwrap_or(Limits::USUAL.value_bytes),
+            operations: self
+                .max_txn_ops
+                .map_or(Limits::USUAL.operations, usize::from),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_history_leaves_room_in_the_quota_unless_its_bound_is_given() {
+        let mut options = BoundOptions::default();
+        let quotas = [None, Some(8 << 30), Some(1 << 30), Some(1 << 20)];
+        let bounds = quotas.map(|quota| options.retention(quota).bytes >> 20);
+        assert_eq!(bounds, [512, 512, 256, 64]);
+        (options.history_seconds, options.history_bytes) = (Some(0), Some(7));
+        let (time, bytes) = (None, 7);
+        assert_eq!(options.retention(Some(1 << 30)), Retention { time, bytes });
+    }
+}

@@ -1,0 +1,32 @@
+//! The leader's compactions (see [`crate::retention`]). They go through the log, so all stores stay
+//! equal even if the members have different settings.
+
+use super::Replica;
+use crate::host::{Accepted, Host};
+use raftwerk_core::trace::Role;
+use raftwerk_core::{Index, Time};
+use raftwerk_kv::{Command, Request};
+
+impl<C> Replica<C> {
+    /// Proposes the next step of a compaction, if one is due. Only one is in the log at a time, so
+    /// that every member applies them in separate turns.
+    pub(super) fn compact(&mut self, now: Time, host: &mut impl Host) {
+        let Some(retention) = self.options.retention else {
+            return;
+        };
+        self.compactor.note(retention, now, self.store.revision());
+        if self.raft.view().role() != Role::Leader {
+            // Its entry may be lost.
+            self.compacting = Index(0);
+        } else if self.applied >= self.compacting
+            && let Some((revision, cause)) = self.compactor.next(retention, &self.store)
+        {
+            let entry = Request::from(Command::Compact { revision }).encode();
+            if self.propose_own(now, entry, Accepted::Compaction(cause), host) {
+                self.compacting = self.raft.view().last().index;
+            } else {
+                self.compactor.refused();
+            }
+        }
+    }
+}
