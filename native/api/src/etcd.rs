@@ -17,6 +17,7 @@ pub(super) mod probes;
 mod profile;
 mod proxy;
 mod range;
+mod range_stream;
 mod requests;
 mod responses;
 pub mod snapshot;

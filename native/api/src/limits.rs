@@ -91,6 +91,12 @@ pub(crate) const ETCD_CALLS: usize = 65_536;
 /// A message up to this much above `--max-request-bytes` is read, so that it gets etcd's own error.
 pub(crate) const GRPC_EXCESS_BYTES: usize = 512 << 10;
 
+/// Keys that `RangeStream` reads from the store at a time.
+pub(crate) const RANGE_STREAM_KEYS: u64 = 10_000;
+
+/// A response of `RangeStream` takes no further key when it has this many bytes.
+pub(crate) const RANGE_STREAM_BYTES: usize = 1 << 20;
+
 /// Longest body of a request to etcd's JSON gateway, unless twice `--max-request-bytes` is more.
 pub(crate) const GATEWAY_BODY_BYTES: usize = 4 << 20;
 

@@ -3,7 +3,7 @@
 use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TIMED_OUT, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
-use super::{Call, auth, cluster, kv, lease, lock, maintenance, watch};
+use super::{Call, auth, cluster, kv, lease, lock, maintenance, range_stream, watch};
 use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
@@ -49,6 +49,7 @@ methods! {
     "/etcdserverpb.KV/Txn", "kv/txn", unary(kv::txn);
     "/etcdserverpb.KV/DeleteRange", "kv/deleterange", unary(kv::delete);
     "/etcdserverpb.KV/Compact", "kv/compaction", unary(kv::compact);
+    "/etcdserverpb.KV/RangeStream", "", feed(range_stream::range_stream);
     "/etcdserverpb.Watch/Watch", "watch", streaming(watch::watch);
     "/etcdserverpb.Lease/LeaseGrant", "lease/grant", unary(lease::grant);
     "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", unary(lease::revoke);
@@ -96,7 +97,14 @@ methods! {
 }
 
 /// What a learner serves; of ranges only the serializable ones.
-const AT_LEARNERS: [&str; 5] = ["/Range", "/Status", "/Snapshot", "/Authenticate", "/Check"];
+const AT_LEARNERS: [&str; 6] = [
+    "/Range",
+    "/RangeStream",
+    "/Status",
+    "/Snapshot",
+    "/Authenticate",
+    "/Check",
+];
 
 /// The codes for which the cluster is to blame.
 const FAILURES: [Code; 5] = [

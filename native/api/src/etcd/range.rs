@@ -13,7 +13,7 @@ use raftwerk_wire::ranges::MAIN;
 const OF_MAIN: [&str; 5] = [".Cluster/", ".Auth/", ".Health/", "/Alarm", "/MoveLeader"];
 
 /// Methods that a node serves without a replica, by forwarding their reads and writes. The steps of
-/// `Compact` need one store, so that call is passed on whole.
+/// `Compact` and the pages of `RangeStream` need one store, so those calls are passed on whole.
 const FORWARDABLE: [&str; 6] = [
     "/Range",
     "/Put",

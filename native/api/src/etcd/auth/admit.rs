@@ -44,7 +44,7 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
         .and_then(|remote| remote.common_name.as_deref());
     let (group, shown) = (&call.group, Credentials::new(Some(&call.head.token), name));
     // A range may be serializable, and is checked when its store is there.
-    if names(&call).1 == "Range"
+    if matches!(names(&call).1, "Range" | "RangeStream")
         && !call.names_range()
         && !group.node.peers.settings.is_behind()
         && let Ok(caller) = call.etcd.users.identify(shown.clone(), need).await

@@ -1,0 +1,121 @@
+//! `RangeStream` of etcd 3.7: the result of `Range` in several responses, of which only the last has
+//! the header, `more` and `count`.
+//!
+//! All keys are read at one revision, a page at a time. So a slow client makes the node hold only one
+//! page, and as in etcd, the call fails if a compaction overtakes it.
+
+use super::errors::LEARNER;
+use super::{Call, pb, requests, responses};
+use crate::limits::{RANGE_STREAM_BYTES, RANGE_STREAM_KEYS};
+use futures_util::{Stream, TryStreamExt, stream};
+use raftwerk_kv::{KeyValue, Order, Range};
+use raftwerk_net::grpc::{Code, Status};
+
+const SORTED: Status =
+    Code::Unimplemented.says("RangeStream returns keys only in ascending order; use Range");
+
+pub fn range_stream(
+    call: Call,
+    request: pb::RangeRequest,
+) -> impl Stream<Item = Result<pb::RangeStreamResponse, Status>> {
+    let responses = |reader| stream::try_unfold(Some(reader), next);
+    stream::once(Reader::open(call, request))
+        .map_ok(responses)
+        .try_flatten()
+}
+
+/// The next response, and the reader unless that is the last.
+async fn next(
+    reader: Option<Reader>,
+) -> Result<Option<(pb::RangeStreamResponse, Option<Reader>)>, Status> {
+    let Some(mut reader) = reader else {
+        return Ok(None);
+    };
+    let mut response = reader.take().await?;
+    let ends = reader.page.as_slice().is_empty() && reader.rest.is_none();
+    if ends {
+        response.header = reader.call.header(reader.revision);
+        (response.more, response.count) = (reader.more, reader.count.cast_signed());
+    }
+    let range_response = Some(response);
+    Ok(Some((
+        pb::RangeStreamResponse { range_response },
+        (!ends).then_some(reader),
+    )))
+}
+
+struct Reader {
+    call: Call,
+    /// The revision of the store, and the number of all keys, when the call began.
+    revision: u64,
+    count: u64,
+    /// The keys that were read and not sent yet, and whether others follow them.
+    page: std::vec::IntoIter<KeyValue>,
+    more: bool,
+    /// What is left to read; `None` after the last key, or at the client's limit.
+    rest: Option<Range>,
+}
+
+impl Reader {
+    async fn open(call: Call, request: pb::RangeRequest) -> Result<Reader, Status> {
+        if !request.serializable && call.at_learner() {
+            return Err(LEARNER);
+        }
+        let range = requests::range(&request)?;
+        if range.order != Order::Key || range.descending {
+            return Err(SORTED);
+        }
+        let mut reader = Reader {
+            call,
+            revision: 0,
+            count: 0,
+            page: Vec::new().into_iter(),
+            more: false,
+            rest: None,
+        };
+        (reader.revision, reader.count) = reader.read(range, !request.serializable).await?;
+        Ok(reader)
+    }
+
+    /// Reads the first page of a range. Returns the revision of the store, and the count of the range.
+    async fn read(&mut self, mut range: Range, fresh: bool) -> Result<(u64, u64), Status> {
+        let wanted = if range.limit == 0 {
+            u64::MAX
+        } else {
+            range.limit
+        };
+        range.limit = wanted.min(RANGE_STREAM_KEYS);
+        let (revision, found) = self.call.range(range.clone(), fresh).await?;
+        let left = wanted - found.items.len() as u64;
+        let last = found.items.last().filter(|_| found.more && left > 0);
+        self.rest = last.map(|last| Range {
+            keys: range.keys.clone().after(Some(&last.key)),
+            revision: if range.revision == 0 {
+                revision
+            } else {
+                range.revision
+            },
+            limit: left,
+            ..range
+        });
+        (self.page, self.more) = (found.items.into_iter(), found.more);
+        Ok((revision, found.count))
+    }
+
+    /// The keys of the next response.
+    async fn take(&mut self) -> Result<pb::RangeResponse, Status> {
+        if self.page.as_slice().is_empty()
+            && let Some(rest) = self.rest.take()
+        {
+            self.read(rest, false).await?;
+        }
+        let (mut response, mut bytes) = (pb::RangeResponse::default(), 0);
+        while bytes < RANGE_STREAM_BYTES
+            && let Some(item) = self.page.next()
+        {
+            bytes += item.key.len() + item.value.len();
+            response.kvs.push(responses::key_value(item));
+        }
+        Ok(response)
+    }
+}
