@@ -6,7 +6,7 @@ use raftwerk_core::trace::Role;
 use raftwerk_core::{
     Body, Config, EntryBody, Members, Message, NodeId, Output, Payload, Raft, Span, Time, Write,
 };
-use raftwerk_kv::{Answer, SETTINGS_VERSION, Store};
+use raftwerk_kv::{Answer, Store};
 use raftwerk_node::admission::joining::{Assignment, has_removed, is_committed};
 use raftwerk_node::admission::{
     Admission, Levels, Refusal, Start, UsedIds, asks_to_join, check_greeting, level_of,
@@ -67,8 +67,8 @@ impl Host for NodeHost {
         members: &Members,
         store: &Store,
     ) -> Result<Payload, u64> {
-        let raise = store.settings().is_none() && self.level >= SETTINGS_VERSION;
-        let command = self.levels.in_common_form(command, members, raise)?;
+        let format = store.request_version();
+        let command = self.levels.in_common_form(command, members, format)?;
         let level = raftwerk_kv::Request::version_of(&command);
         self.proposed.push((level, members.clone()));
         Ok(command)

@@ -29,7 +29,7 @@ impl Storm {
         self.ask_leader(Request::Admin(AdminRequest::Change(change)), None)
     }
 
-    /// Requests of the levels 2, 3 and 4. The leader raises them to 5 if it can.
+    /// Requests of the levels 2, 3 and 4. The leader raises them to 5 or 6 if it can.
     fn write(&mut self) -> Option<()> {
         let put = raftwerk_kv::Request::tagged(9, 1, Command::put("x", "1"));
         let command = match self.luck.below(3) {

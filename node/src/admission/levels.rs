@@ -150,7 +150,9 @@ impl Levels {
         store_format: u8,
     ) -> Result<Payload, u64> {
         for format in [REQUEST_VERSION, SETTINGS_VERSION] {
+            // A leader that is removing itself is not among the members.
             if format > store_format
+                && format <= self.own
                 && self.all_understand(format, members)
                 && let Some(raised) = Request::raised(&request, format)
             {
