@@ -57,8 +57,8 @@ pub struct Node {
     has_caught_up: bool,
     jobs: Vec<Job>,
     last_job: u64,
-    /// The generation of the map at which a full disk made this node hand over `main`.
-    handed_over_at: Option<u64>,
+    /// After a full disk has made this node hand over `main`, it does not do so again before this.
+    next_hand_over: Time,
     /// Since when each of these groups has wanted to return to its preferred leader.
     returning: Vec<(u32, Time)>,
     leaving: Option<Leaving>,

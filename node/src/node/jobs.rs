@@ -134,7 +134,7 @@ impl Node {
         if self.view.leader != Some(self.options.id) || self.is_deciding() {
             return;
         }
-        if self.decide().is_some() {
+        if self.decide(now).is_some() {
             self.begin(now, Purpose::Decide(Deciding::Anything), Task::Confirm);
         }
         self.add_range(now);
@@ -162,7 +162,7 @@ impl Node {
             Purpose::AddRange => self.view.request(&self.options.ranges[0]),
             Purpose::Decide(Deciding::Recording(decision)) => Ok(Some(decision.clone())),
             Purpose::Decide(Deciding::RangesOnly) => Ok(self.view.place()),
-            Purpose::Decide(_) => match self.decide() {
+            Purpose::Decide(_) => match self.decide(now) {
                 Some(decision) => match change_of_main(&decision) {
                     Some(task) => {
                         job.purpose = Purpose::Decide(Deciding::ChangingMain(decision));
@@ -188,7 +188,7 @@ impl Node {
     fn main_changed(&mut self, now: Time, decision: Decision, ending: Ending) {
         let next = if ending == Ending::Done {
             if self.is_disk_full && matches!(decision.action, Action::HandOver(_)) {
-                self.handed_over_at = Some(self.view.map.generation);
+                self.next_hand_over = now + self.options.timing.dead_after;
             }
             Deciding::Recording(decision)
         } else {
@@ -219,11 +219,11 @@ impl Node {
     }
 
     /// The next decision of the leader of `main`. With a full disk it cannot change the map, not even
-    /// its own label, so it hands over first. It does that once for each map: if all disks are full,
-    /// the leadership must not go round for ever.
-    fn decide(&self) -> Option<Decision> {
+    /// its own label, so it hands over first. Then it pauses: if all disks are full, the leadership
+    /// goes round, and that must be slow. It cannot stop, since no map says when one has room again.
+    fn decide(&self, now: Time) -> Option<Decision> {
         let view = &self.view;
-        let is_stuck = self.is_disk_full && self.handed_over_at != Some(view.map.generation);
+        let is_stuck = self.is_disk_full && now >= self.next_hand_over;
         let relief = is_stuck.then(|| view.relieve(self.options.id)).flatten();
         relief.or_else(|| view.decide(self.options.floor))
     }

@@ -28,6 +28,7 @@ impl Rig {
             ranges,
             timing: Timing {
                 retry: Span::millis(100),
+                dead_after: Span::millis(10_000),
                 ..Timing::default()
             },
             ..Options::default()
@@ -93,13 +94,20 @@ fn a_request_that_other_changes_keep_overtaking_ends() {
 }
 
 #[test]
-fn a_leader_with_a_full_disk_hands_over_once_while_no_map_can_be_written() {
+fn a_leader_with_a_full_disk_hands_over_seldom_while_no_map_can_be_written() {
     let mut rig = Rig::new(vec![add("a", "a", "b")]);
     rig.round();
     rig.proposals = Ending::Failed;
     rig.node.set_disk_full(true);
     (0..5).for_each(|_| rig.round());
     assert!(matches!(rig.seen[..], [Output::Task(_, Task::HandOver(2))]));
+    // The leadership has come back, and another disk may have room by now.
+    rig.now = rig.now + Span::millis(10_000);
+    (0..5).for_each(|_| rig.round());
+    assert!(matches!(
+        rig.seen[..],
+        [_, Output::Task(_, Task::HandOver(2))]
+    ));
     rig.proposals = Ending::Done;
     rig.round();
     assert!(rig.map.label(1).full);
