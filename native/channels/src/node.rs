@@ -4,9 +4,11 @@
 //! of 64 ranges should not wake the driver a thousand times a second.
 
 use crate::clock;
+use crate::limits::RANGE_CHANGES;
 use raftwerk_core::Time;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::node::{JobId, Node};
+use raftwerk_wire::problem::ErrorKind;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, oneshot};
@@ -18,7 +20,7 @@ type Caller = oneshot::Sender<Result<(), ApiError>>;
 #[derive(Default)]
 pub struct SharedNode {
     node: Mutex<Node>,
-    /// One for each request in progress, whose number the listeners limit.
+    /// One for each request in progress.
     callers: Mutex<BTreeMap<JobId, Caller>>,
     due: Notify,
 }
@@ -49,6 +51,10 @@ impl SharedNode {
     /// # Errors
     /// Why it was not carried out.
     pub async fn ask(&self, begin: impl FnOnce(&mut Node, Time) -> JobId) -> Result<(), ApiError> {
+        if self.callers().len() >= RANGE_CHANGES {
+            let why = "too many changes of the ranges are waiting. Nothing was changed; try again shortly";
+            return Err(ApiError::new(ErrorKind::Overloaded, why));
+        }
         let (caller, reply) = oneshot::channel();
         // Under the lock of the node, so that the reply cannot come first.
         self.with(|node, now| self.callers().insert(begin(node, now), caller));
