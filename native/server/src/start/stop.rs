@@ -29,7 +29,8 @@ impl Node {
     /// `--leave`: returns when this node has left the cluster, or cannot.
     pub async fn leave(&self) {
         let removed = async {
-            while self.peers.outside().is_none() {
+            // A driver that has failed answers no request any more.
+            while self.peers.outside().is_none() && !self.driver.is_finished() {
                 sleep(PAUSE).await;
             }
         };
