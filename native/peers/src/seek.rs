@@ -101,6 +101,16 @@ impl Peers {
         self.contacts().members.is_some()
     }
 
+    /// Whether the newest committed members that this node knows include it.
+    #[must_use]
+    pub fn is_member(&self) -> bool {
+        let (me, contacts) = (self.hello.node.0, self.contacts());
+        contacts
+            .members
+            .as_ref()
+            .is_some_and(|all| all.contains(&me))
+    }
+
     /// URLs of the peers that are connected.
     fn connected(&self) -> Vec<String> {
         let up = self.all().into_iter().filter(|link| link.up.load(SeqCst));

@@ -20,6 +20,7 @@ use crate::logging;
 use crate::options::{ClusterInfo, NodeOptions};
 use axum::http::Method;
 use raftwerk_channels::error::NodeError;
+use raftwerk_core::ClusterId;
 use raftwerk_net::client::Client;
 use raftwerk_node::admission::Joining;
 use raftwerk_node::admission::joining::check_id;
@@ -126,6 +127,9 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
     };
     let body = serde_json::to_vec(&change).unwrap_or_default();
     loop {
+        if joining == Joining::Unconfirmed && peers.is_member() {
+            return Ok(());
+        }
         // All at once: a node that hangs delays nothing, and a second request changes nothing.
         let mut questions = JoinSet::new();
         let (mut seeds, failures) = seeds::resolve(&others(&options), options.listen_tls).await;
@@ -138,10 +142,15 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
         for seed in seeds {
             let (client, body) = (client.clone(), body.clone());
             questions.spawn(async move {
-                (
-                    add(&client, &seed, options.id, body).await,
-                    seed.to_string(),
-                )
+                let added = async {
+                    // A new node has just checked that. Since this one did, `raftwerk recover` may
+                    // have begun another cluster at the same address.
+                    if joining == Joining::Unconfirmed {
+                        check_cluster(&client, &seed, options.cluster).await?;
+                    }
+                    add(&client, &seed, options.id, body).await
+                };
+                (added.await, seed.to_string())
             });
         }
         while let Some(asked) = questions.join_next().await {
@@ -178,6 +187,20 @@ enum Refusal {
     Temporary(String),
     /// The id belongs to another node.
     Permanent(String),
+}
+
+async fn check_cluster(client: &Client, seed: &Seed, own: ClusterId) -> Result<(), Refusal> {
+    let theirs = seed
+        .status(client)
+        .await
+        .map_err(Refusal::Temporary)?
+        .cluster;
+    if theirs == own.to_string() {
+        return Ok(());
+    }
+    Err(Refusal::Temporary(format!(
+        "it belongs to cluster {theirs}, and this node to {own}"
+    )))
 }
 
 async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(), Refusal> {
