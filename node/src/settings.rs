@@ -141,9 +141,13 @@ pub fn admits(
     }
 }
 
-/// Whether the `next` map has a new range where the store of `main` has keys.
+/// Whether the `next` map has a new range where the store of `main` has keys, or may get some from an
+/// import.
 #[must_use]
 pub fn hides_keys(map: &RangeMap, next: &RangeMap, store: &Store) -> bool {
-    let mut ranges = next.ranges.iter();
-    ranges.any(|range| map.group(range.group).is_none() && range.hides_keys_of(store))
+    let mut new = next
+        .ranges
+        .iter()
+        .filter(|range| map.group(range.group).is_none());
+    new.any(|range| store.is_importing() || range.hides_keys_of(store))
 }

@@ -128,9 +128,13 @@ async fn adopt_users(
     finish: &[u8],
 ) -> Result<(), ApiError> {
     let mut trial = main.store(true).await?;
-    let outcome = trial.apply(trial.applied() + 1, 0, finish);
-    if !matches!(outcome, Stored::Imported { replaced: true, .. }) {
-        return Ok(());
+    match trial.apply(trial.applied() + 1, 0, finish) {
+        Stored::Imported { replaced: true, .. } => {}
+        // The step was repeated.
+        Stored::Imported { .. } => return Ok(()),
+        // A piece that is still on its way could let `finish` succeed, without the users.
+        Stored::Refused(error) => return Err(super::txn::refused(error)),
+        _ => return Err(ApiError::wrong_result()),
     }
     users.secret = random_secret();
     main.change_settings(|settings| {

@@ -9,7 +9,8 @@ use raftwerk_core::Time;
 use raftwerk_wire::ranges::{Action, Decision, NodeLabel, RangeChange};
 
 const KEYS_EXIST: &str = "keys exist in that interval, and a range begins empty: back them up, delete \
-                          them, add the range, and restore them";
+                          them, add the range, and restore them. No range can be added while a backup \
+                          is being restored";
 
 #[derive(Clone)]
 pub(super) struct Job {
