@@ -7,7 +7,7 @@ mod merge;
 mod whole;
 
 use super::ClientFlags;
-use super::backup::BackupFile;
+use super::backup::{BackupFile, Kind};
 use super::endpoints::Endpoints;
 use super::output::{Failure, Output};
 use super::words;
@@ -15,6 +15,7 @@ use clap::Args;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
+use whole::Obstacle;
 
 pub const HELP: &str = "\
 The whole file is checked before anything is written. If the command ends early, run it again.
@@ -73,12 +74,8 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
         ..failure
     })?;
     let may_be_whole = below.is_empty() && !flags.keys_only && flags.reach.range.is_none();
-    let mut output = if may_be_whole && let Some(restore) = whole::Restore::begin(to).await? {
-        restore.complete(&file, flags.continue_revisions).await?
-    } else if flags.continue_revisions {
-        let why =
-            "--continue-revisions needs a cluster without keys and ranges. Nothing was changed";
-        return Err(Failure::new("not_empty", why));
+    let mut output = if may_be_whole {
+        whole_or_merge(to, &file, flags).await?
     } else {
         merge::merge(to, &file, &below, flags.overwrite).await?
     };
@@ -88,5 +85,35 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
     output.json["omitted_entries"] = head.omitted_entries.into();
     let notes = Vec::from_iter(output.note.into_iter().chain(file.warnings()));
     output.note = (!notes.is_empty()).then(|| notes.join("\n"));
+    Ok(output)
+}
+
+/// Restores the whole backup, or only its keys and values if the cluster cannot take more.
+async fn whole_or_merge(
+    to: &Endpoints,
+    file: &BackupFile,
+    flags: &RestoreFlags,
+) -> Result<Output, Failure> {
+    let seamless = flags.continue_revisions;
+    let warning = match whole::Restore::begin(to).await? {
+        Ok(restore) => return restore.complete(file, seamless).await,
+        Err(Obstacle::NotEmpty) if seamless => {
+            let why =
+                "--continue-revisions needs a cluster without keys and ranges. Nothing was changed";
+            return Err(Failure::new("not_empty", why));
+        }
+        Err(Obstacle::NotEmpty) => None,
+        // Older versions restore their own files in this way, and those have no leases or users to lose.
+        Err(Obstacle::TooOld(_)) if file.kind == Kind::Raftwerk(1) && !seamless => Some(
+            "warning: a member runs an older version, so only keys and values were restored, with new \
+             revisions that may be lower than the old ones",
+        ),
+        Err(Obstacle::TooOld(why)) => {
+            let why = format!("{why}, or restore only keys and values with --keys-only");
+            return Err(Failure::new("too_old", why));
+        }
+    };
+    let mut output = merge::merge(to, file, &Arc::default(), flags.overwrite).await?;
+    output.note = output.note.or(warning.map(str::to_string));
     Ok(output)
 }

@@ -27,18 +27,28 @@ pub struct Restore {
     id: u64,
 }
 
+/// Why a cluster cannot take a whole backup. Nothing was changed.
+pub enum Obstacle {
+    /// It has keys or ranges.
+    NotEmpty,
+    /// A member runs an older version, as this message says.
+    TooOld(String),
+}
+
 impl Restore {
-    /// Begins a restore. `None`: the cluster has keys or ranges.
-    pub async fn begin(to: &Endpoints) -> Result<Option<Restore>, Failure> {
+    /// Begins a restore, if the cluster can take a whole backup.
+    pub async fn begin(to: &Endpoints) -> Result<Result<Restore, Obstacle>, Failure> {
         let id = new_id().map_err(|why| Failure::new("runtime", why))?;
         let to = to.repeating();
         let mut restore = Restore { to, id };
         let Err(failure) = restore.step("begin", Vec::new()).await else {
-            return Ok(Some(restore));
+            return Ok(Ok(restore));
         };
         let why = match failure.answer {
-            Some(ErrorKind::NotEmpty) => return Ok(None),
-            Some(ErrorKind::NoSuchPath) if has_keys(&restore.to).await? => return Ok(None),
+            Some(ErrorKind::NotEmpty) => return Ok(Err(Obstacle::NotEmpty)),
+            Some(ErrorKind::NoSuchPath) if has_keys(&restore.to).await? => {
+                return Ok(Err(Obstacle::NotEmpty));
+            }
             Some(ErrorKind::NoSuchPath) => {
                 "the node runs a version that cannot restore a whole backup. Nothing was done: \
                  upgrade it first"
@@ -46,8 +56,7 @@ impl Restore {
             Some(ErrorKind::TooOld) => &failure.detail,
             _ => return Err(failure),
         };
-        let why = format!("{why}, or restore only keys and values with --keys-only");
-        Err(Failure::new("too_old", why))
+        Ok(Err(Obstacle::TooOld(why.to_string())))
     }
 
     /// Sends the backup, and puts it in force.
