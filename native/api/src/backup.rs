@@ -17,8 +17,8 @@ use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, header};
 use raftwerk_channels::inbox;
 use raftwerk_channels::inbox::answer::QueryResult;
-use raftwerk_disk::backup::{Copy, Head};
-use raftwerk_kv::{Keys, Payload, Store};
+use raftwerk_disk::backup::{Copy, Head, MEDIA_TYPE};
+use raftwerk_kv::{Keys, Payload, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Access, Secret};
 use raftwerk_node::settings::Settings;
@@ -115,7 +115,10 @@ pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -
         source = source.with_uncommitted(group.range.is_none()).await?;
     }
     let omitted = HeaderValue::from(source.unapplied.count());
-    let copy = copy(&group, source, prefix).await?;
+    let mut copy = copy(&group, source, prefix).await?;
+    if !accepts_leases_and_users(&call) {
+        copy = copy.in_format_1();
+    }
     let (length, revision) = (copy.length(), copy.store().revision());
     let body = match call.method {
         Method::HEAD => Body::empty(),
@@ -132,6 +135,13 @@ pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     Ok(stamped(response, group.node.id, found.term, revision))
 }
 
+/// Whether the client asks for the newest format. Older programs do not, and cannot read it.
+fn accepts_leases_and_users(call: &ApiCall) -> bool {
+    let lists = call.headers.get_all(header::ACCEPT).iter();
+    let mut types = lists.flat_map(|list| list.to_str().unwrap_or_default().split([',', ';']));
+    types.any(|one| one.trim().eq_ignore_ascii_case(MEDIA_TYPE))
+}
+
 /// The right to make a backup.
 pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
     PERMITS.try_acquire().map_err(|_| {
@@ -145,6 +155,10 @@ pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
 /// Prepares a backup of the keys with a prefix. Only one of all keys has the users.
 pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Result<Copy, ApiError> {
     let Source { store, unapplied } = source;
+    // Such a store shows no keys, and its backup could replace the file that is being restored.
+    if store.is_importing() {
+        return Err(super::txn::refused(StoreError::Importing));
+    }
     let head = Head {
         cluster: group.node.cluster.clone(),
         node: group.node.id,

@@ -326,7 +326,7 @@ const OPERATIONS: &[Operation] = &[
     ("post", "/v1/leases/{id}", "Keep a lease alive", &[LEASE], None, 200, Some(Type("LeaseTime"))),
     ("delete", "/v1/leases/{id}", "End a lease and remove its keys", &[LEASE], None, 204, None),
     ("get", "/v1/watch", "Stream the changes of keys, one event for each revision", WATCH, None, 200, Some(Events)),
-    ("get", "/v1/backup", "The keys, leases and users of one revision", BACKUP, None, 200, Some(Bytes)),
+    ("get", "/v1/backup", "The keys of one revision; with Accept: application/vnd.raftwerk.backup.v2 also leases and users", BACKUP, None, 200, Some(Bytes)),
     ("post", "/v1/restore", "Take a step of restoring a backup to a cluster without keys", RESTORE, Some(Bytes), 204, None),
     ("post", "/v1/sessions", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
     ("delete", "/v1/sessions/{id}", "Close a session", &[SESSION], None, 204, None),

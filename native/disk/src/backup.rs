@@ -10,7 +10,8 @@
 //! 0 u8 | SHA-256 of everything before
 //! ```
 //!
-//! Format 1 lacks the second and the third line, and the lease of a key.
+//! Format 1 lacks the second and the third line, and the lease of a key. Programs up to feature
+//! level 5 read no other, so a node writes it for every client that does not accept [`MEDIA_TYPE`].
 //!
 //! Numbers are little-endian. New fields go into the head, where readers skip those that they do
 //! not know. [`FORMAT`] is raised only when the records change, and older formats stay readable.
@@ -39,6 +40,10 @@ use std::time::SystemTime;
 
 /// Version of the format.
 pub const FORMAT: u16 = 2;
+
+/// With this in `Accept`, a client asks for [`FORMAT`]. Older nodes ignore that header, whereas they
+/// refuse a parameter that they do not know.
+pub const MEDIA_TYPE: &str = "application/vnd.raftwerk.backup.v2";
 
 /// First bytes of every backup.
 const MAGIC: [u8; 8] = *b"RWBACKUP";

@@ -10,7 +10,8 @@ use super::output::{Failure, Output};
 use super::progress::Progress;
 use super::words::bytes;
 use clap::Args;
-use raftwerk_disk::backup::{Partial, SaveError};
+use hyper::http::{HeaderValue, header};
+use raftwerk_disk::backup::{MEDIA_TYPE, Partial, SaveError};
 use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::client::HEADER_OMITTED;
 use serde_json::json;
@@ -51,6 +52,9 @@ pub struct BackupFlags {
 
 /// `backup FILE`.
 pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failure> {
+    let mut to = to.clone();
+    let format = HeaderValue::from_static(MEDIA_TYPE);
+    to.credentials.insert(header::ACCEPT, format);
     let mut path = format!(
         "/v1/backup?read={}&prefix={}",
         flags.read,

@@ -25,6 +25,7 @@ impl Group {
             HEADER_LAST_EVENT,
             HEADER_RANGE,
             HEADER_ROUTED,
+            "accept",
         ] {
             if let Some(value) = call.headers.get(name) {
                 headers.insert(name, value.clone());

@@ -13,13 +13,20 @@ fn store(items: &[(Vec<u8>, Vec<u8>)]) -> Store {
     store
 }
 
-fn backup(store: &Store, prefix: &[u8]) -> Vec<u8> {
+fn copy(store: &Store, prefix: &[u8]) -> Copy {
     let head = Head {
         cluster: "feed".to_string(),
         node: 3,
         ..Head::default()
     };
-    let copy = Copy::new(store.clone(), prefix.into(), head, b"{}".to_vec());
+    Copy::new(store.clone(), prefix.into(), head, b"{}".to_vec())
+}
+
+fn backup(store: &Store, prefix: &[u8]) -> Vec<u8> {
+    bytes_of(&copy(store, prefix))
+}
+
+fn bytes_of(copy: &Copy) -> Vec<u8> {
     let (length, mut all) = (copy.length(), Vec::new());
     copy.write(&mut all).unwrap();
     assert_eq!(all.len() as u64, length);
@@ -110,7 +117,9 @@ fn the_formats_are_kept() {
     };
     let second = written(2, b"\x02\0\0\0{}\0\0\0\0\0\0\0\0", &[0; 8]);
     assert_eq!(backup(&store, b""), second);
-    let (_, found) = read(&written(1, b"", b"")).expect("whole");
+    let first = written(1, b"", b"");
+    assert_eq!(bytes_of(&copy(&store, b"").in_format_1()), first);
+    let (_, found) = read(&first).expect("whole");
     assert_eq!(found, store.range(b"", None, 9).items);
     let newer = read(&written(3, b"", b""));
     assert!(matches!(newer, Err(Bad::Newer { format: 3 })));

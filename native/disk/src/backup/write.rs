@@ -13,6 +13,7 @@ const PAGE: usize = 256;
 pub struct Writer<W> {
     to: W,
     sum: Sha256,
+    format: u16,
 }
 
 impl<W: Write> Writer<W> {
@@ -21,9 +22,13 @@ impl<W: Write> Writer<W> {
     /// # Errors
     /// Those of `to`, as for the other methods.
     pub fn begin(to: W, preamble: &Preamble) -> io::Result<Writer<W>> {
+        Writer::begin_in(FORMAT, to, preamble)
+    }
+
+    fn begin_in(format: u16, to: W, preamble: &Preamble) -> io::Result<Writer<W>> {
         let sum = Sha256::new();
-        let mut writer = Writer { to, sum };
-        writer.write(&preamble.encode())?;
+        let mut writer = Writer { to, sum, format };
+        writer.write(&preamble.encode(format))?;
         Ok(writer)
     }
 
@@ -35,7 +40,9 @@ impl<W: Write> Writer<W> {
         }
         self.write(&length(&item.key))?;
         self.write(&length(&item.value))?;
-        self.write(&item.lease.to_le_bytes())?;
+        if self.format > 1 {
+            self.write(&item.lease.to_le_bytes())?;
+        }
         self.write(&item.key)?;
         self.write(&item.value)
     }
@@ -66,14 +73,17 @@ impl Preamble {
         written.expect("a vector takes all bytes")
     }
 
-    fn encode(&self) -> Vec<u8> {
+    fn encode(&self, format: u16) -> Vec<u8> {
         let json = serde_json::to_vec(&self.head).expect("strings and numbers can be written");
         let mut bytes = MAGIC.to_vec();
-        bytes.extend(FORMAT.to_le_bytes());
-        for part in [&json, &self.users] {
-            bytes.extend(length(part));
-            bytes.extend(part);
+        bytes.extend(format.to_le_bytes());
+        bytes.extend(length(&json));
+        bytes.extend(json);
+        if format == 1 {
+            return bytes;
         }
+        bytes.extend(length(&self.users));
+        bytes.extend(&self.users);
         bytes.extend((self.leases.len() as u64).to_le_bytes());
         for lease in &self.leases {
             bytes.extend(lease.id.to_le_bytes());
@@ -93,7 +103,9 @@ pub struct Copy {
     store: Store,
     prefix: Payload,
     preamble: Preamble,
-    length: u64,
+    format: u16,
+    /// Bytes that its keys take in [`FORMAT`].
+    records: u64,
 }
 
 impl Copy {
@@ -103,10 +115,10 @@ impl Copy {
     pub fn new(store: Store, prefix: Payload, mut head: Head, users: Vec<u8>) -> Copy {
         head.revision = store.revision();
         head.prefix = String::from_utf8_lossy(&prefix).into_owned();
-        let mut length = 0;
+        let mut records = 0;
         for item in items(&store, &prefix) {
             head.keys += 1;
-            length += bytes(&item);
+            records += bytes(&item);
         }
         let is_needed = |lease: &Lease| {
             let mut keys = store.keys_of_lease(lease.id);
@@ -118,19 +130,29 @@ impl Copy {
             users,
             leases,
         };
-        length += (preamble.encode().len() + END) as u64;
         Copy {
             store,
             prefix,
             preamble,
-            length,
+            format: FORMAT,
+            records,
         }
+    }
+
+    /// The same in format 1, which has neither leases nor users.
+    #[must_use]
+    pub fn in_format_1(self) -> Copy {
+        Copy { format: 1, ..self }
     }
 
     /// Length of the whole backup in bytes.
     #[must_use]
     pub fn length(&self) -> u64 {
-        self.length
+        let lease_ids = match self.format {
+            1 => self.preamble.head.keys * size_of::<i64>() as u64,
+            _ => 0,
+        };
+        (self.preamble.encode(self.format).len() + END) as u64 + self.records - lease_ids
     }
 
     /// What it has beside its keys.
@@ -155,7 +177,7 @@ impl Copy {
     /// # Errors
     /// Those of `to`.
     pub fn write(&self, to: impl Write) -> io::Result<()> {
-        let mut writer = Writer::begin(to, &self.preamble)?;
+        let mut writer = Writer::begin_in(self.format, to, &self.preamble)?;
         self.items().try_for_each(|item| writer.push(&item))?;
         writer.finish().map(drop)
     }

@@ -136,6 +136,10 @@ async fn a_restored_lease_ends_and_revisions_continue_on_request() {
     fleet.leader_of(&[1]).await;
     let url = fleet.url(1);
     post(&fleet, "/v1/restore?do=begin&id=5", "").await;
+    let empty = fleet.send(1, Method::GET, "/v1/backup", &[], "").await;
+    assert_eq!(problem(&empty.unwrap()).kind, "restoring");
+    let (status, why) = said(&["range", "add", "users", "u..v", "--endpoint", &url]);
+    assert!(status == 1 && why.contains("being restored"), "{why}");
     done(&["restore", "--abort", "--endpoint", &url]);
     ready(&url);
     let restore = ["restore", "-", "--continue-revisions", "--endpoint", &url];
@@ -159,13 +163,36 @@ async fn a_restored_lease_ends_and_revisions_continue_on_request() {
     assert_eq!(seen, "52\tdelete\tlock\n");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_does_not_ask_for_more_gets_format_1() {
+    use raftwerk_disk::backup::{MEDIA_TYPE, Reader};
+    let fleet = Fleet::start(1, &[]);
+    ready(&fleet.url(1));
+    post(&fleet, "/v1/leases", r#"{"id":7,"seconds":3600}"#).await;
+    let accept = |types: &str| vec![("accept", types.to_string())];
+    for (headers, format, leases) in [
+        (Vec::new(), 1, 0),
+        (accept("*/*"), 1, 0),
+        (accept(&format!("*/*;q=0.1, {MEDIA_TYPE}")), 2, 1),
+    ] {
+        let answer = fleet.send(1, Method::GET, "/v1/backup", &headers, "");
+        let body = answer.await.unwrap().body;
+        let mut backup = Reader::open(&body[..]).unwrap();
+        assert_eq!(
+            (backup.format, backup.preamble.leases.len()),
+            (format, leases)
+        );
+        assert_eq!(*backup.next_key().unwrap().unwrap().key, *b"ready");
+        assert!(backup.next_key().unwrap().is_none());
+    }
+}
+
 #[test]
 fn a_watch_and_a_lease_end_when_another_cluster_answers() {
     let mut fleet = Fleet::start(1, &[]);
     let url = fleet.url(1);
     ready(&url);
     let reach = ["--endpoint", &url, "--timeout", "60"];
-    let lease = json(&[&["lease", "grant", "3"], &reach[..]].concat())["lease"].to_string();
     let start = |args: &[&str]| {
         let mut command = Command::new(PROGRAM);
         command.args(args).args(reach).stdout(Stdio::piped());
@@ -174,10 +201,10 @@ fn a_watch_and_a_lease_end_when_another_cluster_answers() {
         output.read_line(&mut String::new()).unwrap();
         (child, output)
     };
-    let clients = [
-        start(&["watch", "ready", "--from", "1"]),
-        start(&["lease", "keep", &lease]),
-    ];
+    let watch = start(&["watch", "ready", "--from", "1"]);
+    // The lease must outlive the start of its keeper, also on a busy machine.
+    let lease = json(&[&["lease", "grant", "15"], &reach[..]].concat())["lease"].to_string();
+    let clients = [watch, start(&["lease", "keep", &lease])];
     fleet.kill(1);
     std::fs::remove_dir_all(fleet.data(1)).unwrap();
     fleet.cluster = "abc2".to_string();
