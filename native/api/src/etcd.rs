@@ -205,12 +205,6 @@ impl Call {
 
     /// Reads keys. Returns them behind the revision of the store.
     async fn range(&self, range: Range, fresh: bool) -> Result<(u64, RangeResult), Status> {
-        if !self.group.has_store() {
-            self.may_read(&range.keys)?;
-            let found = Box::pin(self.group.range_elsewhere(self.origin(), fresh, range)).await;
-            let found = found.map_err(|error| self.status(error))?;
-            return Ok((found.revision, found.result.map_err(errors::refused)?));
-        }
         let store = self.store(fresh).await?;
         self.may_read(&range.keys)?;
         self.check_range(&range.keys)?;
@@ -240,9 +234,6 @@ impl Call {
         transaction
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
-        if !self.group.has_store() {
-            return self.look_elsewhere(transaction, fresh).await;
-        }
         let store = self.store(fresh).await?;
         self.group.node.authorize(&self.caller, |rights| {
             rights.transaction(&transaction, &store)
@@ -277,18 +268,6 @@ impl Call {
     async fn read(&self, fresh: bool, what: Query) -> Result<Served<QueryResult>, Status> {
         let found = self.group.read_here(self.origin(), fresh, what).await;
         found.map_err(|error| self.status(error))
-    }
-
-    /// Lets a node with a replica check and execute a transaction that only reads.
-    async fn look_elsewhere(&self, reads: Transaction, fresh: bool) -> Result<Answer, Status> {
-        self.group.node.authorize(&self.caller, |rights| {
-            rights.transaction(&reads, &Store::new())
-        })?;
-        let found = self.group.look_elsewhere(self.origin(), fresh, reads);
-        match Box::pin(found).await.map_err(|error| self.status(error))? {
-            Answer::Refused(error) => Err(errors::refused(error)),
-            answer => Ok(answer),
-        }
     }
 
     fn origin(&self) -> Origin<'_> {

@@ -12,16 +12,16 @@ use hyper_util::rt::TokioIo;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, Command, KeyValue, Keys, OperationAnswer, Request, Transaction};
+use raftwerk_kv::{Answer, KeyValue, Keys, OperationAnswer, Range, RangeResult, Request};
 use raftwerk_net::budget::ANSWERS;
 use raftwerk_net::limits::FORWARDED_REQUESTS;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::Caller;
 use raftwerk_node::forward::Outcome;
+use raftwerk_wire::access::Right;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::keys_of;
 use serde::Serialize;
 use std::pin::pin;
 use tokio::task::spawn_blocking;
@@ -119,22 +119,7 @@ async fn perform(
     let check_root = || main.node.authorize(origin.caller, |rights| rights.root());
     match head.operation {
         Operation::Write { paged } => write(group, origin, &request.payload, paged).await,
-        Operation::Look(path) => match decode(&request.payload)?.command {
-            Command::Transaction(reads) if reads.only_reads() => {
-                look(group, origin, path, reads, false).await
-            }
-            _ => {
-                let why = "a command that changes keys has to be in the log. Nothing was done";
-                Err(ApiError::new(ErrorKind::BadTxn, why))
-            }
-        },
-        Operation::Range { path, range, paged } => {
-            let reads = Transaction {
-                success: vec![raftwerk_kv::Operation::Range(range)],
-                ..Transaction::default()
-            };
-            look(group, origin, path, reads, paged).await
-        }
+        Operation::Range { path, range } => read(group, origin, path, range).await,
         Operation::KeepAlive(id) => leases(group, origin, Query::KeepAlive(id)).await,
         Operation::Lease(id) => leases(group, origin, Query::Lease(id)).await,
         Operation::LeasesAfter(after) => leases(group, origin, Query::LeasesAfter(after)).await,
@@ -191,37 +176,43 @@ async fn write(
     Ok(Reply { answer, ..reply })
 }
 
-async fn look(
+async fn read(
     group: &Group,
     origin: Origin<'_>,
     path: Option<ReadPath>,
-    transaction: Transaction,
-    paged: bool,
+    range: Range,
 ) -> Result<Reply, ApiError> {
     let found = group.read(origin, path, Query::All).await?;
     let (store, served) = found.try_map(store_of)?.split();
     // Rights and map are now at least as new as what is read.
-    group.node.authorize(origin.caller, |rights| {
-        rights.transaction(&transaction, &store)
+    let node = &group.node;
+    node.authorize(origin.caller, |rights| {
+        rights.keys(Right::Read, &range.keys)
     })?;
-    let keys = keys_of(&Command::Transaction(transaction.clone()));
-    let is_quick = matches!(keys[..], [Keys::One(_)]);
-    group.check_map(origin, || keys)?;
-    let answer = if is_quick {
-        store.look(transaction)
+    group.check_map(origin, || Some(range.keys.clone()))?;
+    let found = if matches!(range.keys, Keys::One(_)) {
+        store.read(&range)
     } else {
-        let looked = spawn_blocking(move || store.look(transaction)).await;
-        looked.map_err(|_| ApiError::stopping())?
+        let found = spawn_blocking(move || store.read(&range)).await;
+        found.map_err(|_| ApiError::stopping())?
     };
-    let mut answer = answer.unwrap_or_else(Answer::Refused);
-    let bytes = cut(&mut answer, if paged { LIST_BYTES } else { usize::MAX });
-    if bytes >= FORWARDED_REPLY_BYTES / 2 {
-        let why = "the answer is too large to be passed on. Set a limit, or ask a node that has a \
-                   replica of this range";
-        return Err(ApiError::new(ErrorKind::AnswerTooLarge, why));
+    let answer = found.map_or_else(Answer::Refused, |found| answer_of(found, served.revision));
+    encoded(served.with(answer), LIST_BYTES).await
+}
+
+/// Keys in the form that the store can encode.
+fn answer_of(found: RangeResult, revision: u64) -> Answer {
+    Answer::Transaction {
+        succeeded: true,
+        revision,
+        answers: vec![OperationAnswer::Range { revision, found }],
     }
-    let part = room(bytes).await?;
-    Ok(Reply::of(&served, part.hold(answer.encode())))
+}
+
+/// The reply with an answer of the store, cut after so many bytes.
+async fn encoded(mut served: Served<Answer>, most: usize) -> Result<Reply, ApiError> {
+    let part = room(cut(&mut served.result, most)).await?;
+    Ok(Reply::of(&served, part.hold(served.result.encode())))
 }
 
 async fn leases(group: &Group, origin: Origin<'_>, what: Query) -> Result<Reply, ApiError> {

@@ -43,14 +43,6 @@ pub fn check_operation(group: &Group, node: u64) -> Attempt<()> {
     Ok(())
 }
 
-/// For e3c4c09: whether all replicas of a range can. If not, calls of the etcd API are passed on whole.
-pub fn replicas_take_operations(group: &Group) -> bool {
-    let settings = group.node.settings();
-    let range = settings.ranges.group(group.number());
-    let mut replicas = range.iter().flat_map(|range| &range.replicas);
-    replicas.all(|one| group.node.peers.level(one.node) >= Some(OPERATIONS))
-}
-
 /// The end of an attempt at a node that is too old for it.
 pub fn too_old(group: &Group, node: u64) -> Failure {
     let range = group.range.as_ref().map_or("main", |range| &range.name);

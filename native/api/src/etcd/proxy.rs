@@ -1,6 +1,7 @@
 //! Passes a call, message by message, to a node that has a replica of its range. It is never repeated.
 //!
-//! This is for streams, for calls that wait, and for those that need a copy of the whole store.
+//! The answers of etcd have no pages, so each needs a stream of its own. And a client's writes go through
+//! the node that serves its serializable reads, which so include them.
 
 use super::Call;
 use super::errors::TIMED_OUT;

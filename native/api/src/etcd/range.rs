@@ -2,7 +2,6 @@
 
 use super::errors::NO_LEADER;
 use super::{Call, proxy};
-use crate::older_versions;
 use bytes::Bytes;
 use raftwerk_kv::Keys;
 use raftwerk_net::grpc::{Messages, Status};
@@ -11,17 +10,6 @@ use raftwerk_wire::ranges::MAIN;
 
 /// Methods that are about the cluster, not about a store.
 const OF_MAIN: [&str; 5] = [".Cluster/", ".Auth/", ".Health/", "/Alarm", "/MoveLeader"];
-
-/// Methods that a node serves without a replica, by forwarding their reads and writes. The steps of
-/// `Compact` and the pages of `RangeStream` need one store, so those calls are passed on whole.
-const FORWARDABLE: [&str; 6] = [
-    "/Range",
-    "/Put",
-    "/Txn",
-    "/DeleteRange",
-    "/LeaseGrant",
-    "/LeaseRevoke",
-];
 
 /// Divides `/ranges/NAME/rest` into the name and `/rest`.
 pub fn split(path: &str) -> Option<(&str, &str)> {
@@ -82,12 +70,7 @@ impl Call {
                 .groups
                 .named(&self.head.range, self.head.forwarded)
                 .await?;
-            let is_forwardable = || {
-                !self.head.forwarded
-                    && FORWARDABLE.iter().any(|name| path.ends_with(name))
-                    && older_versions::replicas_take_operations(&self.group)
-            };
-            if !self.group.has_store() && !is_forwardable() {
+            if !self.group.has_store() {
                 return Box::pin(proxy::pass_on(self, path, requests)).await;
             }
             if self.head.needs_leader && !self.has_leader() {

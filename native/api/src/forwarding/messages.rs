@@ -53,21 +53,18 @@ pub struct Head<O> {
     pub operation: O,
 }
 
-/// What the other node does. It answers the first three with an encoded answer of the store, and all
-/// others with JSON. Where `paged` is set, it leaves out the keys that do not fit into a page.
+/// What the other node does. It answers the first two with an encoded answer of the store, and all
+/// others with JSON.
 #[derive(Serialize, Deserialize)]
 pub enum Operation {
-    /// Puts the payload into the log.
+    /// Puts the payload into the log. If `paged`, the answer has only the keys that fit into a page.
     Write {
         paged: bool,
     },
-    /// Executes the payload, a transaction that only reads.
-    Look(Option<ReadPath>),
-    /// Reads keys. Unlike in a transaction, the bounds may be longer than any key.
+    /// Reads a page of keys. Unlike in a transaction, the bounds may be longer than any key.
     Range {
         path: Option<ReadPath>,
         range: Range,
-        paged: bool,
     },
     KeepAlive(i64),
     Lease(i64),

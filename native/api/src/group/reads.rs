@@ -5,16 +5,13 @@
 
 use super::retry::{Attempt, Kind};
 use super::{Group, Origin, Served};
-use crate::forwarding::{ForwardedRequest, Operation};
+use crate::forwarding::{ForwardedRequest, Operation, Reply};
 use crate::limits::LEADERLESS;
 use bytes::Bytes;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::{LeaseState, QueryResult};
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{
-    Answer, Command, Keys, OperationAnswer, Range, RangeResult, Request, Store, StoreError,
-    Transaction,
-};
+use raftwerk_kv::{Answer, Keys, OperationAnswer, Range, RangeResult, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use serde::de::DeserializeOwned;
 use std::future::pending;
@@ -70,37 +67,6 @@ impl Group {
             let (path, until) = (Some(ReadPath::Follower), Instant::now() + LEADERLESS);
             let _ = self.read_once(path, Query::All, until).await;
         }
-    }
-
-    /// Lets a node that has a replica read keys, however many.
-    pub async fn range_elsewhere(
-        &self,
-        origin: Origin<'_>,
-        fresh: bool,
-        range: Range,
-    ) -> Result<Served<Result<RangeResult, StoreError>>, ApiError> {
-        let operation = Operation::Range {
-            path: fresh.then_some(ReadPath::Follower),
-            range,
-            paged: false,
-        };
-        let there = |node| self.look_at(node, origin, &operation, Bytes::new());
-        let found = self.retry(origin, Kind::Read, |_| pending(), there).await?;
-        found.try_map(only_range)
-    }
-
-    /// Lets a node that has a replica execute a valid transaction that only reads.
-    pub async fn look_elsewhere(
-        &self,
-        origin: Origin<'_>,
-        fresh: bool,
-        transaction: Transaction,
-    ) -> Result<Answer, ApiError> {
-        let operation = Operation::Look(fresh.then_some(ReadPath::Follower));
-        let request = Bytes::from(Request::from(Command::Transaction(transaction)).encode());
-        let there = |node| self.look_at(node, origin, &operation, request.clone());
-        let found = self.retry(origin, Kind::Read, |_| pending(), there).await?;
-        Ok(found.result)
     }
 
     /// Lets a node that has a replica execute a read whose result is JSON.
@@ -176,23 +142,10 @@ impl Group {
             // The replica that was to serve it has left this node.
             _ => return Err(ApiError::stopping().into()),
         };
-        let paged = true;
-        let operation = Operation::Range { path, range, paged };
-        let found = self.look_at(node, origin, &operation, Bytes::new()).await?;
-        Ok(found.try_map(|answer| only_range(answer).map(QueryResult::Range))?)
-    }
-
-    async fn look_at(
-        &self,
-        node: u64,
-        origin: Origin<'_>,
-        operation: &Operation,
-        payload: Bytes,
-    ) -> Attempt<Served<Answer>> {
-        let reply = self.perform_at(node, origin, Kind::Read, operation, payload);
+        let operation = Operation::Range { path, range };
+        let reply = self.perform_at(node, origin, kind, &operation, Bytes::new());
         let reply = reply.await?;
-        let answer = Answer::decode(&reply.answer).map_err(|_| ApiError::wrong_result())?;
-        Ok(reply.served(node, answer))
+        Ok(reply.served(node, QueryResult::Range(keys_in(&reply)?)))
     }
 }
 
@@ -213,9 +166,9 @@ pub fn store_of(result: QueryResult) -> Result<Store, ApiError> {
     }
 }
 
-/// The result in the answer to [`Operation::Range`].
-fn only_range(answer: Answer) -> Result<Result<RangeResult, StoreError>, ApiError> {
-    match answer {
+/// The keys that another node has read.
+fn keys_in(reply: &Reply) -> Result<Result<RangeResult, StoreError>, ApiError> {
+    match Answer::decode(&reply.answer).map_err(|_| ApiError::wrong_result())? {
         Answer::Refused(error) => Ok(Err(error)),
         Answer::Transaction { mut answers, .. } => match answers.pop() {
             Some(OperationAnswer::Range { found, .. }) => Ok(Ok(found)),
