@@ -6,6 +6,7 @@ use super::group::{Attempt, Failure, Group, Origin, Served, store_of};
 use super::groups::Groups;
 use super::{browse, members, room};
 use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES, REQUEST};
+use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
@@ -221,14 +222,22 @@ async fn leases(group: &Group, origin: Origin<'_>, what: Query) -> Result<Reply,
     match result {
         QueryResult::Kept(lease) => json(served.with(lease)).await,
         QueryResult::Leases(list) => json(served.with(list)).await,
-        QueryResult::Lease(state) => {
-            let parts = state.map(|mut state| {
-                // The last one does not fit into the page, and so shows that there are more.
-                let fit = fitting(&state.items, &mut 0, LIST_BYTES);
-                state.items.truncate(fit + 1);
-                (state.lease, state.seconds_left, state.items)
-            });
-            json(served.with(parts)).await
+        QueryResult::Lease(None) => Ok(Reply::of(&served, Bytes::new())),
+        QueryResult::Lease(Some(state)) => {
+            let mut items = state.items;
+            // The last one does not fit into the page, and so shows that there are more.
+            items.truncate(fitting(&items, &mut 0, LIST_BYTES) + 1);
+            let found = RangeResult {
+                count: items.len() as u64,
+                more: false,
+                items,
+            };
+            let answer = answer_of(found, served.revision);
+            Ok(Reply {
+                seconds: Some(state.seconds_left),
+                granted_seconds: state.lease.seconds,
+                ..encoded(served.with(answer), usize::MAX).await?
+            })
         }
         _ => Err(ApiError::wrong_result()),
     }

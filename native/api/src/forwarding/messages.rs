@@ -53,7 +53,7 @@ pub struct Head<O> {
     pub operation: O,
 }
 
-/// What the other node does. It answers the first two with an encoded answer of the store, and all
+/// What the other node does. It answers the first three with an encoded answer of the store, and all
 /// others with JSON.
 #[derive(Serialize, Deserialize)]
 pub enum Operation {
@@ -66,8 +66,9 @@ pub enum Operation {
         path: Option<ReadPath>,
         range: Range,
     },
-    KeepAlive(i64),
+    /// Reads the keys of a lease. Its times are fields of the reply.
     Lease(i64),
+    KeepAlive(i64),
     LeasesAfter(Option<i64>),
     Browse(Browse),
     Versions(Versions),
@@ -105,6 +106,9 @@ pub struct Reply {
     /// The greatest possible age of a stale read.
     #[prost(uint64, optional, tag = "9")]
     pub age_ms: Option<u64>,
+    /// For [`Operation::Lease`]: the time for which the lease was granted.
+    #[prost(uint64, tag = "10")]
+    pub granted_seconds: u64,
 }
 
 impl Reply {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::{LeaseState, QueryResult};
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, Keys, OperationAnswer, Range, RangeResult, Store, StoreError};
+use raftwerk_kv::{Answer, Keys, Lease, OperationAnswer, Range, RangeResult, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use serde::de::DeserializeOwned;
 use std::future::pending;
@@ -126,13 +126,9 @@ impl Group {
             }
             Query::Lease(id) => {
                 let operation = Operation::Lease(id);
-                let found = self.ask_at(node, origin, kind, &operation).await?;
-                let state = |(lease, seconds_left, items)| LeaseState {
-                    lease,
-                    seconds_left,
-                    items,
-                };
-                return Ok(found.map(|found: Option<_>| QueryResult::Lease(found.map(state))));
+                let reply = self.perform_at(node, origin, kind, &operation, Bytes::new());
+                let reply = reply.await?;
+                return Ok(reply.served(node, QueryResult::Lease(lease_in(&reply, id)?)));
             }
             Query::LeasesAfter(after) => {
                 let operation = Operation::LeasesAfter(after);
@@ -164,6 +160,19 @@ pub fn store_of(result: QueryResult) -> Result<Store, ApiError> {
         QueryResult::All(store) => Ok(*store),
         _ => Err(ApiError::wrong_result()),
     }
+}
+
+/// The lease in the reply to [`Operation::Lease`], if it exists.
+fn lease_in(reply: &Reply, id: i64) -> Result<Option<LeaseState>, ApiError> {
+    let Some(seconds_left) = reply.seconds else {
+        return Ok(None);
+    };
+    let seconds = reply.granted_seconds;
+    Ok(Some(LeaseState {
+        lease: Lease { id, seconds },
+        seconds_left,
+        items: keys_in(reply)?.map_err(|_| ApiError::wrong_result())?.items,
+    }))
 }
 
 /// The keys that another node has read.
