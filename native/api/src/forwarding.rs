@@ -32,9 +32,21 @@ type Queued = (ForwardedRequest, Waiter);
 
 /// The connection to a node, behind the term of `main` in which it was opened.
 #[derive(Default)]
-pub struct Forwarder(Mutex<Option<(u64, mpsc::Sender<Queued>)>>);
+pub struct Forwarder {
+    current: Mutex<Option<(u64, mpsc::Sender<Queued>)>>,
+    paced: bool,
+}
 
 impl Forwarder {
+    /// One whose long answers arrive no faster than the handlers find memory for them. Such an answer
+    /// delays all that follow it.
+    pub fn paced() -> Forwarder {
+        Forwarder {
+            paced: true,
+            ..Forwarder::default()
+        }
+    }
+
     /// Sends a forwarded request, with no time limit. `open` connects if needed, and anew in each term.
     ///
     /// # Errors
@@ -50,11 +62,11 @@ impl Forwarder {
     {
         let (waiter, reply) = oneshot::channel();
         {
-            let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
             current.take_if(|(since, queue)| *since != term || queue.is_closed());
             let (_, queue) = current.get_or_insert_with(|| {
                 let (queue, queued) = mpsc::channel(FORWARDED_REQUESTS as usize);
-                tokio::spawn(connection(open(), queued));
+                tokio::spawn(connection(open(), queued, self.paced));
                 (term, queue)
             });
             let queued = queue.try_send((request, waiter));
@@ -66,18 +78,19 @@ impl Forwarder {
 
     /// A forwarded request got no reply in time. The connection may be dead, so the next one opens another.
     pub fn distrust(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 }
 
 async fn connection(
     open: impl Future<Output = Result<Upgraded, ClientError>>,
     mut queue: mpsc::Receiver<Queued>,
+    paced: bool,
 ) {
     let why = match open.await {
         Err(why) => why.to_string(),
         Ok(socket) => {
-            exchange(TokioIo::new(socket), &mut queue).await;
+            exchange(TokioIo::new(socket), &mut queue, paced).await;
             ENDED.to_string()
         }
     };
@@ -87,7 +100,11 @@ async fn connection(
     }
 }
 
-async fn exchange(socket: impl AsyncRead + AsyncWrite, queue: &mut mpsc::Receiver<Queued>) {
+async fn exchange(
+    socket: impl AsyncRead + AsyncWrite,
+    queue: &mut mpsc::Receiver<Queued>,
+    paced: bool,
+) {
     let (reader, mut writer) = tokio::io::split(socket);
     let waiters = Mutex::new(Pending::<Waiter>::default());
     let waiters = || waiters.lock().unwrap_or_else(PoisonError::into_inner);
@@ -122,13 +139,17 @@ async fn exchange(socket: impl AsyncRead + AsyncWrite, queue: &mut mpsc::Receive
                 }
                 return;
             }
-            // Long answers must not arrive faster than the handlers find memory for them.
-            if reply.performed {
-                ANSWERS.take(reply.answer.len()).await;
+            let Some(mut waiter) = waiters().replied(reply.id) else {
+                continue;
+            };
+            if paced {
+                tokio::select! {
+                    biased;
+                    () = waiter.closed() => {}
+                    _ = ANSWERS.take(reply.answer.len()) => {}
+                }
             }
-            if let Some(waiter) = waiters().replied(reply.id) {
-                let _ = waiter.send(Ok(reply));
-            }
+            let _ = waiter.send(Ok(reply));
         }
     };
     tokio::select! {
@@ -205,7 +226,7 @@ mod tests {
                     .unwrap();
                 reply
             });
-            tokio::spawn(async move { exchange(near, &mut queued).await });
+            tokio::spawn(async move { exchange(near, &mut queued, false).await });
             assert_eq!(
                 messages::<ForwardedRequest>(&mut far, 9)
                     .take(2)

@@ -1,7 +1,7 @@
 //! The connections over which requests go to leaders. All groups that a node leads share those to it, and
 //! so their batches.
 
-use super::forwarding::Forwarder;
+use super::forwarding::{Forwarder, Operation};
 use super::limits::CONNECT;
 use raftwerk_net::client::channel::{Channel, ChannelOptions};
 use raftwerk_net::client::{Client, Limits};
@@ -15,10 +15,11 @@ const CALL_WINDOW_BYTES: u32 = 64 << 10;
 
 /// The connections to one node. Each is opened when it is first needed.
 pub struct Uplink {
-    /// For the forwarded requests without a head.
-    pub writes: Forwarder,
-    /// For the others: an answer that waits for memory delays all that follow it on its connection.
-    pub operations: Forwarder,
+    /// For writes, renewals and changes of the cluster, which must not wait for clients that read slowly.
+    writes: Forwarder,
+    /// For writes whose answer is a page of keys. They wait for memory, but not behind reads.
+    paged_writes: Forwarder,
+    reads: Forwarder,
     /// Permits for HTTP requests to a leader of an older version.
     pub relays: Semaphore,
     /// For the calls of the etcd API that are passed on.
@@ -26,10 +27,25 @@ pub struct Uplink {
 }
 
 impl Uplink {
+    /// The connection for a forwarded request with this operation, or without a head.
+    pub fn forwarder(&self, operation: Option<&Operation>) -> &Forwarder {
+        use Operation::{
+            Browse, Change, KeepAlive, Lease, LeasesAfter, Range, Transfer, Versions, Write,
+        };
+        match operation {
+            None | Some(Write { paged: false } | KeepAlive(_) | Change(_) | Transfer(_)) => {
+                &self.writes
+            }
+            Some(Write { paged: true }) => &self.paged_writes,
+            Some(Range { .. } | Lease(_) | LeasesAfter(_) | Browse(_) | Versions(_)) => &self.reads,
+        }
+    }
+
     /// A forwarded request got no reply in time, so the next ones get new connections.
     pub fn distrust(&self) {
         self.writes.distrust();
-        self.operations.distrust();
+        self.paged_writes.distrust();
+        self.reads.distrust();
     }
 }
 
@@ -65,7 +81,8 @@ impl Uplinks {
         };
         let new = Uplink {
             writes: Forwarder::default(),
-            operations: Forwarder::default(),
+            paged_writes: Forwarder::paced(),
+            reads: Forwarder::paced(),
             relays: Semaphore::new(Shares::now().forwards),
             channel: Channel::new(self.client.clone(), options),
         };

@@ -93,7 +93,7 @@ impl Group {
                 renew,
                 ..ForwardedRequest::default()
             };
-            let reply = self.send(leader, Kind::LeaderRead, request).await;
+            let reply = self.send(leader, Kind::LeaderRead, None, request).await;
             reply.map(|reply| (reply.revision, reply.seconds))
         };
         self.retry(origin, Kind::LeaderRead, here, there).await

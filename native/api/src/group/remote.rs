@@ -37,7 +37,7 @@ impl Group {
             anonymous: origin.caller.is_anonymous(),
             ..ForwardedRequest::default()
         };
-        self.applied_at(leader, self.send(leader, Kind::Write, request).await?)
+        self.applied_at(leader, self.send(leader, Kind::Write, None, request).await?)
     }
 
     /// The write of a reply.
@@ -93,7 +93,7 @@ impl Group {
         if request.encoded_len() + 32 > MAX_FRAME_BYTES {
             return Err(super::error(Refusal::TooLarge).into());
         }
-        let reply = self.send(node, kind, request).await?;
+        let reply = self.send(node, kind, Some(operation), request).await?;
         if !reply.performed {
             return Err(older_versions::too_old(self, node));
         }
@@ -104,6 +104,7 @@ impl Group {
         &self,
         node: u64,
         kind: Kind,
+        operation: Option<&Operation>,
         request: ForwardedRequest,
     ) -> Attempt<Reply> {
         let open = || {
@@ -121,14 +122,9 @@ impl Group {
             }
         };
         let (uplink, group) = (self.node.uplink(node), self.number());
-        let connection = if request.head.is_empty() {
-            &uplink.writes
-        } else {
-            &uplink.operations
-        };
         let term = self.main().leader.borrow().term;
         let request = ForwardedRequest { group, ..request };
-        let reply = connection.send(term, request, open).await;
+        let reply = uplink.forwarder(operation).send(term, request, open).await;
         let reply = reply.map_err(|why| Failure::of_client(kind, why))?;
         match reply.problem.as_deref().map(serde_json::from_str) {
             None => Ok(reply),
