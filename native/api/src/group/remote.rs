@@ -100,6 +100,13 @@ impl Group {
         Ok(reply)
     }
 
+    /// Counts a request that leaves for another node.
+    pub fn count_forwarded(&self) {
+        if let Some(own) = &self.replica {
+            own.metrics.forwarded.inc();
+        }
+    }
+
     pub(super) async fn send(
         &self,
         node: u64,
@@ -124,6 +131,7 @@ impl Group {
         let (uplink, group) = (self.node.uplink(node), self.number());
         let term = self.main().leader.borrow().term;
         let request = ForwardedRequest { group, ..request };
+        self.count_forwarded();
         let reply = uplink.forwarder(operation).send(term, request, open).await;
         let reply = reply.map_err(|why| Failure::of_client(kind, why))?;
         match reply.problem.as_deref().map(serde_json::from_str) {

@@ -84,9 +84,6 @@ impl Group {
             let attempt = match step {
                 Step::Here { until } => here(instant(until)).await,
                 Step::At { node, term, until } => {
-                    if let Some(own) = &self.replica {
-                        own.metrics.forwarded.inc();
-                    }
                     tokio::select! {
                         biased;
                         attempt = there(node) => attempt,

@@ -155,6 +155,7 @@ async fn send(group: &Group, leader: u64, call: &ApiCall) -> Result<Reply, Clien
     };
     let (method, headers) = (call.method.clone(), group.forwarded_headers(call));
     let client = &group.node.peers.client;
+    group.count_forwarded();
     let sent = client.request(method, &url, headers, call.body.clone(), limits);
     sent.await
 }
