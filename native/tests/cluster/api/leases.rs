@@ -23,6 +23,10 @@ async fn a_follower_passes_on_the_grant_the_renewal_and_the_end_of_a_lease() {
     let put = r#"{"then":[{"do":"put","key":"a","lease":7}]}"#;
     assert_eq!(ask(Method::POST, "/v1/txn", put).await.status, 200);
     assert_eq!(ask(Method::POST, "/v1/leases/7", "").await.body, lease);
+    let shown = ask(Method::GET, "/v1/leases/7", "").await;
+    let shown: serde_json::Value = serde_json::from_slice(&shown.body).expect("JSON");
+    assert_eq!(shown["granted_seconds"], 900, "{shown}");
+    assert_eq!(shown["items"][0]["key"], "a", "{shown}");
     assert!(
         ask(Method::DELETE, "/v1/leases/7", "")
             .await
@@ -30,7 +34,7 @@ async fn a_follower_passes_on_the_grant_the_renewal_and_the_end_of_a_lease() {
             .is_success()
     );
     assert_eq!(rig.get(follower, "a").await.status, 404);
-    for method in [Method::POST, Method::DELETE] {
+    for method in [Method::GET, Method::POST, Method::DELETE] {
         let late = ask(method, "/v1/leases/7", "").await;
         assert_eq!(problem(&late).kind, "unknown_lease");
     }
