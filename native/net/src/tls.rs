@@ -127,6 +127,11 @@ impl Tls {
         expiries.filter_map(|one| one.warning(now)).collect()
     }
 
+    /// Whether the port for nodes refuses clients without a certificate.
+    pub(crate) fn requires_peer_cert(&self) -> bool {
+        self.sources.given.require_peer_cert
+    }
+
     /// Notes a connection, to end it when its certificate is no longer accepted.
     pub(crate) fn hold(&self, holder: Holder) -> Result<(), String> {
         self.holders.add(holder).map_err(|why| explain(&why))

@@ -149,6 +149,10 @@ impl ListenerPolicy {
             } else {
                 remote.common_name = common_name(certificate);
             }
+        } else if self.nodes && tls.requires_peer_cert() {
+            let why = "it has shown no certificate, which --require-peer-cert demands at this port";
+            tls.log_refusal(address, why);
+            return None;
         }
         Some(Either::Right(Box::new(stream)))
     }

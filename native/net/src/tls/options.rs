@@ -36,6 +36,9 @@ pub struct TlsOptions {
     /// rights.
     #[arg(long, value_name = "FILE", requires = "peer_cert")]
     pub peer_ca: Option<PathBuf>,
+    /// Refuse whoever has no certificate at --listen, but not at the addresses of --etcd-listen.
+    #[arg(long)]
+    pub require_peer_cert: bool,
 }
 
 impl TlsOptions {

@@ -17,6 +17,7 @@ impl NodeOptions {
         let what = match urls.values().cloned().chain(join).find(|url| url.tls) {
             Some(url) => format!("a cluster with the node {url}"),
             None if self.tls.peer_cert.is_some() => "--peer-cert".to_string(),
+            None if self.tls.require_peer_cert => "--require-peer-cert".to_string(),
             None if self.uses_tls() || self.tls == TlsOptions::default() => return,
             None => "a flag for certificates".to_string(),
         };
@@ -83,7 +84,9 @@ impl NodeOptions {
     /// A warning if other machines can reach this node and it lacks TLS or users.
     #[must_use]
     pub fn unguarded(&self, users: bool) -> Option<String> {
-        let url = self.exposed_urls().min_by_key(|url| url.tls)?;
+        let is_guarded = |address| self.tls.require_peer_cert && address == self.listen;
+        let open = self.exposed_urls().filter(|url| !is_guarded(url.address));
+        let url = open.min_by_key(|url| url.tls)?;
         let all = "read and change everything";
         let (lacks, danger) = match (url.tls, users) {
             (false, false) => ("TLS and users", all),
@@ -115,7 +118,9 @@ mod tests {
     fn tls_is_never_left_out_silently() {
         let mut with_file = options("http://a:1");
         with_file.tls.tls_cert = Some("cert.pem".into());
-        for mut options in [options("https://a:1"), with_file] {
+        let mut guarded = options("http://a:1");
+        guarded.tls.require_peer_cert = true;
+        for mut options in [options("https://a:1"), with_file, guarded] {
             assert!(options.check().unwrap_err()[0].contains("--listen https://"));
             options.listen_tls = true;
             assert!(options.check().unwrap().urls[&1].tls);
@@ -145,6 +150,9 @@ mod tests {
         options.listen_tls = true;
         assert!(options.unguarded(false).unwrap().contains("without users"));
         assert_eq!(options.unguarded(true), None);
+        options.tls.require_peer_cert = true;
+        assert_eq!(options.unguarded(false), None);
+        options.tls.require_peer_cert = false;
         options.tls.require_client_cert = true;
         assert_eq!(options.unguarded(false), None);
         let address = "0.0.0.0:2".parse().unwrap();

@@ -218,6 +218,13 @@ impl Given {
                     self.set(settings, "client-ca", value)?;
                     self.set(settings, "require-client-cert", "true")
                 }
+                "peer-client-cert-auth" if value != "false" => {
+                    self.set(settings, "require-peer-cert", value)
+                }
+                "peer-trusted-ca-file" => {
+                    self.set(settings, "peer-ca", value)?;
+                    self.set(settings, "require-peer-cert", "true")
+                }
                 _ => Ok(()),
             },
         }

@@ -49,6 +49,21 @@ fn a_cluster_starts_with_the_flags_of_kubeadm_and_a_restart_ignores_the_first_me
     site.says(&put, "status: 0");
 }
 
+#[test]
+fn the_port_for_peers_needs_a_certificate_although_that_for_clients_does_not() {
+    let site = Site::new();
+    let authority = Authority::new(site.path(), "ca");
+    authority.sign("node");
+    let line = "node --data-dir=n1 --listen-client-urls=http://@2 --disk-reserve 0 \
+                --listen-peer-urls=https://@1 --initial-advertise-peer-urls=https://@1 \
+                --peer-cert-file=node.pem --peer-key-file=node.key --peer-trusted-ca-file=ca.pem";
+    let _node = site.start(1, line);
+    site.says("put city Basel --endpoint http://@2", "status: 0");
+    let answer = site.curl("--cacert ca.pem https://@1/v1/kv/city");
+    assert!(!answer.contains("HTTP/1.1"), "{answer}");
+    site.logs(1, "which --require-peer-cert demands");
+}
+
 /// The flags that `config` shows as `NAME=VALUE` if it accepts them, and its warnings or errors.
 fn config(line: &str, variables: &[(&str, &str)], file: &str) -> (Option<String>, String) {
     let folder = tempfile::tempdir().unwrap();
