@@ -70,6 +70,7 @@ impl EtcdSettings {
         let has_own_data = settings.is_set("data");
         self.read_variables(has_own_data, &mut settings.warnings);
         if let Some(path) = self.value("config-file").map(str::to_string) {
+            self.drop_for_file(&mut settings.warnings);
             self.read_file(&path)
                 .map_err(|why| format!("{path}: {why}"))?;
         }
@@ -126,6 +127,17 @@ impl EtcdSettings {
                 Some(_) => self.add(&name, &value.to_string_lossy(), written),
             }
         }
+    }
+
+    /// As in etcd: a stale variable must not open a port that the file keeps closed.
+    fn drop_for_file(&mut self, warnings: &mut Vec<String>) {
+        self.0.retain(|name, given| {
+            let names_file = name == "config-file";
+            if !names_file {
+                warnings.push(given.overridden_by("config-file"));
+            }
+            names_file
+        });
     }
 
     fn read_file(&mut self, path: &str) -> Result<(), String> {

@@ -95,23 +95,39 @@ fn config(line: &str, variables: &[(&str, &str)], file: &str) -> (Option<String>
 }
 
 #[test]
-fn a_flag_overrides_a_variable_which_overrides_the_file_and_ours_override_all() {
+fn a_flag_overrides_a_variable() {
     let variables = [("ETCD_SNAPSHOT_COUNT", "20"), ("ETCD_AUTH_TOKEN_TTL", "2")];
-    let file = "data-dir: d\nsnapshot-count: 30\nauth-token-ttl: 3\nquota-backend-bytes: 3\nlog-level: debug";
-    let line = "--config-file etcd.yml --snapshot-count 10 --pre-vote --quota-bytes 1GB";
+    let line = "--data-dir d --snapshot-count 10 --pre-vote";
+    let (shown, warnings) = config(line, &variables, "");
+    let shown = shown.expect(&warnings);
+    for part in [" snapshot-entries=10", " token-seconds=2"] {
+        assert!(shown.contains(part), "{part} in {shown}");
+    }
+    assert_eq!(warnings, "");
+}
+
+#[test]
+fn the_file_replaces_flags_and_variables_and_ours_override_it() {
+    let variables = [("ETCD_LISTEN_CLIENT_URLS", "http://0.0.0.0:2379")];
+    let file = "data-dir: d\nsnapshot-count: 30\nquota-backend-bytes: 3\nlog-level: debug";
+    let line = "--config-file etcd.yml --snapshot-count 10 --quota-bytes 1GB";
     let (shown, warnings) = config(line, &variables, file);
     let shown = shown.expect(&warnings);
     for part in [
         " data=d",
-        " snapshot-entries=10",
-        " token-seconds=2",
+        " snapshot-entries=30",
         " quota-bytes=1GB",
         " etcd-listen=localhost:2379",
     ] {
         assert!(shown.contains(part), "{part} in {shown}");
     }
-    let warning = "quota-backend-bytes in etcd.yml has no effect, since --quota-bytes is set";
-    assert_eq!(warnings, format!("raftwerk: WARNING: {warning}\n"));
+    let expected = [
+        "the variable ETCD_LISTEN_CLIENT_URLS has no effect, since --config-file is set",
+        "--snapshot-count has no effect, since --config-file is set",
+        "quota-backend-bytes in etcd.yml has no effect, since --quota-bytes is set",
+    ];
+    let expected = expected.map(|warning| format!("raftwerk: WARNING: {warning}\n"));
+    assert_eq!(warnings, expected.concat());
 }
 
 #[test]
