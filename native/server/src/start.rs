@@ -5,6 +5,7 @@ mod stop;
 mod warning;
 
 pub use listeners::listen;
+pub(crate) use listeners::open_for_probes;
 
 use crate::disk::{Booted, Disk, Writers};
 use crate::driver;

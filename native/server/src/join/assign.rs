@@ -5,6 +5,7 @@ use super::{lobby, record};
 use crate::limits::JOIN;
 use crate::logging;
 use crate::options::{ClusterInfo, NodeOptions};
+use crate::start::open_for_probes;
 use axum::http::Method;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::ClusterId;
@@ -70,9 +71,13 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     if let Some(note) = &dir.note {
         warn!(parent: &logging::node(0), "{note}");
     }
-    let tls = with_id
-        .certificates(&checked)?
-        .filter(|_| options.listen_tls);
+    let tls = with_id.certificates(&checked)?;
+    // The wait has no limit, so files may be renewed, and closed connections must be forgotten.
+    if let Some(tls) = &tls {
+        logging::node(0).in_scope(|| tls.follow());
+    }
+    let probes = open_for_probes(&mut options.listen_metrics_urls.clone(), tls.as_ref())?;
+    let tls = tls.filter(|_| options.listen_tls);
     let record = record::read(&options.data)?.map_or_else(|| record::new(false), Ok)?;
     record::write(&record, &options.data)?;
     let search = Search {
@@ -90,7 +95,7 @@ async fn obtain(options: &NodeOptions, socket: &TcpListener) -> Result<Assignmen
     };
     tokio::select! {
         assignment = driver.run() => assignment,
-        Err(why) = lobby::serve(socket, tls, state) => Err(NodeError::Listen(format!("cannot listen: {why}"))),
+        Err(why) = lobby::serve(socket, tls, probes, state) => Err(NodeError::Listen(format!("cannot listen: {why}"))),
     }
 }
 

@@ -9,7 +9,7 @@ use axum::routing::get;
 use futures_util::future::join_all;
 use raftwerk_net::client::Client;
 use raftwerk_net::listener;
-use raftwerk_net::listener::ListenerPolicy;
+use raftwerk_net::listener::{Listener, ListenerPolicy};
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_net::tls::Tls;
@@ -24,10 +24,11 @@ use tokio::sync::watch;
 
 const HEADER: &str = "raftwerk-newcomer";
 
-/// Answers until it is dropped. The socket stays open for the node.
+/// Answers until it is dropped. The socket stays open for the node; those for probes are closed.
 pub async fn serve(
     socket: &TcpListener,
     tls: Option<Arc<Tls>>,
+    probes: Vec<Listener>,
     state: watch::Receiver<Newcomer>,
 ) -> io::Result<()> {
     socket.set_nonblocking(true)?;
@@ -49,7 +50,9 @@ pub async fn serve(
         ..ListenerPolicy::OPEN
     };
     let (_stage, phases) = watch::channel(ShutdownPhase::Serving);
-    listener::serve(vec![(socket, policy)], routes, None, phases).await;
+    let mut listeners = vec![(socket, policy)];
+    listeners.extend(probes);
+    listener::serve(listeners, routes, None, phases).await;
     Ok(())
 }
 

@@ -24,40 +24,65 @@ pub fn open(
     own: TcpListener,
     tls: Option<&Arc<Tls>>,
 ) -> Result<Vec<Listener>, NodeError> {
-    let policy = |nodes, probes_only, urls: &[ListenUrl]| ListenerPolicy {
-        nodes,
-        probes_only,
-        plain: urls.iter().any(|url| !url.tls),
-        tls: tls.filter(|_| urls.iter().any(|url| url.tls)).cloned(),
-    };
     let (socket, address) = adopt(own)?;
     options.listen = address;
     let own = ListenUrl {
         address,
         tls: options.listen_tls,
     };
-    let mut all = vec![(socket, policy(true, false, &[own]))];
-    for (flag, probes_only, listed) in [
-        ("--etcd-listen", false, &mut options.etcd_listen),
-        (
-            "--listen-metrics-urls",
-            true,
-            &mut options.listen_metrics_urls,
-        ),
-    ] {
-        // An address that is given with both protocols has one socket.
-        let mut sockets = BTreeMap::<_, Vec<_>>::new();
-        for url in listed.iter() {
-            sockets.entry(url.address).or_default().push(*url);
-        }
-        for (given, urls) in sockets {
-            let (socket, address) = adopt(bind(given, flag)?)?;
-            let same = listed.iter_mut().filter(|url| url.address == given);
-            same.for_each(|url| url.address = address);
-            all.push((socket, policy(false, probes_only, &urls)));
-        }
+    let mut all = vec![(socket, policy(&[own], tls))];
+    all.extend(open_further(
+        &mut options.etcd_listen,
+        "--etcd-listen",
+        tls,
+    )?);
+    all.extend(open_for_probes(&mut options.listen_metrics_urls, tls)?);
+    Ok(all)
+}
+
+/// The sockets of `--listen-metrics-urls`.
+pub(crate) fn open_for_probes(
+    listed: &mut [ListenUrl],
+    tls: Option<&Arc<Tls>>,
+) -> Result<Vec<Listener>, NodeError> {
+    let mut all = open_further(listed, "--listen-metrics-urls", tls)?;
+    for (_, policy) in &mut all {
+        policy.probes_only = true;
     }
     Ok(all)
+}
+
+/// Sockets to which no other node connects.
+fn open_further(
+    listed: &mut [ListenUrl],
+    flag: &str,
+    tls: Option<&Arc<Tls>>,
+) -> Result<Vec<Listener>, NodeError> {
+    // An address that is given with both protocols has one socket.
+    let mut sockets = BTreeMap::<_, Vec<_>>::new();
+    for url in listed.iter() {
+        sockets.entry(url.address).or_default().push(*url);
+    }
+    let mut all = Vec::new();
+    for (given, urls) in sockets {
+        let (socket, address) = adopt(bind(given, flag)?)?;
+        let same = listed.iter_mut().filter(|url| url.address == given);
+        same.for_each(|url| url.address = address);
+        let policy = ListenerPolicy {
+            nodes: false,
+            ..policy(&urls, tls)
+        };
+        all.push((socket, policy));
+    }
+    Ok(all)
+}
+
+fn policy(urls: &[ListenUrl], tls: Option<&Arc<Tls>>) -> ListenerPolicy {
+    ListenerPolicy {
+        plain: urls.iter().any(|url| !url.tls),
+        tls: tls.filter(|_| urls.iter().any(|url| url.tls)).cloned(),
+        ..ListenerPolicy::OPEN
+    }
 }
 
 fn bind(address: SocketAddr, flag: &str) -> Result<TcpListener, NodeError> {

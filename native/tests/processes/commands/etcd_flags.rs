@@ -64,6 +64,16 @@ fn the_port_for_peers_needs_a_certificate_although_that_for_clients_does_not() {
     site.logs(1, "which --require-peer-cert demands");
 }
 
+#[test]
+fn the_port_for_probes_answers_while_a_node_waits_for_others() {
+    let site = Site::new();
+    let line = "node --data n1 --listen @1 --advertise http://@1 --join @1,@2 --expect 3 \
+                --listen-metrics-urls http://@3";
+    let _node = site.spawn(1, line);
+    site.answers("http://@3/livez", "200 OK");
+    site.answers("http://@3/readyz", "503 Service");
+}
+
 /// The flags that `config` shows as `NAME=VALUE` if it accepts them, and its warnings or errors.
 fn config(line: &str, variables: &[(&str, &str)], file: &str) -> (Option<String>, String) {
     let folder = tempfile::tempdir().unwrap();

@@ -52,11 +52,16 @@ impl Site {
 
     /// The same with a whole command line.
     pub fn start(&self, id: u64, line: &str) -> Running {
-        let mut command = self.command(PROGRAM, line);
-        command.stderr(File::create(self.path().join(format!("{id}.log"))).unwrap());
-        let node = Running::start(command);
+        let node = self.spawn(id, line);
         self.logs(id, "listens on");
         node
+    }
+
+    /// The same without waiting.
+    pub fn spawn(&self, id: u64, line: &str) -> Running {
+        let mut command = self.command(PROGRAM, line);
+        command.stderr(File::create(self.path().join(format!("{id}.log"))).unwrap());
+        Running::start(command)
     }
 
     /// Waits for these words in the log of a node.
