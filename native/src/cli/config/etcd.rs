@@ -9,6 +9,7 @@ mod yaml;
 
 use super::{Settings, Source, file, is_flag};
 use crate::cli::variables::is_from_kubernetes;
+use raftwerk_disk::identity::{Identity, read_small};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
@@ -176,14 +177,17 @@ impl EtcdSettings {
             .unwrap_or("etcd-cluster");
         let flags = members::flags(list, token, &name);
         let data = settings.text("data");
+        let identity = data.map(|data| Path::new(&data).join("identity.json"));
         // The members may have changed since the first start, and the list with them.
-        let restarts = data.is_some_and(|data| Path::new(&data).join("identity.json").exists());
-        if restarts {
-            let mut own = flags
-                .iter()
-                .flatten()
-                .filter(|(flag, _)| *flag == "advertise");
-            return own.try_for_each(|(flag, url)| settings.offer(flag, url));
+        if let Some(identity) = identity.filter(|identity| identity.exists()) {
+            let is_given = self.value("initial-cluster").is_some();
+            return match flags {
+                // The default list counts only for a node that began with it, as its id shows.
+                Ok([(_, id), .., (flag, url)]) if is_given || has_id(&identity, &id) => {
+                    settings.offer(flag, &url)
+                }
+                _ => Ok(()),
+            };
         }
         if self
             .value("initial-cluster-state")
@@ -198,6 +202,12 @@ impl EtcdSettings {
             .iter()
             .try_for_each(|(flag, value)| settings.offer(flag, value))
     }
+}
+
+/// A file that cannot be read is reported when the node starts.
+fn has_id(identity: &Path, id: &str) -> bool {
+    let found = read_small::<Identity>(identity).ok().flatten();
+    found.is_some_and(|found| found.node.to_string() == id)
 }
 
 impl Given {

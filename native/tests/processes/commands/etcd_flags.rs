@@ -141,6 +141,21 @@ fn the_file_replaces_flags_and_variables_and_ours_override_it() {
 }
 
 #[test]
+fn a_restart_without_the_first_members_invents_no_url() {
+    let site = Site::new();
+    let data = site.path().join("n1");
+    let flags = format!(
+        "--data-dir={} --listen-peer-urls=http://@1 --listen-client-urls=http://@2 --disk-reserve 0",
+        data.display()
+    );
+    let first = format!("node {flags} --initial-cluster=default=http://@1");
+    drop(site.start(1, &first));
+    let (shown, warnings) = config(&site.fill(&flags), &[], "");
+    let shown = shown.expect(&warnings);
+    assert!(!shown.contains(" advertise="), "{shown}");
+}
+
+#[test]
 fn a_retention_counts_hours_unless_it_has_a_unit_or_is_in_revisions() {
     for (flags, expected) in [
         ("2", Some("2h")),

@@ -6,7 +6,7 @@ use raftwerk_api::limits::MAX_NODE_ID;
 use sha1::{Digest, Sha1};
 use std::collections::BTreeMap;
 
-/// The values of our flags for the first member with this name.
+/// The values of our flags for the first member with this name: its id first, its URL last.
 pub fn flags(list: &str, token: &str, name: &str) -> Result<[(&'static str, String); 4], String> {
     let mut members = BTreeMap::new();
     for member in list.split(',') {
