@@ -1,7 +1,7 @@
 //! This node among the others: what all of its groups share.
 
 use super::ApiOptions;
-use super::uplinks::{Uplink, Uplinks};
+use super::connection_pool::{ConnectionPool, Connections};
 use crate::backup::Backups;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::Stages;
@@ -27,7 +27,7 @@ pub struct LocalNode {
     pub quota_bytes: Option<u64>,
     /// The warning of a node that is open to other machines: without users, and with them.
     unguarded: [Option<String>; 2],
-    uplinks: Uplinks,
+    pool: ConnectionPool,
 }
 
 impl LocalNode {
@@ -44,7 +44,7 @@ impl LocalNode {
             }),
             quota_bytes: options.quota_bytes,
             unguarded: options.unguarded.clone(),
-            uplinks: Uplinks::new(peers.client.clone()),
+            pool: ConnectionPool::new(peers.client.clone()),
             own_url: options.own_url.clone(),
             peers,
             phases,
@@ -74,8 +74,8 @@ impl LocalNode {
     }
 
     /// The connections over which requests are forwarded to a node.
-    pub fn uplink(&self, node: u64) -> Arc<Uplink> {
-        self.uplinks.to(node, |other| self.address(other).is_some())
+    pub fn connections_to(&self, node: u64) -> Arc<Connections> {
+        self.pool.to(node, |other| self.address(other).is_some())
     }
 
     /// Adds the URLs of the members, and whether they are connected.

@@ -45,11 +45,11 @@ pub(super) async fn pass_on(
         let left = end.and_then(|end| deadline::header(end).parse().ok());
         head.headers_mut()
             .extend(left.map(|left| (HeaderName::from_static(deadline::HEADER), left)));
-        let (url, uplink) = (
+        let (url, connections) = (
             group.node.address(node).ok_or_else(unreachable)?,
-            group.node.uplink(node),
+            group.node.connections_to(node),
         );
-        let begun = timeout(CONNECT, uplink.channel.call(&url, head)).await;
+        let begun = timeout(CONNECT, connections.channel.call(&url, head)).await;
         begun.ok().and_then(Result::ok).ok_or_else(unreachable)
     };
     // No message is sent before the call has begun, so this is as harmless as a read.

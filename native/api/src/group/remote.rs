@@ -128,11 +128,14 @@ impl Group {
                 opened.await?.ok_or_else(|| not_sent("has to be upgraded"))
             }
         };
-        let (uplink, group) = (self.node.uplink(node), self.number());
+        let (connections, group) = (self.node.connections_to(node), self.number());
         let term = self.main().leader.borrow().term;
         let request = ForwardedRequest { group, ..request };
         self.count_forwarded();
-        let reply = uplink.forwarder(operation).send(term, request, open).await;
+        let reply = connections
+            .forwarder(operation)
+            .send(term, request, open)
+            .await;
         let reply = reply.map_err(|why| Failure::of_client(kind, why))?;
         match reply.problem.as_deref().map(serde_json::from_str) {
             None => Ok(reply),

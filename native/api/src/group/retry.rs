@@ -147,7 +147,7 @@ impl Group {
         tokio::select! {
             () = replaced => "a newer leader was elected meanwhile",
             () = sleep_until(until) => {
-                self.node.uplink(leader).distrust();
+                self.node.connections_to(leader).distrust();
                 "the leader did not answer within the time limit"
             }
         }

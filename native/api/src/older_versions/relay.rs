@@ -143,8 +143,8 @@ async fn send(group: &Group, leader: u64, call: &ApiCall) -> Result<Reply, Clien
     let not_sent = |why: &str| ClientError::NotSent(why.to_string());
     let url = group.node.url(leader);
     let url = url.ok_or_else(|| not_sent("it has no known address"))? + &call.target;
-    let uplink = group.node.uplink(leader);
-    let Ok(Ok(_permit)) = timeout(CONNECT, uplink.relays.acquire()).await else {
+    let connections = group.node.connections_to(leader);
+    let Ok(Ok(_permit)) = timeout(CONNECT, connections.relays.acquire()).await else {
         return Err(not_sent("too many requests are waiting for it"));
     };
     let limits = Limits {

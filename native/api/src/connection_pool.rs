@@ -14,7 +14,7 @@ use tokio::sync::Semaphore;
 const CALL_WINDOW_BYTES: u32 = 64 << 10;
 
 /// The connections to one node. Each is opened when it is first needed.
-pub struct Uplink {
+pub struct Connections {
     /// For writes, renewals and changes of the cluster, which must not wait for clients that read slowly.
     writes: Forwarder,
     /// For writes whose answer is a page of keys. They wait for memory, but not behind reads.
@@ -26,7 +26,7 @@ pub struct Uplink {
     pub channel: Channel,
 }
 
-impl Uplink {
+impl Connections {
     /// The connection for a forwarded request with this operation, or without a head.
     pub fn forwarder(&self, operation: Option<&Operation>) -> &Forwarder {
         use Operation::{
@@ -50,21 +50,21 @@ impl Uplink {
 }
 
 /// The connections to all nodes.
-pub struct Uplinks {
+pub struct ConnectionPool {
     client: Client,
-    by_node: Mutex<BTreeMap<u64, Arc<Uplink>>>,
+    by_node: Mutex<BTreeMap<u64, Arc<Connections>>>,
 }
 
-impl Uplinks {
-    pub fn new(client: Client) -> Uplinks {
-        Uplinks {
+impl ConnectionPool {
+    pub fn new(client: Client) -> ConnectionPool {
+        ConnectionPool {
             client,
             by_node: Mutex::default(),
         }
     }
 
     /// Those to one node. Connections to nodes that are no longer known are closed when a new one is added.
-    pub fn to(&self, node: u64, is_known: impl Fn(u64) -> bool) -> Arc<Uplink> {
+    pub fn to(&self, node: u64, is_known: impl Fn(u64) -> bool) -> Arc<Connections> {
         let mut all = self.by_node.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = all.get(&node) {
             return Arc::clone(known);
@@ -79,7 +79,7 @@ impl Uplinks {
             window_bytes: CALL_WINDOW_BYTES,
             pings: true,
         };
-        let new = Uplink {
+        let new = Connections {
             writes: Forwarder::default(),
             paged_writes: Forwarder::paced(),
             reads: Forwarder::paced(),
