@@ -147,13 +147,11 @@ impl Groups {
         } else {
             keys()
         };
-        let mut owners = keys.iter().flat_map(|keys| map.owners(keys));
-        let first = owners.next().unwrap_or(MAIN);
-        match (map.named(first), owners.find(|other| *other != first)) {
-            (None, None) => Ok(Arc::clone(&self.main)),
+        match map.route(&keys) {
+            Ok(None) => Ok(Arc::clone(&self.main)),
             _ if call.forwarded() => Err(old_map()),
-            (Some(range), None) => Ok(self.of_range(range, false)),
-            (_, Some(other)) => Err(across(first, other)),
+            Ok(Some(range)) => Ok(self.of_range(range, false)),
+            Err((one, other)) => Err(across(one, other)),
         }
     }
 

@@ -3,6 +3,7 @@
 
 use super::{MemberState, Node, Output, of_group};
 use raftwerk_core::Time;
+use raftwerk_kv::Keys;
 use raftwerk_wire::ranges::{Health, HealthTracker, LeaderReport, NodeState, RangeMap, RangesView};
 
 /// The last report of a range.
@@ -130,11 +131,13 @@ impl Node {
         self.has_caught_up
     }
 
-    /// Where this node sends a request for a key.
+    /// Where this node sends a request for a key. The server calls [`RangeMap::route`] itself, so that
+    /// no request waits for the lock of this machine.
     #[must_use]
     pub fn route(&self, key: &[u8]) -> Route {
         let id = self.options.id;
-        let Some(range) = self.view.map.range_of(key) else {
+        // One key cannot span two groups.
+        let Ok(Some(range)) = self.view.map.route(&[Keys::One(key.into())]) else {
             return Route {
                 group: 0,
                 own: Some(id),

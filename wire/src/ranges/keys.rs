@@ -70,6 +70,19 @@ impl RangeMap {
         owners
     }
 
+    /// The range to which a request with these keys goes; `None`: it goes to `main`.
+    ///
+    /// # Errors
+    /// No single group has them all: the names of two that have some.
+    pub fn route(&self, keys: &[Keys]) -> Result<Option<&KeyRange>, (&str, &str)> {
+        let mut owners = keys.iter().flat_map(|keys| self.owners(keys));
+        let first = owners.next().unwrap_or(MAIN);
+        match owners.find(|other| *other != first) {
+            None => Ok(self.named(first)),
+            Some(other) => Err((first, other)),
+        }
+    }
+
     /// A range that has some of these keys, so that `main` must not answer for them.
     #[must_use]
     pub fn claims(&self, keys: &[Keys]) -> Option<&str> {
