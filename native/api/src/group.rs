@@ -6,7 +6,7 @@
 //!
 //! | file                 | is                                                        |
 //! |----------------------|-----------------------------------------------------------|
-//! | `writes`, `reads`, `status`, `settings` | what a handler can ask for             |
+//! | `writes`, `reads`, `leases`, `status`, `settings` | what a handler can ask for   |
 //! | `origin`             | who asks, and who has answered                            |
 //! | `rights`, `keys`, `alarms` | what is checked on the way                          |
 //! | `retry`              | where an attempt is made, and when another one follows    |
@@ -16,6 +16,7 @@
 
 mod alarms;
 mod keys;
+mod leases;
 mod local;
 mod origin;
 mod reads;

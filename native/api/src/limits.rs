@@ -100,9 +100,6 @@ pub(crate) const RANGE_STREAM_BYTES: usize = 1 << 20;
 /// Longest body of a request to etcd's JSON gateway, unless twice `--max-request-bytes` is more.
 pub(crate) const GATEWAY_BODY_BYTES: usize = 4 << 20;
 
-/// No further attempt of a call that needs a leader begins after this time.
-pub(crate) const ETCD_PATIENCE: Duration = Duration::from_micros(forward::ELECTION.0);
-
 /// A stream that asks for a leader ends after this time without one.
 pub(crate) const ETCD_LEADERLESS: Duration = Duration::from_secs(3);
 

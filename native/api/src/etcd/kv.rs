@@ -40,10 +40,7 @@ pub async fn put(call: Call, request: pb::PutRequest) -> Result<pb::PutResponse,
     // If both are missing, etcd reports the key in a transaction, but the lease here.
     if request.lease != 0
         && written.as_ref().err() == Some(&refused(StoreError::NoSuchKey))
-        && lease::seconds(&call, request.lease, false)
-            .await?
-            .1
-            .is_none()
+        && lease::seconds(&call, request.lease).await?.1.is_none()
     {
         return Err(refused(StoreError::NoSuchLease));
     }

@@ -1,17 +1,16 @@
 //! The service `Lease`. The time of leases is counted in `node/src/leases.rs`.
 
-use super::errors::{NO_LEADER, TIMED_OUT, WRONG_ANSWER};
+use super::errors::{NO_LEADER, WRONG_ANSWER};
 use super::methods::Requests;
 use super::{Call, pb};
 use crate::etcd::errors::refused;
-use crate::limits::{ETCD_PATIENCE, RETRY_DELAY};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use raftwerk_kv::{Answer, Command, Store, StoreError};
 use raftwerk_net::grpc::Status;
+use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Rights;
 use raftwerk_wire::access::Right;
-use tokio::time::{Instant, sleep};
 
 /// The shortest lease in seconds, as in etcd: it outlasts an election.
 const SHORTEST: i64 = 2;
@@ -67,24 +66,19 @@ async fn renew(
     call: Call,
     request: Result<pb::LeaseKeepAliveRequest, Status>,
 ) -> Result<pb::LeaseKeepAliveResponse, Status> {
-    let (id, began) = (request?.id, Instant::now());
+    let id = request?.id;
     let may = |rights: Rights, store: &Store| rights.lease(Right::Write, id, store);
     call.group
         .check_with_store::<Status>(&call.caller, may)
         .await?;
-    loop {
-        let (revision, seconds) = seconds(&call, id, true).await?;
-        // A client that learns of the end of its lease must not find its keys afterwards. And a
-        // leader of an earlier version also reports the end when it has just stepped down.
-        if seconds.is_some() || call.store(true).await?.lease(id).is_none() {
-            let (header, ttl) = (call.header(revision), seconds.unwrap_or(0).cast_signed());
-            return Ok(pb::LeaseKeepAliveResponse { header, id, ttl });
-        }
-        if began.elapsed() >= ETCD_PATIENCE {
-            return Err(TIMED_OUT);
-        }
-        sleep(RETRY_DELAY).await;
+    let renewed = call.group.renew_lease(call.origin(), id).await;
+    let (revision, seconds) = renewed.map_err(|error| failed(&call, error))?;
+    if seconds.is_none() {
+        // The store was read for this answer.
+        call.check_again()?;
     }
+    let (header, ttl) = (call.header(revision), seconds.unwrap_or(0).cast_signed());
+    Ok(pb::LeaseKeepAliveResponse { header, id, ttl })
 }
 
 pub async fn time_to_live(
@@ -92,7 +86,7 @@ pub async fn time_to_live(
     request: pb::LeaseTimeToLiveRequest,
 ) -> Result<pb::LeaseTimeToLiveResponse, Status> {
     let id = request.id;
-    let (_, left) = seconds(&call, id, false).await?;
+    let (_, left) = seconds(&call, id).await?;
     let store = call.store(true).await?;
     if request.keys {
         call.group
@@ -123,13 +117,16 @@ pub async fn list(
 }
 
 /// The revision of the leader, and the time that it still gives a lease.
-pub async fn seconds(call: &Call, id: i64, renew: bool) -> Result<(u64, Option<u64>), Status> {
-    let answer = call.group.lease_time(call.origin(), id, renew).await;
-    answer.map_err(|error| {
-        if call.has_leader() {
-            error.into()
-        } else {
-            NO_LEADER
-        }
-    })
+pub async fn seconds(call: &Call, id: i64) -> Result<(u64, Option<u64>), Status> {
+    let answer = call.group.lease_time(call.origin(), id).await;
+    answer.map_err(|error| failed(call, error))
+}
+
+/// The error of a question to the leader, in the words of etcd.
+fn failed(call: &Call, error: ApiError) -> Status {
+    if call.has_leader() {
+        error.into()
+    } else {
+        NO_LEADER
+    }
 }

@@ -1,11 +1,11 @@
 //! Reads, and which node serves them.
 //!
-//! The leader serves `read=leader`, `read=lease` and the times of leases. This node serves all other
+//! The leader serves `read=leader` and `read=lease`. This node serves all other
 //! reads from its own store, and forwards them only if it has no replica of the group.
 
 use super::retry::{Attempt, Kind};
 use super::{Group, Origin, Served};
-use crate::forwarding::{ForwardedRequest, Operation, Reply};
+use crate::forwarding::{Operation, Reply};
 use crate::limits::LEADERLESS;
 use bytes::Bytes;
 use raftwerk_channels::inbox::Query;
@@ -77,26 +77,6 @@ impl Group {
     ) -> Result<Served<T>, ApiError> {
         let there = |node| self.ask_at(node, origin, Kind::Read, operation);
         self.retry(origin, Kind::Read, |_| pending(), there).await
-    }
-
-    /// The revision of the leader, and the seconds that a lease has left there, if it exists.
-    pub async fn lease_time(
-        &self,
-        origin: Origin<'_>,
-        lease: i64,
-        renew: bool,
-    ) -> Result<(u64, Option<u64>), ApiError> {
-        let here = |until| self.lease_time_here(lease, renew, until);
-        let there = |leader| async move {
-            let request = ForwardedRequest {
-                lease,
-                renew,
-                ..ForwardedRequest::default()
-            };
-            let reply = self.send(leader, Kind::LeaderRead, None, request).await;
-            reply.map(|reply| (reply.revision, reply.seconds))
-        };
-        self.retry(origin, Kind::LeaderRead, here, there).await
     }
 
     /// An attempt of a read at another node.
