@@ -142,7 +142,7 @@ fn add_lists(figures: &mut Figures, part: &Part) {
 impl Sampler {
     /// The caller, if it may see the names of keys and users.
     async fn viewer(&self, call: &ApiCall) -> Option<Caller> {
-        if !self.node.peers.settings.may_need_users() {
+        if !self.node.local_settings.may_need_users() {
             return Some(Caller::Anonymous);
         }
         self.groups.main.refresh_settings(false).await.ok()?;

@@ -108,7 +108,7 @@ async fn perform(
     // The other node may have seen users change, or be disabled.
     let is_behind = match head.settings {
         Some(revision) => revision > main.node.settings().revision,
-        None => main.node.peers.settings.may_need_users(),
+        None => main.node.local_settings.may_need_users(),
     };
     main.refresh_settings(is_behind).await?;
     let origin = Origin {

@@ -66,7 +66,7 @@ pub async fn layer(
         Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => Response::default(),
         Ok(()) => match front.turnstile(&request).try_acquire() {
             Ok(_permit)
-                if front.node.peers.settings.may_need_users()
+                if front.node.local_settings.may_need_users()
                     || supervisor::is_from_supervisor(request.headers()) =>
             {
                 match Box::pin(front.users.admit(request)).await {

@@ -108,7 +108,9 @@ use local_node::LocalNode;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::leadership::Leaderships;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::observe::Observer;
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::budget::{ANSWERS, Part};
 use raftwerk_net::grpc::{Head, Messages};
 use raftwerk_net::listener;
@@ -129,6 +131,10 @@ pub struct Shared {
     pub inbox: Arc<Inbox>,
     /// The other nodes.
     pub peers: Arc<Peers>,
+    /// The settings of the cluster, as the event loop publishes them.
+    pub settings: Arc<LocalSettings>,
+    /// The machine that knows the ranges and their leaders.
+    pub node: Arc<SharedNode>,
     /// The observe stream.
     pub observer: Arc<Observer>,
     /// Numbers.
@@ -227,16 +233,15 @@ impl Api {
     /// Prepares the routes.
     #[must_use]
     pub fn new(options: ApiOptions, shared: Shared) -> Api {
+        let node = Arc::new(LocalNode::new(&options, &shared));
         let Shared {
             inbox,
-            peers,
             observer,
             metrics,
             leader,
-            phases,
+            ..
         } = shared;
         let profile = etcd::Profile::new(&options);
-        let node = Arc::new(LocalNode::new(&options, peers, phases));
         let replica = Replica {
             id: node.id,
             inbox,

@@ -1,8 +1,10 @@
 //! This node among the others: what all of its groups share.
 
-use super::ApiOptions;
 use super::connection_pool::{ConnectionPool, Connections};
+use super::{ApiOptions, Shared};
 use crate::backup::Backups;
+use raftwerk_channels::node::SharedNode;
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::Stages;
 use raftwerk_node::access::{Caller, Rights};
@@ -12,6 +14,7 @@ use raftwerk_peers::Peers;
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::client::MemberStatus;
 use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::ranges::LeaderReport;
 use std::sync::Arc;
 
 /// See the module.
@@ -23,6 +26,10 @@ pub struct LocalNode {
     pub backups: Option<Arc<Backups>>,
     pub own_url: PeerUrl,
     pub peers: Arc<Peers>,
+    /// The settings of the cluster, as far as this node knows them.
+    pub local_settings: Arc<LocalSettings>,
+    /// What this node knows about ranges and their leaders.
+    pub machine: Arc<SharedNode>,
     pub phases: Stages,
     pub quota_bytes: Option<u64>,
     /// The warning of a node that is open to other machines: without users, and with them.
@@ -31,7 +38,7 @@ pub struct LocalNode {
 }
 
 impl LocalNode {
-    pub fn new(options: &ApiOptions, peers: Arc<Peers>, phases: Stages) -> LocalNode {
+    pub fn new(options: &ApiOptions, shared: &Shared) -> LocalNode {
         LocalNode {
             id: options.id,
             cluster: options.cluster.to_string(),
@@ -44,10 +51,12 @@ impl LocalNode {
             }),
             quota_bytes: options.quota_bytes,
             unguarded: options.unguarded.clone(),
-            pool: ConnectionPool::new(peers.client.clone()),
+            pool: ConnectionPool::new(shared.peers.client.clone()),
             own_url: options.own_url.clone(),
-            peers,
-            phases,
+            peers: Arc::clone(&shared.peers),
+            local_settings: Arc::clone(&shared.settings),
+            machine: Arc::clone(&shared.node),
+            phases: shared.phases.clone(),
         }
     }
 
@@ -113,7 +122,12 @@ impl LocalNode {
     /// The settings as they are applied on this node.
     #[must_use]
     pub fn settings(&self) -> Arc<Settings> {
-        self.peers.settings.get()
+        self.local_settings.get()
+    }
+
+    /// The reports of the leaders of ranges that were heard lately.
+    pub fn reports(&self) -> Vec<LeaderReport> {
+        self.machine.with(|node, now| node.reports(now).to_vec())
     }
 
     /// Checks the rights that a caller has now.
@@ -122,7 +136,7 @@ impl LocalNode {
         caller: &Caller,
         check: impl FnOnce(Rights) -> Result<(), AccessError>,
     ) -> Result<(), AccessError> {
-        if !self.peers.settings.may_need_users() {
+        if !self.local_settings.may_need_users() {
             return Ok(());
         }
         check(self.settings().access.rights(caller)?)
@@ -130,7 +144,7 @@ impl LocalNode {
 
     /// Returns when a caller has lost the role `root`.
     pub async fn no_longer_root(&self, caller: &Caller) {
-        let mut changes = self.peers.settings.changes();
+        let mut changes = self.local_settings.changes();
         while self.authorize(caller, |rights| rights.root()).is_ok()
             && changes.changed().await.is_ok()
         {}

@@ -67,7 +67,7 @@ pub fn check_removal(node: &LocalNode, wish: &ChangeRequest) -> Result<(), ApiEr
 
 /// The names of the ranges whose leader was not heard lately.
 pub fn leaderless_ranges(node: &LocalNode) -> Vec<String> {
-    let (settings, reports) = (node.settings(), node.peers.reports());
+    let (settings, reports) = (node.settings(), node.reports());
     let ranges = settings.ranges.ranges.iter();
     let silent = ranges.filter(|range| reports.iter().all(|report| report.group != range.group));
     silent.map(|range| range.name.clone()).collect()
@@ -85,7 +85,7 @@ pub fn range_gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)
         (
             "ranges_led",
             "Ranges whose leader was heard lately",
-            node.peers.reports().len(),
+            node.reports().len(),
         ),
         (
             "ranges_moving",

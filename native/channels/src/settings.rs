@@ -1,5 +1,6 @@
 //! The settings of the cluster, as one node knows them.
 
+use raftwerk_core::{Entry, EntryBody};
 use raftwerk_kv::{Command, Request, Store, TRANSACTION_VERSION};
 use raftwerk_node::settings::Settings;
 use std::sync::Arc;
@@ -47,14 +48,17 @@ impl LocalSettings {
         self.guarded.fetch_max(revision, SeqCst);
     }
 
-    /// Notes a request in the log. After a start, it may be long before it is applied again.
-    pub fn note_logged(&self, request: &[u8]) {
-        if Request::version_of(request) > TRANSACTION_VERSION
-            && let Ok(request) = Request::decode(request)
-            && let Command::SetSettings { expect, value } = request.command
-            && Settings::read(0, &value).access.enabled
-        {
-            self.note_guarded(expect.saturating_add(1));
+    /// Notes entries in the log. After a start, it may be long before they are applied again.
+    pub fn note_logged(&self, entries: &[Entry]) {
+        for entry in entries {
+            if let EntryBody::Command(request) = &entry.body
+                && Request::version_of(request) > TRANSACTION_VERSION
+                && let Ok(request) = Request::decode(request)
+                && let Command::SetSettings { expect, value } = request.command
+                && Settings::read(0, &value).access.enabled
+            {
+                self.note_guarded(expect.saturating_add(1));
+            }
         }
     }
 

@@ -126,11 +126,6 @@ impl Peers {
         }
     }
 
-    /// The reports of the leaders that were heard lately.
-    pub fn reports(&self) -> Vec<LeaderReport> {
-        self.node.with(|node, now| node.reports(now).to_vec())
-    }
-
     /// Sends the reports of this node's leaders to all others.
     pub fn send_reports(&self, reports: &[LeaderReport]) {
         let frame = frame::encode_leaders(reports);

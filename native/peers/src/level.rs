@@ -6,7 +6,7 @@
 use super::Peers;
 use crate::older_versions::UNNAMED_LEVEL;
 use axum::http::{HeaderMap, HeaderValue};
-use raftwerk_core::{Entry, EntryBody, Members, NodeId, Payload};
+use raftwerk_core::{Entry, Members, NodeId, Payload};
 use raftwerk_kv::Store;
 use raftwerk_node::admission::{FIRST_LEVEL, Levels, Refusal, level_of};
 use raftwerk_wire::newer::LEVEL;
@@ -89,9 +89,8 @@ impl Peers {
         self.levels().in_common_form(request, members, store_format)
     }
 
-    /// Notes the level and the settings of a store that comes from a snapshot.
+    /// Notes the level of a store that comes from a snapshot.
     pub fn note_store(&self, store: &Store) {
-        self.settings.publish(store);
         self.levels().note_store(store);
     }
 
@@ -107,11 +106,6 @@ impl Peers {
     /// # Errors
     /// The file cannot be written.
     pub fn note_entries(&self, entries: &[Entry]) -> std::io::Result<()> {
-        for entry in entries {
-            if let EntryBody::Command(request) = &entry.body {
-                self.settings.note_logged(request);
-            }
-        }
         let level = level_of(entries);
         if level <= FIRST_LEVEL || !self.disks.raise_layout(level.into())? {
             return Ok(());
@@ -133,7 +127,7 @@ impl Peers {
 mod tests {
     use super::*;
     use crate::bulk::tests::rig;
-    use raftwerk_core::LogId;
+    use raftwerk_core::{EntryBody, LogId};
     use raftwerk_disk::identity::{DataDir, FORMAT, Identity};
     use raftwerk_kv::{Command, Detail, Request};
 

@@ -56,6 +56,7 @@ use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::observe::Observer;
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Membership, Message, Timing};
 use raftwerk_disk::identity::Addresses;
 use raftwerk_disk::snapshots::ChunkQueue;
@@ -83,10 +84,10 @@ const MAX_REASONS: usize = 16;
 pub struct Peers {
     /// Connects to other nodes, with the certificate of this one.
     pub client: Client,
-    /// The settings of the cluster, as far as this node knows them.
-    pub settings: raftwerk_channels::settings::LocalSettings,
-    /// What this node knows about ranges and their leaders.
-    pub node: SharedNode,
+    /// A handshake says whether users are enabled.
+    settings: Arc<LocalSettings>,
+    /// Receives the reports of the leaders of ranges.
+    node: Arc<SharedNode>,
     /// This node's greeting; `to` is set for each peer.
     hello: PeerHello,
     /// This node's flags that must be the same at all nodes.
@@ -145,8 +146,10 @@ pub struct Link {
 pub struct Parts {
     /// Connects to other nodes.
     pub client: Client,
+    /// A handshake says whether users are enabled.
+    pub settings: Arc<LocalSettings>,
     /// Receives the reports of the leaders of ranges.
-    pub node: SharedNode,
+    pub node: Arc<SharedNode>,
     /// This node's greeting.
     pub hello: PeerHello,
     /// Timing of the core, from which pauses and limits are taken.
@@ -173,6 +176,7 @@ impl Peers {
     pub fn new(parts: Parts) -> Peers {
         let Parts {
             client,
+            settings,
             node,
             hello,
             timing,
@@ -214,7 +218,7 @@ impl Peers {
             node,
             groups: groups::Groups::default(),
             chunks: OnceLock::new(),
-            settings: Default::default(),
+            settings,
             levels: Mutex::new(Levels::new(me, LEVEL, known, held)),
             disks,
             inbox,

@@ -4,6 +4,7 @@
 use crate::replicas::{Host, Replicas};
 use raftwerk_api::Ranges;
 use raftwerk_channels::inbox::{Request, Urgent};
+use raftwerk_channels::node::SharedNode;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::Stages;
 use raftwerk_node::AdminRequest;
@@ -22,6 +23,7 @@ use tracing::{Instrument, info, warn};
 pub async fn run(host: Host, ranges: Arc<Ranges>, phases: Stages) {
     let main = Arc::clone(&host.main);
     let mut driver = Driver {
+        machine: Arc::clone(&host.node),
         peers: Arc::clone(&host.peers),
         ranges,
         tasks: JoinSet::new(),
@@ -39,6 +41,7 @@ pub async fn run(host: Host, ranges: Arc<Ranges>, phases: Stages) {
 }
 
 struct Driver {
+    machine: Arc<SharedNode>,
     peers: Arc<Peers>,
     ranges: Arc<Ranges>,
     tasks: JoinSet<(JobId, Result<Ending, ApiError>)>,
@@ -47,22 +50,22 @@ struct Driver {
 impl Driver {
     /// Returns only if a task has panicked.
     async fn run(&mut self) {
-        let peers = Arc::clone(&self.peers);
+        let machine = Arc::clone(&self.machine);
         let mut failure = None;
         loop {
-            peers.node.with(|node, now| node.advance(now));
-            while let Some(output) = peers.node.with(|node, _| node.poll()) {
+            machine.with(|node, now| node.advance(now));
+            while let Some(output) = machine.with(|node, _| node.poll()) {
                 self.output(output, &mut failure);
             }
-            let pause = peers.node.with(|node, now| node.deadline().since(now));
+            let pause = machine.with(|node, now| node.deadline().since(now));
             tokio::select! {
                 Some(ended) = self.tasks.join_next() => {
                     let Ok((job, result)) = ended else { return };
                     let ending = *result.as_ref().unwrap_or(&Ending::Failed);
-                    peers.node.with(|node, now| node.ended(now, job, ending));
+                    machine.with(|node, now| node.ended(now, job, ending));
                     failure = result.err();
                 }
-                () = peers.node.due() => {}
+                () = machine.due() => {}
                 () = sleep(Duration::from_micros(pause.0)) => {}
             }
         }
@@ -97,11 +100,11 @@ impl Driver {
                     Refusal::OldMap => raftwerk_api::old_map(),
                     Refusal::Failed => failure.take().expect("it follows the end of its task"),
                 });
-                self.peers.node.reply(job, outcome);
+                self.machine.reply(job, outcome);
             }
             Output::CannotLeave(job, why) => {
                 warn!("stops without leaving the cluster: {why}");
-                self.peers.node.reply(job, Ok(()));
+                self.machine.reply(job, Ok(()));
             }
             Output::Info(line) => info!("{line}"),
             Output::RangeNotAdded(why) => warn!("--ranges: {why}. Nothing was changed"),

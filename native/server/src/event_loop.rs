@@ -23,6 +23,8 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_channels::inbox::{Batch, Inbox, Urgent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::node::SharedNode;
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::trace::Timer;
 use raftwerk_core::{EntryBody, Fence, Index, LogId, NodeId, Output, Raft, SnapshotMeta, Time};
 use raftwerk_disk::flusher::{DiskReport, LogQueue};
@@ -62,6 +64,10 @@ pub struct Parts {
     pub snapshots: Snapshots,
     /// The connections to the peers.
     pub peers: Arc<Peers>,
+    /// The settings of the cluster, which the loop of `main` publishes.
+    pub settings: Arc<LocalSettings>,
+    /// The machine that knows the ranges and their leaders.
+    pub node: Arc<SharedNode>,
     /// The observe stream.
     pub publisher: Publisher,
     /// Records on disk how far the state machine has got.
@@ -83,6 +89,8 @@ pub struct EventLoop {
     flusher: Box<dyn LogQueue>,
     snapshots: Snapshots,
     peers: Arc<Peers>,
+    settings: Arc<LocalSettings>,
+    node: Arc<SharedNode>,
     publisher: Publisher,
     applied: applied::Keeper,
     metrics: Arc<Metrics>,
@@ -115,6 +123,7 @@ impl EventLoop {
     pub fn new(mut parts: Parts) -> EventLoop {
         parts.publisher.booted(&mut parts.raft);
         if parts.group == 0 {
+            parts.settings.publish(&parts.store);
             parts.peers.note_store(&parts.store);
         }
         let options = Options {
@@ -131,6 +140,8 @@ impl EventLoop {
             flusher: parts.flusher,
             snapshots: parts.snapshots,
             peers: parts.peers,
+            settings: parts.settings,
+            node: parts.node,
             publisher: parts.publisher,
             applied: parts.applied,
             metrics: parts.metrics,

@@ -9,6 +9,8 @@ use crate::disk::Writers;
 use crate::options::NodeOptions;
 use raftwerk_channels::error::NodeError;
 use raftwerk_channels::inbox::{Inbox, Urgent};
+use raftwerk_channels::node::SharedNode;
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Durable, Entry, Members, NodeId};
 use raftwerk_disk::identity::snapshots_folder;
 use raftwerk_net::shutdown::{ShutdownPhase, Stages, reached};
@@ -26,6 +28,8 @@ pub struct Host {
     pub options: NodeOptions,
     pub boot: u64,
     pub peers: Arc<Peers>,
+    pub settings: Arc<LocalSettings>,
+    pub node: Arc<SharedNode>,
     pub main: Arc<Inbox>,
     pub writers: Writers,
 }
@@ -47,21 +51,20 @@ impl Replicas {
 
     /// Passes each map to the machine and carries out its steps, until the node stops.
     pub async fn follow_map(&mut self, phases: Stages) -> Result<(), NodeError> {
-        let peers = Arc::clone(&self.host.peers);
-        let mut changes = peers.settings.changes();
+        let machine = Arc::clone(&self.host.node);
+        let mut changes = self.host.settings.changes();
         loop {
             let settings = Arc::clone(&changes.borrow_and_update());
-            peers.node.with(|node, _| node.set_map(&settings.ranges));
+            machine.with(|node, _| node.set_map(&settings.ranges));
             let ranges = &settings.ranges.ranges;
             ranges.iter().for_each(|range| self.locate(range));
-            while let Some((range, step)) = peers.node.with(|node, now| node.next_replica_step(now))
-            {
+            while let Some((range, step)) = machine.with(|node, now| node.next_replica_step(now)) {
                 let done = self.carry_out(&range, step).await;
                 done.map_err(|why| of_range(&range, &why))?;
             }
             for range in ranges {
                 // Also those that a crash has left behind.
-                if !peers.node.with(|node, _| node.holds(range.group)) {
+                if !machine.with(|node, _| node.holds(range.group)) {
                     let removed = self.remove_snapshots(range.group).await;
                     removed.map_err(|why| of_range(range, &why))?;
                 }

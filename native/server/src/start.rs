@@ -23,6 +23,7 @@ use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::observe::Observer;
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_disk::identity::new_id;
 use raftwerk_disk::wal::MAIN;
 use raftwerk_net::client::Client;
@@ -49,6 +50,7 @@ pub struct Node {
     end: End,
     event_loop: JoinHandle<()>,
     peers: Arc<Peers>,
+    machine: Arc<SharedNode>,
     joining: Option<JoinHandle<()>>,
     /// Receives the reason if this node can never be a member.
     refused: oneshot::Receiver<NodeError>,
@@ -87,7 +89,8 @@ impl Node {
         if let Some(tls) = &tls {
             tls.follow();
         }
-        let common = Common::new(&options, boot, Client::of_node(tls));
+        let node = machine(&options, &checked, &disk);
+        let common = Common::new(&options, boot, Client::of_node(tls), node);
         let status = constant_status(&options, &disk);
         let hello = disk.hello(&options, &checked, boot);
         let removed = disk.removed;
@@ -95,27 +98,20 @@ impl Node {
         let urls = if removed { BTreeMap::new() } else { disk.urls };
         let disks = PeerDisks::new(disk.dir)?;
         disks.update(|admission| admission.begin(clock::now(), &disk.start));
-        let mut node = raftwerk_node::node::Node::new(options.for_placement(&checked));
-        for (group, log) in disk.wal.groups().filter(|(group, _)| *group != MAIN) {
-            node.restore(group, log.replica);
-        }
-        let node = SharedNode::new(node);
-        let peers = common.peers(&checked, node, hello, urls, disk.moved, disks);
+        let peers = common.peers(&checked, hello, urls, disk.moved, disks);
         // An earlier run may have ended right after it synced these entries.
-        let noted = peers.note_entries(&disk.main.loaded.durable.entries);
+        let entries = &disk.main.loaded.durable.entries;
+        common.settings.note_logged(entries);
+        let noted = peers.note_entries(entries);
         noted.map_err(|error| NodeError::Data(format!("cannot write identity.json: {error}")))?;
         let mut config = checked.config.clone();
         config.seed = seed;
         let writers = Writers::start(&options, disk.wal, Arc::clone(&common.metrics));
-        let main = disk.main.boot(config, &writers, &common.inbox, &peers)?;
+        let main = disk
+            .main
+            .boot(config, &writers, &common.inbox, &peers, &common.settings)?;
         let joins = asks_to_join(&main.raft, removed).filter(|_| !options.join.is_empty());
-        let host = Host {
-            options: options.clone(),
-            boot,
-            peers: Arc::clone(&peers),
-            main: Arc::clone(&common.inbox),
-            writers,
-        };
+        let host = common.host(&options, boot, &peers, writers);
         let (leader, leaderships) = watch::channel(Leadership::default());
         let parts = common.parts(main, &peers, leader, status);
         if peers.has_forgotten() {
@@ -131,7 +127,7 @@ impl Node {
         let driver = tokio::spawn(driver::run(host, api.ranges(), phases).in_current_span());
         let server = tokio::spawn(serve(api, listeners, dns).in_current_span());
         let inbox = Arc::clone(&common.inbox);
-        tokio::spawn(warning::warn(options.clone(), inbox, Arc::clone(&peers)).in_current_span());
+        tokio::spawn(warning::warn(options.clone(), inbox, common.settings).in_current_span());
         let (refuse, refused) = oneshot::channel();
         let join_peers = Arc::clone(&peers);
         let enter = |joining| async move {
@@ -152,6 +148,7 @@ impl Node {
             end,
             event_loop,
             peers,
+            machine: common.node,
             joining,
             refused,
             server,
@@ -183,6 +180,8 @@ impl Node {
 /// What all parts of a node share.
 struct Common {
     client: Client,
+    settings: Arc<LocalSettings>,
+    node: Arc<SharedNode>,
     inbox: Arc<Inbox>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
@@ -190,10 +189,12 @@ struct Common {
 }
 
 impl Common {
-    fn new(options: &NodeOptions, boot: u64, client: Client) -> Common {
+    fn new(options: &NodeOptions, boot: u64, client: Client, node: SharedNode) -> Common {
         let metrics = Arc::new(Metrics::default());
         Common {
             client,
+            settings: Arc::default(),
+            node: Arc::new(node),
             inbox: Arc::new(Inbox::default()),
             observer: Arc::new(Observer::new(options.id, boot, Arc::clone(&metrics))),
             metrics,
@@ -205,14 +206,14 @@ impl Common {
     fn peers(
         &self,
         checked: &ValidOptions,
-        node: SharedNode,
         hello: PeerHello,
         urls: BTreeMap<u64, PeerUrl>,
         moved: BTreeMap<u64, PeerUrl>,
         disks: PeerDisks,
     ) -> Arc<Peers> {
         Arc::new(Peers::new(raftwerk_peers::Parts {
-            node,
+            settings: Arc::clone(&self.settings),
+            node: Arc::clone(&self.node),
             hello,
             timing: checked.config.timing,
             urls,
@@ -244,11 +245,26 @@ impl Common {
             flusher: main.log,
             snapshots: main.snapshots,
             peers: Arc::clone(peers),
+            settings: Arc::clone(&self.settings),
+            node: Arc::clone(&self.node),
             publisher: Publisher::new(Arc::clone(&self.observer)),
             applied: main.applied,
             metrics: Arc::clone(&self.metrics),
             leader,
             status,
+        }
+    }
+
+    /// What the replicas of ranges work with.
+    fn host(&self, options: &NodeOptions, boot: u64, peers: &Arc<Peers>, writers: Writers) -> Host {
+        Host {
+            options: options.clone(),
+            boot,
+            peers: Arc::clone(peers),
+            settings: Arc::clone(&self.settings),
+            node: Arc::clone(&self.node),
+            main: Arc::clone(&self.inbox),
+            writers,
         }
     }
 
@@ -262,12 +278,23 @@ impl Common {
         Shared {
             inbox: Arc::clone(&self.inbox),
             peers: Arc::clone(peers),
+            settings: Arc::clone(&self.settings),
+            node: Arc::clone(&self.node),
             observer: Arc::clone(&self.observer),
             metrics: Arc::clone(&self.metrics),
             leader,
             phases,
         }
     }
+}
+
+/// The machine `Node`, which knows the replicas that are in the log.
+fn machine(options: &NodeOptions, checked: &ValidOptions, disk: &Disk) -> SharedNode {
+    let mut node = raftwerk_node::node::Node::new(options.for_placement(checked));
+    for (group, log) in disk.wal.groups().filter(|(group, _)| *group != MAIN) {
+        node.restore(group, log.replica);
+    }
+    SharedNode::new(node)
 }
 
 /// Serves clients until the node stops.

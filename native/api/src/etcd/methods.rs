@@ -157,9 +157,9 @@ pub fn run(call: Call, requests: Messages) -> Messages {
         refuse(LEARNER)
     } else if call.head.needs_leader && !call.has_leader() && !call.names_range() {
         refuse(NO_LEADER)
-    } else if call.group.node.peers.settings.may_need_users() || call.names_range() {
+    } else if call.group.node.local_settings.may_need_users() || call.names_range() {
         let admitted = async move {
-            let has_users = call.group.node.peers.settings.may_need_users();
+            let has_users = call.group.node.local_settings.may_need_users();
             let call = if has_users {
                 auth::admit(call).await?
             } else {

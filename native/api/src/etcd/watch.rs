@@ -72,7 +72,7 @@ pub fn watch(
     let mut timer = interval_at(Instant::now() + tick, tick);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let watches = Box::new(WatchStream {
-        settings: call.group.node.peers.settings.changes(),
+        settings: call.group.node.local_settings.changes(),
         call,
         requests,
         watches: BTreeMap::new(),

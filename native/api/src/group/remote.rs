@@ -76,7 +76,7 @@ impl Group {
         payload: Bytes,
     ) -> Attempt<Reply> {
         older_versions::check_operation(self, node)?;
-        let settings = &self.node.peers.settings;
+        let settings = &self.node.local_settings;
         let head = Head {
             caller: origin.caller.clone(),
             settings: settings.may_need_users().then(|| settings.get().revision),

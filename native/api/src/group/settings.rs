@@ -11,7 +11,7 @@ use tokio::time::Instant;
 impl Group {
     /// Makes sure that the settings are current: `always`, or if they are known not to be.
     pub async fn refresh_settings(&self, always: bool) -> Result<(), ApiError> {
-        if always || self.node.peers.settings.is_behind() {
+        if always || self.node.local_settings.is_behind() {
             // After a 504, a client would not know that its write was never begun.
             self.store(true).await.map_err(|error| match error.kind() {
                 ErrorKind::Timeout => ApiError::no_leader(),

@@ -27,19 +27,19 @@ impl Ranges {
     /// The cluster as this node sees it now.
     pub(crate) async fn view(&self) -> Result<RangesView, ApiError> {
         self.look().await?;
-        Ok(self.node.peers.node.with(|node, _| node.view().clone()))
+        Ok(self.node.machine.with(|node, _| node.view().clone()))
     }
 
     /// Makes a change that an operator has asked for.
     pub(crate) async fn change(&self, change: RangeChange) -> Result<(), ApiError> {
-        let shared = &self.node.peers.node;
+        let shared = &self.node.machine;
         shared.ask(|node, now| node.request(now, change)).await
     }
 
     /// Whether the replicas of this node have caught up since its start.
     pub(crate) fn replicas_have_caught_up(&self) -> bool {
         let settings = self.node.settings();
-        self.node.peers.node.with(|node, now| {
+        self.node.machine.with(|node, now| {
             node.set_map(&settings.ranges);
             node.has_caught_up(now)
         })
@@ -76,7 +76,7 @@ impl Ranges {
             || peers
                 .replicas()
                 .any(|own| own.inbox.progress().is_disk_full());
-        peers.node.with(|node, now| {
+        self.node.machine.with(|node, now| {
             node.set_map(&settings.ranges);
             node.set_members(now, settings.ranges.generation, status.leader, &members);
             node.set_disk_full(is_full);

@@ -29,7 +29,8 @@ pub fn rig() -> Rig {
     let (metrics, inbox) = (Arc::new(Metrics::default()), Arc::new(Inbox::default()));
     let url = PeerUrl::parse("http://127.0.0.1:1").expect("good");
     let peers = Arc::new(Peers::new(Parts {
-        node: Default::default(),
+        settings: Arc::default(),
+        node: Arc::default(),
         client: raftwerk_net::client::Client::default(),
         hello: PeerHello {
             cluster: CLUSTER,

@@ -8,6 +8,7 @@ use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Condition, Config, Raft, Write};
 use raftwerk_disk::boot::{self, Loaded, Others};
 use raftwerk_disk::flusher::{Flusher, LogQueue};
@@ -105,6 +106,7 @@ impl GroupDisk {
         writers: &Writers,
         inbox: &Arc<Inbox>,
         peers: &Arc<Peers>,
+        settings: &Arc<LocalSettings>,
     ) -> Result<Booted, NodeError> {
         let GroupDisk { group, loaded, .. } = self;
         loaded.notes.iter().for_each(|note| warn!("{note}"));
@@ -117,8 +119,10 @@ impl GroupDisk {
             warn!("does not vote until it has recovered everything that its log has lost");
         }
         let (folder, noting) = (self.snapshots.folder.clone(), Arc::clone(peers));
+        let settings = Arc::clone(settings);
         let complete = move |write: &Write| {
             if group == MAIN {
+                settings.note_logged(&write.append);
                 noting.note_entries(&write.append)?;
             }
             let installed = write.install.as_ref();

@@ -140,7 +140,7 @@ impl EventLoop {
         } else {
             peers.group(group).believe(belief);
             // If this replica leads, it reports again at the end of the turn.
-            peers.node.with(|node, _| node.stop_reporting(group));
+            self.node.with(|node, _| node.stop_reporting(group));
             self.report_due = Time(0);
         }
         let me = self.replica.raft().view().id();

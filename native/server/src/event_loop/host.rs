@@ -2,6 +2,7 @@
 
 use super::Parts;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
 use raftwerk_kv::{Answer, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
@@ -19,6 +20,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) struct ServerHost {
     group: u32,
     peers: Arc<Peers>,
+    /// The settings as the rest of the node reads them.
+    published: Arc<LocalSettings>,
     metrics: Arc<Metrics>,
     pub watches: Watches,
     pub disk_full: bool,
@@ -35,6 +38,7 @@ impl ServerHost {
         ServerHost {
             group: parts.group,
             peers: Arc::clone(&parts.peers),
+            published: Arc::clone(&parts.settings),
             metrics: Arc::clone(&parts.metrics),
             watches: parts.inbox.progress().watches().clone(),
             disk_full: false,
@@ -46,7 +50,7 @@ impl ServerHost {
 
     /// Fetches the settings once for a batch of entries, since that takes a lock.
     pub fn before_applying(&mut self) {
-        self.settings = (self.group == 0).then(|| self.peers.settings.get());
+        self.settings = (self.group == 0).then(|| self.published.get());
     }
 
     fn note_forced_compaction(&mut self) {
@@ -122,8 +126,8 @@ impl Host for ServerHost {
     fn applied(&mut self, store: &Store, _: &[u8], answer: &Answer) {
         self.watches.note(store);
         if let (Some(settings), Answer::Compared { .. }) = (&mut self.settings, answer) {
-            self.peers.settings.publish(store);
-            *settings = self.peers.settings.get();
+            self.published.publish(store);
+            *settings = self.published.get();
         }
         if store.revision() > self.revision {
             self.metrics.count_changes(answer);

@@ -29,7 +29,7 @@ impl EventLoop {
             return;
         }
         self.report_due = now + Span(RANGE_REPORTS.as_micros() as u64 / 2);
-        let generation = self.peers.settings.get().ranges.generation;
+        let generation = self.settings.get().ranges.generation;
         let (raft, store) = (self.replica.raft(), self.replica.store());
         if let Some(report) = LeaderReport::of(self.group, generation, raft, store) {
             self.peers.note_report(self.status.node, report);

@@ -53,6 +53,7 @@ impl EventLoop {
     /// A staged snapshot is in force on disk: its state replaces the store.
     pub(super) fn install(&mut self, now: Time, last: LogId, store: Store) {
         if self.is_main() {
+            self.settings.publish(&store);
             self.peers.note_store(&store);
             self.peers.note_missed();
         }

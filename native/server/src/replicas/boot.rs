@@ -40,9 +40,13 @@ impl Host {
             log,
             snapshots,
             applied,
-        } = self
-            .load(range, id)?
-            .boot(config, &self.writers, &inbox, &self.peers)?;
+        } = self.load(range, id)?.boot(
+            config,
+            &self.writers,
+            &inbox,
+            &self.peers,
+            &self.settings,
+        )?;
         let (running, ended) = watch::channel(());
         self.peers
             .group(group)
@@ -63,6 +67,8 @@ impl Host {
             flusher: log,
             snapshots,
             peers: Arc::clone(&self.peers),
+            settings: Arc::clone(&self.settings),
+            node: Arc::clone(&self.node),
             publisher: Publisher::new(observer),
             applied,
             metrics,

@@ -37,7 +37,7 @@ impl Node {
         tokio::select! {
             biased;
             () = removed => {}
-            _ = self.peers.node.ask(|node, now| node.leave(now)) => {}
+            _ = self.machine.ask(|node, now| node.leave(now)) => {}
         }
     }
 

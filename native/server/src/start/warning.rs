@@ -3,7 +3,7 @@
 
 use crate::options::NodeOptions;
 use raftwerk_channels::inbox::{Inbox, Urgent};
-use raftwerk_peers::Peers;
+use raftwerk_channels::settings::LocalSettings;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const LOOK: Duration = Duration::from_millis(100);
 
 /// Logs the warnings, if there are any.
-pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, peers: Arc<Peers>) {
+pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, settings: Arc<LocalSettings>) {
     for gap in options.gaps() {
         warn!("{gap}");
     }
@@ -26,7 +26,7 @@ pub async fn warn(options: NodeOptions, inbox: Arc<Inbox>, peers: Arc<Peers>) {
     }
     // The users may be in the log.
     let _ = timeout(PATIENCE, applied(&inbox)).await;
-    if let Some(warning) = options.unguarded(peers.settings.get().access.enabled) {
+    if let Some(warning) = options.unguarded(settings.get().access.enabled) {
         warn!("{warning}");
     }
 }

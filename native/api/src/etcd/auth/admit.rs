@@ -46,7 +46,7 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
     // A range may be serializable, and is checked when its store is there.
     if matches!(names(&call).1, "Range" | "RangeStream")
         && !call.names_range()
-        && !group.node.peers.settings.is_behind()
+        && !group.node.local_settings.is_behind()
         && let Ok(caller) = call.etcd.users.identify(shown.clone(), need).await
     {
         return Ok(Call { caller, ..call });

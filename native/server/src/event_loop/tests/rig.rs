@@ -100,8 +100,10 @@ pub fn start_with(command: Option<Payload>) -> Rig {
         url: "http://127.0.0.1:1".to_string(),
     };
     let url = PeerUrl::parse("http://127.0.0.1:1").expect("good");
+    let (settings, machine) = (Arc::default(), Arc::default());
     let peers = Arc::new(Peers::new(raftwerk_peers::Parts {
-        node: Default::default(),
+        settings: Arc::clone(&settings),
+        node: Arc::clone(&machine),
         client: raftwerk_net::client::Client::default(),
         hello,
         timing: config.timing,
@@ -138,6 +140,8 @@ pub fn start_with(command: Option<Payload>) -> Rig {
         flusher: Box::new(Flusher::start(wal, 0, |_, _| ()).queue(MAIN, complete, report)),
         snapshots: Snapshots::start(snapshots, hears),
         peers,
+        settings,
+        node: machine,
         publisher: Publisher::new(Arc::clone(&observer)),
         applied,
         metrics,
