@@ -40,11 +40,11 @@ fn a_seed_replays() {
     assert_eq!(play(1, None), play(1, None));
 }
 
-/// Each with the seed that `SABOTAGE.md` names.
+/// Every change of the storm moves its seeds, so none is named.
 #[test]
 fn the_storm_of_joining_notices_every_planted_fault() {
-    for (planted, check, seed) in &JOINING {
-        let noticed = play(*seed, Some(planted.fault)).map_err(|why| why.check);
-        assert_eq!(noticed, Err(*check), "{planted:?}");
+    for (planted, check) in &JOINING {
+        let notices = |seed| play(seed, Some(planted.fault)).is_err_and(|why| why.check == *check);
+        assert!((0..100).any(notices), "{planted:?}");
     }
 }

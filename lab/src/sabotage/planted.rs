@@ -200,8 +200,8 @@ pub(super) const PLANTED: [Planted<Fault>; 29] = [
     ),
 ];
 
-/// The faults of admission, each with the check that notices it and the first seed in which it does.
-pub const JOINING: [(Planted, Check, u64); 5] = [
+/// The faults of admission, each with the check that notices it.
+pub const JOINING: [(Planted, Check); 5] = [
     (
         planted(
             Fault::FoundsBesideSilent,
@@ -209,7 +209,6 @@ pub const JOINING: [(Planted, Check, u64); 5] = [
             "Empty nodes found a cluster although other nodes of `--join` do not answer.",
         ),
         Check::OneCluster,
-        1,
     ),
     (
         planted(
@@ -218,7 +217,6 @@ pub const JOINING: [(Planted, Check, u64); 5] = [
             "A first member with an empty disk takes part before the others have greeted it.",
         ),
         Check::NoVoteAfterLoss,
-        14,
     ),
     (
         planted(
@@ -227,7 +225,6 @@ pub const JOINING: [(Planted, Check, u64); 5] = [
             "A node with a new disk is admitted under its old id.",
         ),
         Check::NoVoteAfterLoss,
-        2,
     ),
     (
         planted(
@@ -236,7 +233,6 @@ pub const JOINING: [(Planted, Check, u64); 5] = [
             "The id of a former member is given out again.",
         ),
         Check::EachIdOnce,
-        0,
     ),
     (
         planted(
@@ -245,6 +241,5 @@ pub const JOINING: [(Planted, Check, u64); 5] = [
             "An entry above the lowest level of the members is proposed.",
         ),
         Check::Readable,
-        0,
     ),
 ];
