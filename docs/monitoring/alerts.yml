@@ -106,7 +106,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} compacts revisions before their time. Raise --history-bytes."
+          summary: "{{ $labels.instance }} compacts revisions before their time. Raise --history-bytes, or make room if the store is nearly full."
 
       - alert: RaftwerkQuotaNear
         expr: etcd_mvcc_db_total_size_in_bytes{job=~".*raftwerk.*"} > 0.8 * etcd_server_quota_backend_bytes

@@ -1,5 +1,5 @@
 //! Decides when the leader compacts the history: when it is older than its time, or larger than its
-//! bound of memory.
+//! bound of memory. That bound falls as the keys come near a ceiling, which they share with the history.
 //!
 //! The store has no clock, so each member notes on its own clock which revision its store had when.
 //! A new leader therefore goes on where the last one stopped. A member that has just started counts
@@ -7,7 +7,7 @@
 //! memory forces that.
 
 use raftwerk_core::{Span, Time};
-use raftwerk_kv::{COMPACTION_STEP, Store};
+use raftwerk_kv::{COMPACTION_STEP, MAX_KEPT_BYTES, Store};
 use std::collections::VecDeque;
 
 /// A member notes its revision this often in [`Retention::time`]. So history is kept longer by at
@@ -24,6 +24,18 @@ pub struct Retention {
     pub time: Option<Span>,
     /// The bound of [`Store::history_bytes`], which has precedence.
     pub bytes: u64,
+    /// The size that keys and history must not reach together, such as a quota or the limit of a
+    /// snapshot. The history gives way, down to [`MAX_KEPT_BYTES`].
+    pub ceiling: u64,
+}
+
+impl Retention {
+    /// The bound of the history beside keys of this size. It gets only half of the room: writes go
+    /// on until a compaction is applied, and a snapshot has a removed key twice.
+    fn bound(self, present_bytes: u64) -> u64 {
+        let room = self.ceiling.saturating_sub(present_bytes);
+        self.bytes.min((room / 2).max(MAX_KEPT_BYTES))
+    }
 }
 
 impl Default for Retention {
@@ -32,6 +44,7 @@ impl Default for Retention {
         Retention {
             time: Some(Span::millis(600_000)),
             bytes: 512 << 20,
+            ceiling: u64::MAX,
         }
     }
 }
@@ -81,17 +94,14 @@ impl Compactor {
             return None;
         }
         let (oldest, bytes) = (store.oldest_revision(), store.history_bytes());
+        let bound = retention.bound(store.present_bytes());
         // Steps grow while they do not suffice, so that no rate of writes can outrun them.
-        self.behind = if bytes > retention.bytes {
-            self.behind + 1
-        } else {
-            0
-        };
+        self.behind = if bytes > bound { self.behind + 1 } else { 0 };
         let changes = COMPACTION_STEP.saturating_mul(self.behind.max(1));
         let (until, bytes, cause) = if self.expired > oldest.max(1) {
             (self.expired, u64::MAX, CompactionCause::Time)
-        } else if bytes > retention.bytes {
-            let excess = bytes - retention.bytes + retention.bytes / HEADROOM;
+        } else if bytes > bound {
+            let excess = bytes - bound + bound / HEADROOM;
             (store.revision(), excess, CompactionCause::Memory)
         } else {
             return None;

@@ -188,7 +188,11 @@ impl Node {
             // Runs are short and values small. Members differ, as they may in a real cluster.
             let (time, bytes) = (Some(Span::millis(100 * self.id)), 1_000 << (setup.seed % 8));
             Options {
-                retention: Some(Retention { time, bytes }),
+                retention: Some(Retention {
+                    time,
+                    bytes,
+                    ceiling: u64::MAX,
+                }),
                 ..Options::server()
             }
         } else {

@@ -4,7 +4,17 @@ use super::{Past, Store};
 use crate::history::Change;
 use crate::range::Keys;
 
+/// What a snapshot holds for a key beside its bytes and those of its value.
+const KEY_RECORD_BYTES: u64 = 49;
+
 impl Store {
+    /// The part of a snapshot that no compaction frees, about: the current and the staged keys.
+    pub fn present_bytes(&self) -> u64 {
+        let staged = self.staged();
+        let keys = self.keys.len() + staged.map_or(0, |staged| staged.keys.len());
+        self.bytes + staged.map_or(0, |staged| staged.bytes) + KEY_RECORD_BYTES * keys as u64
+    }
+
     /// The length of all keys and values, with the past versions that can be read, and with what an
     /// import has staged.
     pub fn bytes(&self) -> u64 {

@@ -428,7 +428,11 @@ fn a_damaged_entry_is_noticed_when_it_is_sent_again() {
 fn only_a_leader_compacts_and_one_step_at_a_time() {
     let (time, bytes) = (Some(Span::millis(100)), u64::MAX);
     let mut rig = Rig::leading(Options {
-        retention: Some(crate::Retention { time, bytes }),
+        retention: Some(crate::Retention {
+            time,
+            bytes,
+            ceiling: u64::MAX,
+        }),
         ..Options::default()
     });
     let first = raftwerk_kv::Request::raised(&encoded(Command::put("x", "1")), 6).unwrap();

@@ -77,7 +77,11 @@ fn after_a_start_all_history_counts_as_new_and_goes_in_steps() {
 #[test]
 fn memory_takes_the_oldest_revisions_and_little_more_than_it_must() {
     let (time, bytes) = (None, 100_000);
-    let mut leader = Leader::new(Retention { time, bytes });
+    let mut leader = Leader::new(Retention {
+        time,
+        bytes,
+        ..Retention::default()
+    });
     let mut causes = Vec::new();
     for second in 0..300 {
         leader.apply(Command::put("x", [0; 799]));
@@ -89,9 +93,41 @@ fn memory_takes_the_oldest_revisions_and_little_more_than_it_must() {
 }
 
 #[test]
+fn the_bound_is_half_of_the_room_below_the_ceiling_but_never_below_the_floor() {
+    let mut retention = Retention {
+        ceiling: 4_096 << 20,
+        ..Retention::default()
+    };
+    let bounds = [0, 3_072, 3_696, 4_090, 5_000].map(|keys| retention.bound(keys << 20) >> 20);
+    assert_eq!(bounds, [512, 512, 200, 64, 64]);
+    retention.bytes = 7;
+    assert_eq!(retention.bound(5_000 << 20), 7, "the floor raises no bound");
+}
+
+#[test]
+fn the_history_gives_way_when_the_keys_grow() {
+    let ceiling = 136 << 20;
+    let mut leader = Leader::new(Retention {
+        ceiling,
+        ..Retention::default()
+    });
+    let put = |key| Command::put([key], vec![0; 1 << 20]);
+    (0..67).for_each(|_| leader.apply(put(0)));
+    assert_eq!(leader.turn(0), None, "66 MiB fit twice beside 1 MiB");
+    (1..5).for_each(|key| leader.apply(put(key)));
+    assert!(matches!(leader.turn(0), Some((_, CompactionCause::Memory))));
+    assert!(leader.store.history_bytes() < 65 << 20);
+    assert_eq!(leader.turn(0), None);
+}
+
+#[test]
 fn no_rate_of_writes_outruns_the_steps() {
     let (time, bytes) = (None, 1_000);
-    let mut leader = Leader::new(Retention { time, bytes });
+    let mut leader = Leader::new(Retention {
+        time,
+        bytes,
+        ..Retention::default()
+    });
     for _ in 0..3 {
         leader.write_many(2 * COMPACTION_STEP);
         leader.turn(0);
@@ -102,7 +138,11 @@ fn no_rate_of_writes_outruns_the_steps() {
 #[test]
 fn a_store_with_fixed_limits_gets_no_entry() {
     let (time, bytes) = (Some(Span(1)), 1);
-    let mut leader = Leader::new(Retention { time, bytes });
+    let mut leader = Leader::new(Retention {
+        time,
+        bytes,
+        ..Retention::default()
+    });
     leader.store = Store::new();
     leader.write_many(256);
     assert_eq!([0, 1].map(|second| leader.turn(second)), [None; 2]);

@@ -63,7 +63,7 @@ impl ServerHost {
             warn!(
                 "the history has reached its bound of memory, so revisions are compacted before their \
                  time. Clients that fall behind have to read everything again; to keep more, raise \
-                 --history-bytes"
+                 --history-bytes, or make room if the store is nearly full"
             );
         }
     }

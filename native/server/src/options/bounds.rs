@@ -2,7 +2,8 @@
 
 use super::units::{self, within};
 use raftwerk_core::Span;
-use raftwerk_kv::{Limits, MAX_KEPT_BYTES};
+use raftwerk_disk::limits::SNAPSHOT_BYTES;
+use raftwerk_kv::Limits;
 use raftwerk_node::Retention;
 
 /// The flags; `None` is the default.
@@ -12,8 +13,8 @@ pub struct BoundOptions {
     /// [default: 10m].
     #[arg(long, value_name = "SECONDS", value_parser = within::<u64>(units::seconds, 0..=31_536_000))]
     pub history_seconds: Option<u64>,
-    /// Memory for the past revisions of `main`, and of each range; beyond it they go before their time
-    /// [default: 512MiB, or a quarter of --quota-bytes but at least 64MiB].
+    /// Memory for the past revisions of `main`, and of each range; beyond it they go before their time.
+    /// They get less when the keys come near --quota-bytes or 4GiB [default: 512MiB].
     // A snapshot has to hold the history beside the keys.
     #[arg(long, value_name = "BYTES", value_parser = within::<u64>(units::bytes, 1..=2 << 30))]
     pub history_bytes: Option<u64>,
@@ -31,16 +32,15 @@ impl BoundOptions {
     #[must_use]
     pub fn retention(&self, quota_bytes: Option<u64>) -> Retention {
         let usual = Retention::default();
-        // The history counts towards the quota, and must not raise its alarm by itself.
-        let within_quota = |quota: u64| (quota / 4).clamp(MAX_KEPT_BYTES, usual.bytes);
-        let bytes = self.history_bytes.or(quota_bytes.map(within_quota));
         Retention {
             time: match self.history_seconds {
                 None => usual.time,
                 Some(0) => None,
                 Some(seconds) => Some(Span::millis(seconds.saturating_mul(1_000))),
             },
-            bytes: bytes.unwrap_or(usual.bytes),
+            bytes: self.history_bytes.unwrap_or(usual.bytes),
+            // The history counts towards both, and must neither raise an alarm nor prevent snapshots.
+            ceiling: quota_bytes.map_or(SNAPSHOT_BYTES, |quota| quota.min(SNAPSHOT_BYTES)),
         }
     }
 
@@ -61,13 +61,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_history_leaves_room_in_the_quota_unless_its_bound_is_given() {
+    fn the_ceiling_of_the_history_is_the_lower_of_quota_and_snapshot_limit() {
         let mut options = BoundOptions::default();
-        let quotas = [None, Some(8 << 30), Some(1 << 30), Some(1 << 20)];
-        let bounds = quotas.map(|quota| options.retention(quota).bytes >> 20);
-        assert_eq!(bounds, [512, 512, 256, 64]);
+        let quotas = [None, Some(8 << 30), Some(2 << 30)];
+        let ceilings = quotas.map(|quota| options.retention(quota).ceiling >> 30);
+        assert_eq!(ceilings, [4, 4, 2]);
         (options.history_seconds, options.history_bytes) = (Some(0), Some(7));
-        let (time, bytes) = (None, 7);
-        assert_eq!(options.retention(Some(1 << 30)), Retention { time, bytes });
+        let (time, bytes, ceiling) = (None, 7, 1 << 30);
+        assert_eq!(
+            options.retention(Some(ceiling)),
+            Retention {
+                time,
+                bytes,
+                ceiling
+            }
+        );
     }
 }
