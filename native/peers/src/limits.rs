@@ -1,12 +1,17 @@
 //! The bounds of the connections to other nodes, with their units.
 
+use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use std::time::Duration;
 
 /// Messages that wait for the connection to one peer; older ones are dropped first.
 pub(crate) const PEER_QUEUE_MESSAGES: usize = 960;
 
 /// Bytes of entries in those messages; a single message is always taken.
-pub(crate) const PEER_QUEUE_BYTES: u64 = 8 << 20;
+pub(crate) const PEER_QUEUE_BYTES: u64 = 21 << 20;
+
+// The largest append must fit beside 8 MiB of others. Otherwise it would displace them all, and the
+// next heartbeat would displace it.
+const _: () = assert!(MAX_FRAME_BYTES as u64 + (8 << 20) <= PEER_QUEUE_BYTES);
 
 /// Messages written to a peer's socket before it is flushed.
 pub(crate) const PEER_WRITE_BATCH: usize = 64;

@@ -154,6 +154,25 @@ mod tests {
     }
 
     #[test]
+    fn the_largest_command_waits_beside_other_appends_and_a_heartbeat() {
+        let mut queue = Queue::default();
+        let sizes = [
+            4 << 20,
+            raftwerk_wire::entries::MAX_COMMAND_BYTES,
+            0,
+            4 << 20,
+        ];
+        for (serial, bytes) in (0..).zip(sizes) {
+            assert!(
+                queue
+                    .push(Outgoing::new(0, serial, append(bytes)))
+                    .is_empty()
+            );
+        }
+        assert_eq!(queue.take(9).len(), sizes.len());
+    }
+
+    #[test]
     fn the_oldest_append_is_dropped_first() {
         let mut queue = Queue::default();
         let vote = message(Body::VoteReply { granted: true });
