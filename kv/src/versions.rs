@@ -361,6 +361,13 @@ pub(crate) struct At<'a> {
     left: Range<usize>,
 }
 
+impl At<'_> {
+    /// It looks at no more keys than this.
+    pub fn most_steps(&self) -> usize {
+        self.left.len()
+    }
+}
+
 impl Iterator for At<'_> {
     type Item = KeyValue;
 

@@ -9,7 +9,10 @@ use crate::history::{Change, Changes, Compacted};
 use crate::leases::KeySet;
 use crate::range::{Keys, Order, Range, RangeResult};
 use crate::table::Rows;
-use crate::versions::Revision;
+use crate::versions::{Revision, Versions};
+
+/// To find the past version of a key takes at least as long as to look at this many changes.
+const CHANGES_PER_KEY: usize = 4;
 
 /// A page of keys in ascending order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -214,6 +217,9 @@ impl Store {
         let (Past::Versions(versions), true) = (&self.past, revision < self.revision) else {
             return now as u64;
         };
+        if self.is_interval_shorter(versions, keys, revision) {
+            return self.items_at(keys, revision, false).count() as u64;
+        }
         let (mut created, mut removed) = (0, 0);
         for change in versions.after(revision).flat_map(|one| one.changes.iter()) {
             if change.difference != 0 && keys.contains(&change.key) {
@@ -222,6 +228,15 @@ impl Store {
             }
         }
         (now + removed - created) as u64
+    }
+
+    /// Whether a walk over the interval ends sooner than one over all changes since the revision.
+    /// Both give the same count.
+    fn is_interval_shorter(&self, versions: &Versions, keys: &Keys, revision: u64) -> bool {
+        let steps = self.items(keys).len() + versions.at(keys, revision).most_steps();
+        let (limit, since) = (CHANGES_PER_KEY * steps, versions.after(revision));
+        // The first test bounds the time of the second.
+        since.len() > limit || since.map(|one| one.changes.len()).sum::<usize>() > limit
     }
 }
 
@@ -286,5 +301,46 @@ impl Iterator for Merged<'_> {
         } else {
             self.other.next()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Command, Request};
+
+    #[test]
+    fn a_past_count_takes_the_shorter_walk_and_both_agree() {
+        let mut store = Store::new();
+        let apply = |store: &mut Store, command| {
+            store.apply(store.applied() + 1, 0, &Request::from(command).encode());
+        };
+        apply(&mut store, Command::Compact { revision: 0 });
+        let intervals = [Keys::prefix(b"a"), Keys::prefix(b"b"), Keys::all()];
+        let mut counts = Vec::new();
+        for step in 0..600_u32 {
+            // Few keys below `a` come and go, among many below `b`.
+            let command = match step % 50 {
+                0 | 10 => Command::put(format!("a{}", step % 3), ""),
+                20 => Command::delete(format!("a{}", step % 4)),
+                _ => Command::put(format!("b{}", step % 300), ""),
+            };
+            apply(&mut store, command);
+            let now = intervals
+                .each_ref()
+                .map(|keys| store.items(keys).len() as u64);
+            counts.push((store.revision(), now));
+        }
+        for (revision, then) in counts {
+            let found = intervals.each_ref().map(|keys| store.count(keys, revision));
+            assert_eq!(found, then, "at {revision}");
+        }
+        let Past::Versions(versions) = &store.past else {
+            panic!("it keeps versions");
+        };
+        let walks = |keys, revision| store.is_interval_shorter(versions, keys, revision);
+        assert!(walks(&intervals[0], 2));
+        assert!(!walks(&intervals[0], store.revision() - 1));
+        assert!(!walks(&intervals[1], 2));
     }
 }

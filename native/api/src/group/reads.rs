@@ -16,6 +16,7 @@ use raftwerk_net::problem::ApiError;
 use serde::de::DeserializeOwned;
 use std::future::pending;
 use std::sync::atomic::Ordering::Relaxed;
+use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 impl Group {
@@ -31,7 +32,17 @@ impl Group {
         path: Option<ReadPath>,
         what: Query,
     ) -> Result<Served<QueryResult>, ApiError> {
-        let here = |until| self.read_once(path, what.clone(), until);
+        let what = &what;
+        let here = |until| async move {
+            match what {
+                Query::Range(range)
+                    if range.revision > 0 && !matches!(range.keys, Keys::One(_)) =>
+                {
+                    Box::pin(self.read_past(path, range.clone(), until)).await
+                }
+                _ => self.read_once(path, what.clone(), until).await,
+            }
+        };
         let there = |node| Box::pin(self.read_at(node, origin, path, what.clone()));
         self.retry(origin, Kind::of_read(path), here, there).await
     }
@@ -77,6 +88,21 @@ impl Group {
     ) -> Result<Served<T>, ApiError> {
         let there = |node| self.ask_at(node, origin, Kind::Read, operation);
         self.retry(origin, Kind::Read, |_| pending(), there).await
+    }
+
+    /// An attempt to read an interval at a past revision. Even one page may take a walk over much of
+    /// the history, so the event loop only gives a copy of the store.
+    async fn read_past(
+        &self,
+        path: Option<ReadPath>,
+        range: Range,
+        until: Instant,
+    ) -> Attempt<Served<QueryResult>> {
+        let found = self.read_once(path, Query::All, until).await?;
+        let (store, served) = found.try_map(store_of)?.split();
+        let found = spawn_blocking(move || store.read(&range)).await;
+        let found = found.map_err(|_| ApiError::stopping())?;
+        Ok(served.with(QueryResult::Range(found)))
     }
 
     /// An attempt of a read at another node.
