@@ -104,6 +104,7 @@ impl std::error::Error for StoreError {}
 
 /// The result of one entry, which is the same on every replica. The request decides how much it
 /// contains about a key ([`crate::Detail`]).
+// A new variant goes last: the hashes in saved runs and links depend on the order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Answer {
@@ -158,13 +159,6 @@ pub enum Answer {
         /// The revision of the store afterwards: a new one if a key was removed.
         revision: u64,
     },
-    /// The step of an import is done.
-    Imported {
-        /// The revision of the store afterwards.
-        revision: u64,
-        /// Whether this entry has replaced all keys and leases of the store.
-        replaced: bool,
-    },
     /// The request was refused.
     Refused(StoreError),
     /// The session is open.
@@ -187,6 +181,13 @@ pub enum Answer {
     /// This build cannot read the entry. Nothing was done, but another build may do something, so a
     /// server must stop here.
     Malformed,
+    /// The step of an import is done.
+    Imported {
+        /// The revision of the store afterwards.
+        revision: u64,
+        /// Whether this entry has replaced all keys and leases of the store.
+        replaced: bool,
+    },
 }
 
 impl Answer {
