@@ -1,5 +1,5 @@
 //! A storm of the service that the server offers: nodes run with its options, and clients use
-//! leases, locks, lists, watches, transactions and compaction.
+//! leases, locks, lists, watches, transactions and compaction. In some seeds the leaders compact, too.
 //!
 //! | file        | content                                                                 |
 //! |-------------|-------------------------------------------------------------------------|
@@ -11,12 +11,14 @@
 //! | `writers`   | clients that check what becomes of a write that is forwarded            |
 //! | `forwarding`, `connections` | how the requests of owners and writers reach the leader |
 //! | `abandoned` | after healing: leases that nobody renews, while the leader changes      |
+//! | `cut_off`   | at last: no watch may stay open and silent at a node that is cut off    |
 //!
 //! These clients are not interventions, so a failing seed replays but has no link.
 
 mod abandoned;
 mod commands;
 mod connections;
+mod cut_off;
 mod forwarding;
 mod leases;
 mod lock_calls;
@@ -99,6 +101,9 @@ impl Clients {
         settle(world, self);
         if world.violation().is_none() {
             abandoned::play(world, self);
+        }
+        if world.violation().is_none() {
+            cut_off::play(world, self);
             world.check_everything();
         }
     }
@@ -129,7 +134,7 @@ impl Clients {
                     self.lockers.calls.lose(node);
                     self.forwarding.started(node);
                 }
-                NodeEvent::Installed => {}
+                NodeEvent::Installed | NodeEvent::KnowsLeader(_) => {}
             }
             self.watchers.observe(world.setup(), node, &event, store);
         }

@@ -246,11 +246,18 @@ impl<C> Replica<C> {
                 until,
             } => self.confirm(*ticket, *index, *until),
             Output::ReadFailed { ticket, why } => {
+                #[cfg(feature = "sabotage")]
+                self.deny_unknown_lease(*ticket);
                 self.finish(*ticket, Reply::Read(Err(ReadRefusal::Refused(*why))));
             }
             #[cfg(feature = "sabotage")]
             Output::Write(write) if broken!(self.options.fault, NoWaitForSync) => {
                 self.unsynced = Some(write.seq);
+            }
+            #[cfg(feature = "sabotage")]
+            Output::Leader { id: None, .. } if broken!(self.options.fault, HidesLostLeader) => {
+                self.sent.forget();
+                return self.poll();
             }
             Output::Leader { .. } => self.sent.forget(),
             Output::TakeSnapshot { at_least } => self.snapshot_is_due(*at_least),

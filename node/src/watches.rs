@@ -135,6 +135,10 @@ impl<R: Clone> OpenWatches<R> {
 
     /// The store in which a watch finds its next events, with [`Watch::read`].
     pub fn source(&mut self, id: u64, watch: &mut Watch) -> Arc<Store> {
+        #[cfg(feature = "sabotage")]
+        if broken!(self.fault, WatchStartsEarly) {
+            crate::replica::sabotage::start_at_waking_change(&mut self.waiting, id, watch);
+        }
         self.waiting.resume(id, watch);
         #[cfg(feature = "sabotage")]
         crate::replica::sabotage::misplace_watch(self.fault, watch, &self.store);

@@ -16,6 +16,8 @@ pub enum NodeEvent {
     Installed,
     /// It has applied this command, with this answer.
     Applied(Payload, Answer),
+    /// It has told its driver whether it knows a leader.
+    KnowsLeader(bool),
     /// It has replied to the [`World::call`](crate::World::call) with this number.
     Replied(u64, Reply),
 }

@@ -52,7 +52,7 @@ pub(super) const IN_FILES: [Planted<FileFault>; 5] = [
     ),
 ];
 
-pub(super) const PLANTED: [Planted<Fault>; 29] = [
+pub(super) const PLANTED: [Planted<Fault>; 33] = [
     planted(
         Fault::NoWaitForSync,
         "ack-before-sync",
@@ -92,6 +92,11 @@ pub(super) const PLANTED: [Planted<Fault>; 29] = [
         Fault::RenewsAfterStepDown,
         "lease-after-step-down",
         "A renewal is acknowledged after the leader has stepped down.",
+    ),
+    planted(
+        Fault::GoneAfterStepDown,
+        "lease-gone-after-step-down",
+        "A leader that steps down tells a waiting renewal \"no such lease\" if its own store lacks it.",
     ),
     planted(
         Fault::LateRenewal,
@@ -157,6 +162,21 @@ pub(super) const PLANTED: [Planted<Fault>; 29] = [
         Fault::WatchMovesBack,
         "watch-repeats",
         "A watch that is ahead of its node, as after a reconnect, is moved back.",
+    ),
+    planted(
+        Fault::WatchStartsEarly,
+        "watch-starts-early",
+        "A watch that starts in the future gets older events.",
+    ),
+    planted(
+        Fault::CompactedDeletionLost,
+        "watch-loses-deletion",
+        "A watch loses the deletion at the compacted revision.",
+    ),
+    planted(
+        Fault::HidesLostLeader,
+        "watch-falls-silent",
+        "A node that is cut off does not report that its leader is lost, so its watches stay open and silent.",
     ),
     planted(
         Fault::SilentGap,

@@ -188,6 +188,7 @@ forward-nothing-done all service no_refusal_makes_up_for_an_attempt_that_may_hav
 forward-wrong-caller all service replies_find_their_callers_in_any_order_and_once
 lease-follower-renews all service the_storm_notices_every_planted_fault
 lease-after-step-down all service a_node_that_has_stepped_down_says_nothing_about_the_times_of_leases
+lease-gone-after-step-down all service the_storm_notices_every_planted_fault
 lease-late-renewal all service a_late_renewal_learns_of_the_end_when_that_is_committed
 lease-before-note all service only_the_first_renewal_of_a_term_waits_for_the_log
 lease-after-times all service a_renewal_after_the_times_of_a_hand_over_waits_for_another_note
@@ -201,6 +202,9 @@ lease-no-grace all service time_without_a_leader_does_not_count
 watch-misses-snapshot all service the_storm_notices_every_planted_fault
 watch-early-progress all service the_storm_notices_every_planted_fault
 watch-repeats all service the_storm_notices_every_planted_fault
+watch-starts-early all service the_storm_notices_every_planted_fault
+watch-loses-deletion all service the_storm_notices_every_planted_fault
+watch-falls-silent all service the_storm_notices_every_planted_fault
 watch-silent-gap all service a_reader_that_stalls_holds_no_copy_for_good
 watch-overtaken all service a_compaction_takes_nothing_from_a_watch_that_had_caught_up
 watch-once-a-turn all service a_compaction_takes_nothing_from_a_watch_that_had_caught_up

@@ -90,7 +90,7 @@ fn hand_over(world: &mut World, clients: &mut Clients, restarts: bool) {
 }
 
 /// Does something if it is possible now.
-fn act(world: &mut World, clients: &mut Clients, what: Intervention) {
+pub(super) fn act(world: &mut World, clients: &mut Clients, what: Intervention) {
     if world.act(&what).is_ok() {
         clients.look(world);
     }
@@ -101,7 +101,7 @@ fn wait(world: &mut World, clients: &mut Clients, time: u64) {
 }
 
 /// Plays until a condition holds; false if it does not hold in time.
-fn play_until(
+pub(super) fn play_until(
     world: &mut World,
     clients: &mut Clients,
     time: u64,

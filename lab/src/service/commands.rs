@@ -5,13 +5,19 @@
 
 use crate::linear::UNRECORDED;
 use raftwerk_kv::{
-    Command, Compare, Keys, Operation, Payload, Put, Range, Relation, Target, Transaction,
+    Command, Compare, Keys, MAX_SHORT_KEY_BYTES, Operation, Payload, Put, Range, Relation, Target,
+    Transaction,
 };
 use raftwerk_sim::{Purpose, Stream, Watch, World};
 
 /// Few keys and leases collide often.
 const KEYS: u64 = 5;
 const LEASES: u64 = 3;
+
+/// From this revision on, some transactions compare a long key. That takes request format 6, after
+/// which the leaders compact the history, too. Only one seed in five does so, because faults of
+/// locks then take far more seeds to show.
+const LONG_KEY_FROM: u64 = 40;
 
 /// Gives commands to clients that pause.
 pub(super) struct Commands(Stream);
@@ -22,7 +28,8 @@ impl Watch for Commands {
         if world.is_idle(client) && self.0.below(8) == 0 {
             let node = self.0.within(1, world.setup().nodes);
             let revision = world.store(node).map_or(1, |store| store.revision());
-            world.submit(client, node, UNRECORDED, self.command(revision));
+            let command = self.command(world.setup().seed, revision);
+            world.submit(client, node, UNRECORDED, command);
         }
     }
 }
@@ -32,7 +39,7 @@ impl Commands {
         Commands(Stream::new(seed, Purpose::Course, 20))
     }
 
-    fn command(&mut self, revision: u64) -> Command {
+    fn command(&mut self, seed: u64, revision: u64) -> Command {
         match self.0.below(12) {
             0 | 6 => Command::Compact {
                 revision: self.0.within(revision.saturating_sub(4), revision + 4),
@@ -46,13 +53,20 @@ impl Commands {
             },
             _ => Command::Transaction(Transaction {
                 compares: vec![Compare {
-                    keys: Keys::One(key(self.0.below(KEYS))),
+                    keys: Keys::One(self.compared_key(seed % 5 == 2 && revision >= LONG_KEY_FROM)),
                     relation: Relation::Equal,
                     target: Target::Version(0),
                 }],
                 success: self.branch(),
                 failure: self.branch(),
             }),
+        }
+    }
+
+    fn compared_key(&mut self, may_be_long: bool) -> Payload {
+        match self.0.below(KEYS) {
+            0 if may_be_long => vec![b'k'; MAX_SHORT_KEY_BYTES + 1].into(),
+            number => key(number),
         }
     }
 

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
-    let mut totals = [0; 18];
+    let mut totals = [0; 19];
     for seed in 0..20 {
         let mut world = World::new(&setup(seed));
         let mut clients = Clients::new(&world);
@@ -28,6 +28,7 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
             watches.fragments,
             watches.resumed,
             watches.compacted,
+            watches.by_leaders,
             world.counts().installs,
             struck("freeze"),
             struck("disk hangs"),
@@ -38,11 +39,14 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
     assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
 }
 
-/// In this seed a batch of the store mostly takes longer than clients wait.
+/// Every batch of the store takes longer than clients wait at first.
 #[test]
 fn a_slow_store_grants_the_last_leases() {
-    let mut world = World::new(&setup(1821));
-    play(&mut world, 20_000);
+    let mut setup = setup(12);
+    (setup.host.apply_min, setup.host.apply_max) = (400_000, 400_000);
+    setup.patience.attempt = 200_000;
+    let mut world = World::new(&setup);
+    play(&mut world, 4_000);
     assert_eq!(world.violation(), None);
 }
 

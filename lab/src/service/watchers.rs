@@ -5,7 +5,7 @@
 
 use super::model::{Model, Position};
 use crate::linear::UNRECORDED;
-use raftwerk_kv::{Answer, Compacted, Keys, Store, Watch};
+use raftwerk_kv::{Answer, Compacted, Keys, Request, Store, Watch};
 use raftwerk_node::watches::{OpenWatches, WatchRefusal};
 use raftwerk_sim::{NodeEvent, Purpose, Setup, Stream, World};
 
@@ -26,6 +26,8 @@ pub(super) struct WatchCounts {
     pub resumed: u64,
     /// Watches that compaction overtook.
     pub compacted: u64,
+    /// Compactions that a leader has proposed by itself, counted at each node.
+    pub by_leaders: u64,
 }
 
 /// The clients, and the watches of the nodes.
@@ -47,6 +49,8 @@ struct Node {
     changed: bool,
     /// Counts compactions. A snapshot counts for more than a watch has to survive.
     compactions: u64,
+    /// What its replica has said last. Without a leader the server ends quiet watches.
+    knows_leader: bool,
 }
 
 #[derive(Debug)]
@@ -79,6 +83,7 @@ impl Watchers {
             store: Store::new(),
             changed: false,
             compactions: 0,
+            knows_leader: false,
         };
         Watchers {
             counts: WatchCounts::default(),
@@ -95,7 +100,7 @@ impl Watchers {
         let node = &mut self.nodes[at];
         match event {
             NodeEvent::Started => {
-                node.watches = no_watches(setup);
+                (node.watches, node.knows_leader) = (no_watches(setup), false);
                 for client in &mut self.clients {
                     let lost = client.connection.take_if(|one| one.node == at);
                     self.counts.resumed += u64::from(lost.is_some());
@@ -105,11 +110,24 @@ impl Watchers {
             NodeEvent::Applied(command, answer) => {
                 node.watches.prepare(&node.store, store.applied(), command);
                 node.watches.note(&store);
-                node.compactions += u64::from(matches!(answer, Answer::Compacted { .. }));
+                if matches!(answer, Answer::Compacted { .. }) {
+                    node.compactions += 1;
+                    // Clients have sessions.
+                    let is_own = Request::decode(command).is_ok_and(|one| one.session.is_none());
+                    self.counts.by_leaders += u64::from(is_own);
+                }
+            }
+            NodeEvent::KnowsLeader(knows) => {
+                node.knows_leader = *knows;
+                return;
             }
             NodeEvent::Replied(..) => return,
         }
         (node.store, node.changed) = (store, true);
+    }
+
+    pub fn knows_leader(&self, node: u64) -> bool {
+        self.nodes[node as usize - 1].knows_leader
     }
 
     /// Ends the turn of the nodes.

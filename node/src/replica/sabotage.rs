@@ -1,10 +1,11 @@
 //! Rules that a replica or a node can be made to break, to prove that the simulator's checks notice.
 
 use super::Replica;
-use crate::request::Subject;
+use crate::request::{ReadPermit, Reply, Subject};
+use crate::waiting::Stage;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Index, Payload, Ticket, Time};
-use raftwerk_kv::{Request, SessionTag, Store, Watch};
+use raftwerk_kv::{Change, Request, SessionTag, Store, Watch, Watchers};
 use std::collections::VecDeque;
 
 /// A broken rule. `lab/SABOTAGE.md` says which check notices each.
@@ -26,6 +27,8 @@ pub enum Fault {
     FollowerRenews,
     /// A renewal is acknowledged after the leader has stepped down.
     RenewsAfterStepDown,
+    /// A leader that steps down tells a waiting renewal "no such lease" if its own store lacks it.
+    GoneAfterStepDown,
     /// A renewal is acknowledged although the end of the lease is in the log.
     LateRenewal,
     /// The first renewal of a term is acknowledged before its note is committed.
@@ -52,6 +55,12 @@ pub enum Fault {
     ProgressOvertakes,
     /// A watch that is ahead of the store is moved back to it.
     WatchMovesBack,
+    /// A watch that starts in the future reads from the first change that wakes it.
+    WatchStartsEarly,
+    /// A watch that starts at the revision of a compaction misses its deletions.
+    CompactedDeletionLost,
+    /// The driver does not learn that the leader is lost, so it ends no watch.
+    HidesLostLeader,
     /// A watch goes on behind a compaction without an error.
     SilentGap,
     /// No copy of the store is kept for watches that a compaction overtakes.
@@ -114,12 +123,42 @@ pub(crate) fn misplace_watch(fault: Option<Fault>, watch: &mut Watch, store: &St
         Some(Fault::SilentGap) => watch.skip_to(store.compacted_revision()),
         // While all watches are quiet, the store is empty.
         Some(Fault::WatchMovesBack) if (2..watch.progress()).contains(&store.revision()) => {
-            let mut back = Watch::new(watch.keys.clone(), store.revision());
-            (back.puts, back.deletes, back.previous) = (watch.puts, watch.deletes, watch.previous);
-            *watch = back;
+            *watch = moved_to(watch, store.revision());
+        }
+        Some(Fault::CompactedDeletionLost) if is_before_compacted_deletion(watch, store) => {
+            watch.skip_to(store.oldest_revision());
         }
         _ => {}
     }
+}
+
+/// Ends the wait of a watch, and moves it to the change that woke it, even if it starts later.
+pub(crate) fn start_at_waking_change(waiting: &mut Watchers, id: u64, watch: &mut Watch) {
+    let mut woken = moved_to(watch, 0);
+    let quiet = waiting.quiet();
+    waiting.resume(id, &mut woken);
+    let was_woken = waiting.quiet() == quiet;
+    if was_woken && (1..watch.progress()).contains(&woken.progress()) {
+        *watch = woken;
+    } else {
+        watch.skip_to(woken.progress());
+    }
+}
+
+fn moved_to(watch: &Watch, after: u64) -> Watch {
+    let mut moved = Watch::new(watch.keys.clone(), after);
+    (moved.puts, moved.deletes, moved.previous) = (watch.puts, watch.deletes, watch.previous);
+    moved
+}
+
+/// Whether the next revision of a watch is that of the last compaction, and only deleted keys.
+fn is_before_compacted_deletion(watch: &Watch, store: &Store) -> bool {
+    let is_deletion = |change: &Change| matches!(change, Change::Deleted { .. });
+    store.keeps_versions()
+        && watch.progress() + 1 == store.oldest_revision()
+        && store
+            .changes_after(watch.progress(), 1)
+            .is_ok_and(|next| next.items.iter().all(is_deletion))
 }
 
 impl<C> Replica<C> {
@@ -135,6 +174,17 @@ impl<C> Replica<C> {
         broken!(self.options.fault, FollowerRenews)
             && matches!(subject, Subject::Renewal(_))
             && self.raft.view().role() != Role::Leader
+    }
+
+    /// Answers a renewal that the core has not confirmed, if the store lacks its lease.
+    pub(super) fn deny_unknown_lease(&mut self, ticket: Ticket) {
+        if broken!(self.options.fault, GoneAfterStepDown)
+            && let Some(Stage::Reading(Subject::Renewal(id))) = self.waiting.stage(ticket)
+            && self.store.lease(*id).is_none()
+        {
+            let (index, lease, age) = (self.applied, None, None);
+            self.finish(ticket, Reply::Read(Ok(ReadPermit { index, lease, age })));
+        }
     }
 
     /// The command as the store sees it: without its session, if this replica executes it again.

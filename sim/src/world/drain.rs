@@ -137,10 +137,15 @@ impl World {
                 }
             }
             Output::Discard { meta } => node.disk.discard(&meta),
+            Output::Leader { id, .. } => {
+                if let Some(store) = node.store() {
+                    let knows = || NodeEvent::KnowsLeader(id.is_some());
+                    self.checks.node_events.add(node.id, store, knows);
+                }
+            }
             Output::Apply { .. }
             | Output::Settled { .. }
             | Output::ReadFailed { .. }
-            | Output::Leader { .. }
             | Output::Members { .. }
             | Output::TakeSnapshot { .. } => {}
         }
