@@ -30,7 +30,10 @@ impl Log {
     fn import(&mut self, id: u64, step: ImportStep) -> Result<(), StoreError> {
         let answer = self.submit(Command::Import { id, step });
         assert_eq!(Answer::decode(&answer.encode()).as_ref(), Ok(&answer));
-        assert_eq!(Store::decode(&self.store.encode()).unwrap(), self.store);
+        assert_eq!(
+            Store::decode(&self.store.encode()).expect("its own snapshot"),
+            self.store
+        );
         match answer {
             Answer::Imported { .. } => Ok(()),
             Answer::Refused(error) => Err(error),
