@@ -84,7 +84,7 @@ impl Clients {
             commands: Some(Commands::new(seed)),
             owners: (0..OWNERS).map(|number| Owner::new(seed, number)).collect(),
             lockers: Lockers::new(seed),
-            watchers: Watchers::new(world.setup()),
+            watchers: Watchers::new(seed),
             writers: Writers::new(seed),
             forwarding: Forwarding::new(seed),
             leases: LeaseJudge::default(),
@@ -136,9 +136,8 @@ impl Clients {
                 }
                 NodeEvent::Installed | NodeEvent::KnowsLeader(_) => {}
             }
-            self.watchers.observe(world.setup(), node, &event, store);
+            self.watchers.observe(node, &event);
         }
-        self.watchers.publish();
         self.lockers.check(world, self.leases.newest());
     }
 }

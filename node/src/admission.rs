@@ -12,6 +12,7 @@
 //! | `greeting`   | whether two nodes may talk, and the reasons for a refusal                |
 //! | `takes_part` | whether a node may have lost its data; `outside` says so in words        |
 //! | `levels`     | what may be proposed while the members run different versions            |
+//! | `peer_set`   | which nodes a node stays in touch with, and when a removed one leaves    |
 //!
 //! The server drives them in `raftwerk_peers` and `raftwerk_server::join`, and the laboratory in its
 //! storm of joining and leaving.
@@ -21,6 +22,7 @@ mod greeting;
 pub mod joining;
 mod levels;
 mod outside;
+mod peer_set;
 mod start;
 mod takes_part;
 mod used_ids;
@@ -29,6 +31,7 @@ pub use founding::{Newcomer, Plan};
 pub use greeting::{Refusal, check_greeting};
 pub use levels::{FIRST_LEVEL, Levels, level_of};
 pub use outside::{Outside, REMOVED};
+pub use peer_set::PeerSet;
 pub use start::{Joining, Start, asks_to_join, first_log};
 pub use takes_part::{Admission, Disks, MAX_MET};
 pub use used_ids::UsedIds;

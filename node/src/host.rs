@@ -1,8 +1,12 @@
 //! What a replica needs to know from its driver, and what the driver may observe.
 
 use crate::retention::{CompactionCause, Retention};
-use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
+use crate::settings::Settings;
+use crate::watches::OpenWatches;
+use raftwerk_core::{Members, NodeId, Payload, Raft, Span, Ticket};
 use raftwerk_kv::{Answer, Store};
+use std::ops::DerefMut;
+use std::sync::Arc;
 
 /// How a replica starts and behaves. The default does everything at once and by itself, which is
 /// easiest to follow in a lesson.
@@ -10,6 +14,10 @@ use raftwerk_kv::{Answer, Store};
 pub struct Options {
     /// The node that holds this replica. In a range, it differs from the id of the replica.
     pub node: u64,
+    /// Its group: 0 for `main`, or that of a range.
+    pub group: u32,
+    /// How often the leader of a range renews its report.
+    pub report_interval: Span,
     /// Tickets continue after this one, so that a trace can tell those of two lives apart.
     pub last_ticket: u64,
     /// The store is behind what it held before the last restart.
@@ -63,7 +71,14 @@ pub enum Accepted {
 
 /// The node around a replica. No method may block. The defaults describe a cluster of one group
 /// whose nodes all run this version.
+///
+/// The replica keeps the settings and the watches of its group up to date, but it borrows both from its
+/// host. The readers of watches share them, and a program that has neither, such as the page, need not
+/// contain their code.
 pub trait Host {
+    /// What the host needs to wake the reader of a watch.
+    type Reader: Clone;
+
     /// Whether the disk is so full that it must take no more writes of clients.
     fn is_disk_full(&self) -> bool;
 
@@ -109,11 +124,19 @@ pub trait Host {
     /// The core has accepted a request under this ticket.
     fn accepted(&mut self, _raft: &Raft, _ticket: Ticket, _what: Accepted) {}
 
-    /// A committed command is next. Returns whether the store executes it, which must be the same
-    /// on every replica.
-    fn admit(&mut self, _store: &Store, _index: u64, _command: &[u8]) -> bool {
-        true
+    /// In `main`: the settings, which begin as those of the store. They decide which commands the store
+    /// executes.
+    fn settings(&mut self) -> Option<&mut Arc<Settings>> {
+        None
     }
+
+    /// The open watches.
+    fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<Self::Reader>>> {
+        None::<&mut OpenWatches<Self::Reader>>
+    }
+
+    /// A watch has something new to read.
+    fn wake(&mut self, _reader: Self::Reader) {}
 
     /// The store has executed a command.
     fn applied(&mut self, _store: &Store, _command: &[u8], _answer: &Answer) {}

@@ -4,6 +4,7 @@ mod admin;
 mod applying;
 mod compaction;
 mod leases;
+mod range;
 mod reads;
 #[cfg(feature = "sabotage")]
 pub(crate) mod sabotage;
@@ -31,7 +32,7 @@ use std::collections::VecDeque;
 pub enum Input {
     /// A message of a peer has arrived.
     Message(Message),
-    /// [`Replica::deadline`] has passed.
+    /// [`Replica::timer`] is due.
     Deadline,
     /// Fire this timer now, although it is not due.
     Fire(Timer),
@@ -76,7 +77,7 @@ pub enum Halt {
 /// 3. [`apply`](Self::apply) what is committed, or [`install`](Self::install) a snapshot. This may
 ///    also happen later, or in parts. It is an input, so go back to 2.
 /// 4. [`serve`](Self::serve), and deliver every [`poll_reply`](Self::poll_reply).
-/// 5. [`begin_snapshot`](Self::begin_snapshot).
+/// 5. [`publish`](Self::publish), [`begin_snapshot`](Self::begin_snapshot), and [`report`](Self::report).
 #[derive(Clone, Debug)]
 pub struct Replica<C> {
     options: Options,
@@ -102,6 +103,8 @@ pub struct Replica<C> {
     compacting: Index,
     sent: applying::LastSent,
     snapshots: snapshots::SnapshotWork,
+    /// When the leader of a range renews its report.
+    report_due: Time,
     /// The store has not caught up yet with what it held before the last restart.
     starting: bool,
     halted: Option<Halt>,
@@ -138,6 +141,7 @@ impl<C> Replica<C> {
             compacting: Index(0),
             sent: applying::LastSent::default(),
             snapshots: snapshots::SnapshotWork::default(),
+            report_due: Time(0),
             starting: options.starting,
             halted: None,
             #[cfg(feature = "sabotage")]
@@ -151,7 +155,7 @@ impl<C> Replica<C> {
     pub fn input(&mut self, now: Time, input: Input) {
         match input {
             Input::Message(message) => self.raft.receive(now, message),
-            Input::Deadline => self.raft.expire(now),
+            Input::Deadline => self.expire(now),
             Input::Fire(timer) => self.raft.fire(now, timer),
             Input::Link(peer, up) => self.raft.link(now, peer, up),
             Input::Persisted(seq) => self.raft.persisted(now, seq),
@@ -166,6 +170,16 @@ impl<C> Replica<C> {
             Input::SnapshotDamaged => self.snapshots.wanted = true,
             Input::Staged(lane, meta) => self.raft.staged(now, lane, meta),
             Input::Streamed(to, lane, outcome) => self.raft.streamed(now, to, lane, outcome),
+        }
+    }
+
+    fn expire(&mut self, now: Time) {
+        let is_beat = now >= self.shared_beat();
+        if is_beat {
+            self.raft.fire(now, Timer::Heartbeat);
+        }
+        if !is_beat || now >= self.raft.deadline() {
+            self.raft.expire(now);
         }
     }
 
@@ -259,7 +273,10 @@ impl<C> Replica<C> {
                 self.sent.forget();
                 return self.poll();
             }
-            Output::Leader { .. } => self.sent.forget(),
+            Output::Leader { .. } => {
+                self.sent.forget();
+                self.report_due = Time(0);
+            }
             Output::TakeSnapshot { at_least } => self.snapshot_is_due(*at_least),
             Output::Write(_)
             | Output::Stream { .. }
@@ -329,10 +346,16 @@ impl<C> Replica<C> {
 
     // ------------------------------------------------------------------ state
 
-    /// When the replica needs its next turn, with [`Input::Deadline`].
+    /// When the replica needs its next turn.
     #[must_use]
     pub fn deadline(&self) -> Time {
-        self.raft.deadline().min(self.gathering.due())
+        self.timer().min(self.gathering.due())
+    }
+
+    /// When it needs [`Input::Deadline`]. Before that, the input only costs time.
+    #[must_use]
+    pub fn timer(&self) -> Time {
+        self.raft.deadline().min(self.shared_beat())
     }
 
     /// The core.

@@ -80,6 +80,12 @@ impl Settings {
         }
     }
 
+    /// The revision of the settings in a store.
+    #[must_use]
+    pub fn revision_in(store: &Store) -> u64 {
+        store.settings().map_or(0, |(revision, _)| *revision)
+    }
+
     /// Whether the store of `main`, whose settings these are, may apply an entry: see [`admits`].
     #[must_use]
     pub fn admit(&self, entry: &[u8], store: &Store) -> bool {

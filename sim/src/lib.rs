@@ -75,7 +75,7 @@ pub use faults::FaultCounts;
 pub use heal::{HEALING_EVENTS, HEALING_TIME, heal, heal_watched};
 pub use history::{BranchInfo, History, Messages, Passage, PassageEnd, Sent};
 pub use intervention::{Intervention, Op};
-pub use node_events::NodeEvent;
+pub use node_events::{HostState, NodeEvent};
 pub use picture::PeerFlight;
 pub use recording::{
     Deed, IN_ADDRESS, Line, MAX_FILE, MAX_REMARK, Moment, Progress, Recording, Remark, seal, text,

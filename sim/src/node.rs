@@ -13,7 +13,7 @@ use crate::clock::Clock;
 use crate::disk::{Disk, SyncResult};
 use crate::faults::{Class, FaultCounts};
 use crate::network::Flight;
-use crate::node_events::LABORATORY;
+use crate::node_events::{HostState, LABORATORY, LabOnly};
 use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{DiskModel, HostModel, Setup};
@@ -53,6 +53,8 @@ pub(crate) struct Node {
     pub clock: Clock,
     /// `None` while crashed.
     pub replica: Option<Box<SimReplica>>,
+    /// Only a node that runs as a server has one.
+    pub host_state: LabOnly<Box<HostState>>,
     pub disk: Disk,
     /// The last entry of the current batch, and when that is done.
     applying: u64,
@@ -113,6 +115,7 @@ impl Node {
             presence,
             clock: Clock::default(),
             replica: None,
+            host_state: LabOnly::default(),
             disk: Disk::new(durable).lying(setup.disk.lies),
             applying: 0,
             apply_at: NEVER,
@@ -160,6 +163,8 @@ impl Node {
             options.starting &= !raft.recall(applied);
         }
         let replica = Replica::new(raft, store.unwrap_or_default(), options);
+        let host_state = || Box::new(HostState::new(setup, replica.store()));
+        self.host_state = LabOnly::new(|| setup.as_server.then(host_state));
         self.applying = replica.applied().0;
         self.replica = Some(Box::new(replica));
         self.condition = NodeCondition::Up;
@@ -200,6 +205,7 @@ impl Node {
         };
         Options {
             node: self.id,
+            group: setup.group,
             last_ticket: self.last_ticket,
             starting: setup.as_server && now > 0,
             #[cfg(feature = "sabotage")]

@@ -1,11 +1,18 @@
-//! What replicas do, recorded for a laboratory. Its clients keep leases and watches, which the page
-//! has no room for.
+//! What replicas do and what their hosts keep for them, for a laboratory. Its clients have leases,
+//! watches and rights, which the page has no room for.
 
+use crate::setup::Setup;
 use raftwerk_kv::{Answer, Payload, Store};
 use raftwerk_node::Reply;
+use raftwerk_node::settings::Settings;
+use raftwerk_node::watches::OpenWatches;
+use std::sync::Arc;
 
 /// The page has no laboratory, so it need not contain what only that uses.
 pub(crate) const LABORATORY: bool = cfg!(not(target_family = "wasm"));
+
+/// Most open watches of a node.
+const MAX_WATCHES: usize = 8;
 
 /// Something that a replica has done.
 #[derive(Clone, Debug)]
@@ -22,38 +29,71 @@ pub enum NodeEvent {
     Replied(u64, Reply),
 }
 
-/// The events that nobody has taken yet.
-#[derive(Debug, Default)]
-pub(crate) struct NodeEvents {
-    on: bool,
-    events: Vec<(u64, NodeEvent, Store)>,
+/// What the host of a replica keeps for it.
+#[derive(Clone, Debug)]
+pub struct HostState {
+    /// The settings, as far as the replica has applied them.
+    pub settings: Arc<Settings>,
+    /// The open watches. A reader is a number that the laboratory chooses.
+    pub watches: OpenWatches<usize>,
+    /// The readers that the replica has woken, until the laboratory takes them.
+    pub woken: Vec<usize>,
 }
 
-impl Clone for NodeEvents {
-    /// Written out, so that the page does not contain the code that copies events.
-    fn clone(&self) -> NodeEvents {
-        let mut copy = NodeEvents::new(self.on);
-        if LABORATORY {
-            copy.events = self.events.clone();
+impl HostState {
+    /// That of a node that starts with this store.
+    pub(crate) fn new(_setup: &Setup, store: &Store) -> HostState {
+        let watches = OpenWatches::new(MAX_WATCHES);
+        #[cfg(feature = "sabotage")]
+        let watches = watches.with_fault(_setup.planted);
+        HostState {
+            settings: Arc::new(Settings::of(store)),
+            watches,
+            woken: Vec::new(),
         }
-        copy
     }
 }
+
+/// A value that only a laboratory may have. In the page it has no size, so the page does not contain
+/// the code that makes, copies or drops it.
+#[derive(Clone, Debug)]
+pub(crate) struct LabOnly<T>([Option<T>; LABORATORY as usize]);
+
+impl<T> Default for LabOnly<T> {
+    fn default() -> LabOnly<T> {
+        LabOnly::new(|| None)
+    }
+}
+
+impl<T> LabOnly<T> {
+    pub fn new(make: impl Fn() -> Option<T>) -> LabOnly<T> {
+        LabOnly(std::array::from_fn(
+            |_| if LABORATORY { make() } else { None },
+        ))
+    }
+
+    pub fn get(&mut self) -> Option<&mut T> {
+        self.0.first_mut()?.as_mut()
+    }
+}
+
+/// The events that nobody has taken yet.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NodeEvents(LabOnly<Vec<(u64, NodeEvent, Store)>>);
 
 impl NodeEvents {
     /// A record that stays empty unless it is on.
     pub fn new(on: bool) -> NodeEvents {
-        let events = Vec::new();
-        NodeEvents { on, events }
+        NodeEvents(LabOnly::new(|| on.then(Vec::new)))
     }
 
     pub fn add(&mut self, node: u64, store: &Store, event: impl FnOnce() -> NodeEvent) {
-        if LABORATORY && self.on {
-            self.events.push((node, event(), store.clone()));
+        if LABORATORY && let Some(events) = self.0.get() {
+            events.push((node, event(), store.clone()));
         }
     }
 
     pub fn take(&mut self) -> Vec<(u64, NodeEvent, Store)> {
-        std::mem::take(&mut self.events)
+        self.0.get().map(std::mem::take).unwrap_or_default()
     }
 }

@@ -69,6 +69,9 @@ pub struct Setup {
     /// ([`World::take_node_events`](crate::World::take_node_events)).
     #[serde(default)]
     pub as_server: bool,
+    /// The range whose replicas these nodes are, if they run as servers; otherwise 0.
+    #[serde(skip)]
+    pub group: u32,
     /// A rule that some nodes break, to prove that a check notices.
     #[cfg(feature = "sabotage")]
     #[serde(default)]
@@ -286,6 +289,7 @@ impl Setup {
             faults: FaultPlan::default(),
             workload: Workload::default(),
             as_server: false,
+            group: 0,
             #[cfg(feature = "sabotage")]
             sabotage: None,
             #[cfg(feature = "sabotage")]

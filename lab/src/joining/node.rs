@@ -9,7 +9,7 @@ use raftwerk_core::{
 use raftwerk_kv::{Answer, Store};
 use raftwerk_node::admission::joining::{Assignment, has_removed, is_committed};
 use raftwerk_node::admission::{
-    Admission, Levels, Refusal, Start, UsedIds, asks_to_join, check_greeting, level_of,
+    Admission, Levels, PeerSet, Refusal, Start, UsedIds, asks_to_join, check_greeting, level_of,
 };
 use raftwerk_node::members::Objection;
 use raftwerk_node::{AdminOutcome, Host, Input, Options, Replica, Reply, Request, WriteOutcome};
@@ -34,7 +34,7 @@ pub(super) struct Node {
     pub replica: Replica<Caller>,
     pub host: NodeHost,
     pub admission: Admission,
-    removed: bool,
+    peer_set: PeerSet,
     /// It asks to be added until that is committed.
     asks_to_join: bool,
     unsynced: Vec<Write>,
@@ -49,6 +49,8 @@ pub(super) struct NodeHost {
 }
 
 impl Host for NodeHost {
+    type Reader = ();
+
     fn is_disk_full(&self) -> bool {
         false
     }
@@ -134,7 +136,7 @@ impl Node {
 
     fn notes(&self) -> Notes {
         Notes {
-            removed: self.removed,
+            removed: self.peer_set.is_removed(),
             forgot: self.admission.forgot(),
             levels: self.host.levels.peers().clone(),
             used: self.host.used.clone(),
@@ -147,6 +149,10 @@ impl Node {
         self.replica.advance(now, &mut self.host);
         loop {
             while let Some(output) = self.replica.poll() {
+                let view = self.replica.raft().view();
+                if let Some(is_removed) = self.peer_set.observe(now, view, &output) {
+                    self.admission.note_removed(is_removed);
+                }
                 match output {
                     Output::Write(write) => self.unsynced.push(write),
                     Output::Send(message) => messages.push(message),
@@ -165,10 +171,6 @@ impl Node {
                     } => {
                         let me = NodeId(self.identity.id);
                         self.asks_to_join &= !(committed && membership.members.contains(me));
-                    }
-                    Output::Removed => {
-                        self.removed = true;
-                        self.admission.note_removed(true);
                     }
                     _ => {}
                 }
@@ -211,7 +213,7 @@ impl Storm {
                 proposed: Vec::new(),
             },
             admission,
-            removed: notes.removed,
+            peer_set: PeerSet::new(notes.removed),
             unsynced: Vec::new(),
         };
         if node.admission.has_forgotten() {
@@ -339,7 +341,7 @@ impl Storm {
         // A removed node only answers.
         let leads = self.machines[from]
             .node()
-            .filter(|node| !node.removed)?
+            .filter(|node| !node.peer_set.is_removed())?
             .leads();
         self.greet(from, to, false)?;
         let peer = self.greet(to, from, leads)?;

@@ -1,13 +1,14 @@
 //! Clients that watch keys on any node, and resume on another when theirs crashes.
 //!
-//! Each node has [`OpenWatches`], which are fed and read as in the server. A client reads at its own
+//! Each replica keeps its open watches up to date. A client reads from them as in the server, at its own
 //! pace, and `model` decides whether what it gets is right.
 
 use super::model::{Model, Position};
 use crate::linear::UNRECORDED;
 use raftwerk_kv::{Answer, Compacted, Keys, Request, Store, Watch};
-use raftwerk_node::watches::{OpenWatches, WatchRefusal};
-use raftwerk_sim::{NodeEvent, Purpose, Setup, Stream, World};
+use raftwerk_node::watches::WatchRefusal;
+use raftwerk_sim::{HostState, NodeEvent, Purpose, Stream, World};
+use std::collections::BTreeMap;
 
 const CLIENTS: u64 = 4;
 /// Events of the world from the turn of one client to that of the next.
@@ -30,23 +31,19 @@ pub(super) struct WatchCounts {
     pub by_leaders: u64,
 }
 
-/// The clients, and the watches of the nodes.
+/// The clients. The reader of a watch is the place of its client.
 #[derive(Debug)]
 pub(super) struct Watchers {
     pub counts: WatchCounts,
     clients: Vec<Client>,
-    nodes: Vec<Node>,
+    /// The nodes that have started.
+    nodes: BTreeMap<u64, Node>,
     draw: Stream,
     next_turn: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Node {
-    /// A reader is the place of its client.
-    watches: OpenWatches<usize>,
-    store: Store,
-    /// The store has changed since it was published.
-    changed: bool,
     /// Counts compactions. A snapshot counts for more than a watch has to survive.
     compactions: u64,
     /// What its replica has said last. Without a leader the server ends quiet watches.
@@ -61,8 +58,7 @@ struct Client {
 
 #[derive(Debug)]
 struct Connection {
-    /// The place of the node.
-    node: usize,
+    node: u64,
     id: u64,
     watch: Watch,
     /// It has caught up, and was not woken since.
@@ -72,73 +68,46 @@ struct Connection {
 }
 
 impl Watchers {
-    pub fn new(setup: &Setup) -> Watchers {
-        let mut draw = Stream::new(setup.seed, Purpose::Watch, 0);
+    pub fn new(seed: u64) -> Watchers {
+        let mut draw = Stream::new(seed, Purpose::Watch, 0);
         let client = |_| Client {
             position: Position::new(request(&mut draw, 1)),
             connection: None,
         };
-        let node = |_| Node {
-            watches: no_watches(setup),
-            store: Store::new(),
-            changed: false,
-            compactions: 0,
-            knows_leader: false,
-        };
         Watchers {
             counts: WatchCounts::default(),
             clients: (0..CLIENTS).map(client).collect(),
-            nodes: (0..setup.nodes).map(node).collect(),
+            nodes: BTreeMap::new(),
             draw,
             next_turn: 0,
         }
     }
 
-    /// Does to the watches of a node what its host does.
-    pub fn observe(&mut self, setup: &Setup, node: u64, event: &NodeEvent, store: Store) {
-        let at = node as usize - 1;
-        let node = &mut self.nodes[at];
+    /// Notes what a node has done.
+    pub fn observe(&mut self, node: u64, event: &NodeEvent) {
+        let state = self.nodes.entry(node).or_default();
         match event {
             NodeEvent::Started => {
-                (node.watches, node.knows_leader) = (no_watches(setup), false);
+                state.knows_leader = false;
                 for client in &mut self.clients {
-                    let lost = client.connection.take_if(|one| one.node == at);
+                    let lost = client.connection.take_if(|one| one.node == node);
                     self.counts.resumed += u64::from(lost.is_some());
                 }
             }
-            NodeEvent::Installed => node.compactions += COMPACTIONS,
-            NodeEvent::Applied(command, answer) => {
-                node.watches.prepare(&node.store, store.applied(), command);
-                node.watches.note(&store);
-                if matches!(answer, Answer::Compacted { .. }) {
-                    node.compactions += 1;
-                    // Clients have sessions.
-                    let is_own = Request::decode(command).is_ok_and(|one| one.session.is_none());
-                    self.counts.by_leaders += u64::from(is_own);
-                }
+            NodeEvent::Installed => state.compactions += COMPACTIONS,
+            NodeEvent::Applied(command, Answer::Compacted { .. }) => {
+                state.compactions += 1;
+                // Clients have sessions.
+                let is_own = Request::decode(command).is_ok_and(|one| one.session.is_none());
+                self.counts.by_leaders += u64::from(is_own);
             }
-            NodeEvent::KnowsLeader(knows) => {
-                node.knows_leader = *knows;
-                return;
-            }
-            NodeEvent::Replied(..) => return,
+            NodeEvent::KnowsLeader(knows) => state.knows_leader = *knows,
+            NodeEvent::Applied(..) | NodeEvent::Replied(..) => {}
         }
-        (node.store, node.changed) = (store, true);
     }
 
     pub fn knows_leader(&self, node: u64) -> bool {
-        self.nodes[node as usize - 1].knows_leader
-    }
-
-    /// Ends the turn of the nodes.
-    pub fn publish(&mut self) {
-        for node in self.nodes.iter_mut().filter(|node| node.changed) {
-            node.changed = false;
-            for reader in node.watches.publish(&node.store).wake {
-                let connection = self.clients[reader].connection.as_mut();
-                connection.expect("only open watches are woken").sleeps = false;
-            }
-        }
+        self.nodes.get(&node).is_some_and(|node| node.knows_leader)
     }
 
     /// To be called after every event.
@@ -147,6 +116,12 @@ impl Watchers {
             return;
         }
         self.next_turn = world.events() + PAUSE;
+        for node in self.nodes.keys() {
+            for reader in host(world, *node).woken.drain(..) {
+                let connection = self.clients[reader].connection.as_mut();
+                connection.expect("only open watches are woken").sleeps = false;
+            }
+        }
         // The last clients are slow readers.
         let at = self.draw.below(CLIENTS).min(self.draw.below(CLIENTS)) as usize;
         if let Err(wrong) = self.turn(at, world, model) {
@@ -155,58 +130,62 @@ impl Watchers {
         }
     }
 
-    fn turn(&mut self, at: usize, world: &World, model: &Model) -> Result<(), String> {
+    fn turn(&mut self, at: usize, world: &mut World, model: &Model) -> Result<(), String> {
         let client = &mut self.clients[at];
         let Some(connection) = &client.connection else {
             return self.connect(at, world);
         };
-        let store = &self.nodes[connection.node].store;
-        if world.store(connection.node as u64 + 1).is_none() || self.draw.below(64) == 0 {
+        let store = world.store(connection.node);
+        let Some(revision) = store
+            .filter(|_| self.draw.below(64) > 0)
+            .map(Store::revision)
+        else {
             self.counts.resumed += 1;
-            self.disconnect(at);
-        } else if self.draw.below(128) == 0 {
-            client.position = Position::new(request(&mut self.draw, store.revision()));
-            self.disconnect(at);
+            self.disconnect(at, world);
+            return Ok(());
+        };
+        if self.draw.below(128) == 0 {
+            client.position = Position::new(request(&mut self.draw, revision));
+            self.disconnect(at, world);
         } else if connection.sleeps && self.draw.below(4) > 0 {
             // Nothing may be missing for a client that nobody wakes.
-            client.position.progress(model, store.revision())?;
-        } else if let Some(compacted) = self.read(at, model)? {
+            client.position.progress(model, revision)?;
+        } else if let Some(compacted) = self.read(at, world, model)? {
             self.counts.compacted += 1;
             self.clients[at]
                 .position
                 .request
                 .skip_to(compacted.revision);
-            self.disconnect(at);
+            self.disconnect(at, world);
         }
         Ok(())
     }
 
     /// Opens a watch at any node, after the last whole revision. Fragments of the next one are
     /// discarded.
-    fn connect(&mut self, at: usize, world: &World) -> Result<(), String> {
-        let place = self.draw.below(self.nodes.len() as u64) as usize;
-        if world.store(place as u64 + 1).is_none() {
+    fn connect(&mut self, at: usize, world: &mut World) -> Result<(), String> {
+        let node = 1 + self.draw.below(world.setup().nodes);
+        let Some(store) = world.store(node).cloned() else {
             return Ok(());
-        }
-        let (client, node) = (&mut self.clients[at], &mut self.nodes[place]);
+        };
+        let (client, host) = (&mut self.clients[at], host(world, node));
         let watch = client.position.request.clone();
         client.position = Position::new(watch.clone());
-        match node.watches.open(&watch, &node.store, at) {
+        match host.watches.open(&watch, &store, at) {
             Ok(id) => {
                 // A store that begins to keep versions forgets the changes before.
-                let survives = COMPACTIONS * u64::from(node.store.keeps_versions());
+                let survives = COMPACTIONS * u64::from(store.keeps_versions());
                 client.connection = Some(Connection {
-                    node: place,
+                    node,
                     id,
                     watch,
                     sleeps: false,
-                    safe_until: node.compactions + survives,
+                    safe_until: self.nodes[&node].compactions + survives,
                 });
-                node.changed = true;
-                self.publish();
+                host.woken.extend(host.watches.publish(&store).wake);
             }
             Err(WatchRefusal::Compacted(Compacted { revision })) => {
-                client.position.compacted(revision, &node.store)?;
+                client.position.compacted(revision, &store)?;
                 client.position.request.skip_to(revision);
                 self.counts.compacted += 1;
             }
@@ -215,34 +194,40 @@ impl Watchers {
         Ok(())
     }
 
-    fn disconnect(&mut self, at: usize) {
+    fn disconnect(&mut self, at: usize, world: &mut World) {
         if let Some(mut connection) = self.clients[at].connection.take() {
-            let watches = &mut self.nodes[connection.node].watches;
+            let watches = &mut host(world, connection.node).watches;
             watches.close(connection.id, &mut connection.watch);
         }
     }
 
     /// Reads a few updates, or a report of progress. Returns the compaction that ends the watch.
-    fn read(&mut self, at: usize, model: &Model) -> Result<Option<Compacted>, String> {
+    fn read(
+        &mut self,
+        at: usize,
+        world: &mut World,
+        model: &Model,
+    ) -> Result<Option<Compacted>, String> {
         let (client, draw) = (&mut self.clients[at], &mut self.draw);
         let own = client.connection.as_mut().expect("it is connected");
-        let (node, position) = (&mut self.nodes[own.node], &mut client.position);
+        let newest = world.store(own.node).expect("its node runs").clone();
+        let (host, position) = (host(world, own.node), &mut client.position);
         own.sleeps = false;
         for _ in 0..draw.within(1, 8) {
-            let store = node.watches.source(own.id, &mut own.watch);
+            let store = host.watches.source(own.id, &mut own.watch);
             match own.watch.read(&store, draw.below(400) as usize) {
                 Ok(Some(update)) => {
                     position.update(model, &update, &store)?;
                     self.counts.events += update.events.len() as u64;
                     self.counts.fragments += u64::from(update.fragment);
                 }
-                Ok(None) if node.watches.wait(own.id, &own.watch) => {
+                Ok(None) if host.watches.wait(own.id, &own.watch) => {
                     own.sleeps = true;
-                    position.caught_up(model, own.watch.progress(), &node.store)?;
+                    position.caught_up(model, own.watch.progress(), &newest)?;
                     break;
                 }
                 Ok(None) => {}
-                Err(_) if node.compactions < own.safe_until => {
+                Err(_) if self.nodes[&own.node].compactions < own.safe_until => {
                     return Err("is overtaken by a compaction".to_string());
                 }
                 Err(compacted) => {
@@ -255,12 +240,8 @@ impl Watchers {
     }
 }
 
-/// The watches of a node that has just started.
-fn no_watches(_setup: &Setup) -> OpenWatches<usize> {
-    let watches = OpenWatches::new(CLIENTS as usize);
-    #[cfg(feature = "sabotage")]
-    let watches = watches.with_fault(_setup.planted);
-    watches
+fn host(world: &mut World, node: u64) -> &mut HostState {
+    world.host_state(node).expect("the node has started")
 }
 
 /// A random watch that begins before or soon after a revision.

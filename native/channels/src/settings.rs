@@ -1,7 +1,7 @@
 //! The settings of the cluster, as one node knows them.
 
 use raftwerk_core::{Entry, EntryBody};
-use raftwerk_kv::{Command, Request, Store, TRANSACTION_VERSION};
+use raftwerk_kv::{Command, Request, TRANSACTION_VERSION};
 use raftwerk_node::settings::Settings;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -62,17 +62,15 @@ impl LocalSettings {
         }
     }
 
-    /// Before anything is answered from this store.
-    pub fn publish(&self, store: &Store) {
-        let revision = store.settings().map_or(0, |(revision, _)| *revision);
-        if revision <= self.revision.load(SeqCst) {
+    /// Before anything is answered from the store that holds these settings.
+    pub fn publish(&self, settings: &Arc<Settings>) {
+        if settings.revision <= self.revision.load(SeqCst) {
             return;
         }
-        let settings = Settings::of(store);
         if settings.access.enabled {
-            self.note_guarded(revision);
+            self.note_guarded(settings.revision);
         }
-        self.applied.send_replace(Arc::new(settings));
-        self.revision.store(revision, SeqCst);
+        self.applied.send_replace(Arc::clone(settings));
+        self.revision.store(settings.revision, SeqCst);
     }
 }

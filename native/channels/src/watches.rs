@@ -59,23 +59,14 @@ impl Watches {
         })
     }
 
-    /// For the loop: this entry is about to be applied.
-    pub fn prepare(&self, store: &Store, index: u64, entry: &[u8]) {
-        self.lock().prepare(store, index, entry);
-    }
-
-    /// For the loop: an entry was applied.
-    pub fn note(&self, store: &Store) {
-        self.lock().note(store);
-    }
-
-    /// For the loop: lets the readers see this store, and wakes those that it concerns.
-    pub fn publish(&self, store: &Store) {
+    /// Lets the readers see this store, and wakes those that it concerns.
+    fn publish(&self, store: &Store) {
         let published = self.lock().publish(store);
         published.wake.iter().for_each(|reader| reader.notify_one());
     }
 
-    fn lock(&self) -> MutexGuard<'_, OpenWatches<Arc<Notify>>> {
+    /// For the loop, which lends the watches to its replica.
+    pub fn lock(&self) -> MutexGuard<'_, OpenWatches<Arc<Notify>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -145,9 +136,9 @@ mod tests {
             store.applied() + 1,
             Request::from(Command::put(key, "")).encode(),
         );
-        watches.prepare(store, index, &entry);
+        watches.lock().prepare(store, index, &entry);
         store.apply(index, 0, &entry);
-        watches.note(store);
+        watches.lock().note(store);
         watches.publish(store);
     }
 

@@ -11,9 +11,9 @@
 mod callers;
 mod changes;
 mod host;
-mod range;
 mod snapshots;
 
+use crate::limits::RANGE_REPORTS;
 use crate::publisher::Publisher;
 use crate::report;
 use callers::Caller;
@@ -26,11 +26,12 @@ use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::trace::Timer;
-use raftwerk_core::{EntryBody, Fence, Index, LogId, NodeId, Output, Raft, SnapshotMeta, Time};
+use raftwerk_core::{Fence, LogId, NodeId, Output, Raft, SnapshotMeta, Span, Time};
 use raftwerk_disk::flusher::{DiskReport, LogQueue};
 use raftwerk_disk::identity::applied;
 use raftwerk_disk::snapshots::Snapshots;
 use raftwerk_kv::Store;
+use raftwerk_node::admission::PeerSet;
 use raftwerk_node::{Input, Options, Replica, Retention};
 use raftwerk_peers::Peers;
 use raftwerk_wire::client::Status;
@@ -100,16 +101,10 @@ pub struct EventLoop {
     staged: Vec<(SnapshotMeta, Store)>,
     /// The one that replaces the store at the end of this drain, with its last entry.
     installing: Option<(LogId, Store)>,
-    /// When the leader of a range renews its report.
-    report_due: Time,
     /// The last term whose leader this node has seen.
     led_term: u64,
-    /// Whether the leader was still contacting removed nodes when the connections were last
-    /// updated.
-    removal_notices: Option<bool>,
-    /// When a removed node closes its connections. Until then, the others can learn that it knows
-    /// of its removal.
-    leave_at: Option<Time>,
+    /// In `main`, whose members are nodes: which of them this one stays in touch with.
+    peer_set: Option<PeerSet>,
     /// Members that lost entries that they had acknowledged to this leader.
     broken: Vec<NodeId>,
     /// Why the disk failed, for the error at the end.
@@ -122,18 +117,22 @@ impl EventLoop {
     #[must_use]
     pub fn new(mut parts: Parts) -> EventLoop {
         parts.publisher.booted(&mut parts.raft);
-        if parts.group == 0 {
-            parts.settings.publish(&parts.store);
+        let host = ServerHost::new(&parts);
+        if let Some(settings) = &host.settings {
+            parts.settings.publish(settings);
             parts.peers.note_store(&parts.store);
         }
         let options = Options {
             node: parts.status.node,
+            group: parts.group,
+            report_interval: Span(RANGE_REPORTS.as_micros() as u64 / 2),
             starting: !parts.applied.complete,
             retention: Some(parts.retention),
             ..Options::server()
         };
         EventLoop {
-            host: ServerHost::new(&parts),
+            host,
+            peer_set: (parts.group == 0).then(|| PeerSet::new(parts.status.removed)),
             replica: Replica::new(parts.raft, parts.store, options),
             group: parts.group,
             inbox: parts.inbox,
@@ -149,10 +148,7 @@ impl EventLoop {
             status: parts.status,
             staged: Vec::new(),
             installing: None,
-            report_due: Time(0),
             led_term: 0,
-            removal_notices: None,
-            leave_at: None,
             broken: Vec::new(),
             disk_error: None,
             ended: None,
@@ -191,8 +187,7 @@ impl EventLoop {
 
     fn sleep(&self) -> Duration {
         let now = clock::now();
-        let until = self.replica.deadline().min(self.shared_beat());
-        let until = until.min(self.publisher.view_due());
+        let until = self.replica.deadline().min(self.publisher.view_due());
         Duration::from_micros(until.since(now).0.min(LONGEST_SLEEP_MICROS))
     }
 
@@ -205,10 +200,7 @@ impl EventLoop {
         for request in batch.requests {
             self.request(now, request);
         }
-        if now >= self.shared_beat() {
-            self.input(now, Input::Fire(Timer::Heartbeat));
-        }
-        if now >= self.replica.raft().deadline() {
+        if now >= self.replica.timer() {
             self.input(now, Input::Deadline);
         }
         self.replica.drop_abandoned(Caller::is_gone);
@@ -216,17 +208,17 @@ impl EventLoop {
         self.drain(now);
         // When a node ends at an entry, its store may be ahead of what the core counts as applied.
         if self.ended.is_none() {
-            self.host.watches.publish(self.replica.store());
+            self.replica.publish(&mut self.host);
             if let Some(meta) = self.replica.begin_snapshot(now) {
                 self.snapshots.take(meta, self.replica.store().clone());
             }
         }
         let commit = self.replica.raft().view().commit();
         self.snapshots.committed(commit.0);
-        if self.is_main() {
-            self.stay_in_touch(now);
-        } else {
-            self.report_lead(now);
+        self.stay_in_touch(now);
+        let generation = || self.settings.get().ranges.generation;
+        if let Some(report) = self.replica.report(now, generation) {
+            self.peers.note_report(self.status.node, report);
         }
         self.note_losses();
         self.publish(now);
@@ -307,6 +299,7 @@ impl EventLoop {
             while !self.has_failed()
                 && let Some(output) = self.replica.poll()
             {
+                self.note_members(now, &output);
                 self.output(output);
             }
             self.publisher.events(&mut self.replica);
@@ -318,6 +311,9 @@ impl EventLoop {
             }
             self.publisher.input();
             let applied = self.apply(now);
+            if applied && let Some(settings) = &self.host.settings {
+                self.settings.publish(settings);
+            }
             // The clock is read again, since a read may rely on a lease that has ended by now.
             let repeated = self.replica.serve(clock::now(), &mut self.host);
             self.deliver();
@@ -325,6 +321,11 @@ impl EventLoop {
                 return;
             }
         }
+    }
+
+    /// Whether this is the group of the whole cluster.
+    fn is_main(&self) -> bool {
+        self.group == 0
     }
 
     fn has_failed(&self) -> bool {
@@ -343,21 +344,11 @@ impl EventLoop {
         }
         let last = self.replica.raft().entries(to, to).next();
         let last = last.expect("what is handed out is in the log").id;
-        self.host.before_applying();
         self.replica.apply(now, to, &mut self.host);
         if self.replica.halted().is_none() {
             self.applied.reached(last);
         }
         true
-    }
-
-    /// Remembers the ids of all members that these committed entries name.
-    fn note_used(&self, from: Index, to: Index) {
-        for entry in self.replica.raft().entries(from, to) {
-            if let EntryBody::Membership(members) = &entry.body {
-                self.peers.note_used(members);
-            }
-        }
     }
 
     fn output(&mut self, output: Output) {
@@ -370,12 +361,7 @@ impl EventLoop {
                 let serial = self.publisher.sent(&message);
                 self.peers.send(self.group, serial, message);
             }
-            Output::Apply { from, to } => {
-                self.publisher.applying(&mut self.replica, to);
-                if self.is_main() {
-                    self.note_used(from, to);
-                }
-            }
+            Output::Apply { to, .. } => self.publisher.applying(&mut self.replica, to),
             Output::Leader { term, id } => self.leader(term, id),
             Output::Members {
                 membership,
@@ -388,12 +374,8 @@ impl EventLoop {
                 );
                 let state = if committed { "committed" } else { "in force" };
                 info!("voters {voters:?}, learners {learners:?}, {state}");
-                if self.is_main() {
-                    self.members(&membership, committed);
-                }
             }
-            Output::Removed if self.is_main() => self.removed(),
-            // The map decides when a replica is destroyed.
+            // The map decides when the replica of a range is destroyed.
             Output::Removed => {}
             Output::Trusted => {
                 self.flusher.forget_suspicion();

@@ -3,10 +3,12 @@
 use super::{Halt, Replica};
 use crate::host::Host;
 use crate::request::{AppliedWrite, WriteOutcome};
+use crate::settings::Settings;
 use crate::waiting::Stage;
 use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId, Time};
-use raftwerk_kv::Answer;
+use raftwerk_kv::{Answer, Store};
 use raftwerk_wire::entries::damaged;
+use std::sync::Arc;
 
 impl<C> Replica<C> {
     /// The last entry that the store has reached.
@@ -42,11 +44,13 @@ impl<C> Replica<C> {
                 continue;
             };
             let LogId { term, index } = entry.id;
-            let outcome = if host.admit(&self.store, index.0, command) {
+            let settings = host.settings();
+            let outcome = if settings.is_none_or(|now| now.admit(command, &self.store)) {
                 #[cfg(not(feature = "sabotage"))]
-                let answer = self.store.apply(index.0, 0, command);
+                let executed = command;
                 #[cfg(feature = "sabotage")]
-                let answer = self.store.apply(index.0, 0, &self.without_session(command));
+                let executed = &self.without_session(command);
+                let answer = execute(&mut self.store, index.0, executed, host);
                 host.applied(&self.store, command, &answer);
                 if matches!(answer, Answer::Malformed) {
                     self.halted = Some(Halt::Unreadable(entry.id));
@@ -76,6 +80,41 @@ impl<C> Replica<C> {
         }
         self.applied = to;
         self.raft.applied(now, to);
+    }
+
+    /// Lets the readers of watches see the store, and wakes those that its changes concern.
+    pub fn publish(&self, host: &mut impl Host) {
+        // The store of a halted replica may hold more than its applied index says.
+        let watches = host.watches().filter(|_| self.halted.is_none());
+        // The watches are given back before their readers wake, and before old stores are freed.
+        if let Some(published) = watches.map(|mut watches| watches.publish(&self.store)) {
+            for reader in published.wake {
+                host.wake(reader);
+            }
+        }
+    }
+}
+
+/// Lets the store execute a command, and brings the watches and the settings up to date.
+fn execute(store: &mut Store, index: u64, command: &[u8], host: &mut impl Host) -> Answer {
+    if let Some(mut watches) = host.watches() {
+        watches.prepare(store, index, command);
+    }
+    let before = Settings::revision_in(store);
+    let answer = store.apply(index, 0, command);
+    if let Some(mut watches) = host.watches() {
+        watches.note(store);
+    }
+    if Settings::revision_in(store) != before {
+        load_settings(store, host);
+    }
+    answer
+}
+
+/// Replaces the settings by those of the store.
+pub(super) fn load_settings(store: &Store, host: &mut impl Host) {
+    if let Some(settings) = host.settings() {
+        *settings = Arc::new(Settings::of(store));
     }
 }
 

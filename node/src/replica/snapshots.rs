@@ -4,6 +4,8 @@
 //! between two entries. Everything slow is the driver's work: writing, sending and decoding.
 
 use super::Replica;
+use super::applying::load_settings;
+use crate::host::Host;
 use crate::schedule::Schedule;
 use raftwerk_core::{Index, LogId, SnapshotMeta, Time};
 use raftwerk_kv::Store;
@@ -62,13 +64,17 @@ impl<C> Replica<C> {
     ///
     /// # Panics
     /// If there was no such output.
-    pub fn install(&mut self, now: Time, store: Store) -> Store {
+    pub fn install(&mut self, now: Time, store: Store, host: &mut impl Host) -> Store {
         let last = self.snapshots.installing.take();
         let last = last.expect("the core has handed out a snapshot");
         self.applied = last.index;
         self.leases.load(&store, last);
         self.raft.applied(now, self.applied);
-        std::mem::replace(&mut self.store, store)
+        load_settings(&store, host);
+        let old = std::mem::replace(&mut self.store, store);
+        // At once, so that the watches do not hold the last copy of the old store.
+        self.publish(host);
+        old
     }
 
     /// The core has asked for a snapshot.

@@ -1,28 +1,34 @@
 //! A replica that is alone in its group, on a disk that syncs when the test says so.
 
 use super::*;
+use crate::admission::PeerSet;
 use crate::members::Objection;
 use crate::request::{AdminOutcome, AdminRequest, AppliedWrite, Subject, WriteOutcome};
+use crate::settings::Settings;
 use raftwerk_core::{
     Body, ClusterId, Config, Durable, Entry, EntryBody, Members, Payload, ReadPath, Refusal, Round,
     Span, Standing, Term,
 };
 use raftwerk_kv::{Answer, Command};
 use raftwerk_wire::client::MemberChange;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 #[derive(Default)]
 struct TestHost {
     full: bool,
-    refuses_commands: bool,
+    settings: Arc<Settings>,
 }
 
 impl Host for TestHost {
+    type Reader = ();
+
     fn is_disk_full(&self) -> bool {
         self.full
     }
 
-    fn admit(&mut self, _: &Store, _: u64, _: &[u8]) -> bool {
-        !self.refuses_commands
+    fn settings(&mut self) -> Option<&mut Arc<Settings>> {
+        Some(&mut self.settings)
     }
 }
 
@@ -216,11 +222,80 @@ fn a_write_and_a_later_read_are_answered_only_when_the_entry_is_applied() {
 }
 
 #[test]
-fn a_command_that_the_host_does_not_admit_changes_nothing() {
+fn a_write_behind_the_entry_that_makes_its_range_changes_nothing() {
     let mut rig = Rig::leading(Options::default());
-    rig.host.refuses_commands = true;
+    let mut settings = Settings::default();
+    settings.ranges.generation = 1;
+    settings
+        .ranges
+        .ranges
+        .push(raftwerk_wire::ranges::KeyRange {
+            group: 1,
+            name: "r".into(),
+            from: "x".into(),
+            to: "y".into(),
+            ..Default::default()
+        });
+    let value = serde_json::to_vec(&settings).unwrap().into();
+    rig.propose_unchecked(encoded(Command::SetSettings { expect: 0, value }));
     assert_eq!(rig.ask(put()), Some(Reply::Write(WriteOutcome::OldMap)));
     assert_eq!(rig.replica.store().revision(), 1);
+    assert_eq!(rig.host.settings.revision, 1);
+}
+
+#[test]
+fn only_the_leader_of_a_range_reports_at_once_and_then_after_each_interval() {
+    let report_interval = Span::millis(10_000);
+    let mut rig = Rig::new(Options {
+        group: 3,
+        report_interval,
+        ..Options::default()
+    });
+    assert_eq!(rig.replica.report(rig.now, || 7), None);
+    rig.elect();
+    let mut report = |now| {
+        rig.replica
+            .report(now, || 7)
+            .map(|it| (it.group, it.generation))
+    };
+    assert_eq!(report(rig.now), Some((3, 7)));
+    assert_eq!(report(rig.now + Span::millis(9_999)), None);
+    assert_eq!(report(rig.now + report_interval), Some((3, 7)));
+    let mut main = Rig::leading(Options::default());
+    assert_eq!(main.replica.report(main.now, || 7), None);
+}
+
+#[test]
+fn the_heartbeats_of_a_range_fall_on_the_shared_beat() {
+    let mut rig = Rig::leading(Options {
+        group: 1,
+        ..Options::default()
+    });
+    let beat = rig.replica.raft().view().config().timing.heartbeat;
+    assert_ne!(rig.now.0 % beat.0, 0);
+    rig.now = rig.replica.deadline();
+    assert_eq!(rig.now.0 % beat.0, 0);
+    rig.replica.input(rig.now, Input::Deadline);
+    assert_eq!(rig.replica.shared_beat(), rig.now + beat);
+}
+
+#[test]
+fn a_removed_node_leaves_after_two_election_timeouts_unless_its_removal_is_lost() {
+    let rig = Rig::leading(Options::default());
+    let (now, view) = (rig.now, rig.replica.raft().view());
+    let timeout = view.config().timing.election_max;
+    let mut peers = PeerSet::new(false);
+    assert_eq!(peers.update(now, view), Some(BTreeSet::from([1])));
+    assert_eq!(peers.observe(now, view, &Output::Removed), Some(true));
+    assert_eq!(peers.update(now + timeout, view), None);
+    let late = now + timeout + timeout;
+    assert_eq!(peers.clone().update(late, view), Some(BTreeSet::new()));
+    let members = Output::Members {
+        membership: view.membership().unwrap().clone().into(),
+        committed: false,
+    };
+    assert_eq!(peers.observe(now, view, &members), Some(false));
+    assert_eq!(peers.update(late, view), None);
 }
 
 #[test]

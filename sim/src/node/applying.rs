@@ -71,6 +71,7 @@ impl Node {
             return;
         };
         let last = snapshot.meta.last.index.0;
+        let checks = &mut *host.checks;
         let store = snapshot.load().unwrap_or_else(|why| {
             checks.on_unreadable(node, last, &why.to_string());
             replica.store().clone()
@@ -79,6 +80,6 @@ impl Node {
         checks
             .node_events
             .add(node, &store, || NodeEvent::Installed);
-        replica.install(now, store);
+        replica.install(now, store, &mut host);
     }
 }

@@ -3,12 +3,16 @@
 use super::Node;
 use crate::checks::{Checks, TicketKind};
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
-use crate::node_events::{LABORATORY, NodeEvent};
+use crate::node_events::{HostState, LABORATORY, LabOnly, NodeEvent};
 use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
 use raftwerk_kv::{Answer, Store};
+use raftwerk_node::settings::Settings;
+use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as machine, Accepted, Host, ReadRefusal, Replica};
 use raftwerk_node::{Request, Stage, Subject, WriteOutcome};
 use std::hash::{Hash, Hasher};
+use std::ops::DerefMut;
+use std::sync::Arc;
 
 /// Most waiting client attempts of a node; more are refused as overload.
 const MAX_WAITING: usize = 1_024;
@@ -41,10 +45,13 @@ pub(crate) type SimReplica = Replica<Option<Attempt>>;
 pub(crate) struct CheckedHost<'a> {
     node: u64,
     disk_full: bool,
-    checks: &'a mut Checks,
+    state: &'a mut LabOnly<Box<HostState>>,
+    pub checks: &'a mut Checks,
 }
 
 impl Host for CheckedHost<'_> {
+    type Reader = usize;
+
     fn is_disk_full(&self) -> bool {
         self.disk_full
     }
@@ -72,6 +79,22 @@ impl Host for CheckedHost<'_> {
         self.checks.on_taken(self.node, ticket, kind);
     }
 
+    fn settings(&mut self) -> Option<&mut Arc<Settings>> {
+        let state = self.state.get().filter(|_| LABORATORY)?;
+        Some(&mut state.settings)
+    }
+
+    fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<usize>>> {
+        let state = self.state.get().filter(|_| LABORATORY)?;
+        Some(&mut state.watches)
+    }
+
+    fn wake(&mut self, reader: usize) {
+        if let Some(state) = self.state.get() {
+            state.woken.push(reader);
+        }
+    }
+
     fn applied(&mut self, store: &Store, command: &[u8], answer: &Answer) {
         let (index, digest) = (store.applied(), store.digest());
         self.checks
@@ -84,12 +107,13 @@ impl Host for CheckedHost<'_> {
 impl Node {
     /// The replica with its host, while the node runs.
     pub fn hosted<'a>(
-        &mut self,
+        &'a mut self,
         checks: &'a mut Checks,
-    ) -> Option<(&mut SimReplica, CheckedHost<'a>)> {
+    ) -> Option<(&'a mut SimReplica, CheckedHost<'a>)> {
         let host = CheckedHost {
             node: self.id,
             disk_full: self.disk.is_low(),
+            state: &mut self.host_state,
             checks,
         };
         Some((self.replica.as_deref_mut()?, host))

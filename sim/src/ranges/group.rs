@@ -44,6 +44,7 @@ impl Group {
     pub fn new(model: &Setup, number: u32, founders: u64, born: u64) -> Group {
         let mut setup = model.clone();
         setup.nodes = founders;
+        setup.group = if setup.as_server { number } else { 0 };
         setup.seed ^= u64::from(number) << 32;
         Group {
             number,

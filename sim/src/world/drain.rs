@@ -57,6 +57,9 @@ impl World {
                 break;
             }
         }
+        if let Some((replica, mut host)) = self.nodes[at].hosted(&mut self.checks) {
+            replica.publish(&mut host);
+        }
         self.nodes[at].end_old_streams();
         self.nodes[at].begin_snapshot(self.now, &self.setup.snapshots);
         self.name_causes(at, cause, writes);

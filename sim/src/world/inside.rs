@@ -7,7 +7,7 @@ use crate::clients::{Env, FinishedOperation};
 use crate::intervention::Op;
 use crate::network::{Content, Place};
 use crate::node::Attempt;
-use crate::node_events::NodeEvent;
+use crate::node_events::{HostState, NodeEvent};
 use crate::watch::Onlooker;
 use raftwerk_core::{Message, Raft, Time};
 use raftwerk_kv::{Command, Store};
@@ -86,6 +86,13 @@ impl World {
     /// right after it. Empty unless [`Setup::as_server`](crate::Setup::as_server) is set.
     pub fn take_node_events(&mut self) -> Vec<(u64, NodeEvent, Store)> {
         self.checks.node_events.take()
+    }
+
+    /// The settings and the watches of a node; `None` until it has started
+    /// [`as_server`](crate::Setup::as_server). After a crash they stay until the next start.
+    pub fn host_state(&mut self, node: u64) -> Option<&mut HostState> {
+        let place = usize::try_from(node.checked_sub(1)?).ok()?;
+        Some(self.nodes.get_mut(place)?.host_state.get()?)
     }
 
     /// What a node's own clock shows at a moment of the world.

@@ -1,20 +1,14 @@
 //! Reacts to changes of the node's own situation: its leader, its membership and the connections
 //! that follow from it (thesis 4.2.2), its disk, and a replica that has stopped for good.
-//!
-//! A removed node still answers questions about itself, but takes part in nothing. It remembers its
-//! removal over restarts, and does not ask to join again, since its id is used up. The removal is
-//! undone only if its entry is lost in a change of leader.
 
 use super::EventLoop;
 use crate::report::BROKEN;
-use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_channels::leadership::Leadership;
-use raftwerk_core::{EntryBody, Fence, LogId, Membership, NodeId, Term, Time};
+use raftwerk_core::{EntryBody, Fence, LogId, Membership, NodeId, Output, Term, Time};
 use raftwerk_node::admission::REMOVED;
 use raftwerk_node::{Halt, Input};
 use raftwerk_wire::entries::of_newer;
-use std::collections::BTreeSet;
 use tracing::{error, info, warn};
 
 const GONE: &str = "the data directory was deleted or renamed while the node is running: \
@@ -38,65 +32,53 @@ fn damage_error(entry: LogId) -> String {
 }
 
 impl EventLoop {
-    /// A new membership is in force, or was committed.
-    pub(super) fn members(&mut self, membership: &Membership, committed: bool) {
-        let me = self.replica.raft().view().id();
-        if membership.members.contains(me) && self.status.removed {
-            self.status.removed = false;
-            self.leave_at = None;
-            self.peers.note_removed(false);
-            info!("is a member again");
+    /// In `main`: records what an output says about the nodes of the cluster.
+    pub(super) fn note_members(&mut self, now: Time, output: &Output) {
+        let (Some(peer_set), raft) = (&mut self.peer_set, self.replica.raft()) else {
+            return;
+        };
+        if let Some(is_removed) = peer_set.observe(now, raft.view(), output) {
+            self.status.removed = is_removed;
+            self.peers.note_removed(is_removed);
+            if is_removed {
+                warn!("{REMOVED}");
+            } else {
+                info!("is a member again");
+            }
         }
-        if committed {
-            self.peers.note_members(membership.clone());
-            self.peers.note_used(&membership.members);
-            self.removal_notices = None;
+        match output {
+            Output::Apply { from, to } => {
+                for entry in raft.entries(*from, *to) {
+                    if let EntryBody::Membership(members) = &entry.body {
+                        self.peers.note_used(members);
+                    }
+                }
+            }
+            Output::Members {
+                membership,
+                committed: true,
+            } => {
+                self.peers.note_members(Membership::clone(membership));
+                self.peers.note_used(&membership.members);
+            }
+            _ => {}
         }
     }
 
-    /// This node has learned that it was removed.
-    pub(super) fn removed(&mut self) {
-        warn!("{REMOVED}");
-        self.status.removed = true;
-        self.peers.note_removed(true);
-        // The leader keeps contacting this node until it has heard that the node knows of its
-        // removal.
-        let view = self.replica.raft().view();
-        let patience = view.config().timing.election_max;
-        self.leave_at = Some(clock::now() + patience + patience);
-    }
-
-    /// Updates the set of nodes to connect to, if it has changed: the committed members, and the
-    /// nodes that the leader still contacts.
+    /// In `main`: updates the set of nodes to connect to.
     pub(super) fn stay_in_touch(&mut self, now: Time) {
+        let Some(peer_set) = &mut self.peer_set else {
+            return;
+        };
         let outside = self.peers.outside();
         self.publisher
             .note_outside(outside.map(|why| why.to_string()));
         // Its own members are not those of the cluster whose data it has lost.
-        if self.peers.has_forgotten() {
-            return;
-        }
-        let view = self.replica.raft().view();
-        if self.leave_at.is_some_and(|at| now >= at) {
-            self.leave_at = None;
-            return self.peers.serve_only(BTreeSet::new());
-        }
-        let removal_notices = view.sends_removal_notices();
-        let Some(membership) = view.membership() else {
-            return;
-        };
-        let settled = membership.index() <= view.commit();
-        if self.removal_notices == Some(removal_notices)
-            || !settled
-            || !membership.members.contains(view.id())
+        if !self.peers.has_forgotten()
+            && let Some(nodes) = peer_set.update(now, self.replica.raft().view())
         {
-            return;
+            self.peers.serve_only(nodes);
         }
-        self.removal_notices = Some(removal_notices);
-        let members = membership.members.all().into_iter();
-        let peers = view.peers().into_iter().map(|peer| peer.id);
-        let served = members.chain(peers).map(|node| node.0).collect();
-        self.peers.serve_only(served);
     }
 
     /// The disk is full, or there is space again. A snapshot may free some.
@@ -141,7 +123,6 @@ impl EventLoop {
             peers.group(group).believe(belief);
             // If this replica leads, it reports again at the end of the turn.
             self.node.with(|node, _| node.stop_reporting(group));
-            self.report_due = Time(0);
         }
         let me = self.replica.raft().view().id();
         // Once a term, however often contact with its leader is lost.

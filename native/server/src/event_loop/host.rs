@@ -2,15 +2,17 @@
 
 use super::Parts;
 use raftwerk_channels::metrics::Metrics;
-use raftwerk_channels::settings::LocalSettings;
 use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
 use raftwerk_kv::{Answer, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
 use raftwerk_node::settings::Settings;
+use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{Accepted, CompactionCause, Host};
 use raftwerk_peers::Peers;
+use std::ops::DerefMut;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::Notify;
 use tracing::warn;
 
 /// A leader warns at most this often that memory forces it to compact.
@@ -20,15 +22,13 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) struct ServerHost {
     group: u32,
     peers: Arc<Peers>,
-    /// The settings as the rest of the node reads them.
-    published: Arc<LocalSettings>,
     metrics: Arc<Metrics>,
     pub watches: Watches,
     pub disk_full: bool,
     /// In `main`: the settings of the store, which decide what it executes.
-    settings: Option<Arc<Settings>>,
+    pub settings: Option<Arc<Settings>>,
     /// The revision of the store before the command that it executes.
-    revision: u64,
+    pub revision: u64,
     /// When it last warned that memory forces it to compact.
     warned: Option<Instant>,
 }
@@ -38,19 +38,13 @@ impl ServerHost {
         ServerHost {
             group: parts.group,
             peers: Arc::clone(&parts.peers),
-            published: Arc::clone(&parts.settings),
             metrics: Arc::clone(&parts.metrics),
             watches: parts.inbox.progress().watches().clone(),
             disk_full: false,
-            settings: None,
-            revision: 0,
+            settings: (parts.group == 0).then(|| Arc::new(Settings::of(&parts.store))),
+            revision: parts.store.revision(),
             warned: None,
         }
-    }
-
-    /// Fetches the settings once for a batch of entries, since that takes a lock.
-    pub fn before_applying(&mut self) {
-        self.settings = (self.group == 0).then(|| self.published.get());
     }
 
     fn note_forced_compaction(&mut self) {
@@ -70,6 +64,8 @@ impl ServerHost {
 }
 
 impl Host for ServerHost {
+    type Reader = Arc<Notify>;
+
     fn is_disk_full(&self) -> bool {
         self.disk_full
     }
@@ -113,23 +109,21 @@ impl Host for ServerHost {
         }
     }
 
-    fn admit(&mut self, store: &Store, index: u64, command: &[u8]) -> bool {
-        let settings = self.settings.as_ref();
-        let admitted = settings.is_none_or(|settings| settings.admit(command, store));
-        if admitted {
-            self.watches.prepare(store, index, command);
-            self.revision = store.revision();
-        }
-        admitted
+    fn settings(&mut self) -> Option<&mut Arc<Settings>> {
+        self.settings.as_mut()
+    }
+
+    fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<Arc<Notify>>>> {
+        Some(self.watches.lock())
+    }
+
+    fn wake(&mut self, reader: Arc<Notify>) {
+        reader.notify_one();
     }
 
     fn applied(&mut self, store: &Store, _: &[u8], answer: &Answer) {
-        self.watches.note(store);
-        if let (Some(settings), Answer::Compared { .. }) = (&mut self.settings, answer) {
-            self.published.publish(store);
-            *settings = self.published.get();
-        }
         if store.revision() > self.revision {
+            self.revision = store.revision();
             self.metrics.count_changes(answer);
         }
     }

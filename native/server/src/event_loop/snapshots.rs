@@ -53,14 +53,12 @@ impl EventLoop {
     /// A staged snapshot is in force on disk: its state replaces the store.
     pub(super) fn install(&mut self, now: Time, last: LogId, store: Store) {
         if self.is_main() {
-            self.settings.publish(&store);
             self.peers.note_store(&store);
             self.peers.note_missed();
         }
         let revision = store.revision();
-        let old = self.replica.install(now, store);
-        // First, so that the watches do not hold the last copy of the old store.
-        self.host.watches.publish(self.replica.store());
+        self.host.revision = revision;
+        let old = self.replica.install(now, store, &mut self.host);
         self.snapshots.forget(old);
         self.snapshots.in_force(last);
         self.applied.reached(last);

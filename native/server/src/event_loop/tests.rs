@@ -9,7 +9,7 @@ use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome};
 use raftwerk_channels::inbox::{Query, Request};
 use raftwerk_channels::observe::After;
 use raftwerk_core::trace::{Cause, Kind};
-use raftwerk_core::{ReadPath, Term};
+use raftwerk_core::{EntryBody, Index, ReadPath, Term};
 use raftwerk_kv::Answer;
 use raftwerk_node::{AppliedWrite, WriteOutcome};
 use raftwerk_wire::observe::ReportKind;
