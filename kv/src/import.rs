@@ -9,6 +9,8 @@
 //! whose remaining steps are refused.
 
 use crate::answer::{Answer, KeyValue, StoreError};
+use crate::codec::Sink;
+use crate::digest::Digest;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_FIRST_REVISION;
 use crate::store::{Past, Store};
@@ -122,6 +124,19 @@ impl Store {
 
     pub(crate) fn origin(&self) -> u64 {
         self.imports.as_ref().map_or(0, |imports| imports.origin)
+    }
+
+    /// The id for a session that the entry at `index` opens. After a skip, clients may still hold
+    /// sessions of a lost log, whose indexes recur in this one. With the id of another's session, a
+    /// client would get that one's answer, and its own write would be dropped.
+    pub(crate) fn next_session(&self, index: u64) -> u64 {
+        if self.origin() == 0 {
+            return index;
+        }
+        let mut digest = Digest::new(self.digest);
+        digest.number(self.origin());
+        // Above every index, and small enough for JavaScript.
+        (1 << 51) + (digest.finish() >> 14)
     }
 
     pub(crate) fn import(&mut self, id: u64, step: ImportStep) -> Result<Answer, StoreError> {

@@ -15,7 +15,8 @@ use crate::table::{Row, Table};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SessionInfo {
-    /// Its id: the log index of the entry that opened it.
+    /// Its id: the log index of the entry that opened it, unless the store has
+    /// [skipped](crate::Store::skip_to) before.
     pub id: u64,
     /// The newest sequence that was answered; 0 before the first.
     pub last_sequence: u64,
@@ -68,9 +69,12 @@ impl Sessions {
         self.table.iter()
     }
 
-    /// Opens the session with the id `index`, and closes the least recently used one if there are
-    /// too many.
-    pub fn open(&mut self, index: u64) -> Answer {
+    /// Opens a session with the first free id from `id` on, and closes the least recently used one
+    /// if there are too many.
+    pub fn open(&mut self, index: u64, mut id: u64) -> Answer {
+        while self.table.get(&id).is_some() {
+            id += 1;
+        }
         if self.table.len() >= MAX_SESSIONS {
             let age = |session: &Session| (session.info.last_used, session.info.id);
             let oldest = self.table.iter().map(age).min();
@@ -79,19 +83,19 @@ impl Sessions {
             }
         }
         let info = SessionInfo {
-            id: index,
+            id,
             last_sequence: 0,
             last_used: index,
         };
         self.restore(Session { info, answer: None });
-        Answer::SessionOpened { session: index }
+        Answer::SessionOpened { session: id }
     }
 
     /// Puts back a session from a snapshot.
     pub fn restore(&mut self, session: Session) {
         self.value_bytes += session.value_bytes();
         let twin = self.table.insert(session);
-        assert!(twin.is_none(), "a log index opens one session");
+        assert!(twin.is_none(), "an id belongs to one session");
     }
 
     pub fn close(&mut self, session: u64) -> Answer {

@@ -191,7 +191,7 @@ fn write_session(out: &mut impl Sink, session: &Session, form: Form) {
     }
 }
 
-fn read_sessions(from: &mut Reader, applied: u64, form: Form) -> Result<Sessions, DecodeError> {
+fn read_sessions(from: &mut Reader, store: &Store, form: Form) -> Result<Sessions, DecodeError> {
     let mut sessions = Sessions::new();
     let count = from.number()?;
     if count > MAX_SESSIONS as u64 {
@@ -200,7 +200,8 @@ fn read_sessions(from: &mut Reader, applied: u64, form: Form) -> Result<Sessions
     let mut newest = 0;
     for _ in 0..count {
         let (id, last_sequence, last_used) = (from.number()?, from.number()?, from.number()?);
-        if id <= newest || last_used < id || last_used > applied {
+        let is_index = store.origin() == 0;
+        if id <= newest || (is_index && last_used < id) || last_used > store.applied {
             return Err(DecodeError::Inconsistent("indexes of a session"));
         }
         newest = id;

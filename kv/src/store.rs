@@ -287,7 +287,7 @@ impl Store {
                     current,
                 }
             }
-            Command::OpenSession => self.sessions.open(index),
+            Command::OpenSession => self.sessions.open(index, self.next_session(index)),
             Command::CloseSession { session } => self.sessions.close(session),
             Command::Transaction(transaction) => {
                 let answer = self.transact(&mut batch, transaction);

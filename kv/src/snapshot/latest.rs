@@ -30,7 +30,7 @@ impl Store {
         self.revision = revision;
         self.keys = read_keys(from, revision)?;
         self.bytes = self.keys.iter().map(KeyValue::bytes).sum();
-        self.sessions = read_sessions(from, self.applied, Form::First)?;
+        self.sessions = read_sessions(from, self, Form::First)?;
         self.past = Past::Changes(read_history(from, revision, &self.keys)?);
         Ok(())
     }

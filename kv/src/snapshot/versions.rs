@@ -80,7 +80,7 @@ impl Store {
         from: &mut Reader,
         revision: u64,
     ) -> Result<(), DecodeError> {
-        self.sessions = read_sessions(from, self.applied, Form::Leases)?;
+        self.sessions = read_sessions(from, self, Form::Leases)?;
         self.read_leases(from)?;
         let compacted = from.number()?;
         if compacted > revision || compacted < self.origin() {

@@ -119,6 +119,31 @@ fn new_leases_do_not_get_the_ids_of_lost_ones() {
 }
 
 #[test]
+fn new_sessions_do_not_get_the_ids_of_lost_ones() {
+    let sessions = |log: &mut Log| Vec::from_iter((0..20).map(|_| log.open()));
+    let mut lost = sessions(&mut Log::default());
+    // The same backup twice at the same revision, and then a survivor that lacks the last entries.
+    for (import, skips) in [(1, false), (2, false), (2, true)] {
+        let mut log = Log::default();
+        for step in steps(0) {
+            log.import(import, step).unwrap();
+        }
+        if skips {
+            log.store.skip_to(1_000);
+        }
+        let new = sessions(&mut log);
+        let write = |session| Request::tagged(session, 1, Command::put("a", "2"));
+        for session in &lost {
+            assert_eq!(log.submit(write(*session)), Answer::UnknownSession);
+        }
+        assert_ne!(log.submit(write(new[0])), Answer::UnknownSession);
+        assert!(new.iter().all(|session| *session < 1 << 52));
+        assert_eq!(Store::decode(&log.store.encode()).unwrap(), log.store);
+        lost.extend(new);
+    }
+}
+
+#[test]
 fn only_a_long_key_needs_the_new_formats() {
     let mut log = Log::default();
     let short = MAX_SHORT_KEY_BYTES;

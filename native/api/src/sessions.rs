@@ -31,7 +31,12 @@ async fn open_in(group: Arc<Group>, call: &ApiCall) -> Answer {
         Stored::SessionOpened { session: id } => {
             let session = hide_session(&group.node.settings().access, &call.caller, id);
             let response = json(StatusCode::CREATED, &SessionOpened { session });
-            Ok(stamped(response, applied.leader, applied.term, id))
+            Ok(stamped(
+                response,
+                applied.leader,
+                applied.term,
+                applied.index,
+            ))
         }
         other => Err(of_session(&other)),
     }
