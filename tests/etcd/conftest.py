@@ -2,8 +2,10 @@
 
     cargo xtask test etcd                                  # also installs pytest below target/etcd
     target/etcd/bin/pytest tests/etcd -k W13               # one case
-    target/etcd/bin/pytest tests/etcd --real-etcd          # tests the tests: etcd 3.4 takes them
+    target/etcd/bin/pytest tests/etcd --real-etcd          # tests the tests: etcd takes them
     target/etcd/bin/pytest tests/etcd -k random --seeds 50
+
+Without xtask, put target/tools/etcd/usr/bin first on the PATH, unless your etcd is 3.5 or newer.
 
 A case has an id: Range, Put, Delete, Txn, Watch, Lease, Compaction, Hash, Alarm, Nodes, Users,
 Snapshots, Faults.

@@ -129,7 +129,7 @@ class Program(random.Random):
         )
 
     def watch(self):
-        # Not from the compaction revision itself, where etcd loses deletes: see the test W8.
+        # Not from the compaction revision itself, where etcd before 3.5.16 loses deletes.
         oldest = self.compacted + 1
         key, end = sorted(self.sample(KEYS, 2))
         return (

@@ -122,7 +122,6 @@ def test_U10_a_new_password_ends_the_tokens_of_the_user(guarded, root):
         bob.get(b"a")
 
 
-@pytest.mark.unlike_etcd("it has no AuthStatus")
 def test_U10_a_change_of_users_or_roles_advances_only_the_auth_revision(root):
     for change in lambda: root.RoleAdd(name="eve"), lambda: root.UserAdd(name="eve", password="x"):
         before, revision = root.AuthStatus(), root.revision()
@@ -136,7 +135,6 @@ def test_U11_adjacent_permissions_cover_a_range_together(ada):
     assert ada.Range(key=b"a", range_end=b"c").kvs[-1].key == b"b"
 
 
-@pytest.mark.unlike_etcd("it refuses the token")
 def test_U12_an_old_token_is_ignored_while_auth_is_off(fresh):
     fresh.enable_auth()
     root = fresh.login("root")

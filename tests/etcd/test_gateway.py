@@ -8,6 +8,8 @@ from websockets.sync.client import connect
 from client import PATIENCE, UNKNOWN_ID
 
 A = {"key": "YQ=="}
+# Raftwerk follows etcd's own builds of 3.5.
+NEWER_GATEWAY = pytest.mark.unlike_etcd("Debian builds it with a newer gateway")
 WATCH_A = json.dumps({"create_request": A})
 
 
@@ -25,7 +27,11 @@ def test_the_gateway_takes_posts_of_any_content_type_and_answers_json(node):
             assert response.headers["Grpc-Metadata-Content-Type"] == "application/grpc"
 
 
-@pytest.mark.parametrize("method, status", [("GET", 405), ("PUT", 405), ("OPTIONS", 200)])
+@pytest.mark.parametrize(
+    "method, status",
+    [pytest.param(method, 405, marks=NEWER_GATEWAY) for method in ("GET", "PUT")]
+    + [("OPTIONS", 200)],
+)
 def test_no_method_but_post_has_an_effect(node, method, status):
     with node.http(method, "/v3/kv/put", A) as response:
         assert (response.status, node.get(b"a")) == (status, None)
@@ -97,13 +103,17 @@ def test_null_is_an_absent_field_and_an_empty_body_an_empty_message(node):
 
 
 @pytest.mark.parametrize(
-    "body", ["{", "[]", {"key": "!"}, A | {"sort_order": "UP"}, A | {"limit": "x"}], ids=str
+    "body",
+    ["{", "[]", {"key": "!"}, A | {"limit": "x"}]
+    + [pytest.param(A | {"sort_order": "UP"}, marks=NEWER_GATEWAY)],
+    ids=str,
 )
 def test_a_malformed_request_is_an_invalid_argument(node, body):
     status, answer = node.json("/v3/kv/range", body)
     assert (status, answer["code"]) == (400, 3)
 
 
+@NEWER_GATEWAY
 def test_an_error_has_its_grpc_code_its_text_twice_and_a_matching_status(node):
     for path, body, expected in (
         ("kv/put", {}, (400, 3)),
@@ -116,7 +126,7 @@ def test_an_error_has_its_grpc_code_its_text_twice_and_a_matching_status(node):
         assert answer["error"] == answer["message"] != ""
 
 
-@pytest.mark.unlike_etcd("it answers 412, without details")
+@pytest.mark.unlike_etcd("its body is for either old or new clients")
 def test_a_failed_precondition_is_400_in_a_body_for_old_and_new_clients(node):
     text = "etcdserver: lease already exists"
     answer = node.json("/v3/lease/grant", {"ID": node.grant()})
@@ -155,6 +165,7 @@ def test_renewals_end_with_their_request_body_and_a_lost_lease_has_no_ttl(node):
         assert [json.loads(line)["result"].get("TTL") for line in response] == ["600", None]
 
 
+@pytest.mark.unlike_etcd("with the newer gateway of Debian it never answers", run=False)
 def test_a_broken_first_object_fails_a_stream_before_any_result(node):
     status, answer = node.json("/v3/watch", "{broken")
     assert (status, answer["code"]) == (500, 2)

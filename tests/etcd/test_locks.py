@@ -49,7 +49,6 @@ def test_a_waiter_that_gives_up_leaves_the_queue_and_lets_no_other_in(node):
     assert node.get(third.result().key)
 
 
-@pytest.mark.unlike_etcd("it grants the lock")
 def test_a_waiter_whose_lease_ended_does_not_get_the_lock(node):
     first, second = node.Lock(name=b"job"), queue_up(node, "Lock")
     node.LeaseRevoke(ID=node.get(**ALL, sort_target="CREATE", sort_order="DESCEND").lease)

@@ -147,7 +147,6 @@ def test_a_working_node_is_healthy_over_grpc_and_http(node):
         assert response.status == 405 and "GET" in response.headers["Allow"]
 
 
-@pytest.mark.unlike_etcd("it gives no reason")
 def test_an_alarm_makes_a_node_unhealthy_unless_it_is_excluded(full):
     assert full.json("/health", method="GET") == (503, dict(health="false", reason="ALARM NOSPACE"))
     assert full.json("/health?exclude=NOSPACE", method="GET")[0] == 200

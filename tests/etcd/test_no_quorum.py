@@ -73,7 +73,6 @@ def test_N10_the_member_list_needs_no_leader(last):
     assert len(last.MemberList().members) == 3
 
 
-@pytest.mark.unlike_etcd("it does not know the field")
 def test_N10_a_linearizable_member_list_times_out_without_a_leader(last):
     with refused(*TIMED_OUT):
         last.calls["members"].result()
@@ -96,6 +95,7 @@ def test_status_and_health_report_that_there_is_no_leader(last):
     assert (status, body["health"]) == (503, "false")
 
 
+@pytest.mark.unlike_etcd("Debian builds it with a newer gateway")
 def test_a_gateway_stream_that_fails_before_a_result_has_the_status_of_its_error(last):
     status, body = last.calls["gateway"].result()
     expected = dict(

@@ -24,7 +24,7 @@ def answer_of(node, method, fields, gateway=False):
     if gateway:
         status, answer = node.json("/v3/" + PATHS[method], as_json(request_of(method, fields)))
         if status != 200:
-            return dict(code=answer["code"], error=answer["error"])
+            return dict(code=answer["code"], error=answer["message"])
     else:
         call = node.begin(method, **fields)
         if call.exception():
@@ -63,7 +63,7 @@ def events_until(results, revision):
 class Comparison:
     def __init__(self, program, nodes, etcd):
         self.program, self.nodes, self.etcd = program, nodes, etcd
-        self.watches = []
+        self.watches, self.compactions = [], set()
 
     def ask(self, method, **fields):
         node, gateway = self.program.choice(self.nodes), self.program.random() < 0.3
@@ -76,6 +76,7 @@ class Comparison:
             self.program.now = int(expected["header"]["revision"])
             if method == "Compact":
                 self.program.compacted = fields["revision"]
+                self.compactions.add(fields["revision"])
 
     def catch_up(self):
         """Needed before a request that a node may answer from an older state."""
@@ -101,8 +102,8 @@ class Comparison:
 
     def compare_hashes(self):
         self.catch_up()
-        # 0 is the current revision.
-        for revision in 0, self.program.revision():
+        # 0 is the current revision. For that of a compaction, etcd returns the hash from before it.
+        for revision in sorted({0, self.program.revision()} - self.compactions):
             expected = answer_of(self.etcd, "HashKV", dict(revision=revision))
             for node in self.nodes:
                 assert answer_of(node, "HashKV", dict(revision=revision)) == expected, revision

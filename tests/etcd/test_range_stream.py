@@ -5,7 +5,7 @@ import pytest
 from client import ALL, refused
 from test_limits import puts
 
-pytestmark = pytest.mark.unlike_etcd("RangeStream is newer than etcd 3.4")
+pytestmark = pytest.mark.unlike_etcd("RangeStream is newer than etcd 3.5")
 
 
 def fill(node):

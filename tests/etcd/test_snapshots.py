@@ -49,11 +49,10 @@ def test_S1_a_store_moves_in_and_back_with_its_numbers(running, pytestconfig, tm
         file = save(new.login("root"), tmp_path / "out.db")
         old.kill()
         shutil.rmtree(old.data)
-        tool = shutil.which("etcdutl") or "etcdctl"
-        subprocess.run([tool, "snapshot", "status", file], check=True)
+        subprocess.run(["etcdutl", "snapshot", "status", file], check=True)
         member = ["--name=1", f"--initial-cluster=1={old.peer_url}"]
         places = [f"--initial-advertise-peer-urls={old.peer_url}", f"--data-dir={old.data}"]
-        subprocess.run([tool, "snapshot", "restore", file, *member, *places], check=True)
+        subprocess.run(["etcdutl", "snapshot", "restore", file, *member, *places], check=True)
         old.start()
         assert content(old) == after
         assert old.login("root").put(b"back") == revision + 4

@@ -56,9 +56,7 @@ def test_W7_a_watch_from_a_compacted_revision_is_created_and_then_canceled(node)
     assert (answer.header.revision, answer.cancel_reason) == (0, "")
 
 
-@pytest.mark.parametrize(
-    "change", [put, pytest.param(delete, marks=pytest.mark.unlike_etcd("it loses the delete"))]
-)
+@pytest.mark.parametrize("change", [put, delete])
 def test_W8_a_change_at_the_compaction_revision_is_sent_without_prev_kv(node, change):
     node.put(b"a")
     compacted = node.txn(change(b"a")).header.revision

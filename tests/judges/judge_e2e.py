@@ -1,7 +1,8 @@
 """etcd's own end-to-end suite, unchanged, from Debian's golang-etcd-server-dev.
 
-It starts `etcd` and drives it with etcdctl and curl. Left out: the v2 API, etcd's proxies, its own
-config file and flags, and what changes a member's files.
+It starts `etcd` and drives it with curl and with the etcdctl of its own version, so it also judges
+the clients of 3.4. Left out: the v2 API, etcd's proxies, its own config file and flags, and what
+changes a member's files.
 """
 
 import os
@@ -27,6 +28,8 @@ def run(case):
     # The suite writes into its folder, and reads certificates from ../../integration.
     os.makedirs("tests/e2e")
     os.symlink(GOPATH / "src/go.etcd.io/etcd/integration", "integration")
+    os.remove("bin/etcdctl")
+    os.symlink("/usr/bin/etcdctl", "bin/etcdctl")
     os.environ["EXPECT_DEBUG"] = "1"
     # The suite expects a server of its own version, which is also that of etcdctl.
     os.environ["JUDGED_VERSION"] = output("etcdctl", "version").split()[2]

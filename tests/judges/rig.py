@@ -94,19 +94,36 @@ def leader(endpoints):
 
 
 class Cluster:
-    """Members that are started as `etcd`; the first serves clients on port 2379."""
+    """Members that are started as `etcd`; the first serves clients on port 2379.
 
-    def __init__(self, size, *flags):
+    With a snapshot, they are a new cluster that is restored from it.
+    """
+
+    def __init__(self, size, *flags, snapshot=None):
         peers = {f"m{n}": f"http://127.0.0.1:{2380 + 10 * n}" for n in range(size)}
         first = ",".join(f"{name}={url}" for name, url in peers.items())
         self.endpoints = [f"127.0.0.1:{2379 + 10 * n}" for n in range(size)]
         self.processes = {}
+        ours = os.environ["JUDGED_PROGRAM"]
         for endpoint, (name, peer) in zip(self.endpoints, peers.items()):
-            command = f"""etcd --name {name} --data-dir {name} --initial-cluster {first}
-                --listen-peer-urls {peer} --initial-advertise-peer-urls {peer}
+            member = f"""--name {name} --initial-cluster {first} --initial-advertise-peer-urls {peer}
+                --data-dir {name}""".split()
+            if snapshot:
+                member[-1] += ".restored"
+                member.append("--initial-cluster-token=restored")
+            if snapshot and not ours:
+                output("etcdutl", "snapshot", "restore", snapshot, *member)
+            urls = f"""--listen-peer-urls {peer}
                 --listen-client-urls http://{endpoint} --advertise-client-urls http://{endpoint}"""
-            self.processes[endpoint] = subprocess.Popen([*command.split(), *flags])
+            self.processes[endpoint] = subprocess.Popen(["etcd", *member, *urls.split(), *flags])
         wait_until_ready(self.endpoints)
+        if snapshot and ours:
+            output(ours, "restore", snapshot, "--endpoint", self.endpoints[0])
+
+    def kill(self):
+        for process in self.processes.values():
+            process.kill()
+            process.wait()
 
     def kill_leader(self):
         endpoint = leader(self.endpoints)

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from rig import HERE, WORK, need
 
-JUDGES = ["e2e", "etcd-client", "etcd3gw", "patroni", "juicefs", "traefik"]
+JUDGES = ["e2e", "etcd-client", "etcd3gw", "patroni", "juicefs", "traefik", "vault"]
 CASE_SECONDS = 180
 # For every commit. Left out: variants that differ only in TLS, and cases that race with a clock.
 QUICK = {

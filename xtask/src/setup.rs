@@ -1,10 +1,11 @@
 //! What the checks need beyond Rust and a C compiler, and how it is installed.
 //!
 //! This is the only list of it: `.ci/run` relies on `cargo xtask test`, which installs what the chosen
-//! steps lack. Only Debian's packages go into the system; programs from
+//! steps lack. Only the packages of the machine's own Debian go into the system; etcd and programs from
 //! crates.io, conda-forge and PyPI stay below `target/`, so they replace nothing of the user's.
 
 mod debian;
+mod etcd;
 mod python;
 
 use std::path::Path;
@@ -14,6 +15,7 @@ use anyhow::{Result, bail, ensure};
 use crate::tools;
 use crate::workspace::{Workspace, must};
 
+pub use etcd::command as command_with_etcd;
 pub use python::folder as python_folder;
 
 /// Something that a check needs.
@@ -25,6 +27,8 @@ pub enum Need {
     Crate(&'static str, &'static str, &'static str),
     /// A program from conda-forge, and its version.
     Conda(&'static str, &'static str),
+    /// etcd, etcdctl and etcdutl, 3.5 or newer.
+    Etcd,
     /// The Python packages that `tests/NAME/requirements.txt` pins.
     Python(&'static str),
 }
@@ -65,13 +69,16 @@ pub const CHROMEDRIVER: Need = Need::Debian(
 );
 pub const CURL: Need = program("curl", &["curl"]);
 pub const DIG: Need = program("dig", &["bind9-dnsutils"]);
-pub const ETCD: Need = program("etcd", &["etcd-server"]);
+pub const ETCD: Need = Need::Etcd;
+/// Of any version; Debian 12 has 3.4.
 pub const ETCDCTL: Need = program("etcdctl", &["etcd-client"]);
 /// etcd's own end-to-end suite.
 pub const ETCD_SOURCE: Need = Need::Debian(
     Sign::Path("/usr/share/gocode/src/go.etcd.io/etcd"),
     &["golang-etcd-server-dev"],
 );
+/// The etcdctl of the version of that suite.
+pub const ETCD_SOURCE_CLIENT: Need = Need::Debian(Sign::Path("/usr/bin/etcdctl"), &["etcd-client"]);
 pub const FFMPEG: Need = program("ffmpeg", &["ffmpeg"]);
 pub const FUSE: Need = program("fusermount3", &["fuse3"]);
 pub const GO: Need = program("go", &["golang-go"]);
@@ -90,6 +97,7 @@ pub const WASM_BINDGEN: Need = Need::Crate("wasm-bindgen-cli", "0.2.129", "wasm-
 
 pub const ACTIONLINT: Need = Need::Conda("actionlint", "1.7.12");
 pub const TRAEFIK: Need = Need::Conda("traefik", "3.7.1");
+pub const VAULT: Need = Need::Conda("vault", "2.0.1");
 
 /// What is needed and not there, and can be installed.
 pub struct Missing {
@@ -108,6 +116,9 @@ impl Missing {
             }
         }
         needs.retain(|need| !need.is_there(workspace));
+        if needs.contains(&Need::Etcd) {
+            etcd::mirrors(workspace)?;
+        }
         let wants_apt = !packages(&needs).is_empty();
         let installer = wants_apt.then(debian::Installer::find).flatten();
         let micromamba = tools::find("micromamba").is_some();
@@ -138,6 +149,7 @@ impl Missing {
                 Need::Debian(..) => {}
                 Need::Crate(name, version, _) => from_crates_io(workspace, name, version)?,
                 Need::Conda(name, version) => from_conda_forge(workspace, name, version)?,
+                Need::Etcd => etcd::install(workspace)?,
                 Need::Python(name) => python::install(workspace, name)?,
             }
             ensure!(
@@ -168,6 +180,7 @@ impl Need {
             Need::Conda(name, version) => ["version", "--version"].iter().any(|flag| {
                 printed(workspace, &[name, flag]).is_some_and(|text| has_word(&text, version))
             }),
+            Need::Etcd => etcd::is_installed(workspace),
             Need::Python(name) => python::is_installed(workspace, name),
         }
     }
@@ -177,7 +190,7 @@ impl Need {
         match *self {
             Need::Debian(_, packages) => Some(packages[0]),
             Need::Conda(name, _) => Some(name),
-            Need::Crate(..) | Need::Python(_) => None,
+            Need::Crate(..) | Need::Etcd | Need::Python(_) => None,
         }
     }
 }
@@ -221,7 +234,7 @@ fn from_conda_forge(workspace: &Workspace, name: &str, version: &str) -> Result<
     micromamba.args(["create", "--yes", "--quiet", "--override-channels"]);
     micromamba.args(["--channel", "conda-forge", &format!("{name}={version}")]);
     must(micromamba.arg("--prefix").arg(&prefix))?;
-    // Both are Go programs, which need nothing else of their folder.
+    // All are Go programs, which need nothing else of their folder.
     let bin = workspace.tools().join("bin");
     std::fs::create_dir_all(&bin)?;
     std::fs::copy(prefix.join("bin").join(name), bin.join(name))?;

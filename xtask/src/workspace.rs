@@ -41,11 +41,17 @@ impl Workspace {
 
     /// A program, started in the root of the workspace.
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
+        self.command_with(program, &[])
+    }
+
+    /// The same, with these folders first on its PATH.
+    pub fn command_with(&self, program: impl AsRef<OsStr>, first: &[PathBuf]) -> Command {
         let mut command = Command::new(program);
         command.current_dir(&self.root);
         clean_environment(&mut command);
         let path = std::env::var_os("PATH").unwrap_or_default();
-        let folders = std::iter::once(self.tools().join("bin")).chain(std::env::split_paths(&path));
+        let ours = first.iter().cloned().chain([self.tools().join("bin")]);
+        let folders = ours.chain(std::env::split_paths(&path));
         command.env(
             "PATH",
             std::env::join_paths(folders).unwrap_or(path.clone()),

@@ -5,11 +5,12 @@ use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
 use anyhow::Result;
 
-pub const NEEDS: &[Need] = &[setup::ETCD, setup::ETCDCTL, Need::Python("etcd")];
+pub const NEEDS: &[Need] = &[setup::ETCD, Need::Python("etcd")];
 
 /// Runs the suite with these arguments for pytest.
 pub fn run(workspace: &Workspace, args: &[&str]) -> Result<Outcome> {
-    let mut tests = workspace.command(setup::python_folder(workspace, "etcd").join("bin/python"));
+    let python = setup::python_folder(workspace, "etcd").join("bin/python");
+    let mut tests = setup::command_with_etcd(workspace, python);
     tests
         .args(["-m", "pytest", "--quiet", "tests/etcd"])
         .args(args);

@@ -8,8 +8,9 @@ use anyhow::Result;
 /// What the judges of every change need.
 pub const QUICK: &[Need] = &[
     setup::CURL,
-    setup::ETCDCTL,
+    setup::ETCD,
     setup::ETCD_SOURCE,
+    setup::ETCD_SOURCE_CLIENT,
     setup::GO,
     setup::IPROUTE,
     setup::UNSHARE,
@@ -17,16 +18,17 @@ pub const QUICK: &[Need] = &[
 ];
 
 /// What the others need besides.
-pub const OTHERS: &[Need] = &[setup::FUSE, setup::PROTOC, setup::TRAEFIK];
+pub const OTHERS: &[Need] = &[setup::FUSE, setup::PROTOC, setup::TRAEFIK, setup::VAULT];
 
 /// `cargo xtask judges`, which compares with etcd.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
-    let mut needs = [QUICK, OTHERS, &[setup::ETCD]].concat();
-    // It alone takes micromamba, which nobody should have to install for another judge.
+    let mut needs = [QUICK, OTHERS].concat();
+    // These take micromamba, which nobody should have to install for another judge.
     let names_a_judge = args.first().is_some_and(|arg| !arg.starts_with('-'));
-    if names_a_judge && !args.iter().any(|arg| arg == "traefik") {
-        needs.retain(|need| *need != setup::TRAEFIK);
-    }
+    needs.retain(|need| match need {
+        Need::Conda(name, _) if names_a_judge => args.iter().any(|arg| arg == name),
+        _ => true,
+    });
     Missing::find(workspace, &needs)?.install(workspace)?;
     judge(workspace, args)
 }
@@ -40,7 +42,7 @@ pub fn step(workspace: &Workspace, args: &[&str]) -> Result<Outcome> {
 fn judge(workspace: &Workspace, args: &[impl AsRef<str>]) -> Result<()> {
     let mut args = args.iter().map(AsRef::as_ref);
     let python = setup::python_folder(workspace, "judges").join("bin/python");
-    let mut judges = workspace.command(python);
+    let mut judges = setup::command_with_etcd(workspace, python);
     judges
         .args(["-B", "tests/judges/run.py"])
         .args(args.clone());
