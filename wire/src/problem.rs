@@ -101,7 +101,6 @@ kinds! {
     PreconditionFailed = 412 "precondition_failed": "The condition of a write does not hold.",
     TooLarge = 413 "too_large": "A body or a command is too long.",
     UriTooLong = 414 "uri_too_long": "The URL is too long.",
-    NotGrpc = 415 "not_grpc": "A request over HTTP/2 is not a gRPC call.",
     NotLeader = 421 "not_leader": "A forwarded request has reached a node that does not lead.",
     WebsocketNeeded = 426 "websocket_needed": "The route is a WebSocket.",
     HeadTooLarge = 431 "head_too_large": "There are too many headers, or too long ones.",

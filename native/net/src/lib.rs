@@ -6,7 +6,8 @@
 //! | module         | is                                                                |
 //! |----------------|-------------------------------------------------------------------|
 //! | `listener`     | accepts connections, limits their number, and serves each         |
-//! | `grpc`         | the part of HTTP/2 that a gRPC server needs                       |
+//! | `http2`        | the server of HTTP/2                                              |
+//! | `grpc`         | the calls on its streams                                          |
 //! | `client`       | the HTTP and gRPC client, which knows "not sent" from "unknown"   |
 //! | `proxy`        | passes a request on to the node that `?node=` names               |
 //! | `tls`          | certificates, and who is at the other end of a connection         |
@@ -25,6 +26,7 @@ pub mod dns;
 pub mod etag;
 pub mod grpc;
 pub mod guard;
+pub mod http2;
 pub mod limits;
 pub mod listener;
 pub mod open_files;

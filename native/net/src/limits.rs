@@ -56,20 +56,57 @@ pub const FORWARD_LIVE: Duration = Duration::from_secs(1);
 /// The other side must answer a ping within this time.
 pub const FORWARD_SILENCE: Duration = Duration::from_secs(2);
 
-/// Calls in progress on one gRPC connection.
+/// Open streams of one HTTP/2 connection, which are gRPC calls for the most part.
 pub const GRPC_STREAMS: usize = 32_768;
 
 /// Longest message of a gRPC client, unless the service has another limit.
 pub const GRPC_MESSAGE_BYTES: usize = 2 << 20;
 
-/// Bytes that the calls of one connection have received and not read yet.
-pub const GRPC_WINDOW_BYTES: usize = 8 << 20;
+/// Requests in progress on one HTTP/2 connection that are not gRPC calls.
+pub const HTTP2_REQUESTS_OF_CONNECTION: usize = 1_024;
 
-/// Bytes that wait to be sent on one connection before its calls have to wait.
-pub const GRPC_BUFFER_BYTES: usize = 64 << 10;
+/// The same on all connections together, beyond the first of each.
+pub const HTTP2_REQUESTS: usize = 32_768;
 
-/// Interval of the pings on a gRPC connection.
-pub const GRPC_PING: Duration = Duration::from_secs(120);
+/// Bytes that a client may have on their way over one HTTP/2 connection.
+pub const HTTP2_WINDOW_BYTES: usize = 8 << 20;
+
+/// The same for the body of an HTTP request that is being read.
+pub const HTTP2_BODY_WINDOW_BYTES: usize = 2 << 20;
+
+/// Memory for input that the requests of an HTTP/2 connection have not read yet.
+pub const HTTP2_UNREAD_OWN_BYTES: usize = 128 << 10;
+
+/// Further memory for such input, for all connections together.
+pub const HTTP2_UNREAD_BYTES: usize = 64 << 20;
+
+/// Bytes that wait to be sent on one HTTP/2 connection before its answers have to wait.
+pub const HTTP2_BUFFER_BYTES: usize = 64 << 10;
+
+/// Interval of the pings on an HTTP/2 connection.
+pub const HTTP2_PING: Duration = Duration::from_secs(120);
+
+/// How often a client may do something.
+#[derive(Clone, Copy, Debug)]
+pub struct Rate {
+    /// At once.
+    pub burst: u32,
+    /// In the long run.
+    pub per_second: u32,
+}
+
+/// Pings and settings of an HTTP/2 client, beyond one for each frame of data that it gets.
+pub const HTTP2_PINGS: Rate = Rate {
+    burst: 1_000,
+    per_second: 100,
+};
+
+/// Streams that an HTTP/2 client cancels or opens in excess, beyond one for each that is answered. It
+/// may cancel all that it has.
+pub const HTTP2_RESETS: Rate = Rate {
+    burst: GRPC_STREAMS as u32,
+    per_second: 1_000,
+};
 
 /// Bodies of requests in memory, all together.
 pub const BODIES_BYTES: usize = 64 << 20;
@@ -92,5 +129,5 @@ pub const WATCHES: usize = 16_384;
 /// Longest revision that the command line reads from a watch, in bytes of JSON.
 pub const WATCH_EVENT_BYTES: usize = 256 << 20;
 
-/// The body of a request, or a message of a gRPC call, must arrive within this time.
+/// The body of a request, or each [`SLOW_BYTES`] of a large gRPC message, must arrive within this time.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -10,6 +10,7 @@ mod socket;
 pub use connection::{Endless, FORWARDING_PATH, FORWARDING_PROTOCOL, UNBUFFERED, is_reserved_for};
 pub use hangup::Hangup;
 pub use policy::ListenerPolicy;
+pub(crate) use socket::patience;
 
 use crate::grpc::{Head, Messages};
 use crate::open_files::Shares;
@@ -34,7 +35,7 @@ pub type Listener = (TcpListener, ListenerPolicy);
 
 /// What a node serves besides the routes of HTTP.
 pub trait Protocols: Send + Sync {
-    /// Answers a gRPC call, as [`Service::call`](crate::grpc::Service::call) does.
+    /// Answers a gRPC call, as [`Service::call`](crate::http2::Service::call) does.
     fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Messages;
 
     /// The most calls in progress on one gRPC connection.
@@ -48,7 +49,7 @@ pub trait Protocols: Send + Sync {
 }
 
 /// Serves until the node stops, then lets the requests in progress finish. `node` serves what is
-/// not HTTP/1; the supervisor of `raftwerk play` has none.
+/// not a route; the supervisor of `raftwerk play` has none.
 pub async fn serve(
     listeners: Vec<Listener>,
     routes: Router,

@@ -5,7 +5,7 @@
 use super::connection::unreachable;
 use super::{Client, ClientError, Limits};
 use crate::grpc::{Code, Status};
-use crate::limits::{FORWARD_LIVE, FORWARD_SILENCE, GRPC_BUFFER_BYTES};
+use crate::limits::{FORWARD_LIVE, FORWARD_SILENCE, HTTP2_BUFFER_BYTES};
 use crate::percent;
 use bytes::{Buf, Bytes, BytesMut};
 use h2::client::{Builder, ResponseFuture, SendRequest};
@@ -118,7 +118,7 @@ impl Channel {
             .initial_window_size(self.options.window_bytes)
             .initial_connection_window_size(u32::MAX >> 1)
             // The library writes each longer message by itself.
-            .handshake(BufWriter::with_capacity(GRPC_BUFFER_BYTES, stream))
+            .handshake(BufWriter::with_capacity(HTTP2_BUFFER_BYTES, stream))
             .await
             .map_err(|why| unreachable(node, why))?;
         let pings = self.options.pings.then(|| driver.ping_pong()).flatten();

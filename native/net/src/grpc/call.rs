@@ -1,11 +1,13 @@
 //! One call on its stream: each message follows a flag and its length, and trailers carry the status.
 
-use super::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
-use super::streams::SharedStreams;
-use super::{Code, Messages, Status, deadline, hpack};
+use super::errors::BUSY;
+use super::{Code, Messages, Status, deadline};
 use crate::budget::{ANSWERS, BODIES};
-use crate::limits::{BODY_TIMEOUT, BUDGET_SMALL, SLOW_TIME_SHORT};
-use bytes::{Buf, Bytes, BytesMut};
+use crate::http2::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
+use crate::http2::hpack;
+use crate::http2::streams::SharedStreams;
+use crate::limits::{BODY_TIMEOUT, BUDGET_SMALL, SLOW_BYTES, SLOW_TIME, SLOW_TIME_SHORT};
+use bytes::{Buf, Bytes};
 use futures_util::{StreamExt, stream};
 use std::future::poll_fn;
 use tokio::time::{Instant, timeout};
@@ -21,6 +23,8 @@ const TEXT_BYTES: usize = 2_048;
 
 const CUT_OFF: Status = Code::Internal.says("the request ended in the middle of a message");
 
+const LATE: Status = Code::Unavailable.says("the request did not arrive in time. Nothing was done");
+
 /// The messages that the client sends, each of at most `most` bytes.
 pub fn requests(streams: SharedStreams, id: u32, most: usize) -> Messages {
     let next = move |streams| async move {
@@ -31,7 +35,7 @@ pub fn requests(streams: SharedStreams, id: u32, most: usize) -> Messages {
 }
 
 async fn receive(streams: &SharedStreams, id: u32, most: usize) -> Result<Option<Bytes>, Status> {
-    let length = match take(streams, id, 5, 5).await[..] {
+    let length = match streams.take(id, 5, 5).await.ok_or(BUSY)?[..] {
         [] => return Ok(None),
         [0, a, b, c, d] => u32::from_be_bytes([a, b, c, d]) as usize,
         [_, _, _, _, _] => return Err(Code::Unimplemented.says("send messages uncompressed")),
@@ -43,7 +47,7 @@ async fn receive(streams: &SharedStreams, id: u32, most: usize) -> Result<Option
         )));
     }
     let message = match length {
-        ..=BUDGET_SMALL => take(streams, id, length, length).await.freeze(),
+        ..=BUDGET_SMALL => streams.take(id, length, length).await.ok_or(BUSY)?.freeze(),
         _ => Box::pin(receive_large(streams, id, length)).await?,
     };
     if message.len() < length {
@@ -52,24 +56,29 @@ async fn receive(streams: &SharedStreams, id: u32, most: usize) -> Result<Option
     Ok(Some(message))
 }
 
+/// A slow link may take its time, unless others wait for the memory of its message.
 async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Result<Bytes, Status> {
-    let part = BODIES.take(length).await.ok_or(super::errors::BUSY)?;
-    let mut message = Vec::with_capacity(length);
-    let read = async {
-        while message.len() < length {
-            match take(streams, id, 1, length - message.len()).await {
-                piece if piece.is_empty() => break,
-                piece => message.extend_from_slice(&piece),
-            }
+    let part = BODIES.take(length).await.ok_or(BUSY)?;
+    streams.lock().expect(id, length);
+    let (mut message, began) = (Vec::with_capacity(length), Instant::now());
+    while message.len() < length {
+        if began.elapsed() > SLOW_TIME && BODIES.is_short() {
+            return Err(LATE);
         }
-    };
-    let late = Code::Unavailable.says("the request did not arrive in time. Nothing was done");
-    timeout(BODY_TIMEOUT, read).await.or(Err(late))?;
+        let goal = length.min(message.len() + SLOW_BYTES);
+        let step = async {
+            while message.len() < goal {
+                match streams.take(id, 1, length - message.len()).await {
+                    None => return Err(BUSY),
+                    Some(piece) if piece.is_empty() => return Err(CUT_OFF),
+                    Some(piece) => message.extend_from_slice(&piece),
+                }
+            }
+            Ok(())
+        };
+        timeout(BODY_TIMEOUT, step).await.or(Err(LATE))??;
+    }
     Ok(part.hold(message))
-}
-
-pub async fn take(streams: &SharedStreams, id: u32, least: usize, most: usize) -> BytesMut {
-    poll_fn(|context| streams.lock().take(id, least, most, context.waker())).await
 }
 
 /// Sends the responses, and how they ended.
@@ -86,7 +95,7 @@ pub async fn respond(
             end => break end.and_then(Result::err),
         };
         if let Some(headers) = headers.take() {
-            streams.lock().frame(HEADERS, END_HEADERS, id, headers);
+            streams.lock().headers(id, headers);
         }
         // No status can follow a part of a message.
         match deadline::before(deadline, send(&streams, id, &message)).await {
@@ -99,8 +108,8 @@ pub async fn respond(
     match error {
         None => trailers.extend_from_slice(SUCCESS),
         Some(Status { code, message }) => {
-            hpack::encode(&mut trailers, "grpc-status", &(code as u8).to_string());
-            hpack::encode(&mut trailers, "grpc-message", &escaped(&message));
+            hpack::encode(&mut trailers, "grpc-status", (code as u8).to_string());
+            hpack::encode(&mut trailers, "grpc-message", escaped(&message));
         }
     }
     streams

@@ -1,4 +1,4 @@
-//! Serves one connection: its requests one after the other, each admitted by the rules of
+//! Serves one connection: its requests over HTTP/1 or HTTP/2, each admitted by the rules of
 //! [`permits`].
 //!
 //! [`permits`]: super::permits
@@ -7,10 +7,12 @@ use super::Protocols;
 use super::hangup::Hangup;
 use super::parse_errors::{ExplainErrors, Phase};
 use super::permits::{ConnectionPermit, ConnectionState, Permits};
-use super::policy::ListenerPolicy;
-use crate::grpc;
+use super::policy::{ListenerPolicy, Stream};
+use crate::grpc::{self, Code};
+use crate::http2;
 use crate::limits::{
-    FIRST_REQUEST_TIMEOUT, LAST_REQUEST, PERMIT_WAIT, REQUEST_HEAD, REQUEST_HEAD_BYTES,
+    FIRST_REQUEST_TIMEOUT, HTTP2_REQUESTS_OF_CONNECTION, LAST_REQUEST, PERMIT_WAIT, REQUEST_HEAD,
+    REQUEST_HEAD_BYTES,
 };
 use crate::problem::ApiError;
 use crate::shutdown::{ShutdownPhase, Stages, reached};
@@ -19,6 +21,9 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::{HeaderValue, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
+use bytes::BytesMut;
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, StreamExt, stream};
 use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::{Service, service_fn};
@@ -96,28 +101,39 @@ pub const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
 #[derive(Clone, Copy)]
 pub struct Endless;
 
-/// The connection of a gRPC client.
-struct Calls {
-    node: Arc<dyn Protocols>,
-    activity: Arc<ConnectionState>,
-    remote: Arc<Remote>,
+/// A connection with HTTP/2.
+struct Http2<'a> {
+    context: &'a Context,
+    /// `None`: it serves no gRPC.
+    node: Option<Arc<dyn Protocols>>,
 }
 
-impl grpc::Service for Calls {
+impl http2::Service for Http2<'_> {
     fn call(&self, head: grpc::Head, requests: grpc::Messages) -> grpc::Messages {
-        Arc::clone(&self.node).call(head, &self.remote, requests)
+        let Some(node) = self.node.clone() else {
+            let why = "this connection does not serve gRPC. Nothing was done; ask another member \
+                       of the cluster";
+            return stream::iter([Err(Code::Unavailable.says(why))]).boxed();
+        };
+        node.call(head, &self.context.remote, requests)
     }
 
-    fn most_calls(&self) -> usize {
-        self.node.most_calls()
+    fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
+        self.context.answer(request).boxed()
+    }
+
+    fn most_streams(&self) -> usize {
+        let node = self.node.as_ref();
+        node.map_or(HTTP2_REQUESTS_OF_CONNECTION, |node| node.most_calls())
     }
 
     fn most_message_bytes(&self) -> usize {
-        self.node.most_message_bytes()
+        let node = self.node.as_ref();
+        node.map_or(0, |node| node.most_message_bytes())
     }
 
     fn set_busy(&self, busy: bool) {
-        self.activity.set_busy(busy);
+        self.context.activity.set_busy(busy);
     }
 }
 
@@ -178,17 +194,17 @@ pub async fn connection(
         .half_close(true)
         .serve_connection(
             TokioIo::new(ExplainErrors::new(stream, phase.clone())),
-            service_fn(|request| phase.answer(request, |request| context.answer(request))),
+            service_fn(|request| phase.answer(request, |request| context.answer_http1(request))),
         )
         .with_upgrades();
-    let (mut connection, mut is_grpc) = (Pin::new(&mut http), false);
+    let (mut connection, mut is_http2) = (Pin::new(&mut http), false);
     let closing = async {
         reached(phases.clone(), ShutdownPhase::Closing).await;
         sleep(LAST_REQUEST).await;
     };
     // Errors are the other side's: it went away or does not speak HTTP.
     tokio::select! {
-        ended = connection.as_mut() => is_grpc = ended.is_err_and(|error| error.is_parse_version_h2()),
+        ended = connection.as_mut() => is_http2 = ended.is_err_and(|error| error.is_parse_version_h2()),
         () = closing => {
             connection.as_mut().graceful_shutdown();
             drop(connection.await);
@@ -202,27 +218,9 @@ pub async fn connection(
     let upgrade = context.forwards().take();
     match (upgrade, node, http.into_parts()) {
         (Some(upgrade), Some(node), _) => node.serve_forwarded(upgrade).await,
-        (None, node, Some(parts)) if is_grpc => {
-            if context.crowded && !context.permits.make_room(&activity).await {
-                return;
-            }
-            let closing = async {
-                tokio::select! {
-                    () = reached(phases, ShutdownPhase::Closing) => {}
-                    () = activity.dismissed() => {}
-                }
-            };
+        (None, node, Some(parts)) if is_http2 => {
             let socket = parts.io.into_inner().into_inner();
-            let input = parts.read_buf.into();
-            let Some(node) = node.filter(|_| !policy.probes_only) else {
-                return Box::pin(grpc::serve_without_calls(socket, input, closing)).await;
-            };
-            let service = Calls {
-                remote: Arc::clone(&context.remote),
-                node,
-                activity: Arc::clone(&activity),
-            };
-            let _ = grpc::serve(socket, input, service, closing).await;
+            Box::pin(context.serve_http2(socket, parts.read_buf.into(), node)).await;
         }
         _ => {}
     }
@@ -233,14 +231,67 @@ impl Context {
         self.forwards.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn answer(&self, mut request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+    async fn serve_http2(
+        &self,
+        mut socket: Stream,
+        mut input: BytesMut,
+        node: Option<Arc<dyn Protocols>>,
+    ) {
+        let has_room = !self.crowded || self.permits.make_room(&self.activity).await;
+        let node = node.filter(|_| has_room && !self.probes_only);
+        let is_brief = node.is_none();
+        if is_brief && !http2::begins_without_call(&mut socket, &mut input).await {
+            return;
+        }
+        let closing = async {
+            tokio::select! {
+                () = reached(self.phases.clone(), ShutdownPhase::Closing) => {}
+                () = self.activity.dismissed() => {}
+                // A reserved permit has to be free again soon, and a node that has found its cluster
+                // would serve the client better.
+                () = sleep(FIRST_REQUEST_TIMEOUT), if is_brief => {}
+            }
+        };
+        let context = self;
+        let _ = http2::serve(socket, input, Http2 { context, node }, closing).await;
+    }
+
+    /// Answers the one request that a connection with HTTP/1 has at a time.
+    async fn answer_http1(
+        &self,
+        mut request: Request<Incoming>,
+    ) -> Result<Response<Body>, Infallible> {
         self.activity.set_busy(true);
-        request.extensions_mut().insert(Arc::clone(&self.remote));
         // Only etcd's gateway needs it, and it would cost every other request an allocation.
         if !request.uri().path().starts_with("/v1/") {
             request.extensions_mut().insert(self.hangup.clone());
         }
-        let welcome = !self.crowded
+        let mut response = self.answer(request.map(Body::new)).await;
+        // A WebSocket keeps its permit and is never idle.
+        if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            let has_events = has_events(&response);
+            if has_events {
+                response = response.map(|events| self.hangup.clone().probe(events));
+            }
+            let watch = has_events || response.extensions().get::<Endless>().is_some();
+            self.activity.set_busy(watch);
+            if watch {
+                self.permits.begin_stream(&self.activity);
+            }
+            // The next request then goes to a server that stays, and none meets a connection that is just
+            // being closed.
+            let leaving = *self.phases.borrow() >= ShutdownPhase::Leaving;
+            if self.crowded || watch || leaving {
+                let close = HeaderValue::from_static("close");
+                response.headers_mut().insert(header::CONNECTION, close);
+            }
+        }
+        Ok(response)
+    }
+
+    async fn answer(&self, mut request: Request<Body>) -> Response<Body> {
+        request.extensions_mut().insert(Arc::clone(&self.remote));
+        let welcome = !self.activity.is_reserved()
             || is_reserved_for(&request)
             || self.permits.make_room(&self.activity).await;
         let mut response = if !welcome {
@@ -261,41 +312,28 @@ impl Context {
             (StatusCode::SWITCHING_PROTOCOLS, upgrade).into_response()
         } else {
             let routes = TowerToHyperService::new(self.routes.clone());
-            routes.call(request).await?
+            let Ok(response) = routes.call(request).await;
+            response
         };
-        // A WebSocket keeps its permit and is never idle.
-        if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            let form = response.headers().get(header::CONTENT_TYPE);
-            let has_events = form.is_some_and(|form| form == EVENT_STREAM);
-            if has_events {
-                response = response.map(|events| self.hangup.clone().probe(events));
-                let (name, value) = UNBUFFERED;
-                response
-                    .headers_mut()
-                    .insert(name, HeaderValue::from_static(value));
-            }
-            let watch = has_events || response.extensions().get::<Endless>().is_some();
-            self.activity.set_busy(watch);
-            if watch {
-                self.permits.begin_stream(&self.activity);
-            }
-            // The next request then goes to a server that stays, and none meets a connection that is just
-            // being closed.
-            let leaving = *self.phases.borrow() >= ShutdownPhase::Leaving;
-            if self.crowded || watch || leaving {
-                let close = HeaderValue::from_static("close");
-                response.headers_mut().insert(header::CONNECTION, close);
-            }
+        if has_events(&response) {
+            let (name, value) = UNBUFFERED;
+            let value = HeaderValue::from_static(value);
+            response.headers_mut().insert(name, value);
         }
-        Ok(response)
+        response
     }
+}
+
+fn has_events(response: &Response<Body>) -> bool {
+    let form = response.headers().get(header::CONTENT_TYPE);
+    form.is_some_and(|form| form == EVENT_STREAM)
 }
 
 /// Answers 503 after reading the body: an error that arrives while the client is still sending is
 /// lost. A long body is not waited for, since this connection uses a permit that is reserved for
 /// others.
-async fn refuse(request: Request<Incoming>) -> Response<Body> {
-    let body = crate::request_body::read_limited(Body::new(request.into_body()), 0);
+async fn refuse(request: Request<Body>) -> Response<Body> {
+    let body = crate::request_body::read_limited(request.into_body(), 0);
     let _ = timeout(PERMIT_WAIT, body).await;
     ApiError::new(
         ErrorKind::Overloaded,

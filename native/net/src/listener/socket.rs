@@ -35,7 +35,7 @@ struct Slow {
 
 /// Returns when the other side has had enough time: less if others are waiting for the memory of
 /// its answer.
-async fn patience() {
+pub async fn patience() {
     let end = Instant::now() + SLOW_TIME;
     sleep(SLOW_TIME_SHORT).await;
     while !ANSWERS.is_short() && Instant::now() < end {

@@ -14,8 +14,8 @@ use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
 
-/// Only gRPC is served over HTTP/2, and only its clients offer nothing else.
-const CLIENT_PROTOCOLS: [&[u8]; 3] = [b"http/1.1", b"h2", b"http/1.0"];
+/// HTTP/2 comes first: a proxy that offers both may have gRPC calls to pass on.
+const CLIENT_PROTOCOLS: [&[u8]; 3] = [b"h2", b"http/1.1", b"http/1.0"];
 
 type Revoked = [CertificateRevocationListDer<'static>];
 

@@ -60,7 +60,7 @@ fn the_port_for_peers_needs_a_certificate_although_that_for_clients_does_not() {
     let _node = site.start(1, line);
     site.says("put city Basel --endpoint http://@2", "status: 0");
     let answer = site.curl("--cacert ca.pem https://@1/v1/kv/city");
-    assert!(!answer.contains("HTTP/1.1"), "{answer}");
+    assert!(!answer.starts_with("HTTP/"), "{answer}");
     site.logs(1, "which --require-peer-cert demands");
 }
 

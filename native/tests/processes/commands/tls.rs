@@ -15,7 +15,8 @@ use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
 const DONE: &str = "status: 0";
 const ALONE: &str = "--listen https://@1 --initial-cluster 1=@1";
-const WEBSOCKET: &str = "-H connection:upgrade -H upgrade:websocket -H sec-websocket-version:13 \
+const WEBSOCKET: &str = "--http1.1 -H connection:upgrade -H upgrade:websocket \
+                         -H sec-websocket-version:13 \
                          -H sec-websocket-key:AAAAAAAAAAAAAAAAAAAAAA==";
 
 #[test]
@@ -49,16 +50,23 @@ fn nodes_trust_each_other_once_they_have_the_same_folder() {
 }
 
 #[test]
-fn a_write_over_http2_is_refused_with_and_without_tls() {
+fn http2_serves_the_routes_and_calls_with_and_without_tls() {
     let site = Site::new();
     let _node = site.node(1, &format!("{ALONE} --etcd-listen http://@2"));
-    let put = "--cacert n1/tls/ca.pem --http2-prior-knowledge -X PUT -d Basel";
-    site.answers(&format!("{put} http://@2/v1/kv/city"), "HTTP/2 415");
-    // curl also offers HTTP/1.1 in its handshake, which the node would choose.
-    site.answers(
-        &format!("{put} --no-alpn https://@1/v1/kv/city"),
-        "HTTP/2 415",
-    );
+    std::fs::write(site.path().join("empty"), [0; 5]).unwrap();
+    let call = "-H content-type:application/grpc --data-binary @empty";
+    // In its handshake, curl offers both protocols.
+    for (name, url) in [
+        ("Basel", "--http2-prior-knowledge http://@2"),
+        ("Bern", "--cacert n1/tls/ca.pem https://@1"),
+    ] {
+        site.answers(&format!("-X PUT -d {name} {url}/v1/kv/city"), "HTTP/2 200");
+        site.answers(&format!("{url}/v1/kv/city"), name);
+        let check = format!("{call} {url}/grpc.health.v1.Health/Check");
+        site.answers(&check, "grpc-status: 0");
+        let foreign = format!("-H host:evil.example {url}/v1/kv/city");
+        site.answers(&foreign, "foreign_host");
+    }
 }
 
 #[test]
@@ -95,7 +103,7 @@ fn a_node_needs_a_certificate_of_the_nodes_authority() {
         "--cacert nodes.pem --cert two.pem --key two.key https://@1/v1/peer",
         "nodes_only",
     );
-    site.answers("--cacert nodes.pem https://@1/healthz", "200 OK");
+    site.answers("--cacert nodes.pem https://@1/healthz", "HTTP/2 200");
 }
 
 #[test]
@@ -152,7 +160,9 @@ fn clients_get_no_route_of_the_nodes_on_any_port() {
     let header = raftwerk_wire::client::HEADER_FORWARDED;
     for url in ["https://@1", "http://@2", "https://@2", "http://@3"] {
         let api = format!("--cacert n1/tls/ca.pem {url}/v1");
-        site.answers(&format!("{api}/kv"), "200 OK");
+        let is_tls = url.starts_with("https");
+        let success = if is_tls { "HTTP/2 200" } else { "200 OK" };
+        site.answers(&format!("{api}/kv"), success);
         for rest in ["peer", "forward", "propose", &format!("kv -H {header}:2")] {
             site.answers(&format!("{api}/{rest}"), "nodes_only");
         }

@@ -91,13 +91,16 @@ async fn heads_have_a_length_refusals_say_what_would_do_and_a_close_is_answered(
 }
 
 #[tokio::test]
-async fn a_write_over_http2_is_refused() {
+async fn a_write_over_http2_is_passed_on() {
     let place = tempfile::tempdir().unwrap();
     let play = Play::start(place.path(), 1);
+    play.said(&["put", "city", "Basel"]);
     let socket = tokio::net::TcpStream::connect(play.url.replace("http://", "")).await;
     let (mut sender, driver) = h2::client::handshake(socket.unwrap()).await.unwrap();
     let put = hyper::Request::put(format!("{}/v1/kv/city", play.url));
-    let (response, _) = sender.send_request(put.body(()).unwrap(), true).unwrap();
+    let (response, mut body) = sender.send_request(put.body(()).unwrap(), false).unwrap();
+    body.send_data("Bern".into(), true).unwrap();
     tokio::spawn(driver);
-    assert_eq!(response.await.unwrap().status(), 415);
+    assert_eq!(response.await.unwrap().status(), 200);
+    assert_eq!(play.said(&["get", "city"]).trim(), "Bern");
 }

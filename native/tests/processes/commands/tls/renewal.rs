@@ -115,5 +115,5 @@ fn the_keys_that_a_node_makes_are_on_the_curve_that_every_client_has() {
     let key = rcgen::KeyPair::from_pem(&key).unwrap();
     assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
     let envoy = "--tls-max 1.2 --curves X25519:P-256 --cacert n1/tls/ca.pem";
-    site.answers(&format!("{envoy} https://@1/healthz"), "200 OK");
+    site.answers(&format!("{envoy} https://@1/healthz"), "HTTP/2 200");
 }

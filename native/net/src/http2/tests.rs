@@ -1,22 +1,45 @@
-//! The server against the client of the `h2` crate, and against any bytes.
+//! The server against the client of the `h2` crate, and against frames that no library sends (`raw`).
 
-use super::frames::{END_HEADERS, HEADERS, PREFACE};
+mod raw;
+mod requests;
+
 use super::*;
-use crate::limits::{GRPC_MESSAGE_BYTES, GRPC_WINDOW_BYTES};
+use crate::grpc::deadline;
+use crate::limits::{GRPC_MESSAGE_BYTES, HTTP2_WINDOW_BYTES};
+use axum::http::HeaderMap;
+use axum::response::IntoResponse;
+use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use futures_util::stream;
 use h2::client::SendRequest;
-use hyper::http::{HeaderMap, Request};
-use proptest::collection::vec;
-use proptest::prelude::*;
-use tokio::sync::{mpsc, oneshot};
+use std::future::pending;
+use tokio::sync::{Mutex, mpsc, oneshot};
 
-/// Returns the token of a call, and then its requests. Reports whether it is busy.
+/// Held by a test that needs the memory for unread input, which the whole process shares.
+static ALONE: Mutex<()> = Mutex::const_new(());
+
+/// Returns the token of a call, and then its requests; of other requests the target, the headers and
+/// the body. At `/wait` it neither reads nor answers. Reports whether it is busy.
 struct Echo(mpsc::UnboundedSender<bool>);
 
 impl Service for Echo {
     fn call(&self, head: Head, requests: Messages) -> Messages {
+        if head.path == "/wait" {
+            return stream::pending().boxed();
+        }
         stream::iter([Ok(head.token)]).chain(requests).boxed()
+    }
+
+    fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
+        if request.uri() == "/wait" {
+            return pending().boxed();
+        }
+        let (head, body) = request.into_parts();
+        let target = format!("{} {}", head.method, head.uri);
+        let added = [("target", target), ("connection", "close".into())];
+        let body = crate::request_body::read_limited(body, GRPC_MESSAGE_BYTES);
+        async { (head.headers, added, body.await).into_response() }.boxed()
     }
 
     fn set_busy(&self, busy: bool) {
@@ -59,13 +82,17 @@ fn request(token: &str) -> Request<()> {
     request.body(()).unwrap()
 }
 
-async fn whole(mut body: h2::RecvStream) -> (Vec<u8>, HeaderMap) {
-    let mut all = Vec::new();
+async fn read(body: &mut h2::RecvStream, all: &mut Vec<u8>) {
     while let Some(piece) = body.data().await {
         let piece = piece.unwrap();
         body.flow_control().release_capacity(piece.len()).unwrap();
         all.extend_from_slice(&piece);
     }
+}
+
+async fn whole(mut body: h2::RecvStream) -> (Vec<u8>, HeaderMap) {
+    let mut all = Vec::new();
+    read(&mut body, &mut all).await;
     (all, body.trailers().await.unwrap().unwrap())
 }
 
@@ -75,8 +102,9 @@ fn framed(message: &[u8]) -> Vec<u8> {
 
 #[tokio::test]
 async fn many_calls_of_all_sizes_share_a_connection_beyond_every_window() {
+    let _alone = ALONE.lock().await;
     let client = &Client::new().await;
-    for _ in 0..=GRPC_WINDOW_BYTES / GRPC_MESSAGE_BYTES {
+    for _ in 0..=HTTP2_WINDOW_BYTES / GRPC_MESSAGE_BYTES {
         let sizes = [
             0,
             1,
@@ -142,32 +170,6 @@ async fn a_cancelled_call_ends_and_an_open_one_outlasts_the_closing() {
 }
 
 #[tokio::test]
-async fn what_is_not_a_call_gets_an_http_error() {
-    let client = Client::new().await;
-    for (method, form, status) in [
-        ("PUT", "text/plain", 415),
-        ("GET", "", 415),
-        ("HEAD", "", 415),
-        ("POST", "application/json", 415),
-        ("POST", "application/grpc-web", 415),
-        ("PUT", "application/grpc", 405),
-        ("GET", "application/grpc", 405),
-        ("POST", "application/grpc+proto", 200),
-    ] {
-        let request = Request::builder().method(method).uri("http://node/v1/kv/a");
-        let request = request.header("content-type", form).body(()).unwrap();
-        let mut sender = client.sender.clone().ready().await.unwrap();
-        let (response, mut stream) = sender.send_request(request, false).unwrap();
-        stream.send_data(vec![0; 100_000].into(), true).unwrap();
-        let response = response.await.unwrap();
-        assert_eq!(response.status(), status, "{method} {form}");
-        let text = response.into_body().data().await.transpose().unwrap();
-        let explains = String::from_utf8_lossy(&text.unwrap_or_default()).contains("use HTTP/1.1");
-        assert_eq!(explains, status != 200 && method != "HEAD");
-    }
-}
-
-#[tokio::test]
 async fn a_call_whose_client_does_not_read_ends_at_its_deadline() {
     let mut client = Client::new().await;
     let mut request = request("");
@@ -178,51 +180,4 @@ async fn a_call_whose_client_does_not_read_ends_at_its_deadline() {
     stream.send_data(beyond_window.into(), false).unwrap();
     let reset = poll_fn(|context| stream.poll_reset(context)).await;
     assert_eq!(reset.unwrap(), h2::Reason::CANCEL);
-}
-
-#[test]
-fn an_authority_may_be_a_url() {
-    let (mut block, mut client) = (Vec::new(), streams::Streams::default());
-    hpack::encode(&mut block, ":authority", "http://127.0.0.1:2379");
-    hpack::encode(&mut block, ":path", &"/long".repeat(99));
-    client.output.extend_from_slice(PREFACE);
-    client.frame(HEADERS, END_HEADERS, 1, &block);
-    let call = Reader::default().next_call(
-        &mut client.output,
-        &mut SharedStreams::new(crate::limits::GRPC_STREAMS).lock(),
-    );
-    assert_eq!(call.unwrap().unwrap().1.path, "/long".repeat(99));
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(5_000))]
-
-    #[test]
-    fn any_frames_keep_the_count_of_unread_bytes(
-        frames in vec((0..10_u8, any::<u8>(), 0..4_u32, vec(0..3_u8, 0..13)), 0..12),
-    ) {
-        let mut client = streams::Streams::default();
-        client.output.extend_from_slice(PREFACE);
-        client.frame(HEADERS, END_HEADERS, 1, &[]);
-        for (kind, flags, id, content) in frames {
-            client.frame(kind, flags, id, &content);
-        }
-        let (mut reader, mut server) = (Reader::default(), streams::Streams::default());
-        while let Ok(call) = reader.next_call(&mut client.output, &mut server) {
-            let unread = server.open.values().map(|stream| stream.input.len());
-            prop_assert_eq!(server.unread, unread.sum::<usize>());
-            if call.is_none() {
-                break;
-            }
-        }
-    }
-
-    #[test]
-    fn any_headers_are_read_or_refused(text in vec(any::<u8>(), 0..40)) {
-        let path = [&[4, 0x80 | text.len() as u8][..], &text].concat();
-        for block in [path, text] {
-            let head = hpack::Decoder::default().decode(&block).unwrap_or_default();
-            prop_assert!(head.path.len() <= 2 * block.len());
-        }
-    }
 }

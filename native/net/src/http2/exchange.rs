@@ -1,0 +1,219 @@
+//! A request that is not a gRPC call, and its response (RFC 9113, section 8). The routes get it in
+//! the form of HTTP/1.1, so they need not know the difference.
+
+use super::Service;
+use super::frames::{CANCEL, DATA, END_STREAM, INTERNAL_ERROR};
+use super::hpack::{self, Field};
+use super::streams::SharedStreams;
+use crate::limits::{
+    FIRST_REQUEST_TIMEOUT, HTTP2_BODY_WINDOW_BYTES, HTTP2_REQUESTS, HTTP2_REQUESTS_OF_CONNECTION,
+    SLOW_BYTES,
+};
+use crate::listener::patience;
+use crate::problem::ApiError;
+use axum::body::{Body, Bytes, HttpBody};
+use axum::http::response::Parts;
+use axum::http::uri::PathAndQuery;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Version, header};
+use axum::response::IntoResponse;
+use http_body_util::BodyExt;
+use hyper::body::{Frame, SizeHint};
+use raftwerk_wire::problem::ErrorKind;
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::SystemTime;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
+
+/// Headers that HTTP/2 forbids.
+const OF_HTTP1: [&str; 5] = [
+    "connection",
+    "keep-alive",
+    "proxy-connection",
+    "transfer-encoding",
+    "upgrade",
+];
+
+/// No budget counts small answers, so their number has to bound them.
+static REQUESTS: Semaphore = Semaphore::const_new(HTTP2_REQUESTS);
+
+/// The right of a request to run.
+pub struct Permit {
+    _shared: Option<SemaphorePermit<'static>>,
+}
+
+/// Admits a request beside the `others` of its connection. The first always runs, as in HTTP/1.
+pub fn admit(others: usize) -> Option<Permit> {
+    let _shared = match others {
+        0 => None,
+        1..HTTP2_REQUESTS_OF_CONNECTION => Some(REQUESTS.try_acquire().ok()?),
+        _ => return None,
+    };
+    Some(Permit { _shared })
+}
+
+/// The request with these headers; `None`: they are malformed.
+pub fn request(streams: &SharedStreams, id: u32, fields: &[Field]) -> Option<Request<Body>> {
+    let pseudo = fields.iter().take_while(|(name, _)| name.starts_with(b":"));
+    let (pseudo, regular) = fields.split_at(pseudo.count());
+    let (mut method, mut path, mut scheme, mut authority) = (None, None, None, None);
+    for (name, value) in pseudo {
+        let known = match &name[..] {
+            b":method" => &mut method,
+            b":path" => &mut path,
+            b":scheme" => &mut scheme,
+            b":authority" => &mut authority,
+            _ => return None,
+        };
+        if known.replace(value.clone()).is_some() {
+            return None;
+        }
+    }
+    let headers = headers(regular, authority).filter(|_| scheme.is_some())?;
+    let mut lengths = headers.get_all(header::CONTENT_LENGTH).iter();
+    let left = match (lengths.next(), lengths.next()) {
+        (None, _) => None,
+        (Some(length), None) => Some(length.to_str().ok()?.parse().ok()?),
+        _ => return None,
+    };
+    let body = if streams.lock().has_ended(id) && left.unwrap_or(0) == 0 {
+        Body::empty()
+    } else {
+        Body::new(Incoming {
+            streams: streams.clone(),
+            id,
+            left,
+            has_begun: false,
+        })
+    };
+    let mut request = Request::new(body);
+    let path = path.filter(|path| path.starts_with(b"/"))?;
+    *request.uri_mut() = PathAndQuery::from_maybe_shared(path).ok()?.into();
+    *request.method_mut() = Method::from_bytes(&method?).ok()?;
+    *request.version_mut() = Version::HTTP_2;
+    *request.headers_mut() = headers;
+    Some(request)
+}
+
+/// The headers, with the one `Host` that the guard relies on.
+fn headers(fields: &[Field], authority: Option<Bytes>) -> Option<HeaderMap> {
+    let mut headers = HeaderMap::with_capacity(fields.len() + 1);
+    for (name, value) in fields {
+        let name = HeaderName::from_lowercase(name).ok()?;
+        if OF_HTTP1.contains(&name.as_str()) {
+            return None;
+        }
+        headers.append(name, HeaderValue::from_maybe_shared(value.clone()).ok()?);
+    }
+    if let Some(authority) = authority {
+        let host = HeaderValue::from_maybe_shared(authority).ok()?;
+        headers.insert(header::HOST, host);
+    }
+    (headers.get_all(header::HOST).iter().count() == 1).then_some(headers)
+}
+
+/// The body of a request.
+struct Incoming {
+    streams: SharedStreams,
+    id: u32,
+    /// The bytes that are still to come, by `Content-Length`.
+    left: Option<usize>,
+    has_begun: bool,
+}
+
+impl HttpBody for Incoming {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let body = self.get_mut();
+        let mut streams = body.streams.lock();
+        // A body gets its memory after its first piece (`request_body`).
+        if body.has_begun {
+            let expected = body.left.unwrap_or(usize::MAX);
+            streams.expect(body.id, expected.min(HTTP2_BODY_WINDOW_BYTES));
+        }
+        let broken = || Poll::Ready(Some(Err(io::ErrorKind::InvalidData.into())));
+        let Some(piece) = ready!(streams.take(body.id, 1, usize::MAX, context.waker())) else {
+            return broken();
+        };
+        if let Some(left) = &mut body.left {
+            if piece.len() > *left || (piece.is_empty() && *left > 0) {
+                return broken();
+            }
+            *left -= piece.len();
+        }
+        body.has_begun = true;
+        Poll::Ready((!piece.is_empty()).then(|| Ok(Frame::data(piece.freeze()))))
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let exact = |left| SizeHint::with_exact(left as u64);
+        self.left.map(exact).unwrap_or_default()
+    }
+}
+
+/// Has the request answered, and sends the response.
+pub async fn respond(
+    streams: SharedStreams,
+    id: u32,
+    request: Option<Request<Body>>,
+    service: &impl Service,
+    _permit: Permit,
+) {
+    let is_head = request.as_ref().map(Request::method) == Some(&Method::HEAD);
+    let response = match request {
+        Some(request) => service.answer(request).await,
+        None => {
+            let why = "the headers of this request break the rules of HTTP/2. Nothing was done";
+            ApiError::new(ErrorKind::BadRequest, why).into_response()
+        }
+    };
+    // An answer that arrives while the client is still sending may be lost.
+    let has_more = |piece: bytes::BytesMut| !piece.is_empty();
+    let rest = async { while streams.take(id, 1, usize::MAX).await.is_some_and(has_more) {} };
+    let _ = timeout(FIRST_REQUEST_TIMEOUT, rest).await;
+    let (head, body) = response.into_parts();
+    streams.lock().headers(id, &block(head));
+    let body = if is_head { Body::empty() } else { body };
+    match send(&streams, id, body).await {
+        Ok(()) => streams.lock().finish(DATA, END_STREAM, id, &[]),
+        Err(code) => streams.lock().reset(id, code),
+    }
+}
+
+fn block(head: Parts) -> Vec<u8> {
+    // The first byte turns the dynamic table off.
+    let mut block = vec![0x20];
+    hpack::encode(&mut block, ":status", head.status.as_str());
+    if !head.headers.contains_key(header::DATE) {
+        let now = httpdate::fmt_http_date(SystemTime::now());
+        hpack::encode(&mut block, "date", now);
+    }
+    for (name, value) in &head.headers {
+        if !OF_HTTP1.contains(&name.as_str()) {
+            hpack::encode(&mut block, name.as_str(), value);
+        }
+    }
+    block
+}
+
+/// Sends a body, as long as the client reads it as fast as it has to in HTTP/1.
+async fn send(streams: &SharedStreams, id: u32, mut body: Body) -> Result<(), u32> {
+    while let Some(frame) = body.frame().await {
+        let data = frame.or(Err(INTERNAL_ERROR))?.into_data();
+        for mut piece in data.unwrap_or_default().chunks(SLOW_BYTES) {
+            tokio::select! {
+                biased;
+                () = poll_fn(|context| streams.lock().send(id, &mut piece, context.waker())) => {}
+                () = patience() => return Err(CANCEL),
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,145 @@
+//! Compressed headers (RFC 7541). Ours are sent uncompressed.
+
+use crate::limits::REQUEST_HEAD_BYTES;
+use bytes::{Buf, Bytes};
+use httlib_huffman::DecoderSpeed;
+use std::collections::VecDeque;
+
+/// Size of the dynamic table: the default of HTTP/2.
+const TABLE_BYTES: usize = 4_096;
+
+/// The names of the static table, from index 1.
+#[rustfmt::skip]
+const NAMES: [&str; 61] = [
+    ":authority", ":method", ":method", ":path", ":path", ":scheme", ":scheme", ":status", ":status",
+    ":status", ":status", ":status", ":status", ":status", "accept-charset", "accept-encoding",
+    "accept-language", "accept-ranges", "accept", "access-control-allow-origin", "age", "allow",
+    "authorization", "cache-control", "content-disposition", "content-encoding", "content-language",
+    "content-length", "content-location", "content-range", "content-type", "cookie", "date", "etag",
+    "expect", "expires", "from", "host", "if-match", "if-modified-since", "if-none-match", "if-range",
+    "if-unmodified-since", "last-modified", "link", "location", "max-forwards", "proxy-authenticate",
+    "proxy-authorization", "range", "referer", "refresh", "retry-after", "server", "set-cookie",
+    "strict-transport-security", "transfer-encoding", "user-agent", "vary", "via", "www-authenticate",
+];
+
+/// The values of the static table, from index 1; the others are empty.
+#[rustfmt::skip]
+const VALUES: [&str; 16] = [
+    "", "GET", "POST", "/", "/index.html", "http", "https", "200", "204", "206", "304", "400", "404",
+    "500", "", "gzip, deflate",
+];
+
+/// The name and the value of a header.
+pub type Field = (Bytes, Bytes);
+
+/// The headers that a client may refer to, newest first.
+pub struct Decoder {
+    table: VecDeque<Field>,
+    bytes: usize,
+    limit: usize,
+}
+
+impl Default for Decoder {
+    fn default() -> Decoder {
+        Decoder {
+            table: VecDeque::new(),
+            bytes: 0,
+            limit: TABLE_BYTES,
+        }
+    }
+}
+
+impl Decoder {
+    /// Reads a block of headers into `fields`. `None`: it is broken or unpacks to too many bytes, and
+    /// the table is of no use any more.
+    pub fn decode(&mut self, mut block: &[u8], fields: &mut Vec<Field>) -> Option<()> {
+        fields.clear();
+        let mut room = REQUEST_HEAD_BYTES;
+        while let Some(&first) = block.first() {
+            let field = match first {
+                0x80.. => self.entry(number(&mut block, 7)?)?,
+                0x40.. => {
+                    let field = self.literal(&mut block, 6)?;
+                    self.bytes += size(&field);
+                    self.table.push_front(field.clone());
+                    self.evict();
+                    field
+                }
+                0x20.. => {
+                    self.limit = number(&mut block, 5).filter(|new| *new <= TABLE_BYTES)?;
+                    self.evict();
+                    continue;
+                }
+                _ => self.literal(&mut block, 4)?,
+            };
+            room = room.checked_sub(size(&field))?;
+            fields.push(field);
+        }
+        Some(())
+    }
+
+    fn entry(&self, index: usize) -> Option<Field> {
+        let index = index.checked_sub(1)?;
+        let Some(&name) = NAMES.get(index) else {
+            return self.table.get(index - NAMES.len()).cloned();
+        };
+        let value = VALUES.get(index).copied().unwrap_or_default();
+        Some((name.into(), value.into()))
+    }
+
+    fn literal(&self, block: &mut &[u8], bits: u32) -> Option<Field> {
+        let name = match number(block, bits)? {
+            0 => string(block)?,
+            index => self.entry(index)?.0,
+        };
+        Some((name, string(block)?))
+    }
+
+    fn evict(&mut self) {
+        while self.bytes > self.limit
+            && let Some(oldest) = self.table.pop_back()
+        {
+            self.bytes -= size(&oldest);
+        }
+    }
+}
+
+fn size((name, value): &Field) -> usize {
+    32 + name.len() + value.len()
+}
+
+/// A number that begins in the low `bits` of the next byte.
+fn number(block: &mut &[u8], bits: u32) -> Option<usize> {
+    let full = (1 << bits) - 1;
+    let first = usize::from(block.try_get_u8().ok()?) & full;
+    if first < full {
+        return Some(first);
+    }
+    prost::decode_length_delimiter(block)
+        .ok()?
+        .checked_add(full)
+}
+
+fn string(block: &mut &[u8]) -> Option<Bytes> {
+    let huffman = *block.first()? >= 0x80;
+    let length = number(block, 7)?;
+    let bytes = block.split_off(..length)?;
+    if !huffman {
+        return Some(Bytes::copy_from_slice(bytes));
+    }
+    let mut text = Vec::with_capacity(2 * length);
+    httlib_huffman::decode(bytes, &mut text, DecoderSpeed::FiveBits).ok()?;
+    Some(text.into())
+}
+
+/// Appends a header to a block.
+pub fn encode(block: &mut Vec<u8>, name: &str, value: impl AsRef<[u8]>) {
+    block.push(0);
+    for text in [name.as_bytes(), value.as_ref()] {
+        block.push(text.len().min(127) as u8);
+        if let Some(rest) = text.len().checked_sub(127) {
+            prost::encode_length_delimiter(rest, block).expect("a vector grows");
+        }
+        block.extend_from_slice(text);
+    }
+}

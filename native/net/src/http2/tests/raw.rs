@@ -1,0 +1,320 @@
+//! The server against frames in an exact order, and against malformed ones.
+
+use super::super::frames::*;
+use super::super::streams::FIRST_WINDOW;
+use super::*;
+use crate::limits::{HTTP2_PINGS, HTTP2_RESETS, HTTP2_UNREAD_BYTES, HTTP2_UNREAD_OWN_BYTES};
+use proptest::collection::vec;
+use proptest::prelude::*;
+use std::time::Duration;
+use tokio::io::{AsyncWriteExt, DuplexStream};
+
+fn frame(kind: u8, flags: u8, id: u32, content: &[u8]) -> Vec<u8> {
+    let length = (content.len() as u32).to_be_bytes();
+    [&length[1..], &[kind, flags], &id.to_be_bytes(), content].concat()
+}
+
+fn headers(id: u32, fields: &[(&str, &str)]) -> Vec<u8> {
+    let mut block = Vec::new();
+    for (name, value) in fields {
+        hpack::encode(&mut block, name, value);
+    }
+    frame(HEADERS, END_HEADERS, id, &block)
+}
+
+/// Begins a call as etcd's clients 3.4 do, with a URL as its authority.
+fn call(id: u32, path: &str) -> Vec<u8> {
+    let fields = [
+        (":method", "POST"),
+        (":authority", "http://127.0.0.1:2379"),
+        (":path", path),
+        ("content-type", "application/grpc"),
+    ];
+    headers(id, &fields)
+}
+
+fn data(id: u32, bytes: &[u8]) -> Vec<u8> {
+    let frames = bytes.chunks(FRAME_BYTES);
+    let frames = frames.map(|part| frame(DATA, 0, id, part));
+    Vec::from_iter(frames).concat()
+}
+
+fn end(id: u32) -> Vec<u8> {
+    frame(DATA, END_STREAM, id, &[])
+}
+
+/// A client that takes answers of any length.
+struct Raw(DuplexStream);
+
+impl Raw {
+    async fn new() -> Raw {
+        let (near, far) = tokio::io::duplex(16 << 20);
+        let echo = Echo(mpsc::unbounded_channel().0);
+        tokio::spawn(serve(far, BytesMut::new(), echo, pending()));
+        let mut raw = Raw(near);
+        raw.send(PREFACE).await;
+        raw.send(&frame(SETTINGS, 0, 0, &[0, 4, 64, 0, 0, 0])).await;
+        raw.send(&frame(WINDOW_UPDATE, 0, 0, &[64, 0, 0, 0])).await;
+        raw
+    }
+
+    async fn send(&mut self, bytes: &[u8]) {
+        self.0.write_all(bytes).await.unwrap();
+    }
+
+    /// The content of the next frame of this kind and stream that has these flags.
+    async fn next(&mut self, kind: u8, flags: u8, id: u32) -> Vec<u8> {
+        let search = async {
+            loop {
+                let mut head = [0; 9];
+                self.0.read_exact(&mut head).await.unwrap();
+                let mut content = vec![0; (&head[..]).get_uint(3) as usize];
+                self.0.read_exact(&mut content).await.unwrap();
+                if head[3] == kind && head[4] & flags == flags && head[5..] == id.to_be_bytes() {
+                    return content;
+                }
+            }
+        };
+        timeout(Duration::from_secs(60), search).await.unwrap()
+    }
+
+    async fn room(&mut self, id: u32) -> usize {
+        (&self.next(WINDOW_UPDATE, 0, id).await[..]).get_u32() as usize
+    }
+
+    /// The value of a header of an answer, in the next block that has these flags.
+    async fn header(&mut self, flags: u8, id: u32, name: &str) -> Bytes {
+        let (block, mut fields) = (self.next(HEADERS, flags, id).await, Vec::new());
+        let decoded = hpack::Decoder::default().decode(&block, &mut fields);
+        assert!(decoded.is_some());
+        fields.into_iter().find(|field| field.0 == name).unwrap().1
+    }
+
+    async fn status(&mut self, id: u32) -> Bytes {
+        self.header(END_STREAM, id, "grpc-status").await
+    }
+}
+
+/// The code with which these frames end a connection.
+fn error(frames: &[u8]) -> Option<u32> {
+    let mut input = BytesMut::from(&[PREFACE, frames].concat()[..]);
+    let (mut reader, streams) = (Reader::default(), SharedStreams::new(10));
+    loop {
+        match reader.next_request(&mut input, &mut streams.lock()) {
+            Ok(Some(_)) => {}
+            end => return end.err(),
+        }
+    }
+}
+
+#[tokio::test]
+async fn parts_of_messages_do_not_use_up_the_window_of_the_connection() {
+    let _alone = ALONE.lock().await;
+    let mut raw = Raw::new().await;
+    let mut room = FIRST_WINDOW;
+    let message = framed(&[7; FRAME_BYTES]);
+    let (first, rest) = message.split_at(FRAME_BYTES);
+    let count = HTTP2_WINDOW_BYTES / FRAME_BYTES + 8;
+    let ids = (1..).step_by(2).take(count);
+    for id in ids.clone() {
+        while room < first.len() {
+            room += raw.room(0).await;
+        }
+        room -= first.len();
+        raw.send(&[call(id, "/echo"), data(id, first)].concat())
+            .await;
+    }
+    for id in ids {
+        raw.send(&frame(DATA, END_STREAM, id, rest)).await;
+        assert_eq!(raw.status(id).await, "0");
+    }
+}
+
+#[tokio::test]
+async fn a_large_request_needs_one_round_trip_more() {
+    let mut raw = Raw::new().await;
+    let message = framed(&vec![7; 1_500_000]);
+    let length = message.len().to_string();
+    let put = headers(3, &[&PUT[..], &[("content-length", &length)]].concat());
+    for (id, head) in [(1, call(1, "/echo")), (3, put)] {
+        let (first, rest) = message.split_at(FIRST_WINDOW);
+        raw.send(&[head, data(id, first)].concat()).await;
+        let mut room = 0;
+        while room < rest.len() {
+            room += raw.room(id).await;
+        }
+        raw.send(&[data(id, rest), end(id)].concat()).await;
+        match id {
+            1 => assert_eq!(raw.status(id).await, "0"),
+            _ => assert_eq!(raw.header(0, id, ":status").await, "200"),
+        }
+    }
+}
+
+#[tokio::test]
+async fn calls_that_do_not_read_hold_up_no_other() {
+    let _alone = ALONE.lock().await;
+    let mut raw = Raw::new().await;
+    for id in [1, 3, 5] {
+        raw.send(&[call(id, "/wait"), data(id, &[0; FIRST_WINDOW])].concat())
+            .await;
+    }
+    raw.send(&[call(7, "/echo"), data(7, &framed(b"x")), end(7)].concat())
+        .await;
+    assert_eq!(raw.status(7).await, "0");
+}
+
+#[test]
+fn unread_input_is_dropped_from_the_newest_stream_and_leaves_memory_for_others() {
+    let window = vec![0; FIRST_WINDOW];
+    let ids = (1..).step_by(2).take(HTTP2_UNREAD_BYTES / FIRST_WINDOW);
+    let fill = || {
+        let shared = SharedStreams::new(usize::MAX);
+        for id in ids.clone() {
+            let mut streams = shared.lock();
+            streams.begin(id, false);
+            streams.receive(id, &window, window.len(), false).unwrap();
+        }
+        shared.lock().limit_unread();
+        shared
+    };
+    let kept = |shared: &SharedStreams| {
+        let first_byte = |id| shared.lock().take(id, 1, 1, std::task::Waker::noop());
+        let is_kept = |id: &u32| matches!(first_byte(*id), Poll::Ready(Some(_)));
+        ids.clone().take_while(is_kept).count() * FIRST_WINDOW
+    };
+    let _alone = ALONE.blocking_lock();
+    let connections = [fill(), fill(), fill()];
+    let [first, second, third] = connections.each_ref().map(kept);
+    assert!(first > second && second > third && third > HTTP2_UNREAD_OWN_BYTES);
+    assert!(first + second + third <= HTTP2_UNREAD_BYTES);
+    drop(connections);
+    assert!(kept(&fill()) > HTTP2_UNREAD_BYTES / 2, "it is free again");
+}
+
+const PUT: [(&str, &str); 4] = [
+    (":method", "PUT"),
+    (":scheme", "http"),
+    (":authority", "node"),
+    (":path", "/"),
+];
+
+#[tokio::test]
+async fn a_malformed_request_ends_only_its_stream() {
+    let mut raw = Raw::new().await;
+    let with = |field| [&PUT[..], &[field]].concat();
+    let without = |index| [&PUT[..index], &PUT[index + 1..]].concat();
+    let added = [
+        (":path", "/twice"),
+        (":status", "200"),
+        ("Upper", "case"),
+        ("line", "a\r\nb"),
+        ("upgrade", "raftwerk-propose"),
+        ("content-length", "x"),
+        ("content-length", "3"),
+        ("content-length", "5"),
+    ];
+    let malformed = added.map(with).into_iter().chain((0..4).map(without));
+    let requests = malformed.map(|fields| (fields, "400"));
+    let requests = requests.chain([(with(("content-length", "4")), "200")]);
+    for (id, (fields, status)) in (1..).step_by(2).zip(requests) {
+        raw.send(&[headers(id, &fields), data(id, b"body"), end(id)].concat())
+            .await;
+        assert_eq!(raw.header(0, id, ":status").await, status, "{fields:?}");
+    }
+}
+
+#[tokio::test]
+async fn trailers_end_a_request() {
+    let mut raw = Raw::new().await;
+    let trailers = frame(HEADERS, END_HEADERS | END_STREAM, 1, b"\0\x01a\x01b");
+    raw.send(&[call(1, "/echo"), data(1, &framed(b"x")), trailers].concat())
+        .await;
+    assert_eq!(raw.status(1).await, "0");
+}
+
+#[test]
+fn a_malformed_frame_ends_the_connection() {
+    // One entry of the table, and then many references to it.
+    let mut bomb = Vec::new();
+    hpack::encode(&mut bomb, "a", "b".repeat(4_000));
+    bomb[0] = 0x40;
+    bomb.extend([0xbe; 20]);
+    for (frames, code) in [
+        (frame(PING, 0, 0, &[0; 7]), FRAME_SIZE_ERROR),
+        (frame(PING, 0, 1, &[0; 8]), PROTOCOL_ERROR),
+        (frame(SETTINGS, 0, 1, &[]), PROTOCOL_ERROR),
+        (frame(SETTINGS, 1, 0, &[0; 6]), FRAME_SIZE_ERROR),
+        (frame(SETTINGS, 0, 0, &[0, 2, 0, 0, 0, 2]), PROTOCOL_ERROR),
+        (
+            frame(SETTINGS, 0, 0, &[0, 4, 128, 0, 0, 0]),
+            FLOW_CONTROL_ERROR,
+        ),
+        (frame(SETTINGS, 0, 0, &[0, 5, 0, 0, 0, 1]), PROTOCOL_ERROR),
+        (frame(WINDOW_UPDATE, 0, 0, &[0; 4]), PROTOCOL_ERROR),
+        (frame(WINDOW_UPDATE, 0, 0, &[1; 5]), FRAME_SIZE_ERROR),
+        (frame(WINDOW_UPDATE, 0, 0, &[255; 4]), FLOW_CONTROL_ERROR),
+        (frame(RESET, 0, 3, &[0; 4]), PROTOCOL_ERROR),
+        (frame(CONTINUATION, 0, 1, &[]), PROTOCOL_ERROR),
+        (frame(HEADERS, END_HEADERS, 3, &bomb), COMPRESSION_ERROR),
+        (call(1, "/again"), PROTOCOL_ERROR),
+        (call(2, "/even"), PROTOCOL_ERROR),
+        (data(0, b"x"), PROTOCOL_ERROR),
+        (data(1, &[0; FIRST_WINDOW + 1]), FLOW_CONTROL_ERROR),
+    ] {
+        let all = [&call(1, "/echo")[..], &frames].concat();
+        assert_eq!(error(&all), Some(code), "{:?}", &frames[..9]);
+    }
+}
+
+#[test]
+fn a_flood_of_pings_settings_or_resets_ends_the_connection() {
+    let check = |burst: u32, one: fn(u32) -> Vec<u8>| {
+        let flood = |count| Vec::from_iter((1..).step_by(2).take(count).map(one)).concat();
+        assert_eq!(error(&flood(burst as usize)), None);
+        assert_eq!(error(&flood(3 * burst as usize)), Some(ENHANCE_YOUR_CALM));
+    };
+    check(HTTP2_PINGS.burst, |_| frame(PING, 0, 0, &[0; 8]));
+    check(HTTP2_PINGS.burst, |_| frame(SETTINGS, 0, 0, &[]));
+    check(HTTP2_RESETS.burst, |id| headers(id, &[]));
+    check(HTTP2_RESETS.burst, |id| {
+        [headers(id, &[]), frame(RESET, 0, id, &[0; 4])].concat()
+    });
+}
+
+#[tokio::test]
+async fn a_ping_after_each_answer_is_no_flood() {
+    let mut raw = Raw::new().await;
+    for id in (1..).step_by(2).take(3 * HTTP2_PINGS.burst as usize) {
+        raw.send(&[frame(PING, 0, 0, &[0; 8]), call(id, "/echo"), end(id)].concat())
+            .await;
+        assert_eq!(raw.status(id).await, "0");
+    }
+}
+
+#[tokio::test]
+async fn only_a_client_without_calls_is_greeted_where_none_are_served() {
+    for (first, is_served) in [(call(1, "/echo"), false), (headers(1, &PUT), true)] {
+        let all = [PREFACE, &first].concat();
+        let (mut input, mut socket) = (BytesMut::from(&all[..30]), &all[30..]);
+        assert_eq!(
+            begins_without_call(&mut socket, &mut input).await,
+            is_served
+        );
+        assert_eq!(input, all);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(5_000))]
+
+    #[test]
+    fn any_headers_are_read_or_refused(text in vec(any::<u8>(), 0..40)) {
+        let path = [&[4, 0x80 | text.len() as u8][..], &text].concat();
+        for block in [path, text] {
+            let mut fields = Vec::new();
+            hpack::Decoder::default().decode(&block, &mut fields);
+            prop_assert!(fields.iter().all(|(_, value)| value.len() <= 13 + 2 * block.len()));
+        }
+    }
+}

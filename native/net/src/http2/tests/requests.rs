@@ -1,0 +1,69 @@
+//! Requests that are not gRPC calls.
+
+use super::*;
+use crate::limits::HTTP2_REQUESTS_OF_CONNECTION;
+use axum::http::request::Builder;
+
+async fn ask(client: &Client, request: Builder, body: &[u8]) -> Response<Vec<u8>> {
+    let mut sender = client.sender.clone().ready().await.unwrap();
+    let request = request.body(()).unwrap();
+    let (response, mut stream) = sender.send_request(request, body.is_empty()).unwrap();
+    if !body.is_empty() {
+        stream.send_data(body.to_vec().into(), true).unwrap();
+    }
+    let (head, mut body) = response.await.unwrap().into_parts();
+    let mut all = Vec::new();
+    read(&mut body, &mut all).await;
+    Response::from_parts(head, all)
+}
+
+#[tokio::test]
+async fn what_is_not_a_call_reaches_the_routes_whole() {
+    let client = Client::new().await;
+    // Longer than a frame, in both directions.
+    let long = "~".repeat(20_000);
+    for (method, form, path, size) in [
+        ("PUT", "text/plain", "/v1/kv/a?b=c", GRPC_MESSAGE_BYTES),
+        ("GET", "", "/", 0),
+        ("HEAD", "", "/index.html", 0),
+        ("POST", "application/json", "/v3/kv/put", 7),
+        ("POST", "application/grpc-web", "/echo", 7),
+        ("PUT", "application/grpc", "/echo", 7),
+    ] {
+        let request = Request::builder().method(method);
+        let request = request.uri(format!("http://node:7{path}"));
+        let request = request.header("content-type", form).header("long", &long);
+        let body = vec![7; size];
+        let response = ask(&client, request.header("host", "other"), &body).await;
+        let headers = response.headers();
+        assert_eq!(headers["target"], format!("{method} {path}"));
+        assert_eq!(headers["host"], "node:7");
+        assert_eq!(headers["long"], long);
+        assert!(headers.contains_key("date") && !headers.contains_key("connection"));
+        assert!(*response.body() == body, "{method} {form}");
+    }
+}
+
+#[tokio::test]
+async fn a_body_that_is_too_long_gets_its_error() {
+    let client = Client::new().await;
+    let body = vec![7; 2 * GRPC_MESSAGE_BYTES];
+    let response = ask(&client, Request::put("http://node/"), &body).await;
+    assert_eq!(response.status(), 413);
+}
+
+#[tokio::test]
+async fn requests_beyond_the_limit_are_refused_and_calls_go_on() {
+    let mut client = Client::new().await;
+    let mut responses = Vec::new();
+    for _ in 0..=HTTP2_REQUESTS_OF_CONNECTION {
+        let request = Request::get("http://node/wait").body(()).unwrap();
+        poll_fn(|context| client.sender.poll_ready(context))
+            .await
+            .unwrap();
+        responses.push(client.sender.send_request(request, true).unwrap().0);
+    }
+    let refusal = responses.pop().unwrap().await.unwrap_err();
+    assert_eq!(refusal.reason(), Some(h2::Reason::REFUSED_STREAM));
+    assert_eq!(client.call("", vec![]).await.1["grpc-status"], "0");
+}
