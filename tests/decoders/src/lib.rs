@@ -10,6 +10,7 @@
 //! |-----------|-------------------------------------------------------------|
 //! | `binary`  | peer frames, log records, snapshots, requests, the store    |
 //! | `backup`  | files that `raftwerk restore` reads                         |
+//! | `http2`   | all that a client sends on a connection with HTTP/2         |
 //! | `log`     | a whole log directory, read back by the server; its note    |
 //! | `text`    | JSON of the client API, observe stream, runs, files; URLs   |
 //! | `words`   | headers, flags, names of files, places in an address        |
@@ -20,6 +21,7 @@
 
 pub mod backup;
 pub mod binary;
+pub mod http2;
 #[path = "../../../web/src/stage/layout.rs"]
 pub mod layout;
 pub mod log;
@@ -65,6 +67,7 @@ pub const TARGETS: &[Target] = &[
     target("name", words::name, samples::names),
     target("places", words::places, samples::places),
     target("etcd", backup::etcd, samples::etcd_snapshots),
+    target("http2", http2::connection, samples::connections),
 ];
 
 const fn target(

@@ -8,10 +8,12 @@
 //! | `store`  | requests, the store and backups of it                |
 //! | `client` | what a page receives, bodies of the client API          |
 //! | `words`  | headers, flags, names, places, addresses, queries    |
+//! | `http2`  | connections of clients                               |
 //! | `runs`   | scenarios and runs                                   |
 
 mod client;
 mod disk;
+mod http2;
 mod peers;
 mod runs;
 mod store;
@@ -19,6 +21,7 @@ mod words;
 
 pub use client::{bodies, reports};
 pub use disk::{files, logs, notes, records, snapshots, whole_log};
+pub use http2::connections;
 pub use peers::frames;
 pub use runs::{runs, scenarios};
 pub use store::{backups, etcd_snapshots, requests, stores};

@@ -1,0 +1,116 @@
+//! All that a client sends on a connection with HTTP/2, through the whole server of that protocol.
+
+use crate::meter::most_held;
+use axum::body::{Body, to_bytes};
+use axum::response::{IntoResponse, Response};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use http::Request;
+use raftwerk_net::grpc::{Head, Messages};
+use raftwerk_net::http2::{Service, serve};
+use std::future::pending;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tokio::io::{AsyncRead, ReadBuf, join};
+
+/// What a client sends first. It is not part of the input, so that no mutation is spent on it.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// The longest message, for which the server takes memory as soon as it is announced.
+const MESSAGE_BYTES: usize = 20_000;
+
+/// Returns each request.
+struct Echo;
+
+impl Service for Echo {
+    fn call(&self, _: Head, requests: Messages) -> Messages {
+        requests
+    }
+
+    fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response> {
+        let (head, body) = request.into_parts();
+        let body = to_bytes(body, MESSAGE_BYTES).map(Result::unwrap_or_default);
+        async { (head.headers, body.await).into_response() }.boxed()
+    }
+
+    fn most_streams(&self) -> usize {
+        4
+    }
+
+    fn most_message_bytes(&self) -> usize {
+        MESSAGE_BYTES
+    }
+
+    fn set_busy(&self, _: bool) {}
+}
+
+/// Input that pauses after each piece, so that requests run between its frames and inside them.
+struct Pieces<'a> {
+    pieces: std::slice::Chunks<'a, u8>,
+    pauses: bool,
+}
+
+impl AsyncRead for Pieces<'_> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        self.pauses = !self.pauses;
+        if self.pauses {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        buffer.put_slice(self.pieces.next().unwrap_or_default());
+        Poll::Ready(Ok(()))
+    }
+}
+
+/// Serves a connection to its end. Whatever the client sends, it gets whole frames, and none on a
+/// stream that the server has ended. True if the client has kept to the protocol.
+///
+/// # Panics
+/// When the server breaks a promise.
+#[must_use]
+pub fn connection(bytes: &[u8]) -> bool {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_time().build().expect("a runtime");
+    let pieces = bytes.chunks(16 + bytes.len() % 199);
+    let input = Pieces {
+        pieces,
+        pauses: false,
+    };
+    let mut output = Vec::new();
+    let socket = join(input, &mut output);
+    let (ended, held) =
+        most_held(|| runtime.block_on(serve(socket, PREFACE.into(), Echo, pending())));
+    // One byte can name a header of 4 KiB, and the echo repeats it.
+    assert!(
+        held <= (1 << 20) + 16_384 * bytes.len(),
+        "{held} bytes held"
+    );
+    check_frames(&output);
+    ended.is_ok()
+}
+
+fn check_frames(mut output: &[u8]) {
+    let mut ended = Vec::new();
+    while let Some(([a, b, c, kind, flags, id @ ..], rest)) = output.split_first_chunk::<9>() {
+        let length = u32::from_be_bytes([0, *a, *b, *c]) as usize;
+        assert!(
+            length <= 16_384.min(rest.len()),
+            "a frame of {length} bytes"
+        );
+        let (is_content, is_reset) = (*kind <= 1, *kind == 3);
+        assert!(
+            !is_content || !ended.contains(&id),
+            "stream {id:?} has ended"
+        );
+        if is_reset || (is_content && flags & 1 == 1) {
+            ended.push(id);
+        }
+        output = &rest[length..];
+    }
+    assert!(output.is_empty(), "a part of a frame");
+}
