@@ -12,6 +12,7 @@ mod decision;
 mod health;
 mod keys;
 mod placement;
+mod recovery;
 mod requests;
 mod scaling;
 mod steps;
@@ -63,8 +64,14 @@ pub struct KeyRange {
     pub to: String,
     /// In the order of their ids.
     pub replicas: Vec<Replica>,
-    /// The replicas with ids up to this one were its first voters.
+    /// The replicas with ids above `lost` and up to this one were its first voters.
     pub founders: u64,
+    /// The replicas with ids up to this one belong to the time before its last recovery.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub lost: u64,
+    /// How often it has been recovered.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub recoveries: u64,
     /// The highest id that a replica has had.
     pub last_replica: u64,
     /// The replica that should lead; 0: any.
@@ -73,6 +80,10 @@ pub struct KeyRange {
     pub moving: u64,
     /// An operator has moved it, so it is not moved just to spread the load.
     pub pinned: bool,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// One member of a range's group.

@@ -8,30 +8,28 @@
 //! Every entry in the log is kept. The last ones may never have been acknowledged, but any of them
 //! may have been, and no other node is left to ask. Clients may also have seen revisions that this
 //! node never got, so the new cluster goes on far above its last one.
+//!
+//! The same goes for each range that has a replica in the directory, or in another one that is left.
 
+mod group;
 pub mod switch;
 #[cfg(test)]
 mod tests;
 
-use crate::backup::revision_after_loss;
 use crate::identity::{Addresses, DataDir, FORMAT, Identity, new_id};
 use crate::older_versions;
-use crate::snapshots::boot;
-use crate::snapshots::folder::Folder;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
 use crate::wal::{DirFiles, MAIN, Sizes, Wal};
-use raftwerk_core::{
-    ClusterId, Entry, EntryBody, HardState, Index, LogId, Members, Membership, NodeId,
-    SnapshotMeta, Term, Write, WriteSeq,
-};
-use raftwerk_kv::{Request, Store};
-use raftwerk_wire::entries;
-use raftwerk_wire::explain::suspicion;
-use raftwerk_wire::record::{self, Opening};
-use raftwerk_wire::snapshot::sign;
+use raftwerk_core::{ClusterId, Index, Members, NodeId};
+use raftwerk_node::settings::Settings;
+use raftwerk_wire::ranges::KeyRange;
+use raftwerk_wire::record::{self, Opening, Replica};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
+
+pub use group::GroupState;
 
 /// What a data directory contains, as far as it can be read.
 pub struct Survivor {
@@ -39,11 +37,13 @@ pub struct Survivor {
     _dir: DataDir,
     /// The node that owns it.
     pub identity: Identity,
-    /// The state that results from the snapshot and the log.
-    pub store: Store,
-    /// The last entry in that state.
-    pub last: LogId,
-    /// The old cluster had certainly committed everything up to here.
+    /// The group `main`.
+    pub main: GroupState,
+    /// The ranges of the cluster.
+    pub ranges: Vec<KeyRange>,
+    /// Those of which there is a replica, by their groups.
+    pub replicas: BTreeMap<u32, GroupState>,
+    /// The old cluster had certainly committed everything in `main` up to here.
     pub committed: Index,
     /// The newest members on record.
     pub members: Members,
@@ -53,9 +53,8 @@ pub struct Survivor {
     pub removed: bool,
     /// How long ago its log was last written.
     pub silent: Option<Duration>,
-    /// What it had promised to keep and has lost, one sentence each.
-    pub lost: Vec<String>,
-    term: Term,
+    /// The damage in its log, which may concern every group.
+    rot: Option<String>,
 }
 
 impl Survivor {
@@ -73,47 +72,19 @@ impl Survivor {
         let dir = DataDir::lock(path).map_err(|error| error.to_string())?;
         let identity = dir.identity().map_err(|error| error.to_string())?;
         let identity = identity.ok_or("identity.json is gone")?;
-        let files = ReadOnly(path.join("log"));
         if older_versions::ranges::is_due(path) {
-            return Err(has_ranges(path));
+            return Err(format!(
+                "{place} holds ranges in the layout of an older version. Start its node once with this \
+                 version, which converts them, and stop it again"
+            ));
         }
-        let log = inspect_log(&files).map_err(|error| error.to_string())?;
-        if log.groups.len() > 1 {
-            return Err(has_ranges(path));
-        }
-        let mut lost = lost_by(&log);
+        let log = inspect_log(&ReadOnly(path.join("log"))).map_err(|error| error.to_string())?;
         let cluster = identity.cluster_id();
         let cluster = cluster.ok_or("identity.json contains no valid cluster id")?;
-        let folder = Folder::new(ReadOnly(path.join("snapshots")), cluster);
-        let (meta, mut store) = newest(&folder, &log, &mut lost)?;
-        let covered = meta.as_ref().map_or(LogId::ORIGIN, |meta| meta.last);
-        let noted = dir.members();
-        let mut named = [noted.clone(), meta.map(|meta| meta.membership)]
-            .into_iter()
-            .flatten()
-            .max_by_key(Membership::index)
-            .unwrap_or_default();
-        let mut last = covered;
-        for entry in following(&log, covered, &mut lost) {
-            match &entry.body {
-                EntryBody::Command(bytes) if Request::is_newer(bytes) => {
-                    return Err(format!(
-                        "entry {} was written by a newer version of raftwerk: use that version",
-                        entry.id
-                    ));
-                }
-                EntryBody::Command(bytes) => drop(store.apply(entry.id.index.0, 0, bytes)),
-                EntryBody::Membership(members) if entry.id.index > named.index() => {
-                    named = Membership {
-                        id: entry.id,
-                        members: (**members).clone(),
-                    };
-                }
-                EntryBody::Membership(_) | EntryBody::Noop => {}
-            }
-            last = entry.id;
-        }
-        if last.index == Index(0) {
+        let main = GroupState::read(path, cluster, MAIN, log.main())?;
+        let rot = rot_in(&log);
+        if main.last.index == Index(0) {
+            let lost = Vec::from_iter(rot.into_iter().chain(main.lost));
             let why = if lost.is_empty() {
                 "the node had not received any yet".to_string()
             } else {
@@ -121,42 +92,99 @@ impl Survivor {
             };
             return Err(format!("{place} holds no data that can be read: {why}"));
         }
-        Ok(Survivor {
+        let mut replicas = BTreeMap::new();
+        for (group, state) in &log.groups {
+            if *group != MAIN && !state.replica.destroyed {
+                replicas.insert(*group, GroupState::read(path, cluster, *group, state)?);
+            }
+        }
+        let noted = dir.members().unwrap_or_default();
+        let committed = noted.index().max(main.covered);
+        let members = match noted.index() > main.membership.index() {
+            true => noted.members,
+            false => main.membership.members.clone(),
+        };
+        let mut survivor = Survivor {
             path: path.to_path_buf(),
             identity,
-            store,
-            last,
-            committed: noted.map_or(covered.index, |noted| noted.index().max(covered.index)),
-            members: named.members,
+            ranges: Settings::of(&main.store).ranges.ranges,
+            replicas: BTreeMap::new(),
+            main,
+            committed,
+            members,
             addresses: dir.addresses().unwrap_or_default(),
             removed: dir.removed().unwrap_or_default(),
             silent: silent(&path.join("log"), &log),
-            lost,
-            term: log.main().hard_state.term.max(last.term),
+            rot,
             _dir: dir,
-        })
+        };
+        survivor.choose(replicas);
+        Ok(survivor)
+    }
+
+    /// Takes over the replicas of ranges that another directory of the cluster has in a newer state.
+    ///
+    /// # Errors
+    /// That directory belongs to another cluster, or has to be the one that is recovered.
+    pub fn take_ranges_of(&mut self, other: Survivor) -> Result<(), String> {
+        let place = other.path.display();
+        if other.identity.cluster != self.identity.cluster {
+            return Err(format!("{place} belongs to another cluster"));
+        }
+        if other.main.rank() > self.main.rank() {
+            return Err(format!(
+                "{place} has a later last entry of main: recover that one, and name this one with \
+                 --ranges-from"
+            ));
+        }
+        let rot = other.rot.map(|rot| format!("in {place}, {rot}"));
+        let mut replicas = other.replicas;
+        for state in replicas.values_mut() {
+            state.lost.extend(rot.clone());
+        }
+        self.choose(replicas);
+        Ok(())
+    }
+
+    /// Keeps those replicas that have keys to give, and are ahead of the ones that it has.
+    fn choose(&mut self, mut replicas: BTreeMap<u32, GroupState>) {
+        for range in &self.ranges {
+            let best = self.replicas.get(&range.group).map(GroupState::rank);
+            if let Some(state) = replicas.remove(&range.group)
+                && state.replica > range.lost
+                && state.last.index > Index(0)
+                && !state.store.is_importing()
+                && Some(state.rank()) > best
+            {
+                self.replicas.insert(range.group, state);
+            }
+        }
+    }
+
+    /// What it had promised to keep and has lost, one sentence each.
+    #[must_use]
+    pub fn lost(&self) -> Vec<String> {
+        let mut lost = Vec::from_iter(self.rot.iter().chain(&self.main.lost).cloned());
+        for range in &self.ranges {
+            let state = self.replicas.get(&range.group);
+            let own = state.iter().flat_map(|state| &state.lost);
+            lost.extend(own.map(|what| format!("range {}: {what}", range.name)));
+        }
+        lost
     }
 
     /// Makes this node the only member of a new cluster. The old files are kept as
-    /// `before-recovery`. Returns the revision at which it goes on.
+    /// `before-recovery`. Returns the revision at which `main` goes on.
     ///
     /// # Errors
     /// The disk fails. The directory is unchanged, unless the error says otherwise.
     pub fn create_cluster(mut self, cluster: ClusterId) -> Result<u64, String> {
         let node = NodeId(self.identity.node);
-        self.store
-            .skip_to(revision_after_loss(self.store.revision()));
-        let state = self.store.encode();
-        let mut meta = SnapshotMeta {
-            last: self.last,
-            membership: Membership {
-                id: self.last,
-                members: Members::of_voters([node]),
-            },
-            bytes: 0,
-            hash: 0,
-        };
-        sign(&mut meta, &state);
+        let mut settings = Settings::of(&self.main.store);
+        if !self.ranges.is_empty() {
+            settings.ranges.gather_on(node.0);
+            self.main.set_settings(&settings)?;
+        }
         let identity = Identity {
             format: FORMAT,
             cluster: cluster.to_string(),
@@ -165,11 +193,8 @@ impl Survivor {
             founders: vec![node.0],
         };
         let new = switch::begin(&self.path).map_err(|error| unchanged(&error))?;
-        let write = || -> Result<(), String> {
+        let mut write = || -> Result<(), String> {
             let failed = |error: &dyn Display| unchanged(error);
-            let files = DirFiles::new(&new.join("snapshots")).map_err(|error| failed(&error))?;
-            let written = Folder::new(files, cluster).write(&meta, &state);
-            written.map_err(|error| failed(&error))?;
             let files = DirFiles::new(&new.join("log")).map_err(|error| failed(&error))?;
             let opening = Opening {
                 format: record::FORMAT,
@@ -178,8 +203,20 @@ impl Survivor {
             };
             let opened = Wal::open(files, opening, Sizes::default());
             let (mut log, _) = opened.map_err(|error| failed(&error))?;
-            let begun = log.append(&[(MAIN, first(self.term, meta.clone()))]);
-            begun.map_err(|error| failed(&error))?;
+            let first = self.main.found(&new, cluster, MAIN, node);
+            let mut writes = vec![(MAIN, first.map_err(|error| failed(&error))?)];
+            // A range without a replica begins as one that is recovered from a backup.
+            for range in &settings.ranges.ranges {
+                let Some(state) = self.replicas.get_mut(&range.group) else {
+                    continue;
+                };
+                let (id, destroyed) = (range.founders, false);
+                let set = log.set_replica(range.group, Replica { id, destroyed }, Vec::new());
+                set.map_err(|error| failed(&error))?;
+                let first = state.found(&new, cluster, range.group, NodeId(id));
+                writes.push((range.group, first.map_err(|error| failed(&error))?));
+            }
+            log.append(&writes).map_err(|error| failed(&error))?;
             switch::write_identity(&new, &identity).map_err(|error| failed(&error))
         };
         if let Err(why) = write() {
@@ -187,7 +224,7 @@ impl Survivor {
             return Err(why);
         }
         switch::commit(&self.path).map_err(|error| unchanged(&error))?;
-        switch::finish(&self.path).map(|_| self.store.revision()).map_err(|error| {
+        switch::finish(&self.path).map(|_| self.main.store.revision()).map_err(|error| {
             format!(
                 "{error}. The new files are complete, but not all of them are in their places. Run \
                  the same command again to finish"
@@ -196,89 +233,19 @@ impl Survivor {
     }
 }
 
-/// Why a directory of a cluster with ranges is not recovered, and what to do instead.
-#[must_use]
-pub fn has_ranges(path: &Path) -> String {
-    format!(
-        "{} belongs to a cluster with ranges, which one node cannot recover. Start the nodes that \
-         are left, save main and each range with `raftwerk backup FILE --read stale --uncommitted \
-         --range NAME`, and restore the files to a new cluster. If several nodes hold a range, \
-         save it at each of them, and use the file whose log ends in the highest term, \
-         and among those at the highest index; `backup` prints both",
-        path.display()
-    )
-}
-
 fn unchanged(error: &dyn Display) -> String {
     format!("{error}. The directory was not changed")
 }
 
-/// The acknowledged entries that the log has lost.
-fn lost_by(log: &LogContent) -> Vec<String> {
-    let mut lost = Vec::new();
-    if let Ending::Rot { file, offset, .. } = &log.end {
-        lost.push(format!(
-            "the log is damaged in {file} at byte {offset}: entries after {} cannot be read",
-            log.main().end()
-        ));
-    }
-    lost.extend(log.main().suspicion.map(suspicion));
-    lost
-}
-
-/// The newest snapshot that can be read, and its state.
-fn newest(
-    folder: &Folder<ReadOnly>,
-    log: &LogContent,
-    lost: &mut Vec<String>,
-) -> Result<(Option<SnapshotMeta>, Store), String> {
-    let failed = |error: std::io::Error| format!("the snapshots cannot be read: {error}");
-    for (name, last) in folder.candidates(log.main().installed).map_err(failed)? {
-        match boot::load(folder, &name, last).map_err(failed)? {
-            Ok((meta, store)) => return Ok((Some(meta), store)),
-            Err(why) => lost.push(format!("the snapshot {name} cannot be used: {why}")),
-        }
-    }
-    Ok((None, Store::new()))
-}
-
-/// The entries that follow the snapshot, up to the first that is missing or damaged.
-fn following<'a>(log: &'a LogContent, covered: LogId, lost: &mut Vec<String>) -> &'a [Entry] {
-    let entries = &log.main().entries;
-    if log.main().base > covered.index {
-        lost.push(format!(
-            "the log begins after entry {}, and no readable snapshot contains what was before: the \
-             state ends with entry {}",
-            log.main().base,
-            covered.index
-        ));
-        return &[];
-    }
-    let from = entries
-        .iter()
-        .position(|entry| entry.id.index > covered.index);
-    let rest = &entries[from.unwrap_or(entries.len())..];
-    match entries::damaged(rest) {
-        None => rest,
-        Some(id) => {
-            lost.push(format!("entry {id} is damaged: the state ends before it"));
-            let whole = rest.iter().position(|entry| entry.id == id);
-            &rest[..whole.unwrap_or(0)]
-        }
-    }
-}
-
-/// The first write of the new log: a snapshot that contains everything before.
-fn first(term: Term, meta: SnapshotMeta) -> Write {
-    Write {
-        seq: WriteSeq(0),
-        install: Some(meta.into()),
-        hard_state: Some(HardState { term, vote: None }),
-        cut_from: None,
-        append: [].into(),
-        trim_to: None,
-        must_sync: true,
-    }
+/// The damage that has cost the log acknowledged entries.
+fn rot_in(log: &LogContent) -> Option<String> {
+    let Ending::Rot { file, offset, .. } = &log.end else {
+        return None;
+    };
+    Some(format!(
+        "the log is damaged in {file} at byte {offset}: entries after {} cannot be read",
+        log.main().end()
+    ))
 }
 
 /// How long ago anything was written to the log.

@@ -11,7 +11,7 @@ use raftwerk_channels::error::NodeError;
 use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::{Durable, Entry, Members, NodeId};
+use raftwerk_core::Entry;
 use raftwerk_disk::identity::snapshots_folder;
 use raftwerk_net::shutdown::{ShutdownPhase, Stages, reached};
 use raftwerk_node::node::ReplicaStep;
@@ -90,7 +90,7 @@ impl Replicas {
             ReplicaStep::Create(id) => {
                 self.remove_snapshots(group).await?;
                 let destroyed = false;
-                self.set_replica(group, Replica { id, destroyed }, first_entries(range, id))
+                self.set_replica(group, Replica { id, destroyed }, range.first_entries(id))
                     .await?;
             }
             ReplicaStep::Start(id) => {
@@ -170,13 +170,4 @@ impl Replicas {
 
 fn of_range(range: &KeyRange, why: &NodeError) -> NodeError {
     NodeError::Data(format!("range {}: {why}", range.name))
-}
-
-/// The first voters all begin with the same entry. A later replica gets its log from a leader.
-fn first_entries(range: &KeyRange, replica: u64) -> Vec<Entry> {
-    if replica > range.founders {
-        return Vec::new();
-    }
-    let founders = Members::of_voters((1..=range.founders).map(NodeId));
-    Durable::bootstrap(&founders).entries
 }

@@ -6,8 +6,7 @@ use super::words::quoted;
 use clap::Args;
 use raftwerk_core::ClusterId;
 use raftwerk_disk::identity::new_id;
-use raftwerk_disk::recover::{Survivor, has_ranges, switch};
-use raftwerk_node::settings::Settings;
+use raftwerk_disk::recover::{Survivor, switch};
 use raftwerk_server::options::DEFAULT_LISTEN;
 use serde_json::json;
 use std::fmt::Write as _;
@@ -22,13 +21,20 @@ the directory with the newest data: `raftwerk inspect DIR` shows its last entry.
 while a majority of the old nodes is alive: remove the dead ones with `raftwerk member remove`.
 
 The new cluster has a new id, so no node of the old cluster can take part in it. Its revisions go
-on far above the old ones, and clients that watch have to list their keys again.";
+on far above the old ones, and clients that watch have to list their keys again.
+
+It gets the ranges that have a replica in DIR, or in a directory named with --ranges-from. Any other
+range waits for `raftwerk range recover NAME --from FILE`.";
 
 /// Flags of `raftwerk recover`.
 #[derive(Debug, Args)]
 pub struct RecoverFlags {
     /// The data directory: the value of --data of the node.
     dir: PathBuf,
+    /// The directory of another stopped node of the cluster, which is only read. Each range comes from
+    /// the directory with its newest data. May be repeated.
+    #[arg(long, value_name = "DIR")]
+    ranges_from: Vec<PathBuf>,
     /// Do not ask for confirmation; needed without a terminal.
     #[arg(long)]
     yes: bool,
@@ -53,19 +59,20 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
     if let Some(output) = resumed(&flags.dir).map_err(failed)? {
         return Ok(output);
     }
-    let found = Survivor::read(&flags.dir).map_err(failed)?;
-    if !Settings::of(&found.store).ranges.ranges.is_empty() {
-        return Err(failed(has_ranges(&flags.dir)));
+    let mut found = Survivor::read(&flags.dir).map_err(failed)?;
+    for dir in &flags.ranges_from {
+        let other = Survivor::read(dir).map_err(failed)?;
+        found.take_ranges_of(other).map_err(failed)?;
     }
     complain(&report(&found));
-    if !found.lost.is_empty() && !flags.accept_loss {
+    if !found.lost().is_empty() && !flags.accept_loss {
         let why = "this directory has lost data that the cluster had acknowledged. Nothing was \
                    changed. Use an intact directory of another node; or add --accept-loss to \
                    continue with the remaining data";
         return Err(Failure::new("damaged", why));
     }
     if !flags.yes {
-        ask()?;
+        confirm("Turn this node alone into a new cluster?")?;
     }
     let drawn = || new_id().map(|id| ClusterId(id.into()));
     let cluster = flags.cluster.map_or_else(drawn, Ok).map_err(failed)?;
@@ -74,7 +81,9 @@ pub fn recover(flags: &RecoverFlags) -> Result<Output, Failure> {
                    Nothing was changed; choose another id, or leave it out";
         return Err(Failure::new("same_cluster", why));
     }
-    let (node, keys) = (found.identity.node, found.store.keys());
+    let stores = found.replicas.values().chain([&found.main]);
+    let keys = stores.map(|state| state.store.keys()).sum();
+    let node = found.identity.node;
     let revision = found.create_cluster(cluster).map_err(failed)?;
     Ok(done(&flags.dir, node, cluster, Some((keys, revision))))
 }
@@ -124,11 +133,11 @@ fn start_command(dir: &Path) -> String {
 /// What the directory holds, and what may be missing.
 fn report(found: &Survivor) -> String {
     let (node, cluster) = (found.identity.node, &found.identity.cluster);
-    let (keys, revision) = (found.store.keys(), found.store.revision());
+    let (keys, revision) = (found.main.store.keys(), found.main.store.revision());
     let mut text = format!(
         "Node {node} of cluster {}: {keys} keys, revision {revision}, last entry {}.\n",
         cluster.trim_start_matches('0'),
-        found.last
+        found.main.last
     );
     let mut say = |line: String| {
         // Writing to a string does not fail.
@@ -141,7 +150,7 @@ fn report(found: &Survivor) -> String {
             rounded(silent)
         ));
     }
-    if found.last.index > found.committed {
+    if found.main.last.index > found.committed {
         say(format!(
             "Entries up to {} are certainly committed. Later ones are kept as well, because each \
              of them may have been acknowledged; the last ones may be writes whose outcome no \
@@ -170,7 +179,23 @@ fn report(found: &Survivor) -> String {
                 .to_string(),
         );
     }
-    for lost in &found.lost {
+    for range in &found.ranges {
+        let name = &range.name;
+        say(match found.replicas.get(&range.group) {
+            Some(state) => format!(
+                "Range {name}: {} keys, revision {}, last entry {}.",
+                state.store.keys(),
+                state.store.revision(),
+                state.last
+            ),
+            None => format!(
+                "Range {name} has no data here. Name the directory of a node that holds it with \
+                 --ranges-from. Otherwise it serves no client until you run `raftwerk range recover \
+                 {name} --from FILE` in the new cluster."
+            ),
+        });
+    }
+    for lost in found.lost() {
         say(format!("LOST: {lost}."));
     }
     text
@@ -187,13 +212,13 @@ fn rounded(time: Duration) -> String {
 }
 
 /// Asks for confirmation on the terminal.
-fn ask() -> Result<(), Failure> {
+pub fn confirm(question: &str) -> Result<(), Failure> {
     if !stdin().is_terminal() {
         let why = "there is no terminal to ask for confirmation. Nothing was changed; add --yes to \
                    continue";
         return Err(Failure::new("not_confirmed", why));
     }
-    complain("Turn this node alone into a new cluster? Type yes to continue:");
+    complain(&format!("{question} Type yes to continue:"));
     let mut answer = String::new();
     match stdin().read_line(&mut answer) {
         Ok(_) if answer.trim() == "yes" => Ok(()),

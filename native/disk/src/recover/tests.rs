@@ -1,8 +1,8 @@
 //! A recovered directory contains everything that the old one did.
 
 use super::*;
-use raftwerk_kv::Command;
-use std::collections::BTreeMap;
+use raftwerk_core::{Entry, EntryBody, HardState, LogId, Term, Write, WriteSeq};
+use raftwerk_kv::{Command, Request};
 
 const OLD: ClusterId = ClusterId(0xfeed);
 
@@ -30,17 +30,16 @@ fn survivor(path: &Path, keys: u64) {
     };
     let (mut log, _) = Wal::open(files, opening, Sizes::default()).unwrap();
     let write = Write {
+        seq: WriteSeq(0),
         install: None,
+        hard_state: Some(HardState {
+            term: Term(3),
+            vote: None,
+        }),
+        cut_from: None,
         append: entries.collect::<Vec<_>>().into(),
-        ..first(
-            Term(3),
-            SnapshotMeta {
-                last: LogId::ORIGIN,
-                membership: Membership::default(),
-                bytes: 0,
-                hash: 0,
-            },
-        )
+        trim_to: None,
+        must_sync: true,
     };
     log.append(&[(MAIN, write)]).unwrap();
     let dir = DataDir::lock(path).unwrap();
@@ -81,18 +80,18 @@ fn the_last_copy_becomes_a_cluster_of_one_with_all_its_data() {
     let found = Survivor::read(path).unwrap();
     assert_eq!(content(path), before, "looking changes nothing");
     assert_eq!(
-        (found.store.keys(), found.last, found.lost.len()),
+        (found.main.store.keys(), found.main.last, found.lost().len()),
         (9, LogId::new(3, 10), 0)
     );
     assert_eq!(found.members.all(), [1, 2, 3].map(NodeId));
-    let mut store = found.store.clone();
+    let mut store = found.main.store.clone();
     let revision = found.create_cluster(ClusterId(7)).unwrap();
     assert!(revision > 1_000_000_000);
     store.skip_to(revision);
 
     let again = Survivor::read(path).unwrap();
     assert_eq!(
-        (again.store == store, again.last),
+        (again.main.store == store, again.main.last),
         (true, LogId::new(3, 10))
     );
     assert_eq!(again.members.all(), [NodeId(2)]);

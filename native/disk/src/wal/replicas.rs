@@ -5,7 +5,7 @@
 
 use super::segment::{keep_copy, segment_number};
 use super::{Files, LogFile, State, Wal, WalError, io_error, names, sync_dir};
-use raftwerk_core::{Entry, Index, LogId, Suspicion};
+use raftwerk_core::{Entry, HardState, Index, LogId, Suspicion};
 use raftwerk_wire::entries;
 use raftwerk_wire::record::{Change, FORMAT, Record, Replica};
 
@@ -31,7 +31,11 @@ impl<F: Files> Wal<F> {
         replica: Replica,
         append: Vec<Entry>,
     ) -> Result<(), WalError> {
+        // A log must not be ahead of its term.
+        let term = append.last().map(|entry| entry.id.term);
+        let term = term.filter(|term| term.0 > 0);
         let change = Change {
+            hard_state: term.map(|term| HardState { term, vote: None }),
             append,
             ..Change::default()
         };

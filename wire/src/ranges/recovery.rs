@@ -1,0 +1,146 @@
+//! A range that has lost its majority, and the new group that replaces it.
+//!
+//! The new group has new replica ids, so a lost node that returns cannot vote in it, and destroys its
+//! replica as soon as it has the map. The group begins in the middle of an import: it serves no client
+//! until a restore has given it keys, and a revision far above the old ones.
+
+use super::{Action, Decision, KeyRange, RangeMap, RangesView, Replica};
+use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members, NodeId};
+use raftwerk_kv::{Command, ImportStep, Request};
+
+/// Each recovery leaves out this many terms. Nodes believe the leader with the highest term that they
+/// have heard of, which must not be one of the old group.
+const TERMS_PER_RECOVERY: u64 = 10_000_000;
+
+impl KeyRange {
+    /// The log with which a replica begins. All founders have the same; a later replica gets its log from
+    /// a leader.
+    #[must_use]
+    pub fn first_entries(&self, replica: u64) -> Vec<Entry> {
+        if replica > self.founders {
+            return Vec::new();
+        }
+        let founders = Members::of_voters((self.lost + 1..=self.founders).map(NodeId));
+        let mut entries = Durable::bootstrap(&founders).entries;
+        if self.recoveries > 0 {
+            let step = ImportStep::Begin;
+            let begin = Request::from(Command::Import { id: u64::MAX, step });
+            entries.push(Entry {
+                id: LogId::new(self.recoveries * TERMS_PER_RECOVERY, 2),
+                body: EntryBody::Command(begin.encode().into()),
+            });
+        }
+        entries
+    }
+
+    /// The same range with a new group on these nodes.
+    fn founded_again(&self, nodes: &[u64]) -> KeyRange {
+        let replicas = (self.last_replica + 1..).zip(nodes);
+        let replicas = replicas.map(|(id, node)| Replica {
+            id,
+            node: *node,
+            arriving: false,
+            leaving: false,
+        });
+        let founders = self.last_replica + nodes.len() as u64;
+        KeyRange {
+            replicas: replicas.collect(),
+            founders,
+            lost: self.last_replica,
+            recoveries: self.recoveries + 1,
+            last_replica: founders,
+            preferred: 0,
+            moving: 0,
+            pinned: false,
+            ..self.clone()
+        }
+    }
+
+    /// What to tell a client while a recovered range has not got its keys.
+    #[must_use]
+    pub fn awaiting_keys(name: &str) -> String {
+        format!(
+            "range {name} is being recovered, and has not got its keys yet. Unless that is under way, \
+             run `raftwerk range recover {name} --from FILE`"
+        )
+    }
+}
+
+impl RangeMap {
+    /// Gives every range a new group on the only node of a recovered cluster.
+    pub fn gather_on(&mut self, node: u64) {
+        for range in &mut self.ranges {
+            *range = range.founded_again(&[node]);
+        }
+        self.generation += 1;
+        self.labels.clear();
+        self.decisions = vec![format!(
+            "All ranges begin again on node {node}: the cluster was recovered."
+        )];
+    }
+}
+
+impl RangesView {
+    /// Whether a range has no leader, and too few of its voters answer to elect one. During a move, it
+    /// may need the old voters as well as the new ones.
+    #[must_use]
+    pub fn has_lost_majority(&self, range: &KeyRange) -> bool {
+        let lacks = |is_voter: fn(&Replica) -> bool| {
+            let voters = range.replicas.iter().filter(|replica| is_voter(replica));
+            !self.has_majority(&Vec::from_iter(voters.map(|replica| replica.node)))
+        };
+        !self.nodes.is_empty()
+            && self.report(range.group).is_none()
+            && (lacks(|replica| !replica.arriving) || lacks(|replica| !replica.leaving))
+    }
+
+    /// Whether a recovered range has not got its keys. Until then it is at the revision of an empty store.
+    #[must_use]
+    pub fn awaits_keys(&self, range: &KeyRange) -> bool {
+        let report = self.report(range.group);
+        range.recoveries > 0 && report.is_some_and(|report| report.revision == 1)
+    }
+
+    /// If a range cannot work without an operator: why not, and what to do.
+    #[must_use]
+    pub fn advice(&self, range: &KeyRange) -> Option<String> {
+        let name = &range.name;
+        if self.awaits_keys(range) {
+            return Some(KeyRange::awaiting_keys(name));
+        }
+        // Without `main`, it is the cluster that has to be recovered.
+        if self.leader.is_none() || !self.has_lost_majority(range) {
+            return None;
+        }
+        let nodes = range.replicas.iter().map(|replica| replica.node);
+        let silent = nodes.filter(|node| !self.health(*node).is_alive());
+        let silent = Vec::from_iter(silent.map(|node| format!("node {node}")));
+        Some(format!(
+            "range {name} has lost its majority: there is no answer from {}. Start what is stopped; \
+             if it is gone for good, run `raftwerk range recover {name}`",
+            silent.join(" and ")
+        ))
+    }
+
+    /// The next map, in which a range has a new group on nodes that answer.
+    ///
+    /// # Errors
+    /// There are no such nodes.
+    pub fn recover(&self, range: &KeyRange) -> Result<RangeMap, String> {
+        let mut view = self.clone();
+        view.map.ranges.retain(|other| other.group != range.group);
+        let added = view.add(&range.name, &range.from, &range.to)?;
+        let Some(Action::Add(placed)) = added.map(|decision| decision.action) else {
+            unreachable!("a range that the map lacks is added")
+        };
+        let nodes = Vec::from_iter(placed.replicas.iter().map(|replica| replica.node));
+        view.map.apply(&Decision {
+            action: Action::Add(range.founded_again(&nodes)),
+            reason: format!(
+                "Range {} begins again with new replicas: an operator has recovered it.",
+                range.name
+            ),
+        });
+        Ok(view.map)
+    }
+}
