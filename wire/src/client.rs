@@ -259,6 +259,9 @@ pub struct Status {
     /// The ranges whose leader it has not heard lately.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaderless_ranges: Vec<String>,
+    /// For each range that cannot work without an operator: why not, and what to do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub range_advice: Vec<String>,
     /// Ids that members ever had, as ranges, each from its first to its last id. A new node gets
     /// another one.
     #[serde(default)]

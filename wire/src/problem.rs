@@ -96,7 +96,7 @@ kinds! {
     NoLivingMajority = 409 "no_living_majority": "The cluster would stop after the change.",
     Refused = 409 "refused": "`raftwerk play` cannot inject the fault now.",
     OtherCluster = 409 "other_cluster": "The request is for another cluster.",
-    NotEmpty = 409 "not_empty": "A whole backup is restored only to a cluster without keys and ranges.",
+    NotEmpty = 409 "not_empty": "A whole backup is restored only to a cluster without keys and other ranges.",
     Compacted = 410 "compacted": "The revision is too old.",
     PreconditionFailed = 412 "precondition_failed": "The condition of a write does not hold.",
     TooLarge = 413 "too_large": "A body or a command is too long.",

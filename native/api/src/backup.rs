@@ -1,8 +1,11 @@
 //! `GET /v1/backup`: the keys, leases and users of one revision, from the store of the node asked.
+//! A backup of a cluster with ranges comes from the leaders of all groups (`moment`, `pins`).
 //!
 //! Guarantees: the node keeps working meanwhile; at most [`BACKUPS`] are made at a time, since each
 //! holds on to overwritten values until it ends; a client that stops reading is disconnected.
 
+mod moment;
+pub mod pins;
 mod schedule;
 
 pub use schedule::{BackupSchedule, Backups, keep_schedule};
@@ -15,6 +18,7 @@ use crate::limits::JSON_BODY_BYTES;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, header};
+use moment::Moment;
 use raftwerk_channels::inbox;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_disk::backup::{Copy, Head, MEDIA_TYPE};
@@ -102,6 +106,11 @@ pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -
         return Err(ApiError::new(ErrorKind::BadParameter, why));
     }
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
+    let is_of_cluster = prefix.is_empty() && !call.names_range() && path.is_some();
+    let has_ranges = !groups.node.settings().ranges.ranges.is_empty();
+    if is_of_cluster && has_ranges && accepts_leases_and_users(&call) {
+        return of_all_groups(&groups, &call).await;
+    }
     let group = groups.route(&call, || vec![Keys::prefix(&prefix)]).await?;
     if !group.has_store() {
         return group.proxy_stream(&call).await;
@@ -114,25 +123,50 @@ pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     if uncommitted {
         source = source.with_uncommitted(group.range.is_none()).await?;
     }
-    let omitted = HeaderValue::from(source.unapplied.count());
+    let omitted = source.unapplied.count();
     let mut copy = copy(&group, source, prefix).await?;
     if !accepts_leases_and_users(&call) {
         copy = copy.in_format_1();
     }
     let (length, revision) = (copy.length(), copy.store().revision());
+    let response = respond(&call, place, length, omitted, move |to| copy.write(to));
+    Ok(stamped(response, group.node.id, found.term, revision))
+}
+
+/// The backup of a cluster with ranges. The term and the revision in its headers are those of `main`.
+async fn of_all_groups(groups: &Groups, call: &ApiCall) -> Answer {
+    let (node, place) = (&groups.node, place()?);
+    let moment = Moment::take(groups).await?;
+    // Only now does this node know the users of that moment.
+    node.authorize(&call.caller, |rights| rights.root())?;
+    let (length, revision) = (moment.length, moment.revisions[0]);
+    let response = respond(call, place, length, 0, move |to| moment.write(to));
+    let term = groups.main.leader.borrow().term;
+    Ok(stamped(response, node.id, term, revision))
+}
+
+fn respond(
+    call: &ApiCall,
+    place: SemaphorePermit<'static>,
+    length: u64,
+    omitted: u64,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
+) -> Response<Body> {
     let body = match call.method {
         Method::HEAD => Body::empty(),
-        _ => Body::from_stream(stream(place, move |to| copy.write(to))),
+        _ => Body::from_stream(stream(place, write)),
     };
     let mut response = Response::new(body);
     let form = HeaderValue::from_static("application/octet-stream");
     response.headers_mut().insert(header::CONTENT_TYPE, form);
-    response.headers_mut().insert(HEADER_OMITTED, omitted);
+    response
+        .headers_mut()
+        .insert(HEADER_OMITTED, omitted.into());
     let length = HeaderValue::from(length);
     response
         .headers_mut()
         .insert(header::CONTENT_LENGTH, length);
-    Ok(stamped(response, group.node.id, found.term, revision))
+    response
 }
 
 /// Whether the client asks for the newest format. Older programs do not, and cannot read it.
@@ -155,19 +189,32 @@ pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
 /// Prepares a backup of the keys with a prefix. Only one of all keys has the users.
 pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Result<Copy, ApiError> {
     let Source { store, unapplied } = source;
+    let head = Head {
+        omitted_entries: unapplied.count(),
+        last_term: unapplied.last().map(|last| last.term.0),
+        last_index: unapplied.last().map(|last| last.index.0),
+        ..head_of(group)
+    };
+    copy_with(head, store, prefix).await
+}
+
+/// What the head of every backup of a group says.
+fn head_of(group: &Group) -> Head {
+    let range = group.range.as_ref().map(|range| range.name.clone());
+    Head {
+        cluster: group.node.cluster.clone(),
+        node: group.node.id,
+        version: env!("CARGO_PKG_VERSION").to_string(),
+        range: range.unwrap_or_default(),
+        ..Head::default()
+    }
+}
+
+async fn copy_with(head: Head, store: Store, prefix: Payload) -> Result<Copy, ApiError> {
     // Such a store shows no keys, and its backup could replace the file that is being restored.
     if store.is_importing() {
         return Err(super::txn::refused(StoreError::Importing));
     }
-    let head = Head {
-        cluster: group.node.cluster.clone(),
-        node: group.node.id,
-        version: env!("CARGO_PKG_VERSION").to_string(),
-        omitted_entries: unapplied.count(),
-        last_term: unapplied.last().map(|last| last.term.0),
-        last_index: unapplied.last().map(|last| last.index.0),
-        ..Head::default()
-    };
     let copy = tokio::task::spawn_blocking(move || {
         let access = prefix.is_empty().then(|| Settings::of(&store).access);
         Copy::new(store, prefix, head, users(access.unwrap_or_default()))
@@ -184,9 +231,10 @@ pub(super) fn users(mut access: Access) -> Vec<u8> {
     serde_json::to_vec(&access).expect("all keys are texts")
 }
 
-/// What `write` writes, in pieces that are made no faster than the client reads them.
+/// What `write` writes, in pieces that are made no faster than the client reads them. `place` is
+/// kept until the end.
 pub(super) fn stream(
-    place: SemaphorePermit<'static>,
+    place: impl Send + 'static,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> impl futures_util::Stream<Item = Result<Bytes, Infallible>> {
     let (give, pieces) = mpsc::channel(PIECES);

@@ -30,12 +30,14 @@ impl Connections {
     /// The connection for a forwarded request with this operation, or without a head.
     pub fn forwarder(&self, operation: Option<&Operation>) -> &Forwarder {
         use Operation::{
-            Browse, Change, KeepAlive, Lease, LeasesAfter, Range, Transfer, Versions, Write,
+            Backup, Browse, Change, KeepAlive, Lease, LeasesAfter, Range, Transfer, Versions, Write,
         };
         match operation {
             None | Some(Write { paged: false } | KeepAlive(_) | Change(_) | Transfer(_)) => {
                 &self.writes
             }
+            // Not behind the writes that it holds back.
+            Some(Backup(..)) => &self.reads,
             Some(Write { paged: true }) => &self.paged_writes,
             Some(Range { .. } | Lease(_) | LeasesAfter(_) | Browse(_) | Versions(_)) => &self.reads,
         }

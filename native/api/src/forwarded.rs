@@ -1,6 +1,7 @@
 //! Serves the connection over which another node forwards requests (`forwarding`). Each is tried once,
 //! at the replica on this node.
 
+use super::backup::pins::take_step;
 use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply};
 use super::group::{Attempt, Failure, Group, Origin, Served, store_of};
 use super::groups::Groups;
@@ -129,6 +130,14 @@ async fn perform(
         Operation::Change(wish) => {
             check_root()?;
             json(members::make_change(main, origin, &wish).await?).await
+        }
+        Operation::Backup(id, step) => {
+            check_root()?;
+            let answer = take_step(group, origin, id, step).await?;
+            Ok(Reply {
+                answer,
+                ..Reply::default()
+            })
         }
         Operation::Transfer(to) => {
             check_root()?;

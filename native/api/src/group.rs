@@ -12,6 +12,7 @@
 //! | `retry`              | where an attempt is made, and when another one follows    |
 //! | `local`, `refusal`   | an attempt at the replica on this node                    |
 //! | `remote`             | an attempt at another node                                |
+//! | `recovery`           | the errors of a range that is lost, or being recovered    |
 //! | `streams`            | the watches and backups of a group without a replica here |
 
 mod alarms;
@@ -20,6 +21,7 @@ mod leases;
 mod local;
 mod origin;
 mod reads;
+mod recovery;
 mod refusal;
 mod remote;
 mod retry;
@@ -67,6 +69,7 @@ pub struct RangeScope {
     pub name: String,
     keys: Keys,
     number: u32,
+    was_recovered: bool,
     main: Arc<Group>,
 }
 
@@ -101,6 +104,7 @@ impl Group {
                 name: range.name.clone(),
                 keys: range.keys(),
                 number: range.group,
+                was_recovered: range.recoveries > 0,
                 main: Arc::clone(main),
             }),
             leader: main.node.peers.group(range.group).leader.subscribe(),

@@ -280,7 +280,7 @@ impl Api {
             () = listener::serve(listeners, routes, Some(self.clone()), phases) => {}
             () = etcd::keep_member_list(main, &self.profile) => {}
             () = self.sampler.keep_figures() => {}
-            () = backup::keep_schedule(main) => {}
+            () = backup::keep_schedule(&self.groups) => {}
             () = dns::serve(main, dns) => {}
         }
     }

@@ -3,6 +3,7 @@
 use super::connection_pool::{ConnectionPool, Connections};
 use super::{ApiOptions, Shared};
 use crate::backup::Backups;
+use crate::backup::pins::Pins;
 use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::problem::ApiError;
@@ -24,6 +25,8 @@ pub struct LocalNode {
     pub cluster: String,
     /// The backups that it writes by itself.
     pub backups: Option<Arc<Backups>>,
+    /// What it keeps for backups of all groups.
+    pub pins: Arc<Pins>,
     pub own_url: PeerUrl,
     pub peers: Arc<Peers>,
     /// The settings of the cluster, as far as this node knows them.
@@ -49,6 +52,7 @@ impl LocalNode {
                     options.id,
                 ))
             }),
+            pins: Arc::default(),
             quota_bytes: options.quota_bytes,
             unguarded: options.unguarded.clone(),
             pool: ConnectionPool::new(shared.peers.client.clone()),

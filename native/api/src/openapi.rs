@@ -195,7 +195,7 @@ const EVERYWHERE: Parameter = (
 
 /// The paths that begin like this are about one store, and take [`RANGE`].
 #[rustfmt::skip]
-const OF_A_STORE: [&str; 9] = ["/v1/kv", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/sessions", "/v1/tokens"];
+const OF_A_STORE: [&str; 10] = ["/v1/kv", "/v1/browse", "/v1/versions", "/v1/txn", "/v1/leases", "/v1/watch", "/v1/backup", "/v1/restore", "/v1/sessions", "/v1/tokens"];
 
 #[rustfmt::skip]
 const GET: &[Parameter] = &[
@@ -271,7 +271,7 @@ const BACKUP: &[Parameter] = &[
 
 #[rustfmt::skip]
 const RESTORE: &[Parameter] = &[
-    ("do", "query", OneOf(&["begin", "add", "finish", "abort"]), "The step; it is required"),
+    ("do", "query", OneOf(&["begin", "add", "finish", "abort", "recover"]), "The step; it is required"),
     ("id", "query", Positive, "A random number that all steps of one restore share"),
     ("keys", "query", Number, "For finish: the number of keys in all pieces"),
     ("revision", "query", Positive, "For finish: the lowest revision at which the store may go on"),
@@ -326,7 +326,7 @@ const OPERATIONS: &[Operation] = &[
     ("post", "/v1/leases/{id}", "Keep a lease alive", &[LEASE], None, 200, Some(Type("LeaseTime"))),
     ("delete", "/v1/leases/{id}", "End a lease and remove its keys", &[LEASE], None, 204, None),
     ("get", "/v1/watch", "Stream the changes of keys, one event for each revision", WATCH, None, 200, Some(Events)),
-    ("get", "/v1/backup", "The keys of one revision; with Accept: application/vnd.raftwerk.backup.v2 also leases and users", BACKUP, None, 200, Some(Bytes)),
+    ("get", "/v1/backup", "The keys of one revision; with Accept: application/vnd.raftwerk.backup.v2 also leases, users and ranges", BACKUP, None, 200, Some(Bytes)),
     ("post", "/v1/restore", "Take a step of restoring a backup to a cluster without keys", RESTORE, Some(Bytes), 204, None),
     ("post", "/v1/sessions", "Open a session", &[], None, 201, Some(Type("SessionOpened"))),
     ("delete", "/v1/sessions/{id}", "Close a session", &[SESSION], None, 204, None),

@@ -73,6 +73,15 @@ pub fn leaderless_ranges(node: &LocalNode) -> Vec<String> {
     silent.map(|range| range.name.clone()).collect()
 }
 
+/// What an operator has to do for the ranges that cannot work.
+pub fn range_advice(node: &LocalNode) -> Vec<String> {
+    node.machine.with(|node, now| {
+        node.reports(now);
+        let (view, ranges) = (node.view(), node.view().map.ranges.iter());
+        ranges.filter_map(|range| view.advice(range)).collect()
+    })
+}
+
 /// The gauges about ranges, if there are any.
 pub fn range_gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)> {
     let settings = node.settings();

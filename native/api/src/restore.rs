@@ -1,10 +1,14 @@
 //! `POST /v1/restore`: one step of restoring a whole backup to a cluster without keys.
 //!
-//! The store does the work ([`ImportStep`]). This file adds what the store does not know: ranges, the
-//! quota and the users.
+//! The store does the work ([`ImportStep`]). This file adds what the store does not know: the quota and
+//! the users. Each range has an import of its own; `ranges` ties them to that of `main`.
+
+mod ranges;
 
 use super::group::{Group, Origin};
+use super::groups::Groups;
 use super::query::Query;
+use super::ranges::Ranges;
 use super::{Answer, ApiCall, no_content, stamped};
 use crate::limits::RESTORE_BYTES;
 use crate::login::secrets::random_secret;
@@ -20,28 +24,54 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 /// `POST /v1/restore?do=&id=&keys=&revision=`.
-pub async fn restore(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
+pub async fn restore(
+    State(groups): State<Arc<Groups>>,
+    State(map): State<Arc<Ranges>>,
+    request: Request<Body>,
+) -> Answer {
     let call = ApiCall::read(request, RESTORE_BYTES).await?;
     let query = call.parameters()?;
-    let (step, users) = step(&query, &call.body)?;
+    let group = groups.route(&call, Vec::new).await?;
+    if query.text("do")? == Some("recover") {
+        ranges::recover(&groups, &map, &group).await?;
+        return Ok(no_content(groups.node.id));
+    }
+    let (step, preamble) = step(&query, &call.body)?;
     let id = match step {
         ImportStep::Abort => 0,
         _ => required(&query, "id", 1)?,
     };
-    if step == ImportStep::Begin {
-        check_empty(&main).await?;
+    let entry = entry(id, step.clone())?;
+    group.check_alarms(&entry).await?;
+    let mut origin = call.origin();
+    match (&group.range, step) {
+        (None, ImportStep::Begin) => ranges::prepare(&groups, &map, &preamble.head.ranges).await?,
+        (None, ImportStep::Finish { .. }) => {
+            if let Some(users) = users_of(&preamble).map_err(bad_piece)? {
+                adopt_users(&group, &call.caller, users, &entry).await?;
+                // Now that it has put the users in force, this request would not be admitted any more.
+                origin = Origin::NODE;
+            }
+            ranges::finish(&groups, id, &preamble.head.ranges).await?;
+        }
+        (None, ImportStep::Abort) => ranges::abort(&groups).await?,
+        (Some(_), ImportStep::Abort) if ranges::count_keys(&group).await?.is_none() => {
+            return Err(group.awaiting_keys());
+        }
+        _ => {}
     }
+    submit(&group, origin, entry).await
+}
+
+fn entry(id: u64, step: ImportStep) -> Result<Vec<u8>, ApiError> {
     let entry = raftwerk_kv::Request::from(Command::Import { id, step }).encode();
     // An entry that the members cannot read would stop them all.
     raftwerk_kv::Request::decode(&entry).map_err(bad_piece)?;
-    main.check_alarms(&entry).await?;
-    let mut origin = call.origin();
-    if let Some(users) = users {
-        adopt_users(&main, &call.caller, users, &entry).await?;
-        // Now that it has put the users in force, this request would not be admitted any more.
-        origin = Origin::NODE;
-    }
-    let applied = main.submit(origin, entry.into()).await?;
+    Ok(entry)
+}
+
+async fn submit(group: &Group, origin: Origin<'_>, entry: Vec<u8>) -> Answer {
+    let applied = group.submit(origin, entry.into()).await?;
     match applied.answer {
         Stored::Imported { revision, .. } => {
             let (leader, term) = (applied.leader, applied.term);
@@ -52,24 +82,24 @@ pub async fn restore(State(main): State<Arc<Group>>, request: Request<Body>) -> 
     }
 }
 
-/// The step that a request asks for, and the users that come with the last one.
-fn step(query: &Query, body: &[u8]) -> Result<(ImportStep, Option<Access>), ApiError> {
+/// The step that a request asks for, and the users and ranges that come with it.
+fn step(query: &Query, body: &[u8]) -> Result<(ImportStep, Preamble), ApiError> {
     match query.text("do")? {
-        Some("begin") => Ok((ImportStep::Begin, None)),
+        Some("begin") if body.is_empty() => Ok((ImportStep::Begin, Preamble::default())),
+        Some("begin") => Ok((ImportStep::Begin, piece(body).map_err(bad_piece)?.0)),
         Some("add") => {
             let (Preamble { leases, .. }, items) = piece(body).map_err(bad_piece)?;
-            Ok((ImportStep::Add { leases, items }, None))
+            Ok((ImportStep::Add { leases, items }, Preamble::default()))
         }
         Some("finish") => {
             let keys = required(query, "keys", 0)?;
             let revision = required(query, "revision", 1)?;
             let (preamble, _) = piece(body).map_err(bad_piece)?;
-            let users = users_of(&preamble).map_err(bad_piece)?;
-            Ok((ImportStep::Finish { keys, revision }, users))
+            Ok((ImportStep::Finish { keys, revision }, preamble))
         }
-        Some("abort") => Ok((ImportStep::Abort, None)),
+        Some("abort") => Ok((ImportStep::Abort, Preamble::default())),
         _ => {
-            let why = "do must be begin, add, finish or abort. Nothing was done";
+            let why = "do must be begin, add, finish, abort or recover. Nothing was done";
             Err(ApiError::new(ErrorKind::BadParameter, why))
         }
     }
@@ -106,17 +136,6 @@ pub fn users_of(backup: &Preamble) -> Result<Option<Access>, Bad> {
     }
     let users = serde_json::from_slice(&backup.users);
     users.map_err(|_| Bad::Damaged("the users cannot be read"))
-}
-
-/// The store checks this, too. But the entry would raise the feature level for nothing, and the
-/// client can still write the keys one by one, even while a member is older.
-async fn check_empty(main: &Group) -> Result<(), ApiError> {
-    let keys = main.store(true).await?.keys();
-    if keys > 0 || !main.node.settings().ranges.ranges.is_empty() {
-        let why = "the cluster has keys or ranges. Nothing was done";
-        return Err(ApiError::new(ErrorKind::NotEmpty, why));
-    }
-    Ok(())
 }
 
 /// Puts the users of a backup in force just before `finish` shows its keys, so that these are never

@@ -2,7 +2,7 @@
 
 use super::etcd::Etcd;
 use super::group::{Group, silent};
-use super::ranges::{Ranges, leaderless_ranges, range_gauges};
+use super::ranges::{Ranges, leaderless_ranges, range_advice, range_gauges};
 use super::{Answer, ApiCall, json};
 use crate::limits::{JSON_BODY_BYTES, READY};
 use axum::body::Body;
@@ -28,6 +28,7 @@ pub async fn cluster(State(main): State<Arc<Group>>) -> Answer {
     let tls = main.node.peers.client.certificates();
     status.expiring = tls.map(Tls::expiring).unwrap_or_default();
     status.leaderless_ranges = leaderless_ranges(&main.node);
+    status.range_advice = range_advice(&main.node);
     status.used_ids = main.node.peers.used().0;
     let levels = status.members.iter().map(|member| member.level);
     let known = levels.filter(|level| *level > 0);

@@ -10,6 +10,9 @@
 //! 0 u8 | SHA-256 of everything before
 //! ```
 //!
+//! In a backup of a cluster with ranges, this is the store of `main`, and its head lists the ranges. The
+//! store of each follows in that order, in the same form.
+//!
 //! Format 1 lacks the second and the third line, and the lease of a key. Programs up to feature
 //! level 5 read no other, so a node writes it for every client that does not accept [`MEDIA_TYPE`].
 //!
@@ -17,8 +20,9 @@
 //! not know. [`FORMAT`] is raised only when the records change, and older formats stay readable.
 //! Sessions are not backed up: they belong to the log in which they were opened.
 //!
-//! Guarantees: [`Reader`] reports the end only if every byte before it is as it was written, so a
-//! file that was read to its end is intact. It needs memory for the leases, and one key at a time.
+//! Guarantees: [`Reader`] reports the end of a store only if every byte of it is as it was written, so a
+//! file whose stores were all read to their ends is intact. It needs memory for the leases, and one key
+//! at a time.
 
 pub mod bolt;
 mod partial;
@@ -33,9 +37,10 @@ pub use write::{Copy, Writer};
 pub use sha2::{Digest, Sha256};
 
 use raftwerk_kv::{KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES, Payload};
+use raftwerk_wire::ranges::{KeyRange, MAX_RANGES};
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::io::{self, Read};
+use std::io::{self, Read, Seek};
 use std::time::SystemTime;
 
 /// Version of the format.
@@ -51,8 +56,8 @@ const MAGIC: [u8; 8] = *b"RWBACKUP";
 /// Magic, format and length of the head.
 const PREFIX: usize = 14;
 
-/// Longest head. A prefix in it may take six bytes for each of its own.
-const MAX_HEAD_BYTES: usize = 128 << 10;
+/// Longest head. A prefix or the bound of a range may take six bytes for each of its own.
+const MAX_HEAD_BYTES: usize = 1 << 20;
 
 /// A record without its key and value.
 const RECORD: usize = 41;
@@ -120,6 +125,45 @@ pub struct Head {
     /// And its index.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_index: Option<u64>,
+    /// The range whose store this is; empty for `main`, and in the files of older versions.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub range: String,
+    /// The ranges whose stores follow.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ranges: Vec<SavedRange>,
+}
+
+impl Head {
+    /// The number of keys in this store and in those that follow.
+    #[must_use]
+    pub fn all_keys(&self) -> u64 {
+        let keys = self.ranges.iter().map(|range| range.keys);
+        keys.fold(self.keys, u64::saturating_add)
+    }
+}
+
+/// A range in the backup of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SavedRange {
+    /// Its name.
+    pub name: String,
+    /// Its first key.
+    pub from: String,
+    /// The first key after it; empty if there is none.
+    pub to: String,
+    /// The revision of its store.
+    pub revision: u64,
+    /// Number of keys.
+    pub keys: u64,
+}
+
+impl SavedRange {
+    /// Whether a range of a cluster has the same name and bounds.
+    #[must_use]
+    pub fn is(&self, range: &KeyRange) -> bool {
+        (&self.name, &self.from, &self.to) == (&range.name, &range.from, &range.to)
+    }
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -209,7 +253,7 @@ impl From<io::Error> for Bad {
 
 /// Reads a backup from beginning to end.
 pub struct Reader<R> {
-    /// What the backup has before its keys.
+    /// What the store that is being read has before its keys.
     pub preamble: Preamble,
     /// The version of its format.
     pub format: u16,
@@ -217,6 +261,18 @@ pub struct Reader<R> {
     sum: Sha256,
     read: u64,
     last: Payload,
+    /// The ranges whose stores have yet to come.
+    following: std::vec::IntoIter<SavedRange>,
+}
+
+impl<R: Seek> Reader<R> {
+    /// How many bytes of the file lie before the next one that is read.
+    ///
+    /// # Errors
+    /// That of the file.
+    pub fn position(&mut self) -> io::Result<u64> {
+        self.from.stream_position()
+    }
 }
 
 impl<R: Read> Reader<R> {
@@ -246,13 +302,42 @@ impl<R: Read> Reader<R> {
             sum: Sha256::new().chain_update(prefix),
             read: 0,
             last: Payload::from([]),
+            following: Vec::new().into_iter(),
         };
         let head = serde_json::from_slice(&reader.bytes(length)?);
         reader.preamble.head = head.map_err(|_| Bad::Damaged("the header is invalid"))?;
+        if reader.preamble.head.ranges.len() > MAX_RANGES {
+            return Err(Bad::Damaged("the header has too many ranges"));
+        }
+        reader.following = reader.preamble.head.ranges.clone().into_iter();
         if format > 1 {
             reader.users_and_leases()?;
         }
         Ok(reader)
+    }
+
+    /// After the last key of a store: goes on to that of the next range. `None` means that the backup is
+    /// complete and intact.
+    ///
+    /// # Errors
+    /// It is missing, or not the one that the backup lists.
+    pub fn next_store(mut self) -> Result<Option<Reader<R>>, Bad> {
+        let Some(listed) = self.following.next() else {
+            return Ok(None);
+        };
+        let mut next = Reader::open(self.from).map_err(|why| match why {
+            Bad::Empty => Bad::Short,
+            Bad::Foreign | Bad::Packed(_) => Bad::Damaged("the header of a range is invalid"),
+            other => other,
+        })?;
+        let head = &next.preamble.head;
+        if (&head.range, head.revision, head.keys) != (&listed.name, listed.revision, listed.keys)
+            || !head.ranges.is_empty()
+        {
+            return Err(Bad::Damaged("a range is not the one that the header lists"));
+        }
+        next.following = self.following;
+        Ok(Some(next))
     }
 
     fn users_and_leases(&mut self) -> Result<(), Bad> {
@@ -273,7 +358,7 @@ impl<R: Read> Reader<R> {
         Ok(())
     }
 
-    /// The next key. `None` means that the backup is complete and intact.
+    /// The next key. `None` means that this store is complete and intact.
     ///
     /// # Errors
     /// What is wrong. Keys that were returned earlier may be damaged too.
@@ -321,10 +406,10 @@ impl<R: Read> Reader<R> {
         if self.read != self.preamble.head.keys {
             return Err(Bad::Damaged("the number of keys does not match the header"));
         }
-        match self.from.read(&mut [0])? {
-            0 => Ok(()),
-            _ => Err(Bad::Damaged("there is data after the end")),
+        if self.following.len() == 0 && self.from.read(&mut [0])? > 0 {
+            return Err(Bad::Damaged("there is data after the end"));
         }
+        Ok(())
     }
 
     /// Reads this many bytes. Memory grows with the bytes that arrive, not with the length that the

@@ -1,4 +1,4 @@
-//! `backup`: the keys, leases and users of one revision in a file, while the cluster is running.
+//! `backup`: the keys, leases and users of one moment in a file, while the cluster is running.
 
 mod file;
 
@@ -11,7 +11,7 @@ use super::progress::Progress;
 use super::words::bytes;
 use clap::Args;
 use hyper::http::{HeaderValue, header};
-use raftwerk_disk::backup::{MEDIA_TYPE, Partial, SaveError};
+use raftwerk_disk::backup::{Head, MEDIA_TYPE, Partial, SaveError};
 use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::client::HEADER_OMITTED;
 use serde_json::json;
@@ -52,9 +52,7 @@ pub struct BackupFlags {
 
 /// `backup FILE`.
 pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failure> {
-    let mut to = to.clone();
-    let format = HeaderValue::from_static(MEDIA_TYPE);
-    to.credentials.insert(header::ACCEPT, format);
+    let to = accepting_all(to);
     let mut path = format!(
         "/v1/backup?read={}&prefix={}",
         flags.read,
@@ -80,16 +78,14 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
             note: Some(format!("{taken} bytes{warning}")),
         });
     }
-    let partial = begin(&flags.file, flags.force)?;
-    let mut answer = to.open(&path).await?;
-    let bytes = take(&mut answer, &mut &partial.file).await?;
-    let saved = partial.finish(flags.force).map_err(|why| Failure {
-        unknown: matches!(why, SaveError::NotSynced(_)),
-        ..Failure::new("backup", why.to_string())
-    });
-    let head = saved?.head;
+    let (head, bytes, answer) = save(&to, &path, &flags.file, flags.force).await?;
     let place = flags.file.display();
-    let (keys, revision) = (head.keys, head.revision);
+    let (keys, revision) = (head.all_keys(), head.revision);
+    let of = match head.ranges.len() {
+        0 => format!("of revision {revision}"),
+        1 => "in main and 1 range".to_string(),
+        ranges => format!("in main and {ranges} ranges"),
+    };
     let omitted = omitted(&answer, flags);
     let log = match (head.last_term, head.last_index) {
         (Some(term), Some(index)) if flags.uncommitted => {
@@ -100,13 +96,38 @@ pub async fn backup(to: &Endpoints, flags: &BackupFlags) -> Result<Output, Failu
     let output = Output::line(
         json!({ "file": flags.file, "bytes": bytes, "keys": keys, "revision": revision,
             "cluster": head.cluster, "node": head.node, "omitted_entries": omitted,
-            "last_term": head.last_term, "last_index": head.last_index }),
-        format!("{place}: {keys} keys of revision {revision}, {bytes} bytes{log}"),
+            "last_term": head.last_term, "last_index": head.last_index, "ranges": head.ranges }),
+        format!("{place}: {keys} keys {of}, {bytes} bytes{log}"),
     );
     Ok(Output {
         note: warning(omitted),
         ..output
     })
+}
+
+/// The same endpoints, asking for the newest format.
+pub fn accepting_all(to: &Endpoints) -> Endpoints {
+    let mut to = to.clone();
+    let format = HeaderValue::from_static(MEDIA_TYPE);
+    to.credentials.insert(header::ACCEPT, format);
+    to
+}
+
+/// Writes the backup at a path of the API to a file. Returns its head, its length and the answer.
+pub async fn save(
+    to: &Endpoints,
+    path: &str,
+    file: &Path,
+    force: bool,
+) -> Result<(Head, u64, ResponseStream), Failure> {
+    let partial = begin(file, force)?;
+    let mut answer = to.open(path).await?;
+    let bytes = take(&mut answer, &mut &partial.file).await?;
+    let saved = partial.finish(force).map_err(|why| Failure {
+        unknown: matches!(why, SaveError::NotSynced(_)),
+        ..Failure::new("backup", why.to_string())
+    });
+    Ok((saved?.head, bytes, answer))
 }
 
 /// The entries in the log of the node that a backup lacks; `None`: an older node does not count them.

@@ -195,7 +195,12 @@ impl Endpoints {
                 Attempt::NotExecuted(failure) => failure,
             };
             if Instant::now() + PAUSE >= last_start {
-                return Err(gave_up(Some((url, failure)), "", total));
+                // The time limit may have cut this attempt short. Then the one before says more.
+                let answered = |(_, earlier): &(&str, Failure)| {
+                    failure.answer.is_none() && earlier.answer.is_some()
+                };
+                let last = refused.filter(answered).unwrap_or((url, failure));
+                return Err(gave_up(Some(last), "", total));
             }
             if !reported && start.elapsed() > SILENCE && std::io::stderr().is_terminal() {
                 complain(&format!("still trying: {}", failure.detail));

@@ -69,6 +69,17 @@ fn backup(file: &BackupFile) -> Output {
         "revision {}: {} keys, {leases} leases",
         head.revision, head.keys
     ));
+    if !head.range.is_empty() {
+        lines.push(format!("only the range {}", head.range));
+    }
+    for (range, store) in head.ranges.iter().zip(&file.ranges) {
+        let (from, to) = (range.from.escape_debug(), range.to.escape_debug());
+        let leases = store.preamble.leases.len();
+        lines.push(format!(
+            "range {}, {from}..{to}, revision {}: {} keys, {leases} leases",
+            range.name, range.revision, range.keys
+        ));
+    }
     if !head.prefix.is_empty() {
         lines.push(format!("only keys with the prefix {:?}", head.prefix));
     }
@@ -82,7 +93,8 @@ fn backup(file: &BackupFile) -> Output {
         json!({ "format": format, "cluster": head.cluster, "node": head.node,
             "version": head.version, "revision": head.revision, "prefix": head.prefix,
             "keys": head.keys, "leases": leases, "users": users, "roles": roles,
-            "users_enabled": access.enabled, "omitted_entries": head.omitted_entries }),
+            "users_enabled": access.enabled, "omitted_entries": head.omitted_entries,
+            "range": head.range, "ranges": head.ranges }),
         lines.join("\n"),
     )
 }

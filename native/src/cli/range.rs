@@ -1,13 +1,15 @@
 //! `range` and `drain`: the ranges of keys, and the nodes that hold them.
 
+mod recover;
+
 use super::ClientFlags;
-use super::endpoints::{Endpoints, PAUSE, read};
+use super::endpoints::{Endpoints, PAUSE, not_understood, read};
 use super::output::{Failure, Kind, Output};
 use axum::http::Method;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use raftwerk_server::options::placement::{bounds, name};
-use raftwerk_wire::ranges::{KeyRange, REPLICAS, RangeChange, RangesView};
+use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, REPLICAS, RangeChange, RangesView};
 use serde_json::json;
 use std::process::ExitCode;
 use tokio::time::{Instant, sleep};
@@ -44,6 +46,9 @@ pub enum What {
         #[command(flatten)]
         reach: ClientFlags,
     },
+    /// Bring back a range that has lost its majority for good, from its survivor or from a backup.
+    #[command(after_help = recover::HELP)]
+    Recover(recover::RecoverFlags),
 }
 
 /// Flags of `drain`.
@@ -75,6 +80,9 @@ pub fn run(what: What) -> ExitCode {
             to,
             reach,
         } => change(&reach, &RangeChange::Move { name, from, to }),
+        What::Recover(flags) => super::ask(&flags.reach, Kind::Change, async |to| {
+            recover::recover(to, &flags).await
+        }),
     }
 }
 
@@ -94,14 +102,23 @@ pub fn drain(flags: &DrainFlags) -> ExitCode {
 /// Asks for a change and waits for its end. The time limit begins again whenever the map changes.
 fn change(reach: &ClientFlags, change: &RangeChange) -> ExitCode {
     super::ask(reach, Kind::Change, async |to| {
+        if let Some(why) = obstacle(&look(to).await?, change) {
+            return Err(Failure::new(
+                "no_majority",
+                format!("{why}. Nothing was changed"),
+            ));
+        }
         let body = json!(change).to_string().into();
         let mut view: RangesView = read(&to.repeating().ask(Method::POST, PATH, body).await?.1)?;
         let mut progress = Instant::now();
         while !is_done(&view, change) {
             if progress.elapsed() > to.patience() {
-                return Err(Failure::unknown(
-                    "this has begun, but has not ended yet. `raftwerk range list` shows how far it is",
-                ));
+                return Err(Failure::unknown(match obstacle(&view, change) {
+                    Some(why) => format!("this cannot end, since {why}"),
+                    None => "this has begun, but has not ended yet. `raftwerk range list` shows how far \
+                             it is"
+                        .to_string(),
+                }));
             }
             sleep(PAUSE).await;
             if let Ok(next) = look(to).await
@@ -120,6 +137,24 @@ fn change(reach: &ClientFlags, change: &RangeChange) -> ExitCode {
 /// The ranges, as a node sees them.
 pub async fn look(to: &Endpoints) -> Result<RangesView, Failure> {
     read(&to.ask(Method::GET, PATH, Bytes::new()).await?.1)
+}
+
+/// The same endpoints, for requests that name a range.
+pub fn naming(to: &Endpoints, name: &str) -> Result<Endpoints, Failure> {
+    let (mut to, name) = (to.clone(), name.parse().map_err(not_understood)?);
+    to.credentials.insert(HEADER_RANGE, name);
+    Ok(to)
+}
+
+/// The advice for a range that this change would have to move, and that has lost its majority.
+fn obstacle(view: &RangesView, change: &RangeChange) -> Option<String> {
+    let moves = |range: &&KeyRange| match change {
+        RangeChange::Move { name, .. } => range.name == *name,
+        RangeChange::Drain { node } => range.on(*node).is_some(),
+        RangeChange::Add { .. } | RangeChange::Undrain { .. } => false,
+    };
+    let mut moved = view.map.ranges.iter().filter(moves);
+    view.advice(moved.find(|range| view.has_lost_majority(range))?)
 }
 
 fn is_done(view: &RangesView, change: &RangeChange) -> bool {
@@ -150,10 +185,12 @@ fn table(view: &RangesView) -> Output {
             "ranges with fewer than {REPLICAS} replicas: {few}; add nodes"
         )),
     };
+    let advice = ranges.iter().filter_map(|range| view.advice(range));
+    let notes = Vec::from_iter(note.into_iter().chain(advice));
     Output {
         json: json!(view),
         plain: lines.collect::<String>().into_bytes(),
-        note,
+        note: (!notes.is_empty()).then(|| notes.join("\n")),
     }
 }
 

@@ -4,14 +4,15 @@
 //! Guarantees: nothing is written before the whole file was checked.
 
 mod merge;
-mod whole;
+pub mod whole;
 
 use super::ClientFlags;
 use super::backup::{BackupFile, Kind};
 use super::endpoints::Endpoints;
 use super::output::{Failure, Output};
-use super::words;
+use super::{range, words};
 use clap::Args;
+use raftwerk_wire::ranges::MAIN;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,12 +21,13 @@ use whole::Obstacle;
 pub const HELP: &str = "\
 The whole file is checked before anything is written. If the command ends early, run it again.
 
-A cluster without keys and ranges gets everything at once: keys with their revisions, leases, users
-and roles. Until then it shows no keys and refuses writes. Its revisions then go on far above the old
-ones, and clients that watch have to list their keys again.
+A cluster without keys, and without other ranges than those of the backup, gets everything at once:
+ranges, keys with their revisions, leases, users and roles. Until then it shows no keys and refuses
+writes. Its revisions then go on far above the old ones, and clients that watch have to list their
+keys again. With --range, the same goes for one range without keys.
 
 Any other cluster gets only keys and values, with new revisions and without leases. So does every
-cluster with --below, --range or --keys-only.";
+cluster with --below or --keys-only.";
 
 /// Flags of `raftwerk restore`.
 #[derive(Debug, Args)]
@@ -73,11 +75,14 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
         detail: format!("{}. Nothing was changed", failure.detail),
         ..failure
     })?;
-    let may_be_whole = below.is_empty() && !flags.keys_only && flags.reach.range.is_none();
-    let mut output = if may_be_whole {
-        whole_or_merge(to, &file, flags).await?
+    let (file, fits) = match flags.reach.range.as_deref() {
+        None => (&file, true),
+        Some(name) => store_for(&file, name)?,
+    };
+    let mut output = if fits && below.is_empty() && !flags.keys_only {
+        whole_or_merge(to, file, flags).await?
     } else {
-        merge::merge(to, &file, &below, flags.overwrite).await?
+        merge::merge(&targets(to, file, flags).await?, &below, flags.overwrite).await?
     };
     let head = &file.preamble.head;
     output.json["revision"] = head.revision.into();
@@ -88,6 +93,44 @@ pub async fn restore(to: &Endpoints, flags: &RestoreFlags) -> Result<Output, Fai
     Ok(output)
 }
 
+/// The store that `--range` takes from a backup, and whether it is known to be that of this range.
+fn store_for<'a>(file: &'a BackupFile, name: &str) -> Result<(&'a BackupFile, bool), Failure> {
+    match file.of_range(name) {
+        Some(store) => Ok((store, true)),
+        None if name == MAIN || file.ranges.is_empty() => Ok((file, false)),
+        None => {
+            let why = format!(
+                "{} has no range {name}; `raftwerk inspect` lists its ranges. Nothing was changed",
+                file.name
+            );
+            Err(Failure::new("backup", why))
+        }
+    }
+}
+
+/// The stores of a backup, each with the way for its keys. A range that the cluster has as well is named,
+/// so that it also gets back its keys outside the bounds. All other keys go where they belong now.
+async fn targets<'a>(
+    to: &Endpoints,
+    file: &'a BackupFile,
+    flags: &RestoreFlags,
+) -> Result<Vec<(Endpoints, &'a BackupFile)>, Failure> {
+    let mut targets = vec![(to.clone(), file)];
+    if flags.reach.range.is_some() || file.ranges.is_empty() {
+        return Ok(targets);
+    }
+    let present = range::look(to).await?.map.ranges;
+    let keeps_keys = flags.below.as_ref().is_none_or(|below| below.is_empty());
+    for (saved, store) in file.preamble.head.ranges.iter().zip(&file.ranges) {
+        if keeps_keys && present.iter().any(|range| saved.is(range)) {
+            targets.push((range::naming(to, &saved.name)?, store));
+        } else {
+            targets.push((to.clone(), store));
+        }
+    }
+    Ok(targets)
+}
+
 /// Restores the whole backup, or only its keys and values if the cluster cannot take more.
 async fn whole_or_merge(
     to: &Endpoints,
@@ -95,11 +138,10 @@ async fn whole_or_merge(
     flags: &RestoreFlags,
 ) -> Result<Output, Failure> {
     let seamless = flags.continue_revisions;
-    let warning = match whole::Restore::begin(to).await? {
+    let warning = match whole::Restore::begin(to, file).await? {
         Ok(restore) => return restore.complete(file, seamless).await,
         Err(Obstacle::NotEmpty) if seamless => {
-            let why =
-                "--continue-revisions needs a cluster without keys and ranges. Nothing was changed";
+            let why = "--continue-revisions needs a cluster without keys and other ranges. Nothing was changed";
             return Err(Failure::new("not_empty", why));
         }
         Err(Obstacle::NotEmpty) => None,
@@ -113,7 +155,8 @@ async fn whole_or_merge(
             return Err(Failure::new("too_old", why));
         }
     };
-    let mut output = merge::merge(to, file, &Arc::default(), flags.overwrite).await?;
+    let targets = targets(to, file, flags).await?;
+    let mut output = merge::merge(&targets, &Arc::default(), flags.overwrite).await?;
     output.note = output.note.or(warning.map(str::to_string));
     Ok(output)
 }

@@ -53,6 +53,7 @@ pub async fn status(to: &Endpoints) -> Result<(Output, bool), Failure> {
         .map(|status| status.leaderless_ranges.clone());
     let leaderless = lists.min_by_key(Vec::len).unwrap_or_default();
     let overview = Overview::from(to, answers).await;
+    let advice = &overview.best.range_advice;
     let mut output = Output {
         json: overview.json(),
         plain: overview.words().into_bytes(),
@@ -68,7 +69,13 @@ pub async fn status(to: &Endpoints) -> Result<(Output, bool), Failure> {
         );
         output.json["leaderless_ranges"] = json!(leaderless);
     }
-    Ok((output, overview.is_well() && leaderless.is_empty()))
+    if !advice.is_empty() {
+        let lines = advice.iter().map(|advice| format!("The {advice}.\n"));
+        output.plain.extend(lines.flat_map(String::into_bytes));
+        output.json["range_advice"] = json!(advice);
+    }
+    let ranges_work = leaderless.is_empty() && advice.is_empty();
+    Ok((output, overview.is_well() && ranges_work))
 }
 
 /// `health`: one live endpoint is enough, and each is asked once.

@@ -10,7 +10,7 @@ mod lock;
 mod manual;
 mod reference;
 mod running;
-mod tls;
+pub mod tls;
 mod txn;
 mod unused;
 mod watch;

@@ -1,8 +1,10 @@
 //! Real processes whose keys are partitioned into ranges.
 
+mod backup;
 mod browse;
 mod etcd;
 mod moving;
+mod recovery;
 mod released;
 mod routing;
 mod sharing;

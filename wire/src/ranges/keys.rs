@@ -104,9 +104,9 @@ pub fn keys_of(command: &Command) -> Vec<Keys> {
         }
         Command::Transaction(transaction) => keys_in(transaction),
         Command::Import {
-            step: ImportStep::Begin | ImportStep::Finish { .. },
+            step: ImportStep::Add { items, .. },
             ..
-        } => vec![Keys::all()],
+        } => Vec::from_iter(items.iter().map(|item| Keys::One(item.key.clone()))),
         _ => Vec::new(),
     }
 }

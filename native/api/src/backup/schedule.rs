@@ -3,13 +3,12 @@
 //! Time and revision are in the name of each file, so the folder is all the state there is, and a node
 //! that starts again keeps its rhythm.
 
-use super::{Source, copy, place};
-use crate::group::Group;
-use raftwerk_disk::backup::{Copy, Partial};
+use super::{Moment, copy_with, head_of, place};
+use crate::groups::Groups;
+use raftwerk_disk::backup::Partial;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::unapplied::Unapplied;
 use std::fs::DirBuilder;
-use std::io::{self, BufWriter};
+use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -42,6 +41,9 @@ pub struct Backups {
     newest: AtomicU64,
 }
 
+/// Writes a backup.
+type Content = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
+
 /// A file in the folder.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Saved {
@@ -68,14 +70,14 @@ impl Backups {
     }
 
     /// Writes a backup, and then removes the old ones.
-    fn save(&self, copy: &Copy, time: u64) -> Result<PathBuf, String> {
-        let (dir, revision) = (&self.schedule.dir, copy.store().revision());
+    fn save(&self, write: Content, time: u64, revision: u64) -> Result<PathBuf, String> {
+        let dir = &self.schedule.dir;
         let failed = |why: io::Error| format!("{}: {why}", dir.display());
         let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
         made.map_err(failed)?;
         let path = dir.join(format!("{}{time}-r{revision}.backup", self.prefix));
         let partial = Partial::begin(&path)?;
-        copy.write(BufWriter::new(&partial.file)).map_err(failed)?;
+        write(&mut BufWriter::new(&partial.file)).map_err(failed)?;
         partial.finish(true).map_err(|why| why.to_string())?;
         self.newest.store(time, Relaxed);
         for old in self.surplus(revision) {
@@ -123,7 +125,8 @@ impl Backups {
 }
 
 /// Writes the backups of this node, if it has a schedule. Never returns.
-pub async fn keep_schedule(main: &Group) {
+pub async fn keep_schedule(groups: &Groups) {
+    let main = &groups.main;
     let Some(backups) = &main.node.backups else {
         return std::future::pending().await;
     };
@@ -141,7 +144,7 @@ pub async fn keep_schedule(main: &Group) {
         let mut leader = main.leader.clone();
         drop(leader.wait_for(|known| known.leader.is_some()).await);
         let began = now();
-        wait = match back_up(main, Arc::clone(backups), began).await {
+        wait = match back_up(groups, Arc::clone(backups), began).await {
             Ok(path) => {
                 info!("wrote the backup {}", path.display());
                 interval.saturating_sub(now().saturating_sub(began)).max(1)
@@ -154,22 +157,28 @@ pub async fn keep_schedule(main: &Group) {
     }
 }
 
-async fn back_up(main: &Group, backups: Arc<Backups>, time: u64) -> Result<PathBuf, String> {
+async fn back_up(groups: &Groups, backups: Arc<Backups>, time: u64) -> Result<PathBuf, String> {
     let said = |error: ApiError| error.problem().detail.clone();
     let place = place().map_err(said)?;
-    let store = main.store(true).await.map_err(said)?;
-    if !main.node.settings().ranges.ranges.is_empty() {
-        let why = "the cluster has ranges; save each of them with `raftwerk backup --range NAME`";
-        return Err(why.to_string());
-    }
-    let unapplied = Unapplied::default();
-    let source = Source { store, unapplied };
-    let copy = copy(main, source, Arc::default()).await.map_err(said)?;
+    let (content, revision) = content(groups).await.map_err(said)?;
     let saved = spawn_blocking(move || {
         let _place = place;
-        backups.save(&copy, time)
+        backups.save(content, time, revision)
     });
     saved.await.map_err(|why| why.to_string())?
+}
+
+/// A backup of the cluster, and the highest revision of its groups.
+async fn content(groups: &Groups) -> Result<(Content, u64), ApiError> {
+    let store = groups.main.store(true).await?;
+    if groups.node.settings().ranges.ranges.is_empty() {
+        let revision = store.revision();
+        let copy = copy_with(head_of(&groups.main), store, Arc::default()).await?;
+        return Ok((Box::new(move |to| copy.write(to)), revision));
+    }
+    let moment = Moment::take(groups).await?;
+    let revision = moment.revisions.iter().copied().fold(0, u64::max);
+    Ok((Box::new(move |to| moment.write(to)), revision))
 }
 
 fn now() -> u64 {

@@ -1,6 +1,7 @@
 //! What a node asks another to do for its clients, and what it gets back. The node that a client asks
 //! has parsed the request and will word the answer, so these messages are the same for every protocol.
 
+use crate::backup::pins::Step;
 use crate::browse::{Browse, Versions};
 use crate::group::Served;
 use bytes::Bytes;
@@ -74,6 +75,8 @@ pub enum Operation {
     Versions(Versions),
     Change(ChangeRequest),
     Transfer(Option<u64>),
+    /// A step of the backup with this id, which has its own answer.
+    Backup(u64, Step),
 }
 
 /// How a forwarded request has ended.

@@ -21,6 +21,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 impl Group {
     /// An attempt of a write at this node's core.
     pub async fn propose(&self, command: Payload, until: Instant) -> Attempt<AppliedWrite> {
+        self.node.pins.admit_write().await;
         let (reply, answer) = oneshot::channel();
         self.enqueue(Request::Write { command, reply })?;
         let outcome = match timeout_at(until, answer).await {
@@ -35,6 +36,13 @@ impl Group {
         let failure = Outcome::of_write(&outcome).unwrap_or(Outcome::Refused);
         let error = match outcome {
             WriteOutcome::Applied(applied) => match applied.answer {
+                Answer::Refused(StoreError::Importing)
+                | Answer::Deleted { revision: 1, .. }
+                | Answer::LeasesRevoked { revision: 1, .. }
+                    if self.was_recovered() =>
+                {
+                    self.awaiting_keys()
+                }
                 Answer::Refused(why @ StoreError::Importing) => crate::txn::refused(why),
                 _ => return Ok(applied),
             },
@@ -112,6 +120,9 @@ impl Group {
             ReadOutcome::Served(found) if matches!(found.result, QueryResult::AllWithLog(None)) => {
                 let why = "this node is installing a snapshot; try again shortly";
                 Err(ApiError::new(ErrorKind::Starting, why).into())
+            }
+            ReadOutcome::Served(found) if found.revision == 1 && self.was_recovered() => {
+                Err(self.awaiting_keys().into())
             }
             ReadOutcome::Served(found) => Ok(Served {
                 result: found.result,

@@ -67,7 +67,7 @@ impl Group {
     }
 
     /// Any operation, with the encoded request of the store that it may have.
-    pub(super) async fn perform_at(
+    pub async fn perform_at(
         &self,
         node: u64,
         origin: Origin<'_>,

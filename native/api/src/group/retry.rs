@@ -96,7 +96,7 @@ impl Group {
                     step = retry.next(now(), self.known(kind));
                     continue;
                 }
-                Step::End(end) => return Err(self.explain(end)),
+                Step::End(end) => return Err(self.with_advice(self.explain(end))),
             };
             let Failure { outcome, error } = match attempt {
                 Ok(answer) => return Ok(answer),

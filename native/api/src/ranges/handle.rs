@@ -84,7 +84,8 @@ impl Ranges {
         Ok(())
     }
 
-    async fn propose(&self, next: &RangeMap) -> Result<Ending, ApiError> {
+    /// Makes this the map of the cluster, if it is the next generation.
+    pub(crate) async fn propose(&self, next: &RangeMap) -> Result<Ending, ApiError> {
         let known = self.node.settings();
         if next.ranges.len() > known.ranges.ranges.len()
             && hides_keys(&known.ranges, next, &self.main.store(true).await?)

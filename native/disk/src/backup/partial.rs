@@ -73,9 +73,13 @@ impl Partial {
         };
         self.file.sync_all().map_err(|why| failed(&why))?;
         self.file.rewind().map_err(|why| failed(&why))?;
-        let whole = Reader::open(BufReader::new(&self.file)).and_then(|mut reader| {
-            while reader.next_key()?.is_some() {}
-            Ok(reader.preamble)
+        let whole = Reader::open(BufReader::new(&self.file)).and_then(|first| {
+            let (preamble, mut next) = (first.preamble.clone(), Some(first));
+            while let Some(mut reader) = next {
+                while reader.next_key()?.is_some() {}
+                next = reader.next_store()?;
+            }
+            Ok(preamble)
         });
         let preamble = whole.map_err(|why| failed(&why))?;
         if !replace && self.target.exists() {

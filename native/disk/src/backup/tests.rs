@@ -144,3 +144,33 @@ proptest! {
         prop_assert!(read(&begins).is_err());
     }
 }
+
+#[test]
+fn a_range_that_is_missing_or_of_another_moment_is_noticed() {
+    let range = |revision| {
+        let mut range = Preamble::default();
+        (range.head.range, range.head.revision) = ("users".to_string(), revision);
+        range.with_keys(&[])
+    };
+    let mut main = Preamble::default();
+    main.head.ranges.push(SavedRange {
+        name: "users".to_string(),
+        revision: 7,
+        ..SavedRange::default()
+    });
+    let main = main.with_keys(&[]);
+    let stores = |bytes: &[u8]| {
+        let (mut next, mut count) = (Some(Reader::open(bytes)?), 0);
+        while let Some(mut reader) = next {
+            while reader.next_key()?.is_some() {}
+            (next, count) = (reader.next_store()?, count + 1);
+        }
+        Ok::<_, Bad>(count)
+    };
+    let whole = [main.clone(), range(7)].concat();
+    assert_eq!(stores(&whole).unwrap(), 2);
+    assert!((0..whole.len()).all(|length| stores(&whole[..length]).is_err()));
+    for wrong in [[main, range(8)], [whole, range(7)]] {
+        assert!(matches!(stores(&wrong.concat()), Err(Bad::Damaged(_))));
+    }
+}

@@ -11,7 +11,8 @@ use raftwerk_disk::backup::{Bad, Preamble, Reader, bolt};
 use raftwerk_disk::identity::new_id;
 use raftwerk_node::access::Access;
 use std::fs::{File, OpenOptions};
-use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Seek};
+use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Seek, SeekFrom, Take, Write};
+use std::ops::Range;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -33,7 +34,11 @@ pub struct BackupFile {
     pub leased: u64,
     /// The length of its longest key.
     pub longest_key: usize,
+    /// The stores of the ranges that follow this one.
+    pub ranges: Vec<BackupFile>,
     file: Arc<File>,
+    /// Where this store lies in the file.
+    span: Range<u64>,
 }
 
 /// What a backup was read from.
@@ -59,6 +64,25 @@ impl BackupFile {
         checked.map_err(|why| Failure::new("backup", format!("{name}: {why}")))
     }
 
+    /// A backup without keys.
+    pub fn empty() -> Result<BackupFile, Failure> {
+        let made = temporary().map_err(Bad::from).and_then(|mut file| {
+            file.write_all(&Preamble::default().with_keys(&[]))?;
+            check("the empty backup".to_string(), file)
+        });
+        made.map_err(|why| Failure::new("backup", why.to_string()))
+    }
+
+    /// This store, and those of its ranges.
+    pub fn stores(&self) -> impl Iterator<Item = &BackupFile> {
+        std::iter::once(self).chain(&self.ranges)
+    }
+
+    /// The store that is known to be that of this range.
+    pub fn of_range(&self, name: &str) -> Option<&BackupFile> {
+        self.stores().find(|one| one.preamble.head.range == name)
+    }
+
     /// What may be missing from it, although it is whole.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let is_copy = self.kind
@@ -71,16 +95,12 @@ impl BackupFile {
         lacks.into_iter().chain(is_copy.then(|| copy.to_string()))
     }
 
-    /// Reads it from the beginning. An earlier reader must not be used any more.
-    pub fn read(&self) -> Result<Reader<BufReader<Arc<File>>>, Bad> {
-        from_start(&self.file)
+    /// Reads this store from its beginning. An earlier reader of the file must not be used any more.
+    pub fn read(&self) -> Result<Reader<BufReader<Take<Arc<File>>>>, Bad> {
+        let mut file = Arc::clone(&self.file);
+        file.seek(SeekFrom::Start(self.span.start))?;
+        Reader::open(BufReader::new(file.take(self.span.end - self.span.start)))
     }
-}
-
-fn from_start(file: &Arc<File>) -> Result<Reader<BufReader<Arc<File>>>, Bad> {
-    let mut file = Arc::clone(file);
-    file.rewind()?;
-    Reader::open(BufReader::new(file))
 }
 
 fn seekable(path: &Path) -> Result<File, Bad> {
@@ -160,9 +180,27 @@ fn convert_and_check(name: String, mut file: File) -> Result<BackupFile, Bad> {
 }
 
 /// Checks everything that a cluster would refuse half way.
-fn check(name: String, file: File) -> Result<BackupFile, Bad> {
+fn check(name: String, mut file: File) -> Result<BackupFile, Bad> {
+    file.rewind()?;
     let file = Arc::new(file);
-    let mut reader = from_start(&file)?;
+    let mut reader = Reader::open(BufReader::new(Arc::clone(&file)))?;
+    let mut first = check_store(name.clone(), &file, 0, &mut reader)?;
+    let mut start = first.span.end;
+    while let Some(next) = reader.next_store()? {
+        reader = next;
+        let range = check_store(name.clone(), &file, start, &mut reader)?;
+        start = range.span.end;
+        first.ranges.push(range);
+    }
+    Ok(first)
+}
+
+fn check_store(
+    name: String,
+    file: &Arc<File>,
+    start: u64,
+    reader: &mut Reader<impl Read + Seek>,
+) -> Result<BackupFile, Bad> {
     let mut progress = Progress::new("check", "keys", reader.preamble.head.keys);
     let (mut keys, mut leased, mut longest_key) = (0, 0, 0);
     while let Some(item) = reader.next_key()? {
@@ -181,9 +219,11 @@ fn check(name: String, file: File) -> Result<BackupFile, Bad> {
         name,
         users: users_of(&reader.preamble)?,
         kind: Kind::Raftwerk(reader.format),
-        preamble: reader.preamble,
+        preamble: std::mem::take(&mut reader.preamble),
         leased,
         longest_key,
-        file,
+        ranges: Vec::new(),
+        file: Arc::clone(file),
+        span: start..reader.position()?,
     })
 }

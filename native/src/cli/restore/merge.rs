@@ -5,7 +5,7 @@
 //! the state that was compared, so the command may be repeated at any time.
 
 use crate::cli::backup::BackupFile;
-use crate::cli::endpoints::{Endpoints, encode, not_understood, read};
+use crate::cli::endpoints::{Endpoints, encode, read};
 use crate::cli::output::{Failure, Output};
 use crate::cli::progress::Progress;
 use crate::cli::{range, words};
@@ -16,7 +16,7 @@ use raftwerk_disk::backup::{Bad, Reader};
 use raftwerk_kv::{KeyValue, MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use raftwerk_net::client::stream::ResponseStream;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
+use raftwerk_wire::ranges::MAIN;
 use raftwerk_wire::transaction::TxnResult;
 use serde_json::json;
 use std::io::{self, Read};
@@ -56,48 +56,48 @@ struct Plan {
     named: Vec<String>,
 }
 
-/// Writes the keys with `below` in front of each.
+/// Writes the keys of these stores with `below` in front of each.
 pub async fn merge(
-    to: &Endpoints,
-    file: &BackupFile,
+    stores: &[(Endpoints, &BackupFile)],
     below: &Arc<[u8]>,
     overwrite: bool,
 ) -> Result<Output, Failure> {
-    if below.len() + file.longest_key > MAX_KEY_BYTES {
-        let why = format!(
-            "{}: with the prefix \"{}\", a key has more than {MAX_KEY_BYTES} bytes. Nothing was changed",
-            file.name,
-            words::shown(below)
-        );
-        return Err(Failure::new("backup", why));
+    let mut plans = Vec::new();
+    for (to, file) in stores {
+        if below.len() + file.longest_key > MAX_KEY_BYTES {
+            let why = format!(
+                "{}: with the prefix \"{}\", a key has more than {MAX_KEY_BYTES} bytes. Nothing was \
+                 changed",
+                file.name,
+                words::shown(below)
+            );
+            return Err(Failure::new("backup", why));
+        }
+        plans.push(compare_all(to, file, below).await?);
     }
-    let plan = compare_all(to, file, below).await?;
-    let (total, named) = (plan.steps.len(), plan.named.join(", "));
-    if plan.others > 0 && !overwrite {
-        let more = if plan.others > NAMED as u64 {
-            ", ..."
-        } else {
-            ""
-        };
+    let total: usize = plans.iter().map(|plan| plan.steps.len()).sum();
+    let others: u64 = plans.iter().map(|plan| plan.others).sum();
+    if others > 0 && !overwrite {
+        let named = plans.iter().flat_map(|plan| &plan.named).take(NAMED);
+        let named = Vec::from_iter(named.map(String::as_str)).join(", ");
+        let more = if others > NAMED as u64 { ", ..." } else { "" };
         let why = format!(
-            "{} of {total} keys exist with another value: {named}{more}. Nothing was changed. \
-             Replace them with --overwrite, or restore next to them with --below PREFIX",
-            plan.others
+            "{others} of {total} keys exist with another value: {named}{more}. Nothing was changed. \
+             Replace them with --overwrite, or restore next to them with --below PREFIX"
         );
         return Err(Failure::new("exists", why));
     }
-    let write = plan
-        .steps
-        .iter()
-        .filter(|step| **step != Step::Keep)
-        .count();
-    let (head, others) = (&file.preamble.head, plan.others);
-    let changed = carry_out(to, file, below, plan.steps, write).await?;
+    let (mut write, mut changed) = (0, Vec::new());
+    for ((to, file), Plan { steps, .. }) in stores.iter().zip(plans) {
+        let writes = steps.iter().filter(|step| **step != Step::Keep).count();
+        changed.extend(carry_out(to, file, below, steps, writes).await?);
+        write += writes;
+    }
     let (kept, written) = (total - write, write - changed.len());
     let line = format!(
         "wrote {written} of {total} keys (revision {}): {kept} were there already, {others} had \
          another value",
-        head.revision
+        stores[0].1.preamble.head.revision
     );
     if !changed.is_empty() {
         let named: Vec<&str> = changed.iter().take(NAMED).map(String::as_str).collect();
@@ -116,7 +116,7 @@ pub async fn merge(
         line,
     );
     Ok(Output {
-        note: left_out(file),
+        note: left_out(stores),
         ..output
     })
 }
@@ -126,13 +126,14 @@ fn stopped(why: tokio::task::JoinError) -> Failure {
 }
 
 /// The warning about what a backup has beside its keys and values.
-fn left_out(file: &BackupFile) -> Option<String> {
-    let users = file.users.as_ref().map_or(0, |access| access.users.len());
-    (file.leased > 0 || users > 0).then(|| {
+fn left_out(stores: &[(Endpoints, &BackupFile)]) -> Option<String> {
+    let leased: u64 = stores.iter().map(|(_, file)| file.leased).sum();
+    let users = stores[0].1.users.as_ref();
+    let users = users.map_or(0, |access| access.users.len());
+    (leased > 0 || users > 0).then(|| {
         format!(
-            "warning: only keys and values were restored, so {} keys of leases are permanent now, and \
-             {users} users were left out. Only a cluster without keys and ranges takes a whole backup",
-            file.leased
+            "warning: only keys and values were restored, so {leased} keys of leases are permanent now, and \
+             {users} users were left out. Only a cluster without keys and other ranges takes a whole backup"
         )
     })
 }
@@ -150,9 +151,7 @@ async fn compare_all(
     }
     let (map, mut all) = (range::look(to).await?.map, Plan::default());
     for name in map.owners(&raftwerk_kv::Keys::prefix(below)) {
-        let (map, name, mut to) = (map.clone(), name.to_string(), to.clone());
-        to.credentials
-            .insert(HEADER_RANGE, name.parse().map_err(not_understood)?);
+        let (map, name, to) = (map.clone(), name.to_string(), range::naming(to, name)?);
         let owns = move |key: &[u8]| map.range_of(key).map_or(MAIN, |range| &range.name) == name;
         let mut part = compare(to.open(&path).await?, file, below, owns).await?;
         for (step, earlier) in part.steps.iter_mut().zip(all.steps) {

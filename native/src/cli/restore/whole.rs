@@ -7,9 +7,10 @@ use crate::cli::backup::{BackupFile, Kind};
 use crate::cli::endpoints::{Endpoints, not_understood, read};
 use crate::cli::output::{Failure, Output};
 use crate::cli::progress::Progress;
+use crate::cli::range;
 use hyper::body::Bytes;
 use hyper::http::Method;
-use raftwerk_disk::backup::{self, Bad, Preamble, revision_after_loss};
+use raftwerk_disk::backup::{self, Bad, Head, Preamble, SavedRange, revision_after_loss};
 use raftwerk_disk::identity::new_id;
 use raftwerk_wire::client::{HEADER_REVISION, ListPage};
 use raftwerk_wire::problem::ErrorKind;
@@ -29,19 +30,23 @@ pub struct Restore {
 
 /// Why a cluster cannot take a whole backup. Nothing was changed.
 pub enum Obstacle {
-    /// It has keys or ranges.
+    /// It has keys, or ranges that the backup lacks.
     NotEmpty,
     /// A member runs an older version, as this message says.
     TooOld(String),
 }
 
 impl Restore {
-    /// Begins a restore, if the cluster can take a whole backup.
-    pub async fn begin(to: &Endpoints) -> Result<Result<Restore, Obstacle>, Failure> {
+    /// Begins a restore, if the cluster can take a whole backup. That adds the ranges which it lacks.
+    pub async fn begin(
+        to: &Endpoints,
+        file: &BackupFile,
+    ) -> Result<Result<Restore, Obstacle>, Failure> {
         let id = new_id().map_err(|why| Failure::new("runtime", why))?;
         let to = to.repeating();
         let mut restore = Restore { to, id };
-        let Err(failure) = restore.step("begin", Vec::new()).await else {
+        let ranges = piece(file.preamble.head.ranges.clone(), Vec::new());
+        let Err(failure) = restore.step("begin", ranges).await else {
             return Ok(Ok(restore));
         };
         let why = match failure.answer {
@@ -61,38 +66,60 @@ impl Restore {
 
     /// Sends the backup, and puts it in force.
     pub async fn complete(mut self, file: &BackupFile, seamless: bool) -> Result<Output, Failure> {
-        let Preamble { head, leases, .. } = &file.preamble;
-        self.add(file).await.map_err(|failure| {
+        let head = &file.preamble.head;
+        self.add_all(file).await.map_err(|failure| {
             interrupted(failure, "The cluster shows no keys, and refuses writes")
         })?;
-        let wanted = match seamless {
-            true => head.revision.saturating_add(1),
-            false => revision_after_loss(head.revision),
+        let next = |revision: u64| match seamless {
+            true => revision.saturating_add(1),
+            false => revision_after_loss(revision),
         };
-        let last = Preamble {
-            users: file.preamble.users.clone(),
-            ..Preamble::default()
-        };
+        let (wanted, mut ranges) = (next(head.revision), head.ranges.clone());
+        for range in &mut ranges {
+            range.revision = next(range.revision);
+        }
+        let last = piece(ranges, file.preamble.users.clone());
         let finish = format!("finish&keys={}&revision={wanted}", head.keys);
-        let finished = self.step(&finish, last.with_keys(&[])).await;
+        let finished = self.step(&finish, last).await;
         let revision = finished.map_err(|failure| {
             let state = "It may be complete nevertheless: then the cluster has keys. The cluster \
                          may already ask for the users of the backup";
             interrupted(failure, state)
         })?;
         let users = file.users.as_ref().map_or(0, |access| access.users.len());
-        let (keys, leases) = (head.keys, leases.len());
+        let leases: usize = file.stores().map(|one| one.preamble.leases.len()).sum();
+        let keys = head.all_keys();
+        let goes_on = match head.ranges.len() {
+            0 if head.range.is_empty() => "the cluster".to_string(),
+            0 => "the store".to_string(),
+            ranges => format!("ranges: {ranges}; main"),
+        };
         let output = Output::line(
             json!({ "written": keys, "kept": 0, "replaced": 0, "whole": true, "leases": leases,
-                "users": users, "new_revision": revision }),
+                "users": users, "ranges": head.ranges.len(), "new_revision": revision }),
             format!(
                 "wrote {keys} of {keys} keys (revision {}) with {leases} leases and {users} users; \
-                 the cluster goes on at revision {revision}",
+                 {goes_on} goes on at revision {revision}",
                 head.revision
             ),
         );
         let note = note(file).map(str::to_string);
         Ok(Output { note, ..output })
+    }
+
+    /// Sends all stores. Every range refuses writes before the first key travels.
+    async fn add_all(&mut self, file: &BackupFile) -> Result<(), Failure> {
+        let mut ranges = Vec::new();
+        for store in &file.ranges {
+            let to = range::naming(&self.to, &store.preamble.head.range)?;
+            let mut restore = Restore { to, id: self.id };
+            restore.step("begin", Vec::new()).await?;
+            ranges.push((restore, store));
+        }
+        for (mut restore, store) in ranges {
+            restore.add(store).await?;
+        }
+        self.add(file).await
     }
 
     /// Sends the leases and the keys. Each piece is a small backup.
@@ -134,6 +161,20 @@ impl Restore {
         let revision = revision.and_then(|text| text.to_str().ok()?.parse().ok());
         revision.ok_or_else(|| not_understood("it has no revision"))
     }
+}
+
+/// A piece without keys.
+fn piece(ranges: Vec<SavedRange>, users: Vec<u8>) -> Vec<u8> {
+    let head = Head {
+        ranges,
+        ..Head::default()
+    };
+    let preamble = Preamble {
+        head,
+        users,
+        leases: Vec::new(),
+    };
+    preamble.with_keys(&[])
 }
 
 /// `restore --abort`.

@@ -77,7 +77,7 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
     let backup = format!("backup {}", file.display());
     for (line, why) in [
         (&leased[..], "are in range low"),
-        (&backup, "spans the ranges"),
+        (&format!("{backup} --read stale"), "spans the ranges"),
         ("put b1 1 --range main", "are in range low"),
         ("get b1 --range none", "no range"),
         ("range add early a..b", "keys exist"),

@@ -1,0 +1,208 @@
+//! What the leader of a group does for a backup of all groups that some node takes (`moment`): it holds
+//! writes back for a moment, keeps a copy of its store, and hands that out in pieces.
+//!
+//! Guarantees: no write waits longer than [`HOLD`]; the copies for a node that has gone are dropped after
+//! [`SILENCE`].
+
+use super::{copy_with, stream};
+use crate::group::{Group, Origin, store_of};
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::BoxStream;
+use raftwerk_channels::inbox::Query;
+use raftwerk_core::ReadPath;
+use raftwerk_disk::backup::{Copy, Head};
+use raftwerk_kv::Store;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+/// Writes are held back for at most this long.
+pub const HOLD: Duration = Duration::from_millis(200);
+
+/// A backup whose node has not been heard for this long is given up.
+pub const SILENCE: Duration = Duration::from_secs(60);
+
+/// Backups for which a node keeps copies at the same time.
+const BACKUPS: usize = 16;
+
+/// What the node that takes a backup asks of another.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum Step {
+    /// As the leader of the group: keep a copy of the store that has every acknowledged write, instead of
+    /// an earlier one. The answer is its revision and its number of keys.
+    Pin {
+        /// Before that, begin to hold back the writes of all groups on this node.
+        hold: bool,
+    },
+    /// Let those writes go on.
+    Resume,
+    /// Make the copy of a group a backup with this head, if it has that revision. The answer is its length.
+    Measure(u32, Box<Head>),
+    /// The answer is the next piece of that backup; none at its end.
+    Read(u32),
+    /// The copies are still needed.
+    Keep,
+    /// They are not needed any more.
+    Release,
+}
+
+/// The copies that a node keeps, and its hold.
+#[derive(Default)]
+pub struct Pins {
+    backups: Mutex<BTreeMap<u64, Backup>>,
+    /// The backup for which writes wait, and until when.
+    hold: watch::Sender<Option<(u64, Instant)>>,
+}
+
+struct Backup {
+    heard: Instant,
+    groups: BTreeMap<u32, Pinned>,
+}
+
+/// The copy of one group, step by step.
+enum Pinned {
+    Store(Box<Store>),
+    Measured(Box<Copy>),
+    Streaming(BoxStream<'static, Result<Bytes, Infallible>>),
+}
+
+impl Pins {
+    /// Returns when a write may be proposed.
+    pub async fn admit_write(&self) {
+        if let Some(until) = self.held_until() {
+            // Boxed to keep the future of a write small.
+            let resumed = Box::pin(async {
+                let mut hold = self.hold.subscribe();
+                let _ = timeout_at(until, hold.wait_for(Option::is_none)).await;
+            });
+            resumed.await;
+        }
+    }
+
+    fn held_until(&self) -> Option<Instant> {
+        let (_, until) = (*self.hold.borrow())?;
+        (Instant::now() < until).then_some(until)
+    }
+
+    fn resume(&self, id: u64) {
+        let is_own = |hold: &mut (u64, Instant)| hold.0 == id;
+        self.hold
+            .send_if_modified(|hold| hold.take_if(is_own).is_some());
+    }
+
+    /// Makes room for the copies of a backup, until its node falls silent.
+    fn open(self: &Arc<Self>, id: u64) -> Result<(), ApiError> {
+        let mut backups = self.backups();
+        if backups.contains_key(&id) {
+            return Ok(());
+        }
+        if backups.len() >= BACKUPS {
+            let why = format!("a leader is already serving {BACKUPS} backups; try again later");
+            return Err(ApiError::new(ErrorKind::Overloaded, why));
+        }
+        let (heard, groups) = (Instant::now(), BTreeMap::new());
+        backups.insert(id, Backup { heard, groups });
+        let pins = Arc::clone(self);
+        tokio::spawn(async move {
+            while let Ok(end) = pins.with(id, |backup| backup.heard + SILENCE)
+                && Instant::now() < end
+            {
+                sleep_until(end).await;
+            }
+            pins.release(id);
+        });
+        Ok(())
+    }
+
+    fn release(&self, id: u64) {
+        self.resume(id);
+        let released = self.backups().remove(&id);
+        // Freeing what only the copies still hold may take a while.
+        tokio::task::spawn_blocking(|| drop(released));
+    }
+
+    fn take(&self, id: u64, group: u32) -> Result<Option<Pinned>, ApiError> {
+        self.with(id, |backup| backup.groups.remove(&group))
+    }
+
+    fn put(&self, id: u64, group: u32, pinned: Pinned) -> Result<(), ApiError> {
+        let replaced = self.with(id, |backup| backup.groups.insert(group, pinned));
+        replaced.map(drop)
+    }
+
+    fn with<T>(&self, id: u64, work: impl FnOnce(&mut Backup) -> T) -> Result<T, ApiError> {
+        self.backups().get_mut(&id).map(work).ok_or_else(gone)
+    }
+
+    fn backups(&self) -> MutexGuard<'_, BTreeMap<u64, Backup>> {
+        self.backups.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Takes a step of the backup with this id.
+pub async fn take_step(
+    group: &Group,
+    origin: Origin<'_>,
+    id: u64,
+    step: Step,
+) -> Result<Bytes, ApiError> {
+    let pins = &group.node.pins;
+    match step {
+        Step::Pin { hold } => {
+            pins.open(id)?;
+            if hold && pins.held_until().is_none() {
+                pins.hold.send_replace(Some((id, Instant::now() + HOLD)));
+            }
+            let found = group.read(origin, Some(ReadPath::Leader), Query::All);
+            let store = store_of(found.await?.result)?;
+            let answer = json(&(store.revision(), store.keys()));
+            pins.put(id, group.number(), Pinned::Store(store.into()))?;
+            return Ok(answer);
+        }
+        Step::Measure(group, head) => {
+            let Some(Pinned::Store(store)) = pins.take(id, group)? else {
+                return Err(gone());
+            };
+            // An attempt that was given up may have arrived late, and replaced the copy.
+            if store.revision() != head.revision {
+                return Err(gone());
+            }
+            let copy = copy_with(*head, *store, Arc::default()).await?;
+            let answer = json(&copy.length());
+            pins.put(id, group, Pinned::Measured(copy.into()))?;
+            return Ok(answer);
+        }
+        Step::Read(group) => {
+            let mut pieces = match pins.take(id, group)? {
+                Some(Pinned::Measured(copy)) => stream((), move |to| copy.write(to)).boxed(),
+                Some(Pinned::Streaming(pieces)) => pieces,
+                _ => return Err(gone()),
+            };
+            if let Some(Ok(piece)) = pieces.next().await {
+                pins.put(id, group, Pinned::Streaming(pieces))?;
+                return Ok(piece);
+            }
+        }
+        Step::Resume => pins.resume(id),
+        Step::Keep => pins.with(id, |backup| backup.heard = Instant::now())?,
+        Step::Release => pins.release(id),
+    }
+    Ok(Bytes::new())
+}
+
+fn json(numbers: &impl Serialize) -> Bytes {
+    let text = serde_json::to_vec(numbers);
+    text.expect("numbers can be written").into()
+}
+
+fn gone() -> ApiError {
+    let why = "a leader no longer has its copy for this backup; try again";
+    ApiError::new(ErrorKind::LeaderLost, why)
+}

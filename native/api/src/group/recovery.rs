@@ -1,0 +1,43 @@
+//! The errors of a range that has lost its majority, or is being recovered.
+
+use super::Group;
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{KeyRange, MAIN};
+
+impl Group {
+    /// Whether it has replaced a group that was lost. Then its store is not empty at revision 1, but has yet
+    /// to get its keys: a client must not conclude that they do not exist.
+    pub(super) fn was_recovered(&self) -> bool {
+        self.range.as_ref().is_some_and(|range| range.was_recovered)
+    }
+
+    /// The error until it has them.
+    pub fn awaiting_keys(&self) -> ApiError {
+        let name = self.range.as_ref().map_or(MAIN, |range| &range.name);
+        let why = format!("{}. Nothing was done", KeyRange::awaiting_keys(name));
+        ApiError::new(ErrorKind::Restoring, why)
+    }
+
+    /// Adds the cause and the remedy to the error of a request, if its range has lost its majority.
+    pub(super) fn with_advice(&self, error: ApiError) -> ApiError {
+        if self.range.is_none() || error.kind().status() < 500 {
+            return error;
+        }
+        let advice = self.node.machine.with(|node, now| {
+            node.reports(now);
+            let view = node.view();
+            let range = view.map.group(self.number())?;
+            view.has_lost_majority(range).then(|| view.advice(range))?
+        });
+        let mut problem = error.problem().clone();
+        match advice {
+            // Another node may have added it.
+            Some(advice) if !problem.detail.contains(&advice) => {
+                problem.detail = format!("{}. The {advice}", problem.detail);
+                ApiError::from_problem(problem)
+            }
+            _ => error,
+        }
+    }
+}

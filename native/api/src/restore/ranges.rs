@@ -1,0 +1,124 @@
+//! The ranges in a restore.
+//!
+//! They are added before the import of `main` begins, since none can be added during it. Their imports
+//! end in the same request as that of `main`, and before it: so their keys do not show before the users are
+//! in force, and `main` is importing as long as anything is left to do.
+
+use super::{entry, submit};
+use crate::group::{Group, Origin};
+use crate::groups::{Groups, old_map};
+use crate::ranges::Ranges;
+use futures_util::future::try_join_all;
+use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::answer::QueryResult;
+use raftwerk_core::ReadPath;
+use raftwerk_disk::backup::SavedRange;
+use raftwerk_kv::{ImportStep, Keys, Range};
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::node::Ending;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::RangeChange;
+
+/// Checks that the cluster has no keys and no other ranges than those of a backup, and adds the missing ones.
+///
+/// The stores check for keys, too. But their entries would raise the feature level for nothing, and the
+/// client can still write the keys one by one, even while a member is older.
+pub async fn prepare(groups: &Groups, map: &Ranges, saved: &[SavedRange]) -> Result<(), ApiError> {
+    let main = groups.main.store(true).await?;
+    let present = groups.node.settings().ranges.ranges.clone();
+    let mut is_empty = main.keys() == 0;
+    for range in &present {
+        is_empty = is_empty
+            && saved.iter().any(|one| one.is(range))
+            && count_keys(&groups.of_range(range, false)).await? <= Some(0);
+    }
+    if !is_empty && main.is_importing() {
+        let why = "an earlier restore was interrupted, and has left keys or other ranges. Nothing was \
+                   done. Restore to a new cluster; or run `raftwerk restore --abort`, after which this one \
+                   takes only keys and values";
+        return Err(ApiError::new(ErrorKind::NotPossible, why));
+    }
+    if !is_empty {
+        let why = "the cluster has keys, or ranges that the backup lacks. Nothing was done";
+        return Err(ApiError::new(ErrorKind::NotEmpty, why));
+    }
+    if saved.len() > present.len() {
+        // It also proves that no member is too old, before ranges are added that would stay.
+        abort_in(&groups.main).await?;
+        for SavedRange { name, from, to, .. } in saved.iter().cloned() {
+            map.change(RangeChange::Add { name, from, to }).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Ends the imports of these ranges, each with its number of keys and at its revision.
+pub async fn finish(groups: &Groups, id: u64, ranges: &[SavedRange]) -> Result<(), ApiError> {
+    let finished = ranges.iter().map(|range| async move {
+        let group = groups.named(range.name.as_bytes(), false).await?;
+        let (keys, revision) = (range.keys, range.revision);
+        let entry = entry(id, ImportStep::Finish { keys, revision })?;
+        submit(&group, Origin::NODE, entry).await.map(drop)
+    });
+    try_join_all(Vec::from_iter(finished)).await.map(drop)
+}
+
+/// Gives up the imports of all ranges, except where that would show a recovered range as empty.
+pub async fn abort(groups: &Groups) -> Result<(), ApiError> {
+    groups.main.refresh_settings(true).await?;
+    for range in &groups.node.settings().ranges.ranges {
+        let group = groups.of_range(range, false);
+        if count_keys(&group).await? == Some(0) {
+            abort_in(&group).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn abort_in(group: &Group) -> Result<(), ApiError> {
+    let entry = entry(0, ImportStep::Abort)?;
+    submit(group, Origin::NODE, entry).await.map(drop)
+}
+
+/// How many keys a range has; `None`: it was recovered, and waits for them.
+pub async fn count_keys(group: &Group) -> Result<Option<u64>, ApiError> {
+    let count = Query::Range(Range {
+        count_only: true,
+        ..Range::of(Keys::all())
+    });
+    let found = group.read(Origin::NODE, Some(ReadPath::Leader), count);
+    match found.await.map(|found| found.result) {
+        Ok(QueryResult::Range(Ok(found))) => Ok(Some(found.count)),
+        Ok(_) => Err(ApiError::wrong_result()),
+        Err(error) if error.kind() == ErrorKind::Restoring => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Gives a range that has lost its majority a new group, which waits for a restore.
+pub async fn recover(groups: &Groups, map: &Ranges, group: &Group) -> Result<(), ApiError> {
+    let impossible = |why: &str| {
+        let why = format!("{why}. Nothing was changed");
+        ApiError::new(ErrorKind::NotPossible, why)
+    };
+    let main = groups.main.store(true).await?;
+    let view = map.view().await?;
+    let range = view.map.group(group.number());
+    let range = range.ok_or_else(|| impossible("name a range; main needs `raftwerk recover`"))?;
+    if !view.has_lost_majority(range) {
+        return match count_keys(group).await? {
+            // The step was repeated.
+            None => Ok(()),
+            Some(_) => Err(impossible(&format!("range {} has a majority", range.name))),
+        };
+    }
+    let next = view.recover(range).map_err(|why| impossible(&why))?;
+    if !main.is_importing() {
+        // This changes nothing but the feature level: an older member would misread the new map.
+        abort_in(&groups.main).await?;
+    }
+    match map.propose(&next).await? {
+        Ending::Done => Ok(()),
+        _ => Err(old_map()),
+    }
+}

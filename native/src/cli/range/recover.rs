@@ -1,0 +1,214 @@
+//! `range recover`: gives a range that has lost its majority a new group, and restores its keys there.
+//!
+//! Guarantees: the new group replaces the surviving replicas, so their data is first saved to a file. If the
+//! command ends early, it is run again with that file.
+
+use super::{look, naming};
+use crate::cli::ClientFlags;
+use crate::cli::backup::{BackupFile, Kind, accepting_all, save};
+use crate::cli::endpoints::{Endpoints, read};
+use crate::cli::output::{Failure, Output, complain};
+use crate::cli::recover::confirm;
+use crate::cli::restore::whole::Restore;
+use bytes::Bytes;
+use clap::Args;
+use hyper::http::Method;
+use raftwerk_server::options::placement::name;
+use raftwerk_wire::client::Status;
+use raftwerk_wire::ranges::{KeyRange, RangesView};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+pub const HELP: &str = "\
+Only for nodes that are gone for good: a range comes back by itself when they are started again. The
+other ranges keep working meanwhile.
+
+Without --from, the range gets all that its best surviving replica has, which is first saved to a file.
+Writes that reached only the lost nodes are gone. The range gets new replicas on nodes that answer. Its
+revisions go on far above the old ones, and clients that watch it have to list their keys again.";
+
+/// A lost node that gives no answer within this time is silent for this command, too.
+const PROBE: Duration = Duration::from_secs(2);
+
+/// Flags of `raftwerk range recover`.
+#[derive(Debug, Args)]
+pub struct RecoverFlags {
+    /// The range.
+    #[arg(value_parser = name)]
+    name: String,
+    /// Take the keys from this backup of the cluster or of the range, and discard what has survived.
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
+    /// Give the keys up, and let the range begin without any.
+    #[arg(long, conflicts_with = "from")]
+    empty: bool,
+    /// The folder in which the data of the survivors is saved.
+    #[arg(long, value_name = "DIR", default_value = ".", conflicts_with_all = ["from", "empty"])]
+    save_to: PathBuf,
+    /// Do not ask for confirmation; needed without a terminal.
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    pub reach: ClientFlags,
+}
+
+/// `range recover NAME`.
+pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Failure> {
+    let name = &flags.name;
+    let given = match &flags.from {
+        Some(path) => Some(BackupFile::open(path)?),
+        None => flags.empty.then(BackupFile::empty).transpose()?,
+    };
+    let view = look(to).await?;
+    let range = view.map.named(name);
+    let range = range.ok_or_else(|| refused(format!("there is no range {name}")))?;
+    let survivors = survivors(to, &view, range).await?;
+    let source = match &given {
+        Some(_) if flags.empty => "nothing: all its keys are given up".to_string(),
+        Some(file) => {
+            let keys = store_of(file, name)?.preamble.head.keys;
+            format!("the {keys} keys in {}; later writes are lost", file.name)
+        }
+        None if survivors.is_empty() => {
+            return Err(refused(format!(
+                "no replica of range {name} has survived; name a backup with --from FILE, or give its \
+                 keys up with --empty"
+            )));
+        }
+        None => "what has survived; writes that reached only the lost nodes are gone".to_string(),
+    };
+    complain(&format!("Range {name} begins again with {source}."));
+    if !flags.yes {
+        confirm("Are its lost nodes gone for good?")?;
+    }
+    let to = naming(to, name)?;
+    let file = match given {
+        Some(file) => file,
+        None => save_best(&to, name, &survivors, &flags.save_to).await?,
+    };
+    let store = if flags.empty {
+        &file
+    } else {
+        store_of(&file, name)?
+    };
+    let again = match flags.empty {
+        true => format!("`raftwerk range recover {name} --empty`"),
+        false => format!("`raftwerk range recover {name} --from {}`", file.name),
+    };
+    let interrupted = |failure: Failure| {
+        let why = failure.detail.lines().next().unwrap_or_default();
+        Failure::unknown(format!(
+            "{why}\nThe recovery was interrupted. To complete it, run {again}"
+        ))
+    };
+    let replaced = to.repeating();
+    match replaced
+        .ask(Method::POST, "/v1/restore?do=recover", Bytes::new())
+        .await
+    {
+        Err(failure) if failure.answer.is_some_and(|kind| kind.status() < 500) => {
+            return Err(failure);
+        }
+        answer => drop(answer.map_err(interrupted)?),
+    }
+    let Ok(restore) = Restore::begin(&to, store).await.map_err(interrupted)? else {
+        let why = format!("range {name} has got keys from somebody else meanwhile, and keeps them");
+        return Err(Failure::new("not_empty", why));
+    };
+    let mut output = restore.complete(store, false).await.map_err(interrupted)?;
+    output.json["file"] = file.name.clone().into();
+    Ok(output)
+}
+
+/// The nodes that have a replica from before the loss, with their URLs.
+///
+/// # Errors
+/// The range need not be recovered.
+async fn survivors(
+    to: &Endpoints,
+    view: &RangesView,
+    range: &KeyRange,
+) -> Result<Vec<(u64, String)>, Failure> {
+    let name = &range.name;
+    if view.awaits_keys(range) {
+        return Ok(Vec::new());
+    }
+    if !view.has_lost_majority(range) {
+        return Err(refused(format!("range {name} has a majority")));
+    }
+    if view.leader.is_none() {
+        let why =
+            "main has no leader; if it has lost its majority for good, use `raftwerk recover`";
+        return Err(refused(why.to_string()));
+    }
+    let cluster: Status = read(&to.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)?;
+    let mut survivors = Vec::new();
+    for member in cluster.members {
+        let (node, url) = (member.id, member.url.trim_end_matches('/'));
+        if range.on(node).is_none() {
+            continue;
+        }
+        if view.health(node).is_alive() {
+            survivors.push((node, url.to_string()));
+            continue;
+        }
+        // The node that was asked may be the one that is cut off.
+        let answer = to.ask_one(&format!("{url}/v1/cluster"), PROBE).await;
+        let status = answer.ok().and_then(|answer| read::<Status>(&answer).ok());
+        let is_same = |status: &Status| status.node == node && status.cluster == cluster.cluster;
+        if status.is_some_and(|status| is_same(&status) && status.outside.is_none()) {
+            return Err(refused(format!(
+                "node {node} is running, although not all nodes reach it; repair the network, or stop it"
+            )));
+        }
+    }
+    Ok(survivors)
+}
+
+/// Saves the whole log of each survivor. Returns the one that would win an election: a deposed leader
+/// may have more keys and a higher revision, and yet lack acknowledged writes.
+async fn save_best(
+    to: &Endpoints,
+    name: &str,
+    survivors: &[(u64, String)],
+    folder: &Path,
+) -> Result<BackupFile, Failure> {
+    let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let mut saved = Vec::new();
+    for (node, url) in survivors {
+        let file = folder.join(format!("{name}-node{node}-{}.backup", time.as_secs()));
+        let at = accepting_all(&to.only(url, to.patience()));
+        let found = save(&at, "/v1/backup?read=stale&uncommitted=true", &file, false).await;
+        let (head, ..) = found.map_err(|failure| {
+            refused(format!(
+                "cannot save the replica on node {node}: {}",
+                failure.detail
+            ))
+        })?;
+        complain(&format!(
+            "Saved {} keys of node {node} to {}.",
+            head.keys,
+            file.display()
+        ));
+        saved.push(((head.last_term, head.last_index), file));
+    }
+    let (_, best) = saved.into_iter().max().expect("there is a survivor");
+    BackupFile::open(&best)
+}
+
+/// All keys of a range in a backup. The files of older versions do not name their range.
+fn store_of<'a>(file: &'a BackupFile, name: &str) -> Result<&'a BackupFile, Failure> {
+    let is_old = file.kind == Kind::Raftwerk(1) && file.preamble.head.range.is_empty();
+    let store = file.of_range(name).or(is_old.then_some(file));
+    let whole = store.filter(|store| store.preamble.head.prefix.is_empty());
+    whole.ok_or_else(|| {
+        refused(format!(
+            "{} is no backup of all of range {name}; `raftwerk inspect` shows what it holds",
+            file.name
+        ))
+    })
+}
+
+fn refused(why: String) -> Failure {
+    Failure::new("not_possible", format!("{why}. Nothing was changed"))
+}

@@ -1,0 +1,184 @@
+//! One backup of all groups, and one restore.
+
+use super::outsider;
+use crate::commands::tls::site::Site;
+use crate::rig::{Fleet, ask, problem};
+use axum::http::Method;
+use raftwerk_disk::backup::{Preamble, Reader};
+use raftwerk_kv::KeyValue;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+/// The stores in a backup, that of `main` first.
+fn stores(file: &Path) -> Vec<(Preamble, Vec<KeyValue>)> {
+    let mut next = Some(Reader::open(std::fs::File::open(file).unwrap()).unwrap());
+    let mut stores = Vec::new();
+    while let Some(mut reader) = next {
+        let items = std::iter::from_fn(|| reader.next_key().unwrap()).collect();
+        stores.push((reader.preamble.clone(), items));
+        next = reader.next_store().unwrap();
+    }
+    stores
+}
+
+impl Fleet {
+    fn backup(&self, node: u64) -> Vec<(Preamble, Vec<KeyValue>)> {
+        let file = self.data(9);
+        self.run(node, &format!("backup {} --force", file.display()))
+            .unwrap();
+        stores(&file)
+    }
+}
+
+/// Each client counts up in `main`, `low` and `high`, in that order.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_backup_has_a_later_write_without_an_earlier_one() {
+    let (fleet, _) = Fleet::partitioned().await;
+    let stop = Arc::new(AtomicBool::new(false));
+    let mut clients = Vec::new();
+    for node in fleet.ids() {
+        let (client, url, stop) = (fleet.client.clone(), fleet.url(node), Arc::clone(&stop));
+        let count_to = async move |count: u64| {
+            for group in ["a", "c", "n"] {
+                // The condition keeps a write with an unknown outcome from happening after a later one.
+                let path = match count {
+                    0 => format!("/v1/kv/{group}{node}?if_revision=0"),
+                    _ => format!("/v1/kv/{group}{node}?if_value={}", count - 1),
+                };
+                let value = count.to_string();
+                while !ask(&client, &url, Method::PUT, &path, &[], &value)
+                    .await
+                    .is_ok_and(|answer| [200, 412].contains(&answer.status.as_u16()))
+                {
+                }
+            }
+        };
+        count_to(0).await;
+        clients.push(tokio::spawn(async move {
+            for count in (1..).take_while(|_| !stop.load(Relaxed)) {
+                count_to(count).await;
+            }
+        }));
+    }
+    for node in fleet.ids().repeat(2) {
+        let stores = fleet.backup(node);
+        for client in 0..clients.len() {
+            let [first, second, third] = [0, 1, 2].map(|store| {
+                let value = &stores[store].1[client].value;
+                str::from_utf8(value).unwrap().parse::<u64>().unwrap()
+            });
+            assert!(
+                first >= second && second >= third && third + 1 >= first,
+                "{first} {second} {third}"
+            );
+        }
+    }
+    stop.store(true, Relaxed);
+    for client in clients {
+        client.await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_restore_brings_back_ranges_keys_and_leases() {
+    let (old, view) = Fleet::partitioned().await;
+    let lease = old.run(1, "lease grant 3600 --range low").unwrap();
+    let leased = format!("put lock held --range low --lease {}", lease.trim());
+    for line in ["put a 1", "put c 1", "put c 2", "put n 1", &leased] {
+        old.run(1, line).unwrap();
+    }
+    for key in ["/v1/kv/d", "/v1/kv/e"] {
+        let value = "v".repeat(400_000);
+        let put = old.send(1, Method::PUT, key, &[], &value).await;
+        assert_eq!(put.unwrap().status, 200);
+    }
+    let before = old.backup(outsider(&view, "low"));
+    let file = old.data(9).display().to_string();
+    let inspected = std::process::Command::new(old.program(1))
+        .args(["inspect", &file])
+        .output();
+    let inspected = String::from_utf8(inspected.unwrap().stdout).unwrap();
+    assert!(inspected.contains("range low, b..f, revision 6: 4 keys, 1 leases"));
+
+    // It has one of the ranges already, and an interrupted restore.
+    let new = Fleet::start(4, &[]);
+    new.leader_of(&new.ids()).await;
+    new.run(1, "range add high m..t").unwrap();
+    let named = [("raftwerk-range", "high".to_string())];
+    let begun = new.send(1, Method::POST, "/v1/restore?do=begin&id=5", &named, "");
+    assert_eq!(begun.await.unwrap().status, 204);
+    let refused = new.send(1, Method::PUT, "/v1/kv/n", &[], "mine").await;
+    assert_eq!(problem(&refused.unwrap()).kind, "restoring");
+    let said = new.run(4, &format!("restore {file}")).unwrap();
+    assert!(said.starts_with("wrote 6 of 6 keys"), "{said}");
+    let after = new.backup(2);
+    assert_eq!((before.len(), after.len()), (3, 3));
+    for ((old, old_keys), (new, new_keys)) in before.iter().zip(&after) {
+        assert!(old_keys == new_keys && old.leases == new.leases);
+        assert!(new.head.range == old.head.range && new.head.revision > 1_000_000_000);
+    }
+
+    // A cluster with keys gets only what it lacks, also outside the bounds of a range.
+    new.run(1, "del lock --range low").unwrap();
+    new.run(1, "put n 2").unwrap();
+    let refused = new.run(1, &format!("restore {file}")).unwrap_err();
+    assert!(refused.contains("1 of 6 keys exist"), "{refused}");
+    let said = new.run(1, &format!("restore {file} --overwrite")).unwrap();
+    assert!(said.starts_with("wrote 2 of 6 keys"), "{said}");
+    assert_eq!(new.run(1, "get lock --range low").unwrap(), "held");
+}
+
+#[test]
+fn backups_of_ranges_work_with_users_and_tls_and_at_an_interval() {
+    let site = Site::new();
+    let ca = "--cacert n1/tls/ca.pem";
+    let flags = |id| {
+        let backups = format!("--backup-dir saved{id} --backup-interval 1");
+        format!("--listen https://@{id} --tls-dir n1/tls --initial-cluster 1=@1,2=@2 {backups}")
+    };
+    let _old = [1, 2].map(|id| site.node(id, &flags(id)));
+    let root = |id| format!("{ca} --endpoint https://@{id} --user root:secret");
+    for line in ["range add users u..v", "put user/1 Ada"] {
+        site.says(&format!("{line} {ca} --endpoint https://@1"), "status: 0");
+    }
+    for change in [
+        r#"{"do":"add_user","user":"root","password":"secret"}"#,
+        r#"{"do":"grant","user":"root","role":"root"}"#,
+        r#"{"do":"enable"}"#,
+    ] {
+        site.answers(
+            &format!("{ca} --http1.1 -m 60 -d {change} https://@1/v1/access"),
+            "HTTP/1.1 204",
+        );
+    }
+    for id in [1, 2] {
+        site.says(
+            &format!("backup copy{id} {}", root(id)),
+            "1 keys in main and 1 range",
+        );
+        crate::rig::until("a scheduled backup has the users and the range", || {
+            let files = std::fs::read_dir(site.path().join(format!("saved{id}"))).ok()?;
+            let files = files.map(|file| file.unwrap().path());
+            let newest = files
+                .filter(|path| path.extension().unwrap() == "backup")
+                .max()?;
+            let stores = stores(&newest);
+            (!stores[0].0.users.is_empty() && stores[1].1.len() == 1).then_some(())
+        });
+    }
+    let _new = site.node(
+        3,
+        "--listen https://@3 --tls-dir n1/tls --initial-cluster 3=@3",
+    );
+    let anonymous = format!("{ca} --endpoint https://@3");
+    site.says(
+        &format!("restore copy2 {anonymous}"),
+        "now asks for the users",
+    );
+    site.answers(
+        &format!("{ca} --http1.1 https://@3/v1/kv/user/1"),
+        "401 Unauthorized",
+    );
+    site.says(&format!("get user/1 {}", root(3)), "Ada");
+}

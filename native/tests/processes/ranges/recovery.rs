@@ -1,0 +1,168 @@
+//! The ways back for a range, and for a cluster with ranges, when no majority is left.
+
+use crate::rig::{Fleet, PROGRAM, problem};
+use axum::http::Method;
+use raftwerk_wire::ranges::RangesView;
+use serde_json::Value;
+
+/// The nodes of a range.
+fn nodes(view: &RangesView, range: &str) -> Vec<u64> {
+    let replicas = view.map.named(range).unwrap().replicas.iter();
+    replicas.map(|replica| replica.node).collect()
+}
+
+impl Fleet {
+    /// Kills two nodes of `low`, and returns the third when it has noticed. It has the last write.
+    async fn lose_low(&mut self, view: &RangesView) -> u64 {
+        let nodes = nodes(view, "low");
+        self.run(nodes[0], "get c --read follower").unwrap();
+        nodes[1..].iter().for_each(|node| self.kill(*node));
+        let low = view.map.named("low").unwrap();
+        let has_noticed = |view: &RangesView| {
+            let leads = view.leader.is_some_and(|node| !nodes[1..].contains(&node));
+            leads && view.advice(low).is_some()
+        };
+        self.until(nodes[0], has_noticed).await;
+        nodes[0]
+    }
+
+    /// The revision of a new write.
+    fn write(&self, node: u64, key: &str) -> u64 {
+        let said = self.run(node, &format!("put {key} new --json")).unwrap();
+        let said: Value = serde_json::from_str(&said).unwrap();
+        said["revision"].as_u64().unwrap()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
+    let (mut fleet, view) = Fleet::partitioned().await;
+    fleet.run(1, "put c kept").unwrap();
+    let refused = fleet.run(1, "range recover low --yes").unwrap_err();
+    assert!(refused.contains("has a majority"), "{refused}");
+    let survivor = fleet.lose_low(&view).await;
+    let (lost, remedy) = (&nodes(&view, "low")[1..], "`raftwerk range recover low`");
+
+    let refused = fleet
+        .run(survivor, &format!("drain {}", lost[0]))
+        .unwrap_err();
+    assert!(refused.contains(remedy) && !refused.contains("has begun"));
+    crate::rig::until("status names the remedy", || {
+        let status = fleet.command(survivor, "status --check").output().unwrap();
+        assert!(!status.status.success());
+        let said = String::from_utf8(status.stdout).unwrap();
+        said.contains(remedy).then_some(())
+    });
+    let write = fleet.send(survivor, Method::PUT, "/v1/kv/d", &[], "").await;
+    assert!(problem(&write.unwrap()).detail.contains(remedy));
+    fleet.write(survivor, "a");
+
+    let folder = tempfile::tempdir().unwrap();
+    let line = format!("range recover low --save-to {}", folder.path().display());
+    assert!(fleet.run(survivor, &line).unwrap_err().contains("--yes"));
+    fleet.run(survivor, &format!("{line} --yes")).unwrap();
+    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
+    assert_eq!(fleet.run(survivor, "get c").unwrap(), "kept");
+    assert!(fleet.write(survivor, "e") > 1_000_000_000);
+
+    lost.iter().for_each(|node| fleet.restart(*node));
+    for node in lost {
+        let is_new = |view: &RangesView| view.map.named("low").is_some_and(|low| low.lost > 0);
+        fleet.until(*node, is_new).await;
+        assert_eq!(fleet.run(*node, "get e").unwrap(), "new");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_recovery_shows_no_empty_range_and_ends_with_a_backup() {
+    let (mut fleet, view) = Fleet::partitioned().await;
+    let file = fleet.data(9).display().to_string();
+    for line in ["put c saved", &format!("backup {file}"), "put c later"] {
+        fleet.run(1, line).unwrap();
+    }
+    let survivor = fleet.lose_low(&view).await;
+    let named = [("raftwerk-range", "low".to_string())];
+    let replace = async || {
+        let answer = fleet.send(survivor, Method::POST, "/v1/restore?do=recover", &named, "");
+        answer.await.is_ok_and(|answer| answer.status == 204)
+    };
+    crate::rig::wait_for("the group is replaced", replace).await;
+    let waits = |view: &RangesView| view.awaits_keys(view.map.named("low").unwrap());
+    fleet.until(survivor, waits).await;
+    for (method, path) in [
+        (Method::GET, "/v1/kv/c"),
+        (Method::GET, "/v1/kv/c?read=stale"),
+        (Method::PUT, "/v1/kv/c"),
+        (Method::DELETE, "/v1/kv/c"),
+        (Method::POST, "/v1/restore?do=abort"),
+    ] {
+        let is_refused = async || {
+            let answer = fleet.send(survivor, method.clone(), path, &named, "").await;
+            let answer = answer.unwrap();
+            assert!(
+                answer.status.is_server_error(),
+                "{method} {path}: {answer:?}"
+            );
+            problem(&answer)
+                .detail
+                .contains("range recover low --from FILE")
+        };
+        crate::rig::wait_for(path, is_refused).await;
+    }
+    let refused = fleet.run(survivor, "range recover low --yes").unwrap_err();
+    assert!(refused.contains("--from FILE"), "{refused}");
+    let line = format!("range recover low --yes --from {file}");
+    fleet.run(survivor, &line).unwrap();
+    assert_eq!(fleet.run(survivor, "get c").unwrap(), "saved");
+    assert!(fleet.write(survivor, "c") > 1_000_000_000);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recover_gathers_the_ranges_of_the_directories_that_are_left() {
+    let mut fleet = Fleet::start(3, &["--snapshot-entries=4", "--autopilot-stable-ms=500"]);
+    fleet.leader_of(&fleet.ids()).await;
+    for line in [
+        "range add low b..f",
+        "range add high m..t",
+        "put a 1",
+        "put n 1",
+    ] {
+        fleet.run(1, line).unwrap();
+    }
+    let view = fleet.settled(1, 3).await;
+    assert_eq!(nodes(&view, "low").len(), 3);
+    fleet.run(1, "get n --read follower").unwrap();
+    fleet.kill(1);
+    for count in 0..6 {
+        fleet.run(2, &format!("put c {count}")).unwrap();
+    }
+    fleet.kill(2);
+    fleet.kill(3);
+    let mut held = Vec::new();
+    for node in [1, 2] {
+        let found = raftwerk_disk::recover::Survivor::read(&fleet.data(node)).unwrap();
+        held.push(((found.main.last.term, found.main.last.index), node));
+    }
+    // With equal logs of `main`, this is node 1, which lacks the writes to `low`.
+    let (node, other) = if held[1].0 > held[0].0 {
+        (2, 1)
+    } else {
+        (1, 2)
+    };
+    let mut command = std::process::Command::new(PROGRAM);
+    command.args(["recover", "--yes", "--cluster", "abc1"]);
+    command.arg(fleet.data(node)).arg("--ranges-from");
+    let output = command.arg(fleet.data(other)).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    let mut command = std::process::Command::new(PROGRAM);
+    command.args(["node", "--exit-with-parent", "--listen", &fleet.url(node)]);
+    command.arg("--data").arg(fleet.data(node));
+    let _node = raftwerk_launcher::Process::start(command, &fleet.data(8)).unwrap();
+    for (key, value) in [("a", "1"), ("c", "5"), ("n", "1")] {
+        assert_eq!(fleet.run(node, &format!("get {key}")).unwrap(), value);
+        assert!(fleet.write(node, key) > 1_000_000_000);
+    }
+    let view = fleet.until(node, |view| view.reports.len() == 2).await;
+    assert_eq!(nodes(&view, "low"), [node]);
+}
