@@ -113,6 +113,7 @@ impl Raft {
         if leads {
             self.advance_commit();
         }
+        self.trim_step();
         // The leader's own disk usually reports first, and that alone commits nothing.
         let is_idle = leads && self.commit == commit && !self.has_unwritten();
         self.dirty = undrained || !is_idle || self.needs_drain();

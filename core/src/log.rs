@@ -173,6 +173,21 @@ impl Log {
         removed
     }
 
+    /// The end of the oldest entries up to `end`: at most this many entries and bytes, but at least
+    /// one entry.
+    pub fn head(&self, end: Index, entries: u64, bytes: u64) -> Index {
+        let end = end.min(Index(self.base.index.0.saturating_add(entries)));
+        let (mut last, mut total) = (self.first(), 0);
+        for entry in self.range(self.first(), end) {
+            total += entry.size();
+            if total > bytes {
+                break;
+            }
+            last = entry.id.index;
+        }
+        last
+    }
+
     /// The position before a tail that ends at `end` and has at most this many entries and bytes.
     pub fn tail(&self, end: Index, entries: u64, bytes: u64) -> Index {
         let first = self
@@ -302,6 +317,16 @@ mod tests {
         );
         log.push(noop(3, 5));
         assert_eq!(log.range(Index(5), Index(5)).count(), 1);
+    }
+
+    #[test]
+    fn a_step_of_trimming_is_bounded_in_entries_and_in_bytes() {
+        let mut log = log(&[1, 1, 1, 1, 1]);
+        log.trim(Index(1));
+        assert_eq!(log.head(Index(4), 9, 999), Index(4));
+        assert_eq!(log.head(Index(4), 2, 999), Index(3));
+        assert_eq!(log.head(Index(4), 9, 2 * 32), Index(3));
+        assert_eq!(log.head(Index(4), 9, 0), Index(2));
     }
 
     #[test]

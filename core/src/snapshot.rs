@@ -10,7 +10,14 @@ use crate::raft::Raft;
 use crate::state::State;
 use crate::time::Time;
 use crate::trace::{Cause, Kind, Pace, SnapshotUseless};
-use crate::types::{Index, Lane, LogId, SnapshotMeta};
+use crate::types::{Index, Lane, LogId, NodeId, SnapshotMeta};
+
+/// The most entries that are trimmed at once. Freeing millions of them, and their files, would hold
+/// up the host for longer than an election timeout.
+const TRIM_ENTRIES: u64 = 32_768;
+
+/// And the most bytes of entries, unless the first one is larger.
+const TRIM_BYTES: u64 = 16 << 20;
 
 /// What a node knows about snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -22,6 +29,8 @@ pub(crate) struct Snapshots {
     /// The host is asked for a snapshot when it has applied this position, or when `bytes` reaches
     /// this.
     due: (Index, u64),
+    /// A trim that takes several steps: where it ends, and for which peer it ends early.
+    trimming: Option<(Index, Option<NodeId>)>,
     /// A received snapshot, on disk beside the log, that is neither installed nor discarded yet.
     pub staged: Option<StagedSnapshot>,
     /// Received snapshots that are not needed, reported at the next drain.
@@ -171,10 +180,21 @@ impl Raft {
         let tail = self
             .log
             .tail(end, limits.retained_entries, limits.snapshot_bytes);
-        let (to, kept_for) = self.kept_for_peers(tail);
-        if to <= self.log.base().index {
+        self.snapshots.trimming = Some(self.kept_for_peers(tail));
+        self.trim_step();
+    }
+
+    /// Trims the next part, if a trim is under way. The disk sets the pace: each of its reports is
+    /// followed by one step.
+    pub(crate) fn trim_step(&mut self) {
+        let base = self.log.base().index;
+        let trimming = self.snapshots.trimming.take();
+        let Some((end, kept_for)) = trimming.filter(|(end, _)| *end > base) else {
             return;
-        }
+        };
+        self.unsettle();
+        let to = self.log.head(end, TRIM_ENTRIES, TRIM_BYTES);
+        self.snapshots.trimming = trimming.filter(|_| to < end);
         let removed = self.log.trim(to);
         self.durability.trim(to);
         let base = self.log.base();

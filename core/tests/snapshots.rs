@@ -142,6 +142,20 @@ fn trimming_is_one_write_that_needs_no_sync() {
     assert_eq!(c.node(1).writes.last().expect("a write").trim_to, None);
 }
 
+#[test]
+fn a_long_log_is_trimmed_by_one_step_for_each_report_of_the_disk() {
+    let mut c = Cluster::with(1, |config| config.limits.retained_entries = 0);
+    c.elect(1);
+    c.commit_all(1, &["x".repeat(500_000).as_str(); 40]);
+    c.fast_disk = false;
+    c.snapshot(1);
+    let trimmed = |c: &mut Cluster| c.node(1).writes.last().and_then(|write| write.trim_to);
+    assert_eq!(trimmed(&mut c), Some(Index(35)));
+    c.complete_write(1);
+    assert_eq!(trimmed(&mut c), Some(Index(42)));
+    assert_eq!(c.view(1).first(), Index(43));
+}
+
 /// A tail is kept over a restart too: what comes before the snapshot's end stays usable.
 #[test]
 fn s4_a_kept_tail_outlives_a_restart() {

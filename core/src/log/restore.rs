@@ -7,6 +7,9 @@ use super::Log;
 use super::runs::Runs;
 use crate::types::{Entry, EntryBody, LogId, SnapshotMeta};
 
+/// Restored entries form runs of this length, because a trim copies the rest of the run that it cuts.
+const RUN_ENTRIES: u64 = 1_024;
+
 impl Log {
     /// The log of a disk that holds a snapshot, if there is one, and entries that reach at least to
     /// its end. The error says what is wrong with them.
@@ -60,6 +63,9 @@ impl Log {
                 return Err(format!("the term decreases from {} to {}", last, entry.id));
             }
             self.push(entry);
+            if self.last.index.0.is_multiple_of(RUN_ENTRIES) {
+                self.entries.seal();
+            }
         }
         Ok(())
     }

@@ -203,7 +203,8 @@ impl Runs {
         }
     }
 
-    fn seal(&mut self) {
+    /// Ends the run of the entries that were added one by one.
+    pub fn seal(&mut self) {
         if !self.open.is_empty() {
             self.seal_open();
         }

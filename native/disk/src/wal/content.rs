@@ -194,8 +194,9 @@ impl Content {
     /// Notes that a snapshot on disk covers the entries of a group up to this one.
     pub fn trim(&mut self, group: u32, covered: Index) {
         if let Some(Group { state, bytes, .. }) = self.groups.get_mut(&group) {
+            let entries = &state.entries;
+            *bytes -= size(&entries[..entries.partition_point(|entry| entry.id.index <= covered)]);
             state.forget_to(covered.min(state.end()));
-            *bytes = size(&state.entries);
         }
     }
 
