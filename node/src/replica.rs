@@ -44,6 +44,8 @@ pub enum Input {
     PersistFailed(WriteSeq),
     /// The disk has become full. A snapshot may free some space.
     DiskFull,
+    /// The log of this group keeps too many old files on the disk, which a snapshot would free.
+    LogInTheWay,
     /// Other nodes remember this one with another disk: it has lost its data.
     Forgot,
     /// The snapshot that [`Replica::begin_snapshot`] began is on disk.
@@ -160,7 +162,7 @@ impl<C> Replica<C> {
             Input::Link(peer, up) => self.raft.link(now, peer, up),
             Input::Persisted(seq) => self.raft.persisted(now, seq),
             Input::PersistFailed(seq) => self.raft.persist_failed(now, seq),
-            Input::DiskFull => self.snapshot_if_it_frees_space(),
+            Input::DiskFull | Input::LogInTheWay => self.snapshot_if_it_frees_space(),
             Input::Forgot => self.raft.forgot(now),
             Input::SnapshotTaken(meta) => {
                 self.snapshots.taking = false;

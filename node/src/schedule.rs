@@ -1,4 +1,7 @@
-//! Schedules snapshots so that the members do not take theirs at the same time.
+//! Schedules snapshots: the larger the store, the rarer, and not on all members at the same time.
+//!
+//! A snapshot costs as much as the store is large. So that a write does not pay more in a large
+//! store, the log must first grow in proportion to the store (thesis 5.1.2).
 //!
 //! A snapshot is due after the same number of entries on every node, and clients would have to wait
 //! while all nodes write one at once. So the log is divided into slices that belong to the members
@@ -10,6 +13,22 @@ use raftwerk_core::{Index, Span, Time, View};
 /// After this time without a write, a snapshot disturbs no client. Each member waits this much
 /// longer than the one before it, since clients that pause together also resume together.
 const QUIET: Span = Span::millis(1_000);
+
+/// Up to this size of a store, the limits of the core alone say when a snapshot is due.
+const SMALL_STORE_BYTES: u64 = 64 << 20;
+
+/// The log may grow by one byte for this many further bytes of the store. A longer log would save
+/// writes to the disk, but it is kept in memory, and applied again at each start.
+const STORE_BYTES_PER_LOG_BYTE: u64 = 4;
+
+/// No store puts its snapshot off beyond this size of the log.
+const MAX_LOG_BYTES: u64 = 1 << 30;
+
+/// Whether the log has grown enough since the last snapshot for one of a store of this size.
+pub(crate) fn is_worth_it(log_bytes: u64, store_bytes: u64) -> bool {
+    let share = store_bytes.saturating_sub(SMALL_STORE_BYTES) / STORE_BYTES_PER_LOG_BYTE;
+    log_bytes >= share.min(MAX_LOG_BYTES)
+}
 
 /// When to take a snapshot that is due.
 #[derive(Clone, Debug)]
@@ -69,6 +88,18 @@ fn begin(due: u64, entries: u64, place: u64, members: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_log_grows_with_the_store_up_to_a_bound() {
+        for (store, log) in [
+            (65 << 20, 1 << 18),
+            (2_112 << 20, 512 << 20),
+            (8 << 30, 1 << 30),
+        ] {
+            assert!(is_worth_it(log, store) && !is_worth_it(log - 1, store));
+        }
+        assert!(is_worth_it(0, 64 << 20));
+    }
 
     #[test]
     fn no_two_members_take_their_snapshots_at_the_same_time() {

@@ -22,6 +22,8 @@ pub enum DiskReport {
     Synced(WriteSeq),
     /// Whether the disk is full and the reserve is in use.
     Low(bool),
+    /// The entries of this group keep too many old files, until it takes a snapshot.
+    InTheWay,
     /// A write failed; it is unknown which of the waiting writes are on disk.
     Failed {
         /// The highest number that was tried.
@@ -92,6 +94,7 @@ impl<F: Files> Flusher<F> {
             reserve,
             looked: Instant::now(),
             low: false,
+            in_the_way: None,
             owners: BTreeMap::new(),
             timed: Box::new(timed),
         };
@@ -187,6 +190,8 @@ struct Worker<F: Files> {
     looked: Instant,
     /// Whether the groups were told that the disk is full.
     low: bool,
+    /// The group that was asked for a snapshot, while it is in the way.
+    in_the_way: Option<u32>,
     owners: BTreeMap<u32, Owner>,
     timed: Box<dyn Fn(Duration, usize) + Send>,
 }
@@ -262,6 +267,7 @@ impl<F: Files> Worker<F> {
     /// will be no more jobs.
     fn wait(&mut self, waiting: &Receiver<Job<F>>) -> Option<Job<F>> {
         self.report_space();
+        self.ask_for_snapshot();
         while self.low {
             if self.looked.elapsed() >= RESERVE_PAUSE {
                 self.wal.keep_reserve(self.reserve);
@@ -275,6 +281,16 @@ impl<F: Files> Worker<F> {
             }
         }
         waiting.recv().ok()
+    }
+
+    fn ask_for_snapshot(&mut self) {
+        let group = self.wal.needs_snapshot();
+        let group = group.filter(|group| self.owners.contains_key(group));
+        if std::mem::replace(&mut self.in_the_way, group) != group
+            && let Some(group) = group
+        {
+            (self.owners[&group].report)(DiskReport::InTheWay);
+        }
     }
 
     fn report_space(&mut self) {

@@ -15,6 +15,13 @@ pub const BLOCK_BYTES: u64 = 4 << 10;
 /// old files can be removed.
 pub const SPARE_SEGMENTS: u64 = 4;
 
+/// The most bytes of entries that are copied for that, since every write waits for the copy.
+pub const COPY_BYTES: u64 = 64 << 20;
+
+/// A group with more entries takes a snapshot instead. That costs more, so the log may first be this
+/// many files larger than twice its entries.
+pub const SPARE_SEGMENTS_OF_LONG_LOG: u64 = 64;
+
 /// While the log has fewer files, a snapshot ends the current one before it is full.
 pub const EARLY_FILES: usize = 8;
 

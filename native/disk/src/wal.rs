@@ -16,7 +16,7 @@
 //!
 //! Old files are removed as a whole when snapshots cover their entries (`content`). If a quiet group
 //! keeps them until the log has more than twice the size of its entries, its entries are copied to the
-//! newest file.
+//! newest file. If they are too many for that, the group is asked for a snapshot ([`Wal::needs_snapshot`]).
 //!
 //! A small file, [`WATERMARK`], holds the number of the last synced record. It is written without a
 //! sync of its own, so it may be behind but never ahead; with it even the very last batch can be told
@@ -53,7 +53,10 @@ pub(crate) use state::end_after;
 pub use state::{Groups, MAIN, State};
 pub use watermark::WATERMARK;
 
-use crate::limits::{BLOCK_BYTES, EARLY_FILES, SEGMENT_BYTES, SEGMENT_GROWTH, SPARE_SEGMENTS};
+use crate::limits::{
+    BLOCK_BYTES, COPY_BYTES, EARLY_FILES, SEGMENT_BYTES, SEGMENT_GROWTH, SPARE_SEGMENTS,
+    SPARE_SEGMENTS_OF_LONG_LOG,
+};
 use crate::older_versions::note::NOTE;
 use encoder::Encoder;
 use raftwerk_core::{Term, Write};
@@ -296,6 +299,17 @@ impl<F: Files> Wal<F> {
         Ok(())
     }
 
+    /// A group that keeps too many old files, and whose entries cannot be copied.
+    #[must_use]
+    pub fn needs_snapshot(&self) -> Option<u32> {
+        let slack = self
+            .sizes
+            .segment
+            .saturating_mul(SPARE_SEGMENTS_OF_LONG_LOG);
+        let (group, bytes) = self.encoder.content.in_the_way(slack)?;
+        (bytes > COPY_BYTES).then_some(group)
+    }
+
     /// Lets the next write begin a new file, so that the present one can be removed sooner.
     fn roll_early(&mut self) {
         self.roll |= self.encoder.content.files() < EARLY_FILES;
@@ -345,9 +359,10 @@ impl<F: Files> Wal<F> {
         }
         let spare = if self.low { 0 } else { SPARE_SEGMENTS };
         let slack = self.sizes.segment.saturating_mul(spare);
-        let Some((group, entries)) = self.encoder.content.in_the_way(slack) else {
+        let Some((group, ..=COPY_BYTES)) = self.encoder.content.in_the_way(slack) else {
             return;
         };
+        let entries = self.encoder.content.before_newest_file(group);
         // Half of the space stays for the entries that follow.
         let needed = 2 * content::size(entries) + self.encoder.buffer.len() as u64;
         if self.files.room().is_none_or(|room| room >= needed) {

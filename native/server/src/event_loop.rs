@@ -248,6 +248,7 @@ impl EventLoop {
             }
             Urgent::Disk(DiskReport::Synced(seq)) => self.input(now, Input::Persisted(seq)),
             Urgent::Disk(DiskReport::Low(low)) => self.note_low(now, low),
+            Urgent::Disk(DiskReport::InTheWay) => self.input(now, Input::LogInTheWay),
             Urgent::Disk(DiskReport::Failed { seq, why }) => {
                 error!("the disk failed, stopping: {why}");
                 self.disk_error = Some(why);

@@ -99,7 +99,7 @@ pub struct NodeFlags {
     /// every correction that a time service makes on Linux [default: 100000].
     #[arg(long, value_name = "PPM", requires = "lease_reads")]
     clock_drift_ppm: Option<u64>,
-    /// Take a snapshot after this many entries [default: 100000].
+    /// Take a snapshot after this many entries; a store above 64 MiB waits longer [default: 100000].
     #[arg(long, value_name = "ENTRIES")]
     snapshot_entries: Option<u64>,
     /// Or after this many bytes of entries [default: 67108864].

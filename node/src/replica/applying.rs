@@ -40,6 +40,7 @@ impl<C> Replica<C> {
             if host.has_leases() {
                 self.leases.enter_term(entry.id.term.0, &self.store, now);
             }
+            self.snapshots.logged += entry.size();
             let EntryBody::Command(command) = &entry.body else {
                 continue;
             };

@@ -6,13 +6,9 @@
 use super::Replica;
 use super::applying::load_settings;
 use crate::host::Host;
-use crate::schedule::Schedule;
+use crate::schedule::{Schedule, is_worth_it};
 use raftwerk_core::{Index, LogId, SnapshotMeta, Time};
 use raftwerk_kv::Store;
-
-/// A snapshot contains the history, which grows with the rate of writes. So that a write does not pay
-/// for ever more of it, one of the core's requests is left out for each time this many bytes.
-const HISTORY_BYTES_PER_REQUEST: u64 = 128 << 20;
 
 /// The snapshots that are due or in progress.
 #[derive(Clone, Debug, Default)]
@@ -21,8 +17,8 @@ pub(super) struct SnapshotWork {
     pub wanted: bool,
     /// A snapshot is due when this schedule says so.
     schedule: Option<Schedule>,
-    /// Requests of the core that were left out since the last snapshot.
-    left_out: u64,
+    /// Bytes of the entries that were applied since the last snapshot began.
+    pub logged: u64,
     /// A snapshot is being written.
     pub taking: bool,
     /// The last entry of the snapshot that has to replace the store next.
@@ -43,7 +39,7 @@ impl<C> Replica<C> {
         // `None` while a received snapshot is being installed.
         let meta = self.raft.snapshot_meta(self.applied)?;
         (work.wanted, work.schedule, work.taking) = (false, None, true);
-        work.left_out = 0;
+        work.logged = 0;
         Some(meta)
     }
 
@@ -68,6 +64,7 @@ impl<C> Replica<C> {
         let last = self.snapshots.installing.take();
         let last = last.expect("the core has handed out a snapshot");
         self.applied = last.index;
+        self.snapshots.logged = 0;
         self.leases.load(&store, last);
         self.raft.applied(now, self.applied);
         if !broken!(self.options.fault, SnapshotKeepsSettings) {
@@ -81,9 +78,12 @@ impl<C> Replica<C> {
 
     /// The core has asked for a snapshot.
     pub(super) fn snapshot_is_due(&mut self, at_least: Index) {
-        if self.snapshots.left_out < self.store.history_bytes() / HISTORY_BYTES_PER_REQUEST {
-            self.snapshots.left_out += 1;
-        } else if self.options.stagger_snapshots {
+        let state = self.store.present_bytes() + self.store.history_bytes();
+        // The core asks again when the log has grown by its limits once more.
+        if !is_worth_it(self.snapshots.logged, state) {
+            return;
+        }
+        if self.options.stagger_snapshots {
             let schedule = || Schedule::new(self.raft.view(), at_least);
             self.snapshots.schedule.get_or_insert_with(schedule);
         } else {

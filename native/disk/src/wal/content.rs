@@ -219,20 +219,25 @@ impl Content {
     }
 
     /// If the files have more than twice the size of the entries, and `slack`: a group that keeps the
-    /// oldest file, and all its entries that the newest file lacks.
-    pub fn in_the_way(&self, slack: u64) -> Option<(u32, &[Entry])> {
+    /// oldest file, and the size of its entries.
+    pub fn in_the_way(&self, slack: u64) -> Option<(u32, u64)> {
         let on_disk: u64 = self.files.iter().map(|file| file.bytes).sum();
         let spare = on_disk.checked_sub(slack)?;
         if spare <= 2 * self.groups.values().map(|group| group.bytes).sum::<u64>() {
             return None;
         }
         let group = self.needs_oldest()?;
-        let (entries, base) = (
-            &self.state(group)?.entries,
-            self.files.back()?.bases[&group],
-        );
-        let count = entries.partition_point(|entry| entry.id.index <= base);
-        Some((group, &entries[..count]))
+        Some((group, self.groups[&group].bytes))
+    }
+
+    /// All entries of a group that the newest file lacks.
+    pub fn before_newest_file(&self, group: u32) -> &[Entry] {
+        let entries = &self.groups[&group].state.entries;
+        let base = self
+            .files
+            .back()
+            .map_or(Index(0), |file| file.bases[&group]);
+        &entries[..entries.partition_point(|entry| entry.id.index <= base)]
     }
 }
 
