@@ -39,5 +39,11 @@ pub const RESERVE_PAUSE: Duration = Duration::from_secs(1);
 /// written or loaded.
 pub const SNAPSHOT_BYTES: u64 = 4 << 30;
 
+/// A file with more bytes is freed in steps when it is removed.
+pub const REMOVAL_BYTES: u64 = 64 << 20;
+
+/// The bytes of such a step.
+pub const REMOVAL_STEP_BYTES: u64 = 16 << 20;
+
 /// Chunks that wait to be written; further ones are dropped, and sent again.
 pub const SNAPSHOT_CHUNKS_WAITING: usize = 8;

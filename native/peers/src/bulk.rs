@@ -12,6 +12,7 @@ use super::{Link, Peers};
 use crate::limits::{PEER_BULK_FRAMES, SNAPSHOT_PATIENCE, SNAPSHOT_RESTARTS};
 use raftwerk_channels::inbox::Urgent;
 use raftwerk_core::{Lane, NodeId, SnapshotMeta, Streamed};
+use raftwerk_disk::wal::open_shared;
 use raftwerk_wire::frame::{Chunk, Got};
 use raftwerk_wire::snapshot::{Bad, Hash, Head, MAX_HEAD_BYTES};
 use std::collections::{BTreeMap, VecDeque};
@@ -250,7 +251,7 @@ async fn next_answer(
 /// Opens the first of these files that exists.
 fn open_one(paths: &[PathBuf; 2]) -> io::Result<Option<File>> {
     for path in paths {
-        match File::open(path) {
+        match open_shared(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             opened => return opened.map(Some),
         }

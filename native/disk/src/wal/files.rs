@@ -4,6 +4,7 @@
 //! was not synced, and tears what was being written.
 
 use super::direct::Direct;
+use super::removal;
 use rustix::io::Errno;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
@@ -195,7 +196,7 @@ impl Files for DirFiles {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        std::fs::remove_file(self.path.join(name))
+        removal::remove(&self.path.join(name))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

@@ -117,7 +117,7 @@ impl Files for ReadOnly {
     }
 
     fn open(&self, name: &str) -> io::Result<ReadFile> {
-        File::open(self.0.join(name)).map(ReadFile)
+        super::open_shared(&self.0.join(name)).map(ReadFile)
     }
 
     fn remove(&self, _: &str) -> io::Result<()> {
