@@ -5,6 +5,7 @@
 //! be decoded is encoded to the same bytes again. The reader never panics, and never allocates more
 //! than the bytes it was given.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use crate::command::CommandError;
@@ -98,9 +99,16 @@ impl Sink for Vec<u8> {
     }
 }
 
+/// Appends the next piece of the input to a buffer; nothing at the end of the input.
+pub(crate) type Source<'a> = &'a mut dyn FnMut(&mut Vec<u8>);
+
 /// Reads values from the beginning of some bytes.
 pub(crate) struct Reader<'a> {
-    rest: &'a [u8],
+    /// All of the input, or what `source` has delivered lately.
+    bytes: Cow<'a, [u8]>,
+    /// How many of them were read.
+    read: usize,
+    source: Option<Source<'a>>,
     /// Whether a value above [`crate::MAX_VALUE_BYTES`] was read, which older formats do not allow.
     pub long_value: bool,
     /// The same for a key above [`crate::MAX_SHORT_KEY_BYTES`], or anything above [`crate::Limits::USUAL`].
@@ -110,44 +118,67 @@ pub(crate) struct Reader<'a> {
 impl<'a> Reader<'a> {
     pub fn new(bytes: &'a [u8]) -> Self {
         Self {
-            rest: bytes,
+            bytes: Cow::Borrowed(bytes),
+            read: 0,
+            source: None,
             long_value: false,
             beyond_format_5: false,
         }
     }
 
+    pub fn from_source(source: Source<'a>) -> Self {
+        Self {
+            source: Some(source),
+            ..Self::new(&[])
+        }
+    }
+
+    #[inline]
+    fn take(&mut self, length: usize) -> Result<&[u8], DecodeError> {
+        if self.bytes.len() - self.read < length {
+            self.refill(length)?;
+        }
+        self.read += length;
+        Ok(&self.bytes[self.read - length..self.read])
+    }
+
+    /// Forgets what was read, and fetches pieces until there are this many bytes.
+    #[cold]
+    fn refill(&mut self, length: usize) -> Result<(), DecodeError> {
+        let source = self.source.as_mut().ok_or(DecodeError::Truncated)?;
+        let bytes = self.bytes.to_mut();
+        bytes.drain(..std::mem::take(&mut self.read));
+        while bytes.len() < length {
+            let before = bytes.len();
+            source(bytes);
+            if bytes.len() == before {
+                return Err(DecodeError::Truncated);
+            }
+        }
+        Ok(())
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
+        let bytes = self.take(N)?.first_chunk();
+        bytes.copied().ok_or(DecodeError::Truncated)
+    }
+
     pub fn byte(&mut self) -> Result<u8, DecodeError> {
-        let (first, rest) = self.rest.split_first().ok_or(DecodeError::Truncated)?;
-        self.rest = rest;
-        Ok(*first)
+        self.array().map(u8::from_le_bytes)
     }
 
     pub fn number(&mut self) -> Result<u64, DecodeError> {
-        let (head, rest) = self
-            .rest
-            .split_first_chunk()
-            .ok_or(DecodeError::Truncated)?;
-        self.rest = rest;
-        Ok(u64::from_le_bytes(*head))
+        self.array().map(u64::from_le_bytes)
     }
 
     pub fn signed(&mut self) -> Result<i64, DecodeError> {
         Ok(i64::from_le_bytes(self.number()?.to_le_bytes()))
     }
 
-    pub fn string(&mut self) -> Result<&'a [u8], DecodeError> {
-        let (head, rest) = self
-            .rest
-            .split_first_chunk()
-            .ok_or(DecodeError::Truncated)?;
-        let length = u32::from_le_bytes(*head);
+    pub fn string(&mut self) -> Result<&[u8], DecodeError> {
+        let length = u32::from_le_bytes(self.array()?);
         // A length that does not fit `usize` cannot be present either.
-        let length = usize::try_from(length).map_err(|_| DecodeError::Truncated)?;
-        let (string, rest) = rest
-            .split_at_checked(length)
-            .ok_or(DecodeError::Truncated)?;
-        self.rest = rest;
-        Ok(string)
+        self.take(usize::try_from(length).map_err(|_| DecodeError::Truncated)?)
     }
 
     pub fn flag(&mut self, of: &'static str) -> Result<bool, DecodeError> {
@@ -159,8 +190,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Checks that nothing is left. To be called at the end.
-    pub fn end(self) -> Result<(), DecodeError> {
-        if self.rest.is_empty() {
+    pub fn end(mut self) -> Result<(), DecodeError> {
+        if self.byte().is_err() {
             Ok(())
         } else {
             Err(DecodeError::Trailing)

@@ -370,14 +370,16 @@ fn read_detail(from: &mut Reader, version: u8) -> Result<Detail, DecodeError> {
 pub(crate) fn read_key(from: &mut Reader) -> Result<Payload, DecodeError> {
     let key = from.string()?;
     check_key(key)?;
+    let key = Payload::from(key);
     from.beyond_format_5 |= key.len() > MAX_SHORT_KEY_BYTES;
-    Ok(key.into())
+    Ok(key)
 }
 
 pub(crate) fn read_value(from: &mut Reader) -> Result<Payload, DecodeError> {
     let value = from.string()?;
     check_value(value, Limits::HIGHEST)?;
+    let value = Payload::from(value);
     from.beyond_format_5 |= value.len() > MAX_LONG_VALUE_BYTES;
     from.long_value |= value.len() > MAX_VALUE_BYTES;
-    Ok(value.into())
+    Ok(value)
 }

@@ -73,7 +73,19 @@ impl Store {
     /// # Errors
     /// Anything else is refused.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut from = Reader::new(bytes);
+        Self::decode_from(Reader::new(bytes))
+    }
+
+    /// The same for bytes that come in pieces of any length, so that they are never all in memory.
+    /// `next` appends one piece to the buffer, or nothing at the end.
+    ///
+    /// # Errors
+    /// As for [`Store::decode`].
+    pub fn decode_in_pieces(next: &mut dyn FnMut(&mut Vec<u8>)) -> Result<Self, DecodeError> {
+        Self::decode_from(Reader::from_source(next))
+    }
+
+    fn decode_from(mut from: Reader) -> Result<Self, DecodeError> {
         let version = from.byte()?;
         if !(LATEST_VERSION..=IMPORTS_VERSION).contains(&version) {
             return Err(DecodeError::Version { found: version });

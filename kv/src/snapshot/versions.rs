@@ -129,7 +129,8 @@ impl Store {
         compacted: u64,
         positions: &mut Table<Position>,
     ) -> Result<Vec<Payload>, DecodeError> {
-        let mut changed = 0;
+        // No key is empty.
+        let (mut changed, mut last) = (0, Payload::default());
         while from.flag("key flag")? {
             let position = if self.settings.is_some() {
                 from.number()?
@@ -141,7 +142,7 @@ impl Store {
                 let what = "a key is newer than the compaction";
                 return Err(DecodeError::Inconsistent(what));
             }
-            if self.keys.last().is_some_and(|last| last.key >= item.key) {
+            if std::mem::replace(&mut last, item.key.clone()) >= item.key {
                 return Err(DecodeError::Inconsistent("order of keys"));
             }
             changed += usize::from(item.mod_revision == compacted);
@@ -181,7 +182,7 @@ impl Store {
         let (mut batch, mut seen) = (Batch::after(self.revision), KeySet::new());
         for _ in 0..count {
             let key = read_key(from)?;
-            if !seen.insert(&key) {
+            if count > 1 && !seen.insert(&key) {
                 return Err(DecodeError::Inconsistent("a key changed twice"));
             }
             if from.flag("change")? {

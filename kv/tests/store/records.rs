@@ -86,6 +86,15 @@ fn every_revision_of_a_long_history_is_read_as_it_was() {
         log.store
             .encode_in_pieces(7, &mut |piece| pieces.push(piece.to_vec()));
         assert!(log.store.encode().chunks(7).eq(&pieces));
-        assert_eq!(Store::decode(&pieces.concat()).unwrap(), log.store);
+        let decode = |pieces: &[Vec<u8>]| {
+            let mut pieces = pieces.iter();
+            Store::decode_in_pieces(&mut |buffer| {
+                buffer.extend(pieces.next().into_iter().flatten())
+            })
+        };
+        assert_eq!(decode(&pieces).unwrap(), log.store);
+        assert!(decode(&pieces[..pieces.len() - 1]).is_err());
+        pieces.push(vec![0]);
+        assert!(decode(&pieces).is_err());
     }
 }

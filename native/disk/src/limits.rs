@@ -35,9 +35,8 @@ pub const RESERVE_RECORDS: u64 = 4 << 20;
 /// While the reserve is in use, how often the node tries to restore it.
 pub const RESERVE_PAUSE: Duration = Duration::from_secs(1);
 
-/// Longest state of a snapshot, taken or received: it is held in memory once more while it is
-/// written or loaded.
-pub const SNAPSHOT_BYTES: u64 = 4 << 30;
+/// Longest state of a snapshot, taken or received.
+pub const SNAPSHOT_BYTES: u64 = 8 << 30;
 
 /// A file with more bytes is freed in steps when it is removed.
 pub const REMOVAL_BYTES: u64 = 64 << 20;

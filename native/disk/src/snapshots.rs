@@ -10,11 +10,13 @@
 //! |------------|------------------------------------------------|
 //! | `folder`   | the files and their names                      |
 //! | `boot`     | finds the snapshot from which a node starts    |
+//! | `load`     | reads the store in a file                      |
 //! | `incoming` | a snapshot that is being received              |
 
 pub mod boot;
 pub mod folder;
 mod incoming;
+mod load;
 #[cfg(test)]
 mod tests;
 

@@ -8,8 +8,7 @@
 use super::folder::{Folder, Unusable, snap, staged};
 use crate::wal::{Files, State};
 use raftwerk_core::{LogId, SnapshotMeta};
-use raftwerk_kv::{DecodeError, Store};
-use raftwerk_wire::newer::Newer;
+use raftwerk_kv::Store;
 use std::fmt;
 use std::io;
 
@@ -115,33 +114,11 @@ pub fn load<F: Files>(
     name: &str,
     last: LogId,
 ) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
-    Ok(folder.read(name)?.and_then(|(meta, state)| {
-        let store = decode(&meta, &state)?;
+    Ok(folder.load(name)?.and_then(|(meta, store)| {
         if meta.last != last {
             let why = "its last entry is not the one in its name".to_string();
             return Err(Unusable::Damaged(why));
         }
         Ok((meta, store))
     }))
-}
-
-/// Decodes the state in a snapshot whose bytes are known to be as they were written.
-///
-/// # Errors
-/// Why it cannot be decoded.
-pub fn decode(meta: &SnapshotMeta, state: &[u8]) -> Result<Store, Unusable> {
-    // The hash of the state is right, so what cannot be read was written like this.
-    let store = Store::decode(state).map_err(|error| {
-        let unknown = match error {
-            DecodeError::Version { found } => format!("store format {found}"),
-            other => format!("in its store: {other}"),
-        };
-        let what = format!("the snapshot up to {}", meta.last);
-        Unusable::Newer(Newer::new(what, unknown))
-    })?;
-    if store.applied() > meta.last.index.0 {
-        let why = "its state goes further than its last entry".to_string();
-        return Err(Unusable::Damaged(why));
-    }
-    Ok(store)
 }

@@ -10,10 +10,12 @@
 //! Guarantees: a file has one of the first two names only when all of it is on disk, and so is the
 //! name (traps S3, D4).
 
+use super::load::load;
 use crate::wal::{Files, LogFile};
 use raftwerk_core::{ClusterId, LogId, SnapshotMeta};
+use raftwerk_kv::Store;
 use raftwerk_wire::newer::Newer;
-use raftwerk_wire::snapshot::{Bad, Head, read};
+use raftwerk_wire::snapshot::Head;
 use std::fmt;
 use std::io;
 
@@ -177,28 +179,12 @@ impl<F: Files> Folder<F> {
         Err(io::Error::new(io::ErrorKind::NotFound, why))
     }
 
-    /// Reads a snapshot and its state.
+    /// Verifies a snapshot, and loads its store.
     ///
     /// # Errors
     /// See [`Folder::in_force`].
-    pub fn read(&self, name: &str) -> io::Result<Result<(SnapshotMeta, Vec<u8>), Unusable>> {
-        let bytes = self.files.open(name)?.read()?;
-        let unusable = |bad: Bad| match bad {
-            Bad::Version { .. } | Bad::Unknown => {
-                Unusable::Newer(Newer::new(format!("the snapshot {name}"), bad))
-            }
-            Bad::Head | Bad::Length | Bad::Hash => Unusable::Damaged(bad.to_string()),
-        };
-        Ok(read(&bytes).map_err(unusable).and_then(|(head, state)| {
-            if head.cluster != self.cluster {
-                return Err(Unusable::Foreign(format!(
-                    "it belongs to cluster {}. Either the data directory belongs to another \
-                     cluster, or the file was put there by mistake",
-                    head.cluster
-                )));
-            }
-            Ok((head.meta, state.to_vec()))
-        }))
+    pub fn load(&self, name: &str) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
+        load(self.files.open(name)?, name, self.cluster)
     }
 
     /// Sets a damaged file aside, replacing an earlier one of the same name.

@@ -5,7 +5,6 @@
 //! term cannot disturb anything; a chunk counts only where it fits; a snapshot that does not match
 //! its metadata is discarded as a whole.
 
-use super::boot::decode;
 use super::folder::{Folder, SYNC_BYTES, Unusable, new, staged};
 use crate::limits::SNAPSHOT_BYTES;
 use crate::wal::{Files, LogFile};
@@ -115,13 +114,13 @@ impl<F: Files> Incoming<F> {
     fn finish(&mut self, folder: &Folder<F>) -> std::io::Result<Result<Box<Store>, String>> {
         self.file.sync()?;
         let name = new(&staged(self.meta.last));
-        let read = folder.read(&name)?.and_then(|(meta, state)| {
+        let read = folder.load(&name)?.and_then(|(meta, store)| {
             if meta != self.meta {
                 return Err(Unusable::Damaged(
                     "its file describes another snapshot".to_string(),
                 ));
             }
-            decode(&meta, &state)
+            Ok(store)
         });
         match read {
             Ok(store) => {

@@ -76,6 +76,16 @@ pub trait LogFile: Send + 'static {
     /// See [`Files::names`].
     fn read(&mut self) -> io::Result<Vec<u8>>;
 
+    /// Fills a buffer with the bytes at an offset.
+    ///
+    /// # Errors
+    /// See [`Files::names`]; or the file ends before the buffer is full.
+    fn read_at(&mut self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        let all = self.read()?;
+        let mut rest = all.get(offset as usize..).unwrap_or_default();
+        rest.read_exact(buffer)
+    }
+
     /// Writes all bytes at an offset; the file grows as needed.
     ///
     /// # Errors
@@ -246,6 +256,10 @@ impl LogFile for DiskFile {
         let mut bytes = Vec::new();
         self.cached()?.read_to_end(&mut bytes)?;
         Ok(bytes)
+    }
+
+    fn read_at(&mut self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        self.cached()?.read_exact_at(buffer, offset)
     }
 
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {

@@ -5,6 +5,7 @@ use super::{Files, Groups, LogFile, MAIN, State, WalError};
 use raftwerk_wire::record::Opening;
 use std::fs::File;
 use std::io::{self, Read};
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 /// What a log contains.
@@ -146,6 +147,10 @@ impl LogFile for ReadFile {
         let mut bytes = Vec::new();
         self.0.read_to_end(&mut bytes)?;
         Ok(bytes)
+    }
+
+    fn read_at(&mut self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        self.0.read_exact_at(buffer, offset)
     }
 
     fn write_at(&mut self, _: u64, _: &[u8]) -> io::Result<()> {

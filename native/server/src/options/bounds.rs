@@ -14,7 +14,7 @@ pub struct BoundOptions {
     #[arg(long, value_name = "SECONDS", value_parser = within::<u64>(units::seconds, 0..=31_536_000))]
     pub history_seconds: Option<u64>,
     /// Memory for the past revisions of `main`, and of each range; beyond it they go before their time.
-    /// They get less when the keys come near --quota-bytes or 4GiB [default: 512MiB].
+    /// They get less when the keys come near --quota-bytes or 8GiB [default: 512MiB].
     // A snapshot has to hold the history beside the keys.
     #[arg(long, value_name = "BYTES", value_parser = within::<u64>(units::bytes, 1..=2 << 30))]
     pub history_bytes: Option<u64>,
@@ -63,9 +63,9 @@ mod tests {
     #[test]
     fn the_ceiling_of_the_history_is_the_lower_of_quota_and_snapshot_limit() {
         let mut options = BoundOptions::default();
-        let quotas = [None, Some(8 << 30), Some(2 << 30)];
+        let quotas = [None, Some(9 << 30), Some(2 << 30)];
         let ceilings = quotas.map(|quota| options.retention(quota).ceiling >> 30);
-        assert_eq!(ceilings, [4, 4, 2]);
+        assert_eq!(ceilings, [8, 8, 2]);
         (options.history_seconds, options.history_bytes) = (Some(0), Some(7));
         let (time, bytes, ceiling) = (None, 7, 1 << 30);
         assert_eq!(
