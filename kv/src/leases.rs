@@ -77,7 +77,7 @@ impl Leases {
     }
 
     /// The keys under a lease, in ascending order.
-    pub fn keys(&self, id: i64) -> impl Iterator<Item = &Payload> {
+    pub fn keys(&self, id: i64) -> impl ExactSizeIterator<Item = &Payload> {
         let first = self
             .0
             .rank(|(lease, key)| *lease < id || (*lease == id && key.is_empty()));

@@ -71,6 +71,6 @@ pub use limits::{
 };
 pub use range::{Keys, Order, Range, RangeResult};
 pub use session::SessionInfo;
-pub use store::{COMPACTION_STEP, Page, Store};
+pub use store::{COMPACTION_STEP, DecodedEntry, Page, Store};
 pub use transaction::{Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction};
 pub use watch::{Event, Update, Watch, Watchers};

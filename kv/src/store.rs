@@ -5,15 +5,18 @@
 //!
 //! Guarantees: equal sequences of `apply` give equal stores; every entry gets an answer.
 //!
-//! `read` has the reads, `transaction` the transactions, and `compaction` forgets the past.
+//! `read` has the reads, `transaction` the transactions, `compaction` forgets the past, and
+//! `work` tells beforehand whether an entry takes long.
 
 mod compaction;
 mod read;
 mod records;
 mod transaction;
+mod work;
 
 pub use compaction::COMPACTION_STEP;
 pub use read::Page;
+pub use work::DecodedEntry;
 
 use std::hash::{Hash, Hasher};
 
@@ -108,6 +111,12 @@ impl Store {
     /// never reads a clock. Indexes may have gaps, since not every entry of the log is for the
     /// store, but they must ascend. Anything else is a bug of the host, and panics.
     pub fn apply(&mut self, index: u64, stamp: u64, entry: &[u8]) -> Answer {
+        self.apply_decoded(index, stamp, DecodedEntry::new(entry))
+    }
+
+    /// The same for an entry that the host has looked at.
+    pub fn apply_decoded(&mut self, index: u64, stamp: u64, decoded: DecodedEntry) -> Answer {
+        let DecodedEntry { entry, request } = decoded;
         assert!(
             index > self.applied,
             "entry {index} cannot follow entry {}",
@@ -115,7 +124,7 @@ impl Store {
         );
         self.applied = index;
         self.time = self.time.max(stamp);
-        let answer = match Request::decode_with_detail(entry) {
+        let answer = match request {
             Ok((request, detail)) => {
                 if Request::version_of(entry) >= TRANSACTION_VERSION {
                     self.keep_versions();
@@ -368,13 +377,18 @@ impl Store {
     /// Removes a key; returns its previous state.
     pub(crate) fn delete(&mut self, batch: &mut Batch, key: &Payload) -> Option<KeyValue> {
         let removed = self.keys.remove(key)?;
+        self.note_removal(batch, &removed);
+        Some(removed)
+    }
+
+    /// Brings everything else in line with a key that was taken out of `keys`.
+    fn note_removal(&mut self, batch: &mut Batch, removed: &KeyValue) {
         self.revision = batch.revision;
         batch
             .changes
             .push(KeyChange::new(removed.key.clone(), None));
-        self.leases.hold(key, removed.lease, 0);
-        self.keep(Some(&removed), true);
-        Some(removed)
+        self.leases.hold(&removed.key, removed.lease, 0);
+        self.keep(Some(removed), true);
     }
 
     /// Keeps the version of a key that this revision has replaced or removed.

@@ -160,6 +160,11 @@ impl Versions {
         self.bytes
     }
 
+    /// How many changes are kept.
+    pub fn changes(&self) -> usize {
+        self.changes
+    }
+
     /// The memory that a compaction at the newest revision would free, about.
     pub fn memory(&self) -> u64 {
         let oldest = self.revisions.first();

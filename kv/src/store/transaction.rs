@@ -4,7 +4,6 @@
 
 use super::{Batch, Store};
 use crate::answer::{Answer, KeyValue, StoreError};
-use crate::command::Payload;
 use crate::range::{Keys, Range, RangeResult};
 use crate::transaction::{Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction};
 
@@ -137,15 +136,16 @@ impl Store {
     }
 
     fn remove(&mut self, batch: &mut Batch, keys: &Keys, previous: bool) -> OperationAnswer {
-        let found: Vec<Payload> = self.items(keys).map(|item| item.key.clone()).collect();
-        let mut removed = Vec::new();
-        for key in &found {
-            let item = self.delete(batch, key);
-            removed.extend(item.filter(|_| previous));
+        let first = self.keys.rank(|key| keys.begins_after(key));
+        let (count, mut removed) = (self.items(keys).len(), Vec::new());
+        for _ in 0..count {
+            let item = self.keys.remove_at(first);
+            self.note_removal(batch, &item);
+            removed.extend(previous.then_some(item));
         }
         OperationAnswer::Deleted {
             revision: self.revision,
-            count: found.len() as u64,
+            count: count as u64,
             previous: removed,
         }
     }

@@ -60,6 +60,11 @@ impl<T: Row> Parts<T> {
     where
         T::Key: Borrow<Q>,
     {
+        // The tables of the past have no hints, and mostly grow at their end.
+        let is_last = |last: &T| key.bytes().is_none() && last.key().borrow() < key;
+        if self.last().is_some_and(is_last) {
+            return Err(self.len());
+        }
         let hinted = key.bytes().and_then(|key| self.candidates(key));
         let Range { start, end } = hinted.unwrap_or(0..self.len());
         let found = self[start..end].binary_search_by(|part| part.key().borrow().cmp(key));

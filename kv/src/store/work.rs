@@ -1,0 +1,146 @@
+//! How much work an entry is, before it is applied.
+//!
+//! A short entry can concern any number of keys: a deletion of an interval, the end of a lease, a
+//! compaction. A host that must stay responsive applies such an entry to a clone on another thread.
+
+use super::{Past, Store};
+use crate::codec::DecodeError;
+use crate::command::{Command, Detail, Request};
+use crate::import::ImportStep;
+use crate::range::Keys;
+use crate::transaction::{Operation, Transaction};
+
+/// An entry with its request, so that it is decoded only once.
+#[derive(Debug)]
+pub struct DecodedEntry<'a> {
+    pub(super) entry: &'a [u8],
+    pub(super) request: Result<(Request, Detail), DecodeError>,
+}
+
+impl<'a> DecodedEntry<'a> {
+    /// Decodes an entry. If that fails, the store answers [`crate::Answer::Malformed`].
+    pub fn new(entry: &'a [u8]) -> Self {
+        let request = Request::decode_with_detail(entry);
+        Self { entry, request }
+    }
+}
+
+impl Store {
+    /// Whether an entry may touch more than this many keys or past changes. Finding that out takes
+    /// far less time than touching them.
+    pub fn touches_more_than(&self, entry: &DecodedEntry, limit: u64) -> bool {
+        let Ok((request, _)) = &entry.request else {
+            return false;
+        };
+        let touched = match &request.command {
+            Command::Transaction(transaction) => self.touched_by(transaction),
+            Command::RevokeLeases { leases } => {
+                let keys = |lease: &i64| self.leases.keys(*lease).len() as u64;
+                leases.iter().map(keys).sum()
+            }
+            Command::Compact { revision } => self.changes_up_to(*revision, limit),
+            Command::Import {
+                step: ImportStep::Finish { .. },
+                ..
+            } => self.past_changes(),
+            Command::Import {
+                step: ImportStep::Begin | ImportStep::Abort,
+                ..
+            } => self.staged().map_or(0, |staged| staged.keys.len() as u64),
+            _ => 0,
+        };
+        touched > limit
+    }
+
+    /// Counts both branches, since the comparisons may be the expensive part.
+    fn touched_by(&self, transaction: &Transaction) -> u64 {
+        let compares = transaction.compares.iter();
+        let compared: u64 = compares.map(|one| self.keys_in(&one.keys)).sum();
+        let operations = transaction.success.iter().chain(&transaction.failure);
+        let touched = operations.map(|operation| match operation {
+            Operation::Put(_) => 1,
+            Operation::Delete { keys, .. } => self.keys_in(keys),
+            Operation::Range(range) if range.revision == 0 => self.keys_in(&range.keys),
+            Operation::Range(range) => self.keys_in(&range.keys) + self.past_keys_in(&range.keys),
+            Operation::Transaction(inner) => self.touched_by(inner),
+        });
+        compared + touched.sum::<u64>()
+    }
+
+    fn keys_in(&self, keys: &Keys) -> u64 {
+        match keys {
+            Keys::One(_) => 1,
+            _ => self.items(keys).len() as u64,
+        }
+    }
+
+    fn past_keys_in(&self, keys: &Keys) -> u64 {
+        match &self.past {
+            Past::Changes(_) => 0,
+            Past::Versions(versions) => versions.at(keys, 0).most_steps() as u64,
+        }
+    }
+
+    fn past_changes(&self) -> u64 {
+        match &self.past {
+            Past::Changes(_) => 0,
+            Past::Versions(versions) => versions.changes() as u64,
+        }
+    }
+
+    /// The changes that are kept up to a revision. It stops counting above `limit`.
+    fn changes_up_to(&self, revision: u64, limit: u64) -> u64 {
+        let Past::Versions(versions) = &self.past else {
+            return 0;
+        };
+        let mut changes = 0;
+        for one in versions.after(0) {
+            if one.number > revision || changes > limit {
+                break;
+            }
+            changes += one.changes.len() as u64;
+        }
+        changes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transaction::Put;
+
+    fn transaction(success: Vec<Operation>) -> Command {
+        Command::Transaction(Transaction {
+            compares: Vec::new(),
+            success,
+            failure: Vec::new(),
+        })
+    }
+
+    #[test]
+    fn deletions_the_end_of_a_lease_and_compactions_count_their_keys() {
+        let encoded = |command| Request::from(command).encode();
+        let put = |key: u8| {
+            Operation::Put(Put {
+                key: [b'k', key].into(),
+                value: Some([].into()),
+                lease: Some(7),
+                previous: false,
+            })
+        };
+        let mut store = Store::new();
+        let (lease, seconds) = (7, 10);
+        store.apply(1, 0, &encoded(Command::GrantLease { lease, seconds }));
+        store.apply(2, 0, &encoded(transaction((0..20).map(put).collect())));
+        let (keys, previous) = (Keys::prefix(b"k"), false);
+        for command in [
+            transaction(vec![Operation::Delete { keys, previous }]),
+            Command::RevokeLeases { leases: vec![7] },
+            Command::Compact { revision: 2 },
+        ] {
+            let entry = encoded(command);
+            let entry = DecodedEntry::new(&entry);
+            assert!(store.touches_more_than(&entry, 19) && !store.touches_more_than(&entry, 20));
+        }
+    }
+}
