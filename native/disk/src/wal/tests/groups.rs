@@ -383,6 +383,35 @@ fn a_quiet_group_and_a_destroyed_replica_do_not_keep_the_log_from_being_trimmed(
 }
 
 #[test]
+fn a_quiet_group_with_too_many_entries_for_a_copy_needs_a_snapshot() {
+    let sizes = Sizes {
+        segment: 1 << 10,
+        ..ONE_FILE
+    };
+    let (mut wal, _) = open(&MemFiles::default(), sizes).expect("a new log");
+    wal.set_replica(1, Replica::default(), vec![])
+        .expect("no fault");
+    let text = "x".repeat(1 << 20);
+    let kept = (1..=64).map(|index| entry(1, index, &text)).collect();
+    wal.append(&[(1, write(Some(1), None, kept))])
+        .expect("no fault");
+    for index in 1..=66 {
+        assert!(index > 60 || wal.needs_snapshot().is_none());
+        let next = Write {
+            trim_to: Some(Index(index - 1)),
+            ..write(Some(1), None, vec![entry(1, index, &text)])
+        };
+        append(&mut wal, &[next]).expect("no fault");
+    }
+    let last = Write {
+        trim_to: Some(Index(66)),
+        ..write(None, None, Vec::new())
+    };
+    append(&mut wal, &[last]).expect("no fault");
+    assert_eq!(wal.needs_snapshot(), Some(1));
+}
+
+#[test]
 fn d7_a_copy_of_several_records_waits_until_it_fits_on_the_disk() {
     let files = MemFiles::default();
     let sizes = Sizes {
