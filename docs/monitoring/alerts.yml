@@ -29,6 +29,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a full disk and uses its reserve. Free some space."
 
+      - alert: RaftwerkMemoryFull
+        expr: raftwerk_memory_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has no memory for more data. Delete keys and compact, or give it more."
+
       - alert: RaftwerkAlarm
         expr: raftwerk_alarms > 0
         labels: { severity: critical }

@@ -232,6 +232,9 @@ pub struct Status {
     /// Its disk is full: as leader it takes no writes of clients.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_full: bool,
+    /// Its memory is full: the cluster takes no more data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub memory_full: bool,
     /// Its data directory was removed or renamed while it runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_gone: bool,

@@ -126,7 +126,7 @@ kinds! {
     Damaged = 503 "damaged": "The write was damaged in memory.",
     Starting = 503 "starting": "The node does not know yet what is committed.",
     Unhealthy = 503 "unhealthy": "The event loop does not answer.",
-    NoSpace = 503 "no_space": "The disk is full, or the quota is reached.",
+    NoSpace = 503 "no_space": "The disk or the memory is full, or the quota is reached.",
     Corrupt = 503 "corrupt": "The alarm CORRUPT is raised.",
     Restoring = 503 "restoring": "A backup is being restored, so nothing can be written.",
     Fenced = 503 "fenced": "The node has stopped because of an error.",

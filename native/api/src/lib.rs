@@ -56,6 +56,7 @@ pub mod limits;
 mod local_node;
 pub mod login;
 mod members;
+mod memory_alarm;
 mod observe;
 mod older_versions;
 mod openapi;
@@ -281,6 +282,7 @@ impl Api {
             () = etcd::keep_member_list(main, &self.profile) => {}
             () = self.sampler.keep_figures() => {}
             () = backup::keep_schedule(&self.groups) => {}
+            () = memory_alarm::keep(main) => {}
             () = dns::serve(main, dns) => {}
         }
     }

@@ -6,6 +6,9 @@ use std::time::Duration;
 /// Bytes that are read from a peer at a time. The library fills them with zeros before each read.
 pub const PEER_READ_BYTES: usize = 16 << 10;
 
+/// Time between two measurements of the resident memory.
+pub(crate) const MEMORY_PAUSE: Duration = Duration::from_millis(100);
+
 /// A subscriber that does not take a batch within this time is dropped.
 pub(crate) const OBSERVE_WRITE: Duration = Duration::from_secs(5);
 

@@ -17,6 +17,7 @@ use raftwerk_wire::client::MemberStatus;
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::ranges::LeaderReport;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// See the module.
 pub struct LocalNode {
@@ -35,6 +36,9 @@ pub struct LocalNode {
     pub machine: Arc<SharedNode>,
     pub phases: Stages,
     pub quota_bytes: Option<u64>,
+    /// The memory that it may use, and whether that is full.
+    pub memory_bytes: Option<u64>,
+    pub memory_full: AtomicBool,
     /// The warning of a node that is open to other machines: without users, and with them.
     unguarded: [Option<String>; 2],
     pool: ConnectionPool,
@@ -54,6 +58,8 @@ impl LocalNode {
             }),
             pins: Arc::default(),
             quota_bytes: options.quota_bytes,
+            memory_bytes: options.memory_bytes,
+            memory_full: AtomicBool::new(false),
             unguarded: options.unguarded.clone(),
             pool: ConnectionPool::new(shared.peers.client.clone()),
             own_url: options.own_url.clone(),
@@ -62,6 +68,11 @@ impl LocalNode {
             machine: Arc::clone(&shared.node),
             phases: shared.phases.clone(),
         }
+    }
+
+    /// Whether it has no memory for more data.
+    pub fn is_memory_full(&self) -> bool {
+        self.memory_full.load(Relaxed)
     }
 
     /// The address of any node.

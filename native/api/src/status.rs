@@ -24,6 +24,7 @@ pub async fn cluster(State(main): State<Arc<Group>>) -> Answer {
     let mut status = main.status().await?;
     status.outside = main.node.peers.outside().map(|why| why.to_string());
     status.disk_full = main.local().inbox.progress().is_disk_full();
+    status.memory_full = main.node.is_memory_full();
     status.unguarded = main.node.unguarded();
     let tls = main.node.peers.client.certificates();
     status.expiring = tls.map(Tls::expiring).unwrap_or_default();
@@ -79,6 +80,12 @@ pub async fn metrics(
         "Alarms of the cluster that are not disarmed",
         alarms,
     ));
+    if let Some(limit) = main.node.memory_bytes {
+        let help = "Memory that the node may use";
+        gauges.push(("memory_limit_bytes", help, limit as usize));
+    }
+    let help = "1 while the node has no memory for more data";
+    gauges.push(("memory_full", help, main.node.is_memory_full().into()));
     gauges.extend(main.node.backups.as_ref().map(|backups| backups.age()));
     if let Some(tls) = main.node.peers.client.certificates() {
         let help = "Files of certificates that have to be renewed";

@@ -15,6 +15,7 @@
 //! | `observe`, `past`    | its events for the page, as they happen and for ten minutes |
 //! | `metrics`, `figures` | its numbers, for Prometheus and for the console             |
 //! | `members`            | the members as a status lists them                          |
+//! | `memory`             | the memory that the node may use, and whether it is full    |
 //! | `clock`, `error`     | the time that all parts share, and why a node has to stop   |
 
 pub mod clock;
@@ -24,6 +25,7 @@ pub mod inbox;
 pub mod leadership;
 pub mod limits;
 pub mod members;
+pub mod memory;
 pub mod metrics;
 pub mod node;
 pub mod observe;

@@ -1,4 +1,4 @@
-//! A disk that runs full, in a cluster.
+//! A disk or a memory that runs full, in a cluster.
 
 use super::faults::metric;
 use super::rig::{Rig, number};
@@ -24,4 +24,32 @@ async fn d7_a_follower_without_space_passes_writes_on() {
     assert_eq!(put.status, 200, "{:?}", put.body);
     assert_ne!(number(&put, "raftwerk-node"), 3, "who leads did it");
     assert_eq!(rig.get(3, "key").await.body, "value");
+}
+
+/// A follower applies whatever its leader commits, so the whole cluster has to refuse data.
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_memory_makes_all_refuse_data_but_not_deletions() {
+    let mut rig = Rig::started(3).await;
+    rig.stop(3).await;
+    rig.leader().await;
+    let is_written = async || rig.put(1, "key", b"value").await.status == 200;
+    wait_for("a key is written", is_written).await;
+    let mut full = rig.options(3);
+    full.bounds.memory_bytes = Some(1 << 20);
+    rig.start_with(full).expect("it starts");
+    let is_raised = async || metric(&rig, 1, "raftwerk_alarms").await == 1;
+    wait_for("the alarm is raised", is_raised).await;
+    assert_eq!(metric(&rig, 3, "raftwerk_memory_full").await, 1);
+    assert!(rig.status(3).await.memory_full && !rig.status(1).await.memory_full);
+    let refused = rig.put(1, "more", b"value").await;
+    assert_eq!(refused.status, 503);
+    assert!(String::from_utf8_lossy(&refused.body).contains("memory of a node is full"));
+    let deletes = async || {
+        let deleted = rig
+            .send(1, hyper::Method::DELETE, "/v1/kv/key", &[], b"")
+            .await;
+        deleted.is_ok_and(|deleted| deleted.status == 200)
+    };
+    wait_for("a deletion is executed", deletes).await;
 }

@@ -264,7 +264,7 @@ fn of_figures(figures: &Figures) -> Vec<Finding> {
     for alarm in &figures.alarms {
         let (effect, remedy) = match alarm.as_str() {
             "NOSPACE" => (
-                "the store is at its quota and takes no more data",
+                "the quota or a node's memory is full, so the store takes no more data",
                 MAKE_ROOM,
             ),
             _ => (

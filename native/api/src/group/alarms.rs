@@ -1,7 +1,7 @@
 //! The quota and the alarms of etcd, which hold for the writes of every API.
 //!
 //! The node that a client asks checks them before it proposes, so concurrent writes may exceed the
-//! quota a little. An alarm stays until an operator disarms it.
+//! quota a little. Its alarm stays until an operator disarms it. `memory_alarm` raises the same alarm.
 
 use super::Group;
 use raftwerk_kv::{Command, ImportStep, Operation, Request, Transaction};
@@ -9,8 +9,8 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_node::settings::{Alarm, Settings};
 use raftwerk_wire::problem::ErrorKind;
 
-const FULL: &str = "the store has reached --quota-bytes. Nothing was done. Delete keys, then run \
-                    `etcdctl compaction REVISION` and `etcdctl alarm disarm`";
+const FULL: &str = "the store has reached --quota-bytes, or the memory of a node is full. Nothing was \
+                    done. Delete keys, then run `etcdctl compaction REVISION` and `etcdctl alarm disarm`";
 
 const CORRUPT: &str = "an operator has raised the alarm CORRUPT. Nothing was done; \
                        `etcdctl alarm disarm` allows writes again";
@@ -32,11 +32,12 @@ impl Group {
                 .map_or(0, |own| own.inbox.progress().bytes())
         };
         let exceeds = |quota| used() + request.len() as u64 > quota;
-        let full = raised(Alarm::NoSpace) || self.node.quota_bytes.is_some_and(exceeds);
+        let above_quota = self.node.quota_bytes.is_some_and(exceeds);
+        let full = raised(Alarm::NoSpace) || above_quota || self.node.is_memory_full();
         if !full || !Request::decode(request).is_ok_and(|request| adds_data(&request.command)) {
             return Ok(());
         }
-        if !raised(Alarm::NoSpace) {
+        if above_quota && !raised(Alarm::NoSpace) {
             let raise = |settings: &mut Settings| {
                 Ok::<_, ApiError>(settings.alarms.insert((self.node.id, Alarm::NoSpace)))
             };

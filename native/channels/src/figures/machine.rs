@@ -1,5 +1,6 @@
 //! What a node takes of its machine. These calls may block; a size that cannot be found is 0.
 
+use crate::memory::resident_memory;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -38,12 +39,4 @@ fn used(folder: &Path, depth: u8) -> u64 {
         Err(_) => 0,
     });
     sizes.sum()
-}
-
-/// Resident memory of this process, in bytes. Only Linux has this file.
-pub(crate) fn resident_memory() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let (_, rest) = status.split_once("VmRSS:")?;
-    let kibibytes: u64 = rest.split_whitespace().next()?.parse().ok()?;
-    Some(kibibytes << 10)
 }

@@ -5,7 +5,7 @@ use super::Metrics;
 use super::durations::{Durations, Histogram};
 use super::tally::Tally;
 use super::text::{Counts, Labels, SYNCS, Scrape, gauge};
-use crate::figures::machine::resident_memory;
+use crate::memory::resident_memory;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::registry::Registry;
 use raftwerk_kv::{Answer, OperationAnswer};

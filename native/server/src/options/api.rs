@@ -21,6 +21,7 @@ impl NodeOptions {
             lease_reads: self.lease_reads,
             enable_chaos: self.enable_chaos,
             quota_bytes: self.quota_bytes,
+            memory_bytes: self.bounds.memory(),
             backups: self.backups.clone(),
             request_limits: self.bounds.request_limits(),
             token_seconds: self.token_seconds,

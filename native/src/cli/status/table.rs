@@ -110,6 +110,12 @@ impl Row {
             remarks
                 .push("its disk is full, so it refuses writes as leader: free some space".into());
         }
+        if report.memory_full {
+            remarks.push(
+                "its memory is full, so the cluster takes no more data: delete keys and compact"
+                    .into(),
+            );
+        }
         if report.disk_gone {
             remarks.push(
                 "its data directory was deleted or renamed: what it acknowledges is lost when it stops".into(),
