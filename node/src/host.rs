@@ -4,7 +4,7 @@ use crate::retention::{CompactionCause, Retention};
 use crate::settings::Settings;
 use crate::watches::OpenWatches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Span, Ticket};
-use raftwerk_kv::{Answer, Store};
+use raftwerk_kv::{Answer, DecodedEntry, Store};
 use std::ops::DerefMut;
 use std::sync::Arc;
 
@@ -137,6 +137,31 @@ pub trait Host {
 
     /// A watch has something new to read.
     fn wake(&mut self, _reader: Self::Reader) {}
+
+    /// Frees copies of the store from before a compaction, which may take long.
+    fn free(&mut self, _stores: Vec<Arc<Store>>) {}
+
+    /// Whether this command can be executed at once. If it would take long, the host may begin to execute
+    /// it on a clone of the store. The replica stops before the command, and asks again when it next applies.
+    fn can_execute(
+        &mut self,
+        _store: &Store,
+        _index: u64,
+        _command: &Payload,
+        _entry: &DecodedEntry,
+    ) -> bool {
+        true
+    }
+
+    /// Whether the replica waits for such a command.
+    fn is_executing(&self) -> bool {
+        false
+    }
+
+    /// Executes a command, or replaces the store by the clone that has executed it.
+    fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
+        store.apply_decoded(index, 0, entry)
+    }
 
     /// The store has executed a command.
     fn applied(&mut self, _store: &Store, _command: &[u8], _answer: &Answer) {}

@@ -214,7 +214,10 @@ impl<C> Replica<C> {
         }
         if host.has_leases() {
             self.count_leases(now);
-            self.end_leases(now, host);
+            // Renewals wait for the store, so meanwhile a lease would end although its client is there.
+            if !host.is_executing() {
+                self.end_leases(now, host);
+            }
         }
         if host.may_compact() {
             self.compact(now, host);

@@ -44,7 +44,8 @@ pub struct Published<R> {
     /// The readers that have something new to read.
     pub wake: Vec<R>,
     _replaced: Option<Arc<Store>>,
-    _expired: Vec<Arc<Store>>,
+    /// Copies from before a compaction that no reader needs any more.
+    pub expired: Vec<Arc<Store>>,
 }
 
 impl<R: Clone> OpenWatches<R> {
@@ -129,7 +130,7 @@ impl<R: Clone> OpenWatches<R> {
         Published {
             wake: due.map(|(reader, _)| reader.clone()).collect(),
             _replaced: copy.map(|copy| std::mem::replace(&mut self.store, Arc::new(copy))),
-            _expired: self.uncompacted.expire(store, all_quiet),
+            expired: self.uncompacted.expire(store, all_quiet),
         }
     }
 

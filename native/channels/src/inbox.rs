@@ -36,6 +36,8 @@ pub enum Urgent {
     },
     /// The snapshot thread reports.
     Snapshot(Report),
+    /// A clone of the store has executed a long command on another thread, with this answer.
+    Executed(Box<(raftwerk_kv::Store, raftwerk_kv::Answer)>),
     /// A snapshot was sent to a peer, or cannot be.
     Streamed {
         /// The peer.

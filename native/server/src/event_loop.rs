@@ -11,6 +11,7 @@
 mod callers;
 mod changes;
 mod host;
+mod long_command;
 mod snapshots;
 
 use crate::limits::RANGE_REPORTS;
@@ -18,6 +19,7 @@ use crate::publisher::Publisher;
 use crate::report;
 use callers::Caller;
 use host::ServerHost;
+use long_command::LongCommand;
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_channels::inbox::{Batch, Inbox, Urgent};
@@ -213,6 +215,8 @@ impl EventLoop {
                 self.snapshots.take(meta, self.replica.store().clone());
             }
         }
+        // After the watches have let go of the old store, so that they do not free it here.
+        self.host.long_command.tidy(self.replica.applied().0);
         let commit = self.replica.raft().view().commit();
         self.snapshots.committed(commit.0);
         self.stay_in_touch(now);
@@ -267,6 +271,7 @@ impl EventLoop {
                 }
                 self.input(now, Input::Streamed(to, lane, outcome));
             }
+            Urgent::Executed(done) => self.host.long_command = LongCommand::Done(done),
             Urgent::Forgot => self.input(now, Input::Forgot),
             Urgent::Ping(reply) => {
                 // A node that lost its data can still report that.
@@ -340,14 +345,16 @@ impl EventLoop {
             return true;
         }
         let to = self.replica.applicable();
-        if to <= self.replica.applied() {
+        let before = self.replica.applied();
+        if to <= before || matches!(self.host.long_command, LongCommand::Running) {
             return false;
         }
-        let last = self.replica.raft().entries(to, to).next();
-        let last = last.expect("what is handed out is in the log").id;
         self.replica.apply(now, to, &mut self.host);
-        if self.replica.halted().is_none() {
-            self.applied.reached(last);
+        let reached = self.replica.applied();
+        if reached > before {
+            let last = self.replica.raft().entries(reached, reached).next();
+            self.applied
+                .reached(last.expect("what is handed out is in the log").id);
         }
         true
     }

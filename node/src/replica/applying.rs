@@ -6,7 +6,7 @@ use crate::request::{AppliedWrite, WriteOutcome};
 use crate::settings::Settings;
 use crate::waiting::Stage;
 use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId, Time};
-use raftwerk_kv::{Answer, Store};
+use raftwerk_kv::{Answer, DecodedEntry, Store};
 use raftwerk_wire::entries::damaged;
 use std::sync::Arc;
 
@@ -23,11 +23,12 @@ impl<C> Replica<C> {
         self.applicable
     }
 
-    /// Applies the entries up to `to`, unless the replica halts at one of them.
+    /// Applies the entries up to `to`, unless the replica halts at one of them, or has to wait for
+    /// one ([`Host::can_execute`]).
     ///
     /// # Panics
     /// If `to` is not [`applicable`](Self::applicable), or a snapshot has to be installed first.
-    pub fn apply(&mut self, now: Time, to: Index, host: &mut impl Host) {
+    pub fn apply(&mut self, now: Time, mut to: Index, host: &mut impl Host) {
         assert!(to <= self.applicable && !self.is_installing());
         let entries = self.raft.entries(self.applied.next(), to);
         if let Some(entry) = damaged(entries.clone()) {
@@ -51,7 +52,12 @@ impl<C> Replica<C> {
                 let executed = command;
                 #[cfg(feature = "sabotage")]
                 let executed = &self.without_session(command);
-                let answer = execute(&mut self.store, index.0, executed, host);
+                let decoded = DecodedEntry::new(executed);
+                if !host.can_execute(&self.store, index.0, executed, &decoded) {
+                    to = index.prev();
+                    break;
+                }
+                let answer = execute(&mut self.store, index.0, executed, decoded, host);
                 host.applied(&self.store, command, &answer);
                 if matches!(answer, Answer::Malformed) {
                     self.halted = Some(Halt::Unreadable(entry.id));
@@ -92,17 +98,26 @@ impl<C> Replica<C> {
             for reader in published.wake {
                 host.wake(reader);
             }
+            if !published.expired.is_empty() {
+                host.free(published.expired);
+            }
         }
     }
 }
 
 /// Lets the store execute a command, and brings the watches and the settings up to date.
-fn execute(store: &mut Store, index: u64, command: &[u8], host: &mut impl Host) -> Answer {
+fn execute(
+    store: &mut Store,
+    index: u64,
+    command: &[u8],
+    decoded: DecodedEntry,
+    host: &mut impl Host,
+) -> Answer {
     if let Some(mut watches) = host.watches() {
         watches.prepare(store, index, command);
     }
     let before = Settings::revision_in(store);
-    let answer = store.apply(index, 0, command);
+    let answer = host.execute(store, index, decoded);
     if let Some(mut watches) = host.watches() {
         watches.note(store);
     }

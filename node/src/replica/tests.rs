@@ -18,6 +18,7 @@ use std::sync::Arc;
 struct TestHost {
     full: bool,
     settings: Arc<Settings>,
+    is_executing: bool,
 }
 
 impl Host for TestHost {
@@ -25,6 +26,20 @@ impl Host for TestHost {
 
     fn is_disk_full(&self) -> bool {
         self.full
+    }
+
+    fn can_execute(
+        &mut self,
+        _: &Store,
+        _: u64,
+        _: &Payload,
+        _: &raftwerk_kv::DecodedEntry,
+    ) -> bool {
+        !self.is_executing
+    }
+
+    fn is_executing(&self) -> bool {
+        self.is_executing
     }
 
     fn settings(&mut self) -> Option<&mut Arc<Settings>> {
@@ -441,6 +456,22 @@ fn a_damaged_write_is_not_taken() {
     assert_eq!(reply, Some(Reply::Write(WriteOutcome::Damaged)));
     assert_eq!(rig.replica.raft().view().last().index, Index(2));
     assert!(is_applied(&rig.ask(put())));
+}
+
+#[test]
+fn while_the_host_executes_a_command_the_log_goes_on_and_no_lease_ends() {
+    let mut rig = Rig::with_lease();
+    let applied = rig.replica.applied();
+    rig.host.is_executing = true;
+    assert_eq!(rig.ask(put()), None);
+    rig.now = rig.now + Span::millis(10_000);
+    assert_eq!(rig.ask(put()), None);
+    assert_eq!(rig.replica.applied(), applied);
+    assert_eq!(rig.replica.raft().view().commit().0, applied.0 + 2);
+    rig.host.is_executing = false;
+    assert!(is_applied(&rig.run()));
+    assert_eq!(rig.replica.store().revision(), 3);
+    assert_eq!(rig.replica.store().lease(7), None);
 }
 
 #[test]

@@ -1,10 +1,13 @@
 //! The node around a replica: its peers, its settings, its watches and its metrics.
 
 use super::Parts;
+use super::long_command::LongCommand;
+use crate::limits::KEYS_ON_THE_LOOP;
+use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
-use raftwerk_kv::{Answer, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
+use raftwerk_kv::{Answer, DecodedEntry, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
 use raftwerk_node::settings::Settings;
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{Accepted, CompactionCause, Host};
@@ -24,6 +27,8 @@ pub(super) struct ServerHost {
     peers: Arc<Peers>,
     metrics: Arc<Metrics>,
     pub watches: Watches,
+    inbox: Arc<Inbox>,
+    pub long_command: LongCommand,
     pub disk_full: bool,
     /// In `main`: the settings of the store, which decide what it executes.
     pub settings: Option<Arc<Settings>>,
@@ -40,6 +45,8 @@ impl ServerHost {
             peers: Arc::clone(&parts.peers),
             metrics: Arc::clone(&parts.metrics),
             watches: parts.inbox.progress().watches().clone(),
+            inbox: Arc::clone(&parts.inbox),
+            long_command: LongCommand::None,
             disk_full: false,
             settings: (parts.group == 0).then(|| Arc::new(Settings::of(&parts.store))),
             revision: parts.store.revision(),
@@ -101,6 +108,32 @@ impl Host for ServerHost {
         self.peers.in_common_form(command, members, format)
     }
 
+    fn can_execute(
+        &mut self,
+        store: &Store,
+        index: u64,
+        command: &Payload,
+        entry: &DecodedEntry,
+    ) -> bool {
+        if self.long_command.is_done(index) || !store.touches_more_than(entry, KEYS_ON_THE_LOOP) {
+            return true;
+        }
+        self.long_command.begin(store, index, command, &self.inbox);
+        false
+    }
+
+    fn is_executing(&self) -> bool {
+        matches!(
+            self.long_command,
+            LongCommand::Running | LongCommand::Done(_)
+        )
+    }
+
+    fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
+        let finished = self.long_command.finish(store, index);
+        finished.unwrap_or_else(|| store.apply_decoded(index, 0, entry))
+    }
+
     fn accepted(&mut self, _: &Raft, _: Ticket, what: Accepted) {
         if what == Accepted::Write {
             self.metrics.proposals.inc();
@@ -119,6 +152,10 @@ impl Host for ServerHost {
 
     fn wake(&mut self, reader: Arc<Notify>) {
         reader.notify_one();
+    }
+
+    fn free(&mut self, stores: Vec<Arc<Store>>) {
+        tokio::task::spawn_blocking(move || drop(stores));
     }
 
     fn applied(&mut self, store: &Store, _: &[u8], answer: &Answer) {

@@ -2,6 +2,7 @@
 
 mod damage;
 mod disk;
+mod long_command;
 mod rig;
 
 use super::*;

@@ -161,10 +161,14 @@ pub fn start_with(command: Option<Payload>) -> Rig {
 impl Rig {
     /// Writes until the node leads and takes it.
     pub fn put(&self, value: &str) -> WriteOutcome {
+        self.write(Command::put("x", value))
+    }
+
+    /// The same for any command.
+    pub fn write(&self, command: Command) -> WriteOutcome {
+        let entry = raftwerk_kv::Request::from(command).encode();
         loop {
-            let command = raftwerk_kv::Request::from(Command::put("x", value))
-                .encode()
-                .into();
+            let command = entry.clone().into();
             let (reply, answer) = oneshot::channel();
             self.inbox
                 .request(Request::Write { command, reply })

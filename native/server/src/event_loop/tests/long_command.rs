@@ -1,0 +1,69 @@
+//! A command that is executed beside the loop.
+
+use super::*;
+use crate::limits::KEYS_ON_THE_LOOP;
+use raftwerk_kv::{Command, Keys, Operation, Put, Transaction};
+
+fn transaction(success: Vec<Operation>) -> Command {
+    Command::Transaction(Transaction {
+        compares: Vec::new(),
+        success,
+        failure: Vec::new(),
+    })
+}
+
+#[test]
+fn long_commands_and_the_writes_around_them_are_executed_once_and_in_order() {
+    let rig = start();
+    let put = |key: u64| {
+        Operation::Put(Put {
+            key: key.to_be_bytes().into(),
+            value: Some([].into()),
+            lease: Some(0),
+            previous: false,
+        })
+    };
+    let batches = KEYS_ON_THE_LOOP / 128 + 1;
+    for batch in 0..batches {
+        rig.write(transaction(
+            (128 * batch..128 * (batch + 1)).map(put).collect(),
+        ));
+    }
+    let (keys, previous, filled) = (Keys::all(), false, batches + 1);
+    let commands = [
+        Command::put("x", "before"),
+        transaction(vec![Operation::Delete { keys, previous }]),
+        Command::Compact {
+            revision: filled + 2,
+        },
+        Command::put("x", "after"),
+    ];
+    let answers = commands.map(|command| {
+        let command = raftwerk_kv::Request::from(command).encode().into();
+        let (reply, answer) = oneshot::channel();
+        rig.inbox
+            .request(Request::Write { command, reply })
+            .expect("room");
+        answer
+    });
+    let answers = answers.map(|answer| match answer.blocking_recv() {
+        Ok(WriteOutcome::Applied(write)) => write.answer,
+        other => panic!("{other:?}"),
+    });
+    let deleted = raftwerk_kv::OperationAnswer::Deleted {
+        revision: filled + 2,
+        count: 128 * batches + 1,
+        previous: Vec::new(),
+    };
+    assert!(matches!(&answers[1], Answer::Transaction { answers, .. } if *answers == [deleted]));
+    assert_eq!(
+        answers[2],
+        Answer::Compacted {
+            revision: filled + 2
+        }
+    );
+    let (revision, previous) = (filled + 3, None);
+    assert_eq!(answers[3], Answer::Put { revision, previous });
+    rig.inbox.urgent(Urgent::Stop);
+    rig.end().expect("a clean end");
+}
