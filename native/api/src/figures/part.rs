@@ -94,6 +94,11 @@ pub fn described(status: &Status) -> NodeFigures {
             format!("The disk of {name} is full."),
             "Free some space on it: as leader, the node refuses writes.",
         )
+    } else if status.memory_full {
+        (
+            format!("The memory of {name} is full."),
+            "Delete keys and compact, or give it more memory: the cluster takes no more data.",
+        )
     } else {
         Default::default()
     };

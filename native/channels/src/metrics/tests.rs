@@ -13,6 +13,7 @@ fn render(metrics: &Metrics) -> String {
             ("certificate_seconds_left", "Time", 9),
             ("backup_age_seconds", "Age", 0),
             ("alarms", "Alarms", 0),
+            ("memory_full", "Full", 0),
         ],
     })
 }
