@@ -11,8 +11,8 @@
 //! the state inside, the same holds in `kv/src/snapshot.rs`.
 //!
 //! Numbers are little-endian. The head says what the state covers and how long it is, with a hash
-//! over all of it. Guarantees: reading never panics, allocates at most a fixed multiple of the
-//! head, and returns a state only if every byte of it is there as it was written.
+//! over all of it. Guarantees: reading a head never panics, and allocates at most a fixed multiple
+//! of it.
 
 use crate::record::checksum;
 use raftwerk_core::{ClusterId, SnapshotMeta, StableHasher};
@@ -139,34 +139,6 @@ impl Head {
     }
 }
 
-/// Reads a whole file: its head, and the state if it is undamaged.
-///
-/// # Errors
-/// What is wrong with it.
-pub fn read(bytes: &[u8]) -> Result<(Head, &[u8]), Bad> {
-    let (head, start) = Head::read(bytes)?;
-    let state = &bytes[start..];
-    verify(&head.meta, state)?;
-    Ok((head, state))
-}
-
-/// Whether these are the bytes that a snapshot is said to have.
-///
-/// # Errors
-/// Why not.
-pub fn verify(meta: &SnapshotMeta, state: &[u8]) -> Result<(), Bad> {
-    if state.len() as u64 != meta.bytes {
-        return Err(Bad::Length);
-    }
-    let mut hash = Hash::default();
-    state.chunks(BLOCK).for_each(|block| hash.block(block));
-    if hash.finish() == meta.hash {
-        Ok(())
-    } else {
-        Err(Bad::Hash)
-    }
-}
-
 /// Says in a snapshot's meta how long its state is, and its hash.
 pub fn sign(meta: &mut SnapshotMeta, state: &[u8]) {
     let mut hash = Hash::default();
@@ -216,19 +188,20 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_comes_back_and_every_flip_and_cut_is_noticed() {
+    fn a_head_comes_back_and_every_flip_and_cut_is_noticed() {
         let good = file(b"the state");
-        let (head, state) = read(&good).expect("good");
-        assert_eq!((head.cluster, state), (ClusterId(7), &b"the state"[..]));
+        let (head, start) = Head::read(&good).expect("good");
+        assert_eq!(
+            (head.cluster, &good[start..]),
+            (ClusterId(7), &b"the state"[..])
+        );
         assert_eq!(head.meta.last, LogId::new(3, 40));
-        for at in 0..good.len() {
+        for at in 0..start {
             let mut bad = good.clone();
             bad[at] ^= 1 << (at % 8);
-            assert!(read(&bad).is_err(), "byte {at}");
-            assert!(read(&good[..at]).is_err(), "cut at {at}");
+            assert!(Head::read(&bad).is_err(), "byte {at}");
+            assert!(Head::read(&good[..at]).is_err(), "cut at {at}");
         }
-        let longer = [&good[..], &[0]].concat();
-        assert_eq!(read(&longer), Err(Bad::Length));
     }
 
     #[test]
@@ -236,14 +209,14 @@ mod tests {
         let mut head = Head::new(ClusterId(7), SnapshotMeta::default());
         head.format = 9;
         let bytes = head.encode().expect("short");
-        assert_eq!(read(&bytes), Err(Bad::Version { format: 9 }));
+        assert_eq!(Head::read(&bytes), Err(Bad::Version { format: 9 }));
     }
 
     proptest! {
         #[test]
         fn random_bytes_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
-            prop_assert!(read(&bytes).is_err());
-            let _ = read(&[&MAGIC[..], &bytes].concat());
+            prop_assert!(Head::read(&bytes).is_err());
+            let _ = Head::read(&[&MAGIC[..], &bytes].concat());
         }
     }
 }

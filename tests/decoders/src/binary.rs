@@ -8,7 +8,7 @@ use raftwerk_disk::older_versions;
 use raftwerk_kv::{Command, Request, Store};
 use raftwerk_wire::frame::{self, Incoming};
 use raftwerk_wire::record::{self, Change, HEADER_BYTES, Header, Kind, Record, Start};
-use raftwerk_wire::snapshot::{self, Head};
+use raftwerk_wire::snapshot::Head;
 
 /// A list makes room for as many entries as it claims and as there are bytes left: one entry in
 /// memory for a byte. Lists grow in place of an old one, and one may stand inside another.
@@ -114,9 +114,6 @@ pub fn snapshot(bytes: &[u8]) -> bool {
             Head::read(&again).as_ref(),
             Ok(&(head.clone(), again.len()))
         );
-    }
-    if let Ok((head, state)) = snapshot::read(bytes) {
-        assert_eq!(head.meta.bytes, state.len() as u64);
     }
     decoded[1].is_ok()
 }

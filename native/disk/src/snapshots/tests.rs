@@ -111,6 +111,32 @@ fn s4_the_newest_snapshot_counts_that_can_be_read_and_that_the_log_reaches() {
     assert_eq!(names.len(), 3, "what is damaged is left to who asked");
 }
 
+#[test]
+fn every_flip_and_cut_of_a_file_is_damage() {
+    let (files, name) = (MemFiles::default(), "2-1.snap");
+    write(&files, 1, 2).expect("no fault");
+    let good = files.bytes(name);
+    let is_damaged = |bytes: Vec<u8>| {
+        files.set_bytes(name, bytes);
+        let loaded = folder(&files).load(name).expect("no fault");
+        matches!(loaded, Err(folder::Unusable::Damaged(_)))
+    };
+    for at in 0..good.len() {
+        let mut bad = good.clone();
+        bad[at] ^= 1 << (at % 8);
+        assert!(is_damaged(bad) && is_damaged(good[..at].to_vec()), "{at}");
+    }
+    assert!(is_damaged([&good[..], &[0]].concat()) && !is_damaged(good));
+}
+
+#[test]
+fn a_state_of_several_blocks_is_loaded() {
+    let files = MemFiles::default();
+    write(&files, 1, 5_000).expect("no fault");
+    assert!(files.bytes("5000-1.snap").len() > 3 * Hash::BLOCK);
+    assert_eq!(started(&files, &log(0, None)), (Some(5_000), 0));
+}
+
 /// Snapshots of a newer version or another cluster are intact. They are neither used nor set aside,
 /// the message says what to do, and every file stays as it is.
 #[test]
