@@ -144,7 +144,11 @@ fn trimming_is_one_write_that_needs_no_sync() {
 
 #[test]
 fn a_long_log_is_trimmed_by_one_step_for_each_report_of_the_disk() {
-    let mut c = Cluster::with(1, |config| config.limits.retained_entries = 0);
+    let mut c = Cluster::with(1, |config| {
+        config.limits.retained_entries = 0;
+        config.limits.uncommitted_bytes = 4 << 20;
+        config.limits.snapshot_bytes = 64 << 20;
+    });
     c.elect(1);
     c.commit_all(1, &["x".repeat(500_000).as_str(); 40]);
     c.fast_disk = false;
