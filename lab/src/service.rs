@@ -1,6 +1,5 @@
 //! A storm of the service that the server offers: nodes run with its options, and clients use
-//! leases, locks, lists, watches, transactions and compaction. In some seeds the leaders compact, too,
-//! and in some the rights of a user change.
+//! leases, locks, lists, watches, transactions and compaction. In some seeds the leaders compact, too.
 //!
 //! | file        | content                                                                 |
 //! |-------------|-------------------------------------------------------------------------|
@@ -10,11 +9,9 @@
 //! | `lockers`   | clients that take a lock; `lock_calls`: their calls at the nodes        |
 //! | `watchers`  | clients that watch keys; `model`: what they and lists must get          |
 //! | `writers`   | clients that check what becomes of a write that is forwarded            |
-//! | `users`     | a user who writes and watches while its rights come and go              |
 //! | `forwarding`, `connections` | how the requests of owners and writers reach the leader |
 //! | `abandoned` | after healing: leases that nobody renews, while the leader changes      |
 //! | `cut_off`   | at last: no watch may stay open and silent at a node that is cut off    |
-//! | `on_ranges` | the same clients in the storm of ranges                                 |
 //!
 //! These clients are not interventions, so a failing seed replays but has no link.
 
@@ -27,11 +24,9 @@ mod leases;
 mod lock_calls;
 mod lockers;
 mod model;
-pub(crate) mod on_ranges;
 mod owners;
 #[cfg(test)]
 mod tests;
-mod users;
 mod watchers;
 mod writers;
 
@@ -44,7 +39,6 @@ use lockers::Lockers;
 use model::Model;
 use owners::Owner;
 use raftwerk_sim::{Churn, NodeEvent, Purpose, Setup, Stream, Watch, World};
-use users::Users;
 use watchers::Watchers;
 use writers::Writers;
 
@@ -71,15 +65,13 @@ pub(crate) fn play(world: &mut World, steps: u64) {
 }
 
 /// All clients, and what judges them.
-#[derive(Clone, Debug)]
 struct Clients {
-    /// `None` on a range, and once the random phase is over.
+    /// `None` once the random phase is over.
     commands: Option<Commands>,
     owners: Vec<Owner>,
     lockers: Lockers,
     watchers: Watchers,
     writers: Writers,
-    users: Users,
     forwarding: Forwarding,
     leases: LeaseJudge,
     model: Model,
@@ -94,7 +86,6 @@ impl Clients {
             lockers: Lockers::new(seed),
             watchers: Watchers::new(seed),
             writers: Writers::new(seed),
-            users: Users::new(seed),
             forwarding: Forwarding::new(seed),
             leases: LeaseJudge::default(),
             model: Model::default(),
@@ -103,7 +94,10 @@ impl Clients {
 
     fn play(&mut self, world: &mut World, steps: u64) {
         rage(world, steps, self);
-        self.rest(world);
+        self.commands = None;
+        self.forwarding.is_calm = true;
+        self.owners.iter_mut().for_each(Owner::rest);
+        self.lockers.rest(world);
         settle(world, self);
         if world.violation().is_none() {
             abandoned::play(world, self);
@@ -112,14 +106,6 @@ impl Clients {
             cut_off::play(world, self);
             world.check_everything();
         }
-    }
-
-    /// Ends the random phase.
-    fn rest(&mut self, world: &World) {
-        self.commands = None;
-        self.forwarding.is_calm = true;
-        self.owners.iter_mut().for_each(Owner::rest);
-        self.lockers.rest(world);
     }
 
     /// Passes on what the nodes have done.
@@ -143,7 +129,6 @@ impl Clients {
                 NodeEvent::Applied(entry, answer) => {
                     self.leases.applied(world, &store);
                     self.writers.applied(world, store.applied(), entry, answer);
-                    self.users.applied(world, entry, &store);
                 }
                 NodeEvent::Started => {
                     self.lockers.calls.lose(node);
@@ -163,24 +148,19 @@ impl Watch for Clients {
             return;
         }
         self.observe(world);
-        self.watchers.look(world, &self.model, &mut self.users);
+        self.watchers.look(world, &self.model);
         for owner in &mut self.owners {
             owner.look(world, &mut self.forwarding, &mut self.leases, &self.model);
         }
         if self.forwarding.look(world) {
             self.observe(world);
         }
-        for (client, response) in std::mem::take(&mut self.forwarding.responses) {
+        for (client, response) in self.forwarding.responses.drain(..) {
             match client {
                 Client::Owner(call) => {
                     self.owners[(call % OWNERS) as usize].responded(world, call, response);
                 }
                 Client::Writer(number) => self.writers.responded(world, number, &response),
-                Client::User(number) => {
-                    self.users
-                        .responded(world, &mut self.forwarding, number, &response);
-                }
-                Client::NoReply => {}
             }
         }
         self.lockers.look(world, self.leases.newest(), &self.model);
@@ -190,7 +170,6 @@ impl Watch for Clients {
         if let Some(commands) = &mut self.commands {
             commands.look(world);
             self.writers.look(world, &mut self.forwarding);
-            self.users.look(world, &mut self.forwarding);
         }
     }
 }

@@ -16,13 +16,10 @@ use raftwerk_wire::view::NodeCondition;
 pub(super) enum Client {
     Owner(u64),
     Writer(u64),
-    User(usize),
-    /// It does not look at the response.
-    NoReply,
 }
 
 /// A request as it arrives at a node.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Asked {
     pub client: Client,
     pub node: u64,
@@ -36,7 +33,7 @@ pub(super) struct Asked {
 }
 
 /// What the client is told.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) enum Response {
     /// The reply of this node, with its store.
     Served(u64, Reply, Box<Store>),
@@ -57,7 +54,7 @@ pub(super) struct ForwardCounts {
 }
 
 /// A request in progress.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Open {
     asked: Asked,
     retry: Retry<Outcome>,
@@ -67,7 +64,7 @@ struct Open {
 }
 
 /// The requests in progress at all nodes, and their connections.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Forwarding {
     pub counts: ForwardCounts,
     /// Nothing is lost any more.

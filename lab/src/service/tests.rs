@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
-    let mut totals = [0; 22];
+    let mut totals = [0; 19];
     for seed in 0..20 {
         let mut world = World::new(&setup(seed));
         let mut clients = Clients::new(&world);
@@ -29,42 +29,12 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
             watches.resumed,
             watches.compacted,
             watches.by_leaders,
-            clients.users.counts.written,
-            clients.users.counts.denied,
-            clients.users.counts.watches_ended,
             world.counts().installs,
             struck("freeze"),
             struck("disk hangs"),
             struck("disk low on space"),
         ];
         (0..counts.len()).for_each(|at| totals[at] += counts[at]);
-    }
-    assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
-}
-
-#[test]
-fn leases_locks_and_watches_go_on_while_a_range_moves() {
-    let mut totals = [0; 6];
-    for seed in [2, 9, 16] {
-        let (mut cluster, _) = crate::range_storm(seed).unwrap();
-        for group in on_ranges::groups(&cluster) {
-            let world = cluster.world_mut(group);
-            let installs = world.counts().installs;
-            // A range that was made during the healing has no clients.
-            let Some(clients) = world.onlooker().map(on_ranges::clients) else {
-                continue;
-            };
-            let (leases, watches) = (clients.leases.counts, clients.watchers.counts);
-            let counts = [
-                installs,
-                leases.promises,
-                leases.expired,
-                clients.lockers.granted,
-                watches.events,
-                watches.resumed,
-            ];
-            (0..counts.len()).for_each(|at| totals[at] += counts[at]);
-        }
     }
     assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
 }
