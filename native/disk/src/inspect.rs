@@ -149,6 +149,7 @@ pub fn inspect(path: &Path, shown: Option<RangeInclusive<u64>>) -> Result<Inspec
     all.log(&log);
     all.owner(path, &log);
     let snapshot = all.snapshots(path, &log)?;
+    all.name_ranges_from(log.main());
     let covered = snapshot.as_ref().map_or(Index(0), |meta| meta.last.index);
     let behind = log.main().entries.iter();
     let behind = behind.filter(|entry| entry.id.index > covered);
@@ -366,6 +367,9 @@ impl Inspected {
         for (name, last) in folder.candidates(log.installed).map_err(failed)? {
             match boot::load(&folder, &name, last).map_err(failed)? {
                 Ok((meta, store)) => {
+                    if let Some((_, settings)) = store.settings() {
+                        self.name_ranges(settings);
+                    }
                     all.push(Snapshot {
                         name,
                         last: meta.last.index.0,

@@ -375,13 +375,10 @@ impl EventLoop {
                 membership,
                 committed,
             } => {
-                let ids = |nodes: &[NodeId]| nodes.iter().map(|v| v.0).collect::<Vec<u64>>();
-                let (voters, learners) = (
-                    ids(&membership.members.voters),
-                    ids(&membership.members.learners),
-                );
+                let voters = self.nodes_of(&membership.members.voters);
+                let learners = self.nodes_of(&membership.members.learners);
                 let state = if committed { "committed" } else { "in force" };
-                info!("voters {voters:?}, learners {learners:?}, {state}");
+                info!("voters [{voters}], learners [{learners}], {state}");
             }
             // The map decides when the replica of a range is destroyed.
             Output::Removed => {}

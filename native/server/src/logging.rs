@@ -78,7 +78,7 @@ pub fn node(id: u64) -> Span {
     error_span!(parent: None, "node", node = id)
 }
 
-/// The span in which a node's replica of a range speaks. The ids in its lines are those of replicas.
+/// The span in which a node's replica of a range speaks.
 #[must_use]
 pub fn replica(node: u64, range: &str, replica: u64) -> Span {
     error_span!(parent: None, "replica", node, range, replica)

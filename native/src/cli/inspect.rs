@@ -206,12 +206,16 @@ fn shared(log: &Shared) -> Vec<String> {
     for one in &log.replicas {
         let vote = one.vote.map_or("nobody".to_string(), |id| id.to_string());
         let snapshot = one.snapshots.first().map_or(0, |newest| newest.last);
+        let group = match &one.range {
+            Some(range) => format!("range {range} (group {})", one.group),
+            None => format!("group {}", one.group),
+        };
         lines.push(format!(
-            "group {}, replica {}: term {}, vote for {vote}, log up to {}, snapshot up to {snapshot}",
-            one.group, one.id, one.term, one.last
+            "{group}, replica {}: term {}, vote for {vote}, log up to {}, snapshot up to {snapshot}",
+            one.id, one.term, one.last
         ));
         let lost = one.suspect.iter();
-        lines.extend(lost.map(|lost| format!("group {}, suspect: {lost}", one.group)));
+        lines.extend(lost.map(|lost| format!("{group}, suspect: {lost}")));
     }
     lines
 }

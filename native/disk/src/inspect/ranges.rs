@@ -4,7 +4,9 @@ use super::{EMPTIED, Inspected, Snapshot};
 use crate::identity::{cluster_of, snapshots_folder};
 use crate::wal::inspect::LogContent;
 use crate::wal::{MAIN, State};
-use raftwerk_core::ClusterId;
+use raftwerk_core::{ClusterId, EntryBody};
+use raftwerk_kv::{Command, Payload, Request};
+use raftwerk_node::settings::Settings;
 use raftwerk_wire::explain::suspicion;
 use serde::Serialize;
 use std::path::Path;
@@ -25,6 +27,8 @@ pub struct Shared {
 pub struct Replica {
     /// The group of the range.
     pub group: u32,
+    /// The name of the range, if the log or a snapshot of `main` has it.
+    pub range: Option<String>,
     /// Its id in that group.
     pub id: u64,
     /// Current term.
@@ -42,6 +46,37 @@ pub struct Replica {
 }
 
 impl Inspected {
+    /// Names the ranges after the settings in the log of `main`.
+    pub(super) fn name_ranges_from(&mut self, main: &State) {
+        if self.shared.is_none() {
+            return;
+        }
+        let mut newest: Option<(u64, Payload)> = None;
+        for entry in &main.entries {
+            if let EntryBody::Command(bytes) = &entry.body
+                && let Ok(request) = Request::decode(bytes)
+                && let Command::SetSettings { expect, value } = request.command
+                // Of two changes of the same settings, the store refuses the second.
+                && newest.as_ref().is_none_or(|(before, _)| *before < expect)
+            {
+                newest = Some((expect, value));
+            }
+        }
+        if let Some((_, settings)) = newest {
+            self.name_ranges(&settings);
+        }
+    }
+
+    /// Names the ranges that these settings know, and that have no name yet.
+    pub(super) fn name_ranges(&mut self, settings: &[u8]) {
+        let ranges = Settings::read(0, settings).ranges;
+        for replica in self.shared.iter_mut().flat_map(|log| &mut log.replicas) {
+            if let Some(range) = ranges.group(replica.group) {
+                replica.range.get_or_insert_with(|| range.name.clone());
+            }
+        }
+    }
+
     /// Lists the ranges in a log.
     pub(super) fn ranges(
         &mut self,
@@ -75,6 +110,7 @@ impl Inspected {
         }
         Ok(Replica {
             group,
+            range: None,
             id: state.replica.id,
             term: state.hard_state.term.0,
             vote: state.hard_state.vote.map(|replica| replica.0),

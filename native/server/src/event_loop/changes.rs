@@ -65,6 +65,15 @@ impl EventLoop {
         }
     }
 
+    /// The nodes of these members, for the log. The map may not know a replica that is gone or new.
+    pub(super) fn nodes_of(&self, members: &[NodeId]) -> String {
+        let node = |member: &NodeId| match self.peers.node_of(self.group, *member) {
+            0 => format!("replica {}", member.0),
+            node => node.to_string(),
+        };
+        Vec::from_iter(members.iter().map(node)).join(", ")
+    }
+
     /// In `main`: updates the set of nodes to connect to.
     pub(super) fn stay_in_touch(&mut self, now: Time) {
         let Some(peer_set) = &mut self.peer_set else {
