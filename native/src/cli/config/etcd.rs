@@ -212,9 +212,12 @@ fn has_id(identity: &Path, id: &str) -> bool {
 
 impl Given {
     fn translate(&self, name: &str, settings: &mut Settings) -> Result<(), String> {
-        let (value, written) = (self.value.as_str(), &self.written);
+        // etcd also takes `True`, which templates in Python write.
+        let mut switch = ["true", "false"].into_iter();
+        let switch = switch.find(|word| word.eq_ignore_ascii_case(&self.value));
+        let (value, written) = (switch.unwrap_or(&self.value), &self.written);
         match meaning(name).ok_or("this setting is unknown")? {
-            Meaning::Flag(ours) => self.set(settings, ours, value),
+            Meaning::Flag(ours) => self.set(settings, ours, &self.value),
             Meaning::Unneeded(usual, _) | Meaning::Refused(usual, _) if usual.contains(&value) => {
                 Ok(())
             }

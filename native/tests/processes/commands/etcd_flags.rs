@@ -172,6 +172,16 @@ fn a_retention_counts_hours_unless_it_has_a_unit_or_is_in_revisions() {
 }
 
 #[test]
+fn a_switch_of_etcd_may_have_capitals() {
+    let file =
+        "data-dir: d\nenable-v2: False\nclient-transport-security:\n  client-cert-auth: FALSE";
+    let (shown, warnings) = config("--config-file etcd.yml", &[], file);
+    assert!(shown.is_some() && warnings.is_empty(), "{warnings}");
+    let (_, why) = config("--data-dir d", &[("ETCD_CLIENT_CERT_AUTH", "True")], "");
+    assert!(why.contains("--client-ca"), "{why}");
+}
+
+#[test]
 fn no_setting_of_etcd_is_ignored_in_silence() {
     let allowed = "peer-transport-security:\n  allowed-cn: node";
     for (line, file, part) in [
