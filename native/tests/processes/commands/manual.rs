@@ -50,6 +50,43 @@ fn the_first_commands_work_when_they_are_pasted() {
     }
 }
 
+/// Only Linux has more loopback addresses than one.
+#[cfg(target_os = "linux")]
+#[test]
+fn the_first_real_cluster_has_tls_users_backups_and_alerts() {
+    const PAGE: &str = include_str!("../../../../docs/first-cluster.md");
+    const MACHINES: &str = include_str!("machines.sh");
+    let folder = tempfile::tempdir().unwrap();
+    symlink(PROGRAM, folder.path().join("raftwerk")).unwrap();
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+    // Addresses that no other run of this test has.
+    let [.., high, low] = std::process::id().to_be_bytes();
+    let network = format!("127.{}.{low}.", high | 128);
+    let pasted = blocks(PAGE).collect::<String>();
+    let pasted = pasted.replace("10.0.0.", &network);
+    let afterwards = r"
+        RAFTWERK_USER=shop:$(cat shop.password) raftwerk get hello 2>&1 || true
+        env -u RAFTWERK_USER raftwerk get hello 2>&1 || true
+        until ls $B/var/backups/raftwerk/*.backup; do sleep 1; done
+        grep RaftwerkNodeDown alerts.yml";
+    let script = format!(
+        "set -e -o pipefail; export NO_PROXY='*' no_proxy='*' DOCS='{}'\n{MACHINES}{pasted}{afterwards}",
+        docs.display()
+    );
+    let output = shell(folder.path(), &script);
+    assert!(output.status.success(), "{output:?}");
+    let said = String::from_utf8_lossy(&output.stdout);
+    for part in [
+        "2 users, 1 roles; users are enabled",
+        "raftwerk_backup_age_seconds",
+        "\nyes",
+        "no role of this user permits that",
+        "users are enabled: send",
+    ] {
+        assert!(said.contains(part), "no {part:?} in {said}");
+    }
+}
+
 /// From top to bottom. What stands behind a `#` as JSON or as one word is the answer.
 #[tokio::test]
 async fn every_curl_of_the_http_page_works() {
