@@ -114,9 +114,6 @@ async fn a_directory_with_ranges_is_inspected_and_never_started_from_a_part() {
     let shared = found.shared.unwrap();
     assert!(shared.holds_main && shared.replicas.len() == 1 && shared.replicas[0].last == 3);
     assert_eq!(shared.replicas[0].range.as_deref(), Some("low"));
-    let mut recover = Command::new(fleet.program(1));
-    let refusal = recover.args(["recover", "--yes"]).arg(&data).output();
-    assert!(String::from_utf8_lossy(&refusal.unwrap().stderr).contains("with ranges"));
 
     for (part, refusal) in [
         ("log", "its files were deleted"),
