@@ -206,6 +206,10 @@ impl Files for DirFiles {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
+        // The write that has found the disk full needs the space of the reserve at once.
+        if name == super::RESERVE {
+            return std::fs::remove_file(self.path.join(name));
+        }
         removal::remove(&self.path.join(name))
     }
 
