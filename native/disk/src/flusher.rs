@@ -5,7 +5,7 @@
 //! that to every group and ends: it never retries (trap D2). The cores bound the queue, each with at
 //! most `Limits::writes_in_flight` writes in flight.
 
-use crate::limits::RESERVE_PAUSE;
+use crate::limits::{RESERVE_PAUSE, SNAPSHOT_REMINDER};
 use crate::wal::{Files, Wal, WalError, with_a_file};
 use raftwerk_core::{Write, WriteSeq};
 use std::collections::BTreeMap;
@@ -95,6 +95,7 @@ impl<F: Files> Flusher<F> {
             looked: Instant::now(),
             low: false,
             in_the_way: None,
+            reminded: Instant::now(),
             owners: BTreeMap::new(),
             timed: Box::new(timed),
         };
@@ -192,6 +193,7 @@ struct Worker<F: Files> {
     low: bool,
     /// The group that was asked for a snapshot, while it is in the way.
     in_the_way: Option<u32>,
+    reminded: Instant,
     owners: BTreeMap<u32, Owner>,
     timed: Box<dyn Fn(Duration, usize) + Send>,
 }
@@ -284,6 +286,9 @@ impl<F: Files> Worker<F> {
     }
 
     fn ask_for_snapshot(&mut self) {
+        if self.reminded.elapsed() >= SNAPSHOT_REMINDER {
+            (self.in_the_way, self.reminded) = (None, Instant::now());
+        }
         let group = self.wal.needs_snapshot();
         let group = group.filter(|group| self.owners.contains_key(group));
         if std::mem::replace(&mut self.in_the_way, group) != group

@@ -46,3 +46,6 @@ pub const REMOVAL_STEP_BYTES: u64 = 16 << 20;
 
 /// Chunks that wait to be written; further ones are dropped, and sent again.
 pub const SNAPSHOT_CHUNKS_WAITING: usize = 8;
+
+/// A group whose entries keep old files of the log is asked for a snapshot this often, since one may fail.
+pub const SNAPSHOT_REMINDER: Duration = Duration::from_secs(60);
