@@ -44,6 +44,10 @@ impl MemoryGauge {
         } else if resident < percent(threshold, ROOM_PERCENT) {
             self.capacity = None;
         }
+        // A node that became full while it loaded a snapshot learns the size of its data only later.
+        if self.is_full {
+            self.capacity = self.capacity.map(|known| known.max(data));
+        }
         self.is_full = match self.capacity {
             None => false,
             Some(_) if resident >= percent(self.limit, CRITICAL_PERCENT) => true,
@@ -115,6 +119,10 @@ mod tests {
             (9_000, 2_000, true),
             (7_199, 5_000, false),
             (7_999, 6_000, false),
+            // It becomes full while it loads a snapshot, which does not count as data yet.
+            (8_100, 0, true),
+            (8_100, 6_000, true),
+            (8_100, 5_000, false),
         ] {
             assert_eq!(gauge.update(resident, data), is_full, "{resident}, {data}");
         }
