@@ -19,7 +19,7 @@ from pathlib import Path
 
 from rig import HERE, WORK, need
 
-JUDGES = ["e2e", "etcd-client", "etcd3gw", "patroni", "juicefs", "traefik", "vault"]
+JUDGES = ["e2e", "etcd-client", "etcd3gw", "patroni", "juicefs", "traefik", "vault", "kubernetes"]
 CASE_SECONDS = 180
 # For every commit. Left out: variants that differ only in TLS, and cases that race with a clock.
 QUICK = {
@@ -76,9 +76,10 @@ def passes(judge, server, case, program):
         script = f"import rig, {module(judge)} as judge; rig.enter(judge.run, {case!r})"
         command = isolated(sys.executable, "-uc", script)
         streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
+        seconds = getattr(sys.modules[module(judge)], "CASE_SECONDS", CASE_SECONDS)
         try:
             subprocess.run(
-                command, cwd=folder, env=environment, timeout=CASE_SECONDS, check=True, **streams
+                command, cwd=folder, env=environment, timeout=seconds, check=True, **streams
             )
         except subprocess.SubprocessError as error:
             print(error, file=log)

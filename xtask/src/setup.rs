@@ -25,8 +25,8 @@ pub enum Need {
     Debian(Sign, &'static [&'static str]),
     /// A program from crates.io: the crate, its version, and the command that prints the version.
     Crate(&'static str, &'static str, &'static str),
-    /// A program from conda-forge, and its version.
-    Conda(&'static str, &'static str),
+    /// A package of conda-forge, its version, and its programs, the last of which prints that version.
+    Conda(&'static str, &'static str, &'static [&'static str]),
     /// etcd, etcdctl and etcdutl, 3.5 or newer.
     Etcd,
     /// The Python packages that `tests/NAME/requirements.txt` pins.
@@ -95,9 +95,19 @@ pub const TRUNK: Need = Need::Crate("trunk", "0.22.1", "trunk --version");
 /// Trunk needs the program in the very version of the library.
 pub const WASM_BINDGEN: Need = Need::Crate("wasm-bindgen-cli", "0.2.129", "wasm-bindgen --version");
 
-pub const ACTIONLINT: Need = Need::Conda("actionlint", "1.7.12");
-pub const TRAEFIK: Need = Need::Conda("traefik", "3.7.1");
-pub const VAULT: Need = Need::Conda("vault", "2.0.1");
+pub const ACTIONLINT: Need = Need::Conda("actionlint", "1.7.12", &["actionlint"]);
+pub const KUBERNETES: Need = Need::Conda(
+    "kubernetes-server",
+    "1.34.3",
+    &[
+        "kubeadm",
+        "kube-apiserver",
+        "kube-controller-manager",
+        "kube-scheduler",
+    ],
+);
+pub const TRAEFIK: Need = Need::Conda("traefik", "3.7.1", &["traefik"]);
+pub const VAULT: Need = Need::Conda("vault", "2.0.1", &["vault"]);
 
 /// What is needed and not there, and can be installed.
 pub struct Missing {
@@ -148,7 +158,9 @@ impl Missing {
             match *need {
                 Need::Debian(..) => {}
                 Need::Crate(name, version, _) => from_crates_io(workspace, name, version)?,
-                Need::Conda(name, version) => from_conda_forge(workspace, name, version)?,
+                Need::Conda(name, version, programs) => {
+                    from_conda_forge(workspace, name, version, programs)?;
+                }
                 Need::Etcd => etcd::install(workspace)?,
                 Need::Python(name) => python::install(workspace, name)?,
             }
@@ -177,8 +189,9 @@ impl Need {
                 let words: Vec<&str> = command.split(' ').collect();
                 printed(workspace, &words).is_some_and(|text| has_word(&text, version))
             }
-            Need::Conda(name, version) => ["version", "--version"].iter().any(|flag| {
-                printed(workspace, &[name, flag]).is_some_and(|text| has_word(&text, version))
+            Need::Conda(_, version, programs) => ["version", "--version"].iter().any(|flag| {
+                let last = programs[programs.len() - 1];
+                printed(workspace, &[last, flag]).is_some_and(|text| has_word(&text, version))
             }),
             Need::Etcd => etcd::is_installed(workspace),
             Need::Python(name) => python::is_installed(workspace, name),
@@ -189,7 +202,7 @@ impl Need {
     fn name_in_system(&self) -> Option<&'static str> {
         match *self {
             Need::Debian(_, packages) => Some(packages[0]),
-            Need::Conda(name, _) => Some(name),
+            Need::Conda(name, ..) => Some(name),
             Need::Crate(..) | Need::Etcd | Need::Python(_) => None,
         }
     }
@@ -227,7 +240,12 @@ fn from_crates_io(workspace: &Workspace, name: &str, version: &str) -> Result<()
     must(cargo.arg(workspace.tools().join("build")))
 }
 
-fn from_conda_forge(workspace: &Workspace, name: &str, version: &str) -> Result<()> {
+fn from_conda_forge(
+    workspace: &Workspace,
+    name: &str,
+    version: &str,
+    programs: &[&str],
+) -> Result<()> {
     eprintln!("installing {name} {version} from conda-forge");
     let prefix = workspace.tools().join(name);
     let mut micromamba = workspace.command("micromamba");
@@ -237,7 +255,9 @@ fn from_conda_forge(workspace: &Workspace, name: &str, version: &str) -> Result<
     // All are Go programs, which need nothing else of their folder.
     let bin = workspace.tools().join("bin");
     std::fs::create_dir_all(&bin)?;
-    std::fs::copy(prefix.join("bin").join(name), bin.join(name))?;
+    for program in programs {
+        std::fs::copy(prefix.join("bin").join(program), bin.join(program))?;
+    }
     Ok(())
 }
 

@@ -296,7 +296,7 @@ pub const STEPS: &[Step] = &[
     step(
         "judges-all",
         When::Soak,
-        "etcd's own suite, those of its clients, Patroni, JuiceFS, Traefik and Vault",
+        "etcd's own suite, those of its clients, Patroni, JuiceFS, Traefik, Vault and Kubernetes",
         |workspace| judges::step(workspace, &["--only=raftwerk"]),
     )
     .needing(&[judges::QUICK, judges::OTHERS]),

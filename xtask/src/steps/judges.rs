@@ -18,7 +18,13 @@ pub const QUICK: &[Need] = &[
 ];
 
 /// What the others need besides.
-pub const OTHERS: &[Need] = &[setup::FUSE, setup::PROTOC, setup::TRAEFIK, setup::VAULT];
+pub const OTHERS: &[Need] = &[
+    setup::FUSE,
+    setup::KUBERNETES,
+    setup::PROTOC,
+    setup::TRAEFIK,
+    setup::VAULT,
+];
 
 /// `cargo xtask judges`, which compares with etcd.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
@@ -26,7 +32,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
     // These take micromamba, which nobody should have to install for another judge.
     let names_a_judge = args.first().is_some_and(|arg| !arg.starts_with('-'));
     needs.retain(|need| match need {
-        Need::Conda(name, _) if names_a_judge => args.iter().any(|arg| arg == name),
+        Need::Conda(package, ..) if names_a_judge => args
+            .iter()
+            .any(|arg| arg == package.trim_end_matches("-server")),
         _ => true,
     });
     Missing::find(workspace, &needs)?.install(workspace)?;
