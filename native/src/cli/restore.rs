@@ -24,7 +24,7 @@ The whole file is checked before anything is written. If the command ends early,
 A cluster without keys, and without other ranges than those of the backup, gets everything at once:
 ranges, keys with their revisions, leases, users and roles. Until then it shows no keys and refuses
 writes. Its revisions then go on far above the old ones, and clients that watch have to list their
-keys again. With --range, the same goes for one range without keys.
+keys again. With --range, the same goes for one range without keys, but not for main.
 
 Any other cluster gets only keys and values, with new revisions and without leases. So does every
 cluster with --below or --keys-only.";

@@ -22,6 +22,15 @@ const PIECE_BYTES: u64 = 512 << 10;
 /// Leases in one piece.
 const PIECE_LEASES: usize = 8_192;
 
+/// What to do after an interruption.
+const AGAIN: &str =
+    "To complete it, run the command again; to give it up, run `raftwerk restore --abort`";
+
+/// The same if only some groups may have put their keys in force, which no restore can take back.
+const ANEW: &str = "Run the command again. If only some ranges have got their keys, the cluster refuses \
+                    that: then start new nodes with empty directories and a new --cluster id, and \
+                    restore to those";
+
 /// A restore that has begun.
 pub struct Restore {
     to: Endpoints,
@@ -68,7 +77,11 @@ impl Restore {
     pub async fn complete(mut self, file: &BackupFile, seamless: bool) -> Result<Output, Failure> {
         let head = &file.preamble.head;
         self.add_all(file).await.map_err(|failure| {
-            interrupted(failure, "The cluster shows no keys, and refuses writes")
+            interrupted(
+                failure,
+                "The cluster shows no keys, and refuses writes",
+                AGAIN,
+            )
         })?;
         let next = |revision: u64| match seamless {
             true => revision.saturating_add(1),
@@ -84,7 +97,8 @@ impl Restore {
         let revision = finished.map_err(|failure| {
             let state = "It may be complete nevertheless: then the cluster has keys. The cluster \
                          may already ask for the users of the backup";
-            interrupted(failure, state)
+            let remedy = if head.ranges.is_empty() { AGAIN } else { ANEW };
+            interrupted(failure, state, remedy)
         })?;
         let users = file.users.as_ref().map_or(0, |access| access.users.len());
         let leases: usize = file.stores().map(|one| one.preamble.leases.len()).sum();
@@ -191,10 +205,9 @@ async fn has_keys(to: &Endpoints) -> Result<bool, Failure> {
     Ok(!read::<ListPage>(&answer)?.items.is_empty())
 }
 
-fn interrupted(failure: Failure, state: &str) -> Failure {
+fn interrupted(failure: Failure, state: &str, remedy: &str) -> Failure {
     let why = format!(
-        "{}\nThe restore was interrupted. {state}. To complete it, run the command again; to give it \
-         up, run `raftwerk restore --abort`",
+        "{}\nThe restore was interrupted. {state}. {remedy}",
         failure.detail
     );
     Failure {
