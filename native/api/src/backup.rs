@@ -111,7 +111,11 @@ pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     if is_of_cluster && has_ranges && accepts_leases_and_users(&call) {
         return of_all_groups(&groups, &call).await;
     }
-    let group = groups.route(&call, || vec![Keys::prefix(&prefix)]).await?;
+    let mut group = groups.route(&call, || vec![Keys::prefix(&prefix)]).await?;
+    // A replica that is arriving or leaving may be the only one left with an acknowledged write.
+    if uncommitted && let Some(own) = groups.with_replica(group.number()) {
+        group = own;
+    }
     if !group.has_store() {
         return group.proxy_stream(&call).await;
     }
@@ -189,7 +193,12 @@ pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
 /// Prepares a backup of the keys with a prefix. Only one of all keys has the users.
 pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Result<Copy, ApiError> {
     let Source { store, unapplied } = source;
+    let suspect = match unapplied.last() {
+        Some(_) => group.status().await?.suspect,
+        None => None,
+    };
     let head = Head {
+        suspect,
         omitted_entries: unapplied.count(),
         last_term: unapplied.last().map(|last| last.term.0),
         last_index: unapplied.last().map(|last| last.index.0),

@@ -125,6 +125,9 @@ pub struct Head {
     /// And its index.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_index: Option<u64>,
+    /// For a stale backup: what the log of the node has lost by damage, in words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suspect: Option<String>,
     /// The range whose store this is; empty for `main`, and in the files of older versions.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub range: String,

@@ -92,7 +92,14 @@ impl BackupFile {
         let copy = "warning: this is a copy of etcd's database, not a snapshot. It has no checksum, and \
                     may lack the last writes; prefer the file of `etcdctl snapshot save`";
         let lacks = super::lacks(self.preamble.head.omitted_entries);
-        lacks.into_iter().chain(is_copy.then(|| copy.to_string()))
+        let lost = self
+            .preamble
+            .head
+            .suspect
+            .as_ref()
+            .map(|lost| format!("warning: this backup comes from a damaged log: {lost}"));
+        let copy = is_copy.then(|| copy.to_string());
+        [lacks, lost, copy].into_iter().flatten()
     }
 
     /// Reads this store from its beginning. An earlier reader of the file must not be used any more.

@@ -13,6 +13,7 @@ use crate::cli::restore::whole::Restore;
 use bytes::Bytes;
 use clap::Args;
 use hyper::http::Method;
+use raftwerk_disk::backup::Head;
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::ranges::{KeyRange, RangesView};
@@ -23,9 +24,14 @@ pub const HELP: &str = "\
 Only for nodes that are gone for good: a range comes back by itself when they are started again. The
 other ranges keep working meanwhile.
 
-Without --from, the range gets all that its best surviving replica has, which is first saved to a file.
+Each surviving replica is first saved to a file. Without --from, the range gets all that the best one has.
 Writes that reached only the lost nodes are gone. The range gets new replicas on nodes that answer. Its
 revisions go on far above the old ones, and clients that watch it have to list their keys again.";
+
+/// Until `main` has caught them up, such nodes run the old group by their old map.
+const RETURNING: &str = "\
+Its lost nodes must stay stopped: started together, they can acknowledge writes that are then discarded. \
+Replace them; or start them afterwards one at a time, each until its /readyz answers 200.";
 
 /// A lost node that gives no answer within this time is silent for this command, too.
 const PROBE: Duration = Duration::from_secs(2);
@@ -36,15 +42,18 @@ pub struct RecoverFlags {
     /// The range.
     #[arg(value_parser = name)]
     name: String,
-    /// Take the keys from this backup of the cluster or of the range, and discard what has survived.
+    /// Take the keys from this backup of the cluster or of the range, instead of what has survived.
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
     /// Give the keys up, and let the range begin without any.
     #[arg(long, conflicts_with = "from")]
     empty: bool,
     /// The folder in which the data of the survivors is saved.
-    #[arg(long, value_name = "DIR", default_value = ".", conflicts_with_all = ["from", "empty"])]
+    #[arg(long, value_name = "DIR", default_value = ".")]
     save_to: PathBuf,
+    /// Continue even if a survivor has lost acknowledged writes, or cannot be saved.
+    #[arg(long)]
+    accept_loss: bool,
     /// Do not ask for confirmation; needed without a terminal.
     #[arg(long)]
     yes: bool,
@@ -66,25 +75,28 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     let source = match &given {
         Some(_) if flags.empty => "nothing: all its keys are given up".to_string(),
         Some(file) => {
-            let keys = store_of(file, name)?.preamble.head.keys;
+            let store = store_of(file, name)?;
+            store.warnings().for_each(|warning| complain(&warning));
+            if store.preamble.head.range.is_empty() {
+                complain("warning: this file does not name its range, and may be of another one");
+            }
+            let keys = store.preamble.head.keys;
             format!("the {keys} keys in {}; later writes are lost", file.name)
         }
-        None if survivors.is_empty() => {
-            return Err(refused(format!(
-                "no replica of range {name} has survived; name a backup with --from FILE, or give its \
-                 keys up with --empty"
-            )));
-        }
+        None if survivors.is_empty() => return Err(no_survivor(name)),
         None => "what has survived; writes that reached only the lost nodes are gone".to_string(),
     };
-    complain(&format!("Range {name} begins again with {source}."));
+    complain(&format!(
+        "Range {name} begins again with {source}.\n{RETURNING}"
+    ));
     if !flags.yes {
         confirm("Are its lost nodes gone for good?")?;
     }
     let to = naming(to, name)?;
+    let saved = save_all(&to, &survivors, flags).await?;
     let file = match given {
         Some(file) => file,
-        None => save_best(&to, name, &survivors, &flags.save_to).await?,
+        None => best(&saved, flags)?,
     };
     let store = if flags.empty {
         &file
@@ -165,35 +177,77 @@ async fn survivors(
     Ok(survivors)
 }
 
-/// Saves the whole log of each survivor. Returns the one that would win an election: a deposed leader
-/// may have more keys and a higher revision, and yet lack acknowledged writes.
-async fn save_best(
+/// Saves the whole log of each survivor.
+async fn save_all(
     to: &Endpoints,
-    name: &str,
     survivors: &[(u64, String)],
-    folder: &Path,
-) -> Result<BackupFile, Failure> {
+    flags: &RecoverFlags,
+) -> Result<Vec<(Head, PathBuf)>, Failure> {
     let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let mut saved = Vec::new();
     for (node, url) in survivors {
-        let file = folder.join(format!("{name}-node{node}-{}.backup", time.as_secs()));
-        let at = accepting_all(&to.only(url, to.patience()));
-        let found = save(&at, "/v1/backup?read=stale&uncommitted=true", &file, false).await;
-        let (head, ..) = found.map_err(|failure| {
-            refused(format!(
-                "cannot save the replica on node {node}: {}",
-                failure.detail
-            ))
-        })?;
-        complain(&format!(
-            "Saved {} keys of node {node} to {}.",
-            head.keys,
-            file.display()
-        ));
-        saved.push(((head.last_term, head.last_index), file));
+        let file = format!("{}-node{node}-{}.backup", flags.name, time.as_millis());
+        let file = flags.save_to.join(file);
+        match save_one(&to.only(url, to.patience()), *node, &file).await {
+            Ok(head) => {
+                let (keys, place) = (head.keys, file.display());
+                complain(&format!("Saved {keys} keys of node {node} to {place}."));
+                saved.push((head, file));
+            }
+            Err(why) => {
+                let loss = format!("the replica on node {node} cannot be saved: {why}");
+                accept(&loss, flags)?;
+            }
+        }
     }
-    let (_, best) = saved.into_iter().max().expect("there is a survivor");
-    BackupFile::open(&best)
+    Ok(saved)
+}
+
+async fn save_one(at: &Endpoints, node: u64, file: &Path) -> Result<Head, String> {
+    let path = "/v1/backup?read=stale&uncommitted=true";
+    let saved = save(&accepting_all(at), path, file, false).await;
+    let (head, ..) = saved.map_err(|failure| failure.detail)?;
+    if head.node != node {
+        // Its name would mislead.
+        let _ = std::fs::remove_file(file);
+        return Err(format!("the answer came from node {}", head.node));
+    }
+    Ok(head)
+}
+
+/// The survivor that would win an election: a deposed leader may have more keys and a higher revision,
+/// and yet lack acknowledged writes.
+fn best(saved: &[(Head, PathBuf)], flags: &RecoverFlags) -> Result<BackupFile, Failure> {
+    // A damaged log may have been the best one.
+    for (Head { node, suspect, .. }, _) in saved {
+        if let Some(lost) = suspect {
+            let loss = format!("the log of node {node} is damaged: {lost}");
+            accept(&loss, flags)?;
+        }
+    }
+    let last = |(head, _): &&(Head, PathBuf)| (head.last_term, head.last_index);
+    let best = saved.iter().max_by_key(last);
+    let (_, file) = best.ok_or_else(|| no_survivor(&flags.name))?;
+    BackupFile::open(file)
+}
+
+/// Goes on after a loss only with `--accept-loss`.
+fn accept(loss: &str, flags: &RecoverFlags) -> Result<(), Failure> {
+    if !flags.accept_loss {
+        let why = format!(
+            "{loss}. Nothing was changed; add --accept-loss to continue with the remaining data"
+        );
+        return Err(Failure::new("damaged", why));
+    }
+    complain(&format!("LOST: {loss}."));
+    Ok(())
+}
+
+fn no_survivor(name: &str) -> Failure {
+    refused(format!(
+        "no replica of range {name} has survived; name a backup with --from FILE, or give its keys up \
+         with --empty"
+    ))
 }
 
 /// All keys of a range in a backup. The files of older versions do not name their range.

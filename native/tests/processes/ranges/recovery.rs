@@ -2,6 +2,7 @@
 
 use crate::rig::{Fleet, PROGRAM, problem};
 use axum::http::Method;
+use raftwerk_disk::backup::Reader;
 use raftwerk_wire::ranges::RangesView;
 use serde_json::Value;
 
@@ -65,12 +66,32 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
     assert_eq!(fleet.run(survivor, "get c").unwrap(), "kept");
     assert!(fleet.write(survivor, "e") > 1_000_000_000);
 
-    lost.iter().for_each(|node| fleet.restart(*node));
     for node in lost {
+        fleet.restart(*node);
         let is_new = |view: &RangesView| view.map.named("low").is_some_and(|low| low.lost > 0);
         fleet.until(*node, is_new).await;
         assert_eq!(fleet.run(*node, "get e").unwrap(), "new");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_survivor_is_saved_before_a_backup_replaces_it() {
+    let (mut fleet, view) = Fleet::partitioned().await;
+    let file = fleet.data(9).display().to_string();
+    for line in ["put c saved", &format!("backup {file}"), "put c later"] {
+        fleet.run(1, line).unwrap();
+    }
+    let survivor = fleet.lose_low(&view).await;
+    let folder = tempfile::tempdir().unwrap();
+    let place = folder.path().display();
+    let line = format!("range recover low --yes --from {file} --save-to {place}");
+    fleet.run(survivor, &line).unwrap();
+    assert_eq!(fleet.run(survivor, "get c").unwrap(), "saved");
+
+    let saved = std::fs::read_dir(folder.path()).unwrap().next().unwrap();
+    let mut saved = Reader::open(std::fs::File::open(saved.unwrap().path()).unwrap()).unwrap();
+    assert_eq!(saved.preamble.head.node, survivor);
+    assert_eq!(&saved.next_key().unwrap().unwrap().value[..], b"later");
 }
 
 #[tokio::test(flavor = "multi_thread")]
