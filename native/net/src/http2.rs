@@ -44,7 +44,8 @@ pub trait Service: Sync {
     /// The responses to a gRPC call. They have to end at its deadline.
     fn call(&self, head: Head, requests: Messages) -> Messages;
 
-    /// The response to any other request. It is dropped if the client cancels the request.
+    /// The response to any other request. It is dropped if the client cancels a request that
+    /// [`is_cancellable`].
     fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>>;
 
     /// The most streams that are open.
@@ -59,6 +60,13 @@ pub trait Service: Sync {
 
     /// The first request has begun, or the last one has ended.
     fn set_busy(&self, busy: bool);
+}
+
+/// Whether the handler of a request may be stopped when its client has gone. Those of etcd's gateway
+/// may wait for ever. Those below `/v1/` end by themselves, and must not stop between two steps of a
+/// change, or free a permit while the work that it bounds goes on.
+pub fn is_cancellable<T>(request: &Request<T>) -> bool {
+    !request.uri().path().starts_with("/v1/")
 }
 
 /// Serves a connection, of which `input` was read already. After `closing`, only the requests in
@@ -80,7 +88,7 @@ pub async fn serve(
     let (mut calls, mut exchanges) = (FuturesUnordered::new(), FuturesUnordered::new());
     let mut ping = interval_at(Instant::now() + HTTP2_PING, HTTP2_PING);
     let mut busy = false;
-    poll_fn(move |context| {
+    let ended = poll_fn(|context| {
         if let Poll::Ready(Some(())) = closing.poll_next_unpin(context) {
             reader.go_away(&mut streams.lock(), 0);
         }
@@ -102,8 +110,9 @@ pub async fn serve(
                         calls.push(Abortable::new(call, cancel));
                     } else if let Some(permit) = exchange::admit(exchanges.len()) {
                         let request = exchange::request(&streams, id, reader.fields());
-                        let exchange = exchange::respond(streams, id, request, service, permit);
-                        exchanges.push(Abortable::new(exchange, cancel));
+                        exchanges.push(exchange::respond(
+                            streams, id, request, service, cancel, permit,
+                        ));
                     } else {
                         streams.lock().reset(id, frames::REFUSED_STREAM);
                     }
@@ -144,7 +153,12 @@ pub async fn serve(
         }
         Poll::Pending
     })
-    .await
+    .await;
+    // Only the handlers that must not be stopped go on.
+    drop(calls);
+    streams.lock().cancel_all();
+    while exchanges.next().await.is_some() {}
+    ended
 }
 
 /// Reads ahead into `input`, and returns whether a request comes soon that is not a gRPC call.
@@ -185,7 +199,7 @@ fn flush(
             0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
             sent => streams.output.advance(sent),
         }
-        streams.wake_writers();
+        streams.wake_next_writer();
     }
     Pin::new(socket).poll_flush(context)
 }

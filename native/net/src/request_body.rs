@@ -39,15 +39,23 @@ pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiErro
             ErrorKind::TooLarge,
             format!("the body is longer than {limit} bytes, the limit here. Nothing was done"),
         )),
-        Ok((Some(_), Err(_))) => Err(ApiError::new(
-            ErrorKind::BrokenBody,
-            "the body was cut off before its end. Nothing was done; send it again",
-        )),
+        Ok((Some(_), Err(error))) => Err(cut_off(error)),
         Err(_) => Err(ApiError::new(
             ErrorKind::SlowBody,
             "the body did not arrive in time. Nothing was done; send it again",
         )),
     }
+}
+
+/// HTTP/2 drops input for which it has no memory, and that is not the client's fault.
+fn cut_off(error: axum::Error) -> ApiError {
+    let cause = error.into_inner().downcast::<std::io::Error>();
+    if cause.is_ok_and(|cause| cause.kind() == std::io::ErrorKind::OutOfMemory) {
+        let why = "too many requests wait to be read. Nothing was done; try again shortly";
+        return ApiError::new(ErrorKind::Overloaded, why);
+    }
+    let why = "the body was cut off before its end. Nothing was done; send it again";
+    ApiError::new(ErrorKind::BrokenBody, why)
 }
 
 /// A piece of a body; `None`: it has ended.

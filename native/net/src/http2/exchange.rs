@@ -1,10 +1,10 @@
 //! A request that is not a gRPC call, and its response (RFC 9113, section 8). The routes get it in
 //! the form of HTTP/1.1, so they need not know the difference.
 
-use super::Service;
 use super::frames::{CANCEL, DATA, END_STREAM, INTERNAL_ERROR};
 use super::hpack::{self, Field};
 use super::streams::SharedStreams;
+use super::{Service, is_cancellable};
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, HTTP2_BODY_WINDOW_BYTES, HTTP2_REQUESTS, HTTP2_REQUESTS_OF_CONNECTION,
     SLOW_BYTES,
@@ -14,14 +14,15 @@ use crate::problem::ApiError;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::response::Parts;
 use axum::http::uri::PathAndQuery;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Version, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Version, header};
 use axum::response::IntoResponse;
+use futures_util::future::{AbortRegistration, Abortable};
 use http_body_util::BodyExt;
 use hyper::body::{Frame, SizeHint};
 use raftwerk_wire::problem::ErrorKind;
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::SystemTime;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -35,6 +36,9 @@ const OF_HTTP1: [&str; 5] = [
     "transfer-encoding",
     "upgrade",
 ];
+
+/// No dynamic table, and `:status: 100`.
+const CONTINUE: &[u8] = b"\x20\x08\x03100";
 
 /// No budget counts small answers, so their number has to bound them.
 static REQUESTS: Semaphore = Semaphore::const_new(HTTP2_REQUESTS);
@@ -138,13 +142,12 @@ impl HttpBody for Incoming {
             let expected = body.left.unwrap_or(usize::MAX);
             streams.expect(body.id, expected.min(HTTP2_BODY_WINDOW_BYTES));
         }
-        let broken = || Poll::Ready(Some(Err(io::ErrorKind::InvalidData.into())));
         let Some(piece) = ready!(streams.take(body.id, 1, usize::MAX, context.waker())) else {
-            return broken();
+            return Poll::Ready(Some(Err(io::ErrorKind::OutOfMemory.into())));
         };
         if let Some(left) = &mut body.left {
             if piece.len() > *left || (piece.is_empty() && *left > 0) {
-                return broken();
+                return Poll::Ready(Some(Err(io::ErrorKind::InvalidData.into())));
             }
             *left -= piece.len();
         }
@@ -164,16 +167,46 @@ pub async fn respond(
     id: u32,
     request: Option<Request<Body>>,
     service: &impl Service,
+    cancel: AbortRegistration,
     _permit: Permit,
 ) {
+    let mut cancelled = pin!(Abortable::new(pending::<()>(), cancel));
+    if cancelled.is_aborted() {
+        return;
+    }
     let is_head = request.as_ref().map(Request::method) == Some(&Method::HEAD);
     let response = match request {
-        Some(request) => service.answer(request).await,
+        Some(request) => {
+            // At once, since every body is read before its answer is sent.
+            if expects_continue(&request) && !streams.lock().has_ended(id) {
+                streams.lock().headers(id, CONTINUE);
+            }
+            let may_stop = is_cancellable(&request);
+            let answer = service.answer(request);
+            tokio::select! {
+                biased;
+                _ = &mut cancelled, if may_stop => return,
+                response = answer => response,
+            }
+        }
         None => {
             let why = "the headers of this request break the rules of HTTP/2. Nothing was done";
             ApiError::new(ErrorKind::BadRequest, why).into_response()
         }
     };
+    tokio::select! {
+        biased;
+        _ = cancelled => {}
+        () = deliver(&streams, id, response, is_head) => {}
+    }
+}
+
+fn expects_continue(request: &Request<Body>) -> bool {
+    let expected = request.headers().get(header::EXPECT);
+    expected.is_some_and(|what| what.as_bytes().eq_ignore_ascii_case(b"100-continue"))
+}
+
+async fn deliver(streams: &SharedStreams, id: u32, response: Response<Body>, is_head: bool) {
     // An answer that arrives while the client is still sending may be lost.
     let has_more = |piece: bytes::BytesMut| !piece.is_empty();
     let rest = async { while streams.take(id, 1, usize::MAX).await.is_some_and(has_more) {} };
@@ -181,7 +214,7 @@ pub async fn respond(
     let (head, body) = response.into_parts();
     streams.lock().headers(id, &block(head));
     let body = if is_head { Body::empty() } else { body };
-    match send(&streams, id, body).await {
+    match send(streams, id, body).await {
         Ok(()) => streams.lock().finish(DATA, END_STREAM, id, &[]),
         Err(code) => streams.lock().reset(id, code),
     }

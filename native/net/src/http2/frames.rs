@@ -205,7 +205,7 @@ fn cancel(streams: &mut Streams, id: u32) -> Result<(), u32> {
     let Some(stream) = streams.close(id) else {
         return Ok(());
     };
-    stream.cancel.abort();
+    stream.cancel();
     count_reset(streams)
 }
 
@@ -238,7 +238,7 @@ fn window_update(streams: &mut Streams, id: u32, mut content: &[u8]) -> Result<(
         return Err(PROTOCOL_ERROR);
     }
     let window = if id == 0 {
-        streams.wake_writers();
+        streams.wake_next_writer();
         &mut streams.window
     } else if let Some(stream) = streams.open.get_mut(&id) {
         wake(&mut stream.writer);

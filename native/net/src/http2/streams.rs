@@ -44,8 +44,9 @@ pub struct Streams {
     share: Share,
     /// Bytes that have arrived since the client last got more room on the connection.
     received: usize,
-    /// Answers that wait for `window`, or for room in `output`.
-    writers: BTreeMap<u32, Waker>,
+    /// Answers that wait for `window`, or for room in `output`, in the order of their turns. A turn
+    /// is one frame, so that a long answer does not hold up the others.
+    writers: BTreeMap<u64, Waker>,
 }
 
 /// One request with its answer.
@@ -64,7 +65,17 @@ pub struct Stream {
     reader: Option<Waker>,
     /// The answer, if it waits for credit.
     pub writer: Option<Waker>,
-    pub cancel: AbortHandle,
+    /// Its key in `writers`, if it waits there.
+    turn: Option<u64>,
+    cancel: AbortHandle,
+}
+
+impl Stream {
+    /// Stops its request, or lets one that goes on find that its input is gone.
+    pub fn cancel(mut self) {
+        self.cancel.abort();
+        wake(&mut self.reader);
+    }
 }
 
 impl SharedStreams {
@@ -137,10 +148,15 @@ impl Streams {
             let own = self.stream_window + stream.credit;
             if own <= 0 {
                 stream.writer = Some(waker.clone());
+                let turn = stream.turn.take();
+                self.end_turn(turn);
                 return Poll::Pending;
             }
-            if self.window <= 0 || self.output.len() >= HTTP2_BUFFER_BYTES {
-                self.writers.insert(id, waker.clone());
+            let is_next = self.writers.keys().next() == stream.turn.as_ref();
+            if !is_next || self.window <= 0 || self.output.len() >= HTTP2_BUFFER_BYTES {
+                let last = self.writers.keys().next_back().unwrap_or(&0);
+                let turn = *stream.turn.get_or_insert(last + 1);
+                self.writers.insert(turn, waker.clone());
                 return Poll::Pending;
             }
             let length = own
@@ -148,6 +164,8 @@ impl Streams {
                 .min(data.remaining().min(FRAME_BYTES) as i64);
             stream.credit -= length;
             self.window -= length;
+            let turn = stream.turn.take();
+            self.end_turn(turn);
             // gRPC's clients measure the link with a ping after each frame of data.
             self.pings.earn();
             self.frame_head(DATA, 0, id, length as usize);
@@ -167,6 +185,7 @@ impl Streams {
             credit: 0,
             reader: None,
             writer: None,
+            turn: None,
             cancel,
         };
         self.open.insert(id, stream);
@@ -271,7 +290,7 @@ impl Streams {
     /// Forgets a stream.
     pub fn close(&mut self, id: u32) -> Option<Stream> {
         let stream = self.open.remove(&id)?;
-        self.writers.remove(&id);
+        self.end_turn(stream.turn);
         self.unread -= stream.unread;
         Some(stream)
     }
@@ -291,10 +310,26 @@ impl Streams {
         self.frame(RESET, 0, id, &code.to_be_bytes());
     }
 
-    /// The connection has room again.
-    pub fn wake_writers(&mut self) {
-        while let Some((_, writer)) = self.writers.pop_first() {
-            writer.wake();
+    /// The connection has ended.
+    pub fn cancel_all(&mut self) {
+        mem::take(&mut self.open)
+            .into_values()
+            .for_each(Stream::cancel);
+        self.unread = 0;
+        self.share.resize(0);
+    }
+
+    fn end_turn(&mut self, turn: Option<u64>) {
+        if let Some(turn) = turn {
+            self.writers.remove(&turn);
+            self.wake_next_writer();
+        }
+    }
+
+    /// The connection may have room again.
+    pub fn wake_next_writer(&self) {
+        if let Some(writer) = self.writers.values().next() {
+            writer.wake_by_ref();
         }
     }
 }

@@ -14,10 +14,13 @@ use futures_util::future::join_all;
 use futures_util::stream;
 use h2::client::SendRequest;
 use std::future::pending;
-use tokio::sync::{Mutex, mpsc, oneshot};
+use tokio::sync::{Mutex, Semaphore, mpsc, oneshot};
 
 /// Held by a test that needs the memory for unread input, which the whole process shares.
 static ALONE: Mutex<()> = Mutex::const_new(());
+
+/// Gets a permit whenever the handler of `/v1/steps` reaches its end.
+static FINISHED: Semaphore = Semaphore::const_new(0);
 
 /// Returns the token of a call, and then its requests; of other requests the target, the headers and
 /// the body. At `/wait` it neither reads nor answers. Reports whether it is busy.
@@ -39,7 +42,12 @@ impl Service for Echo {
         let target = format!("{} {}", head.method, head.uri);
         let added = [("target", target), ("connection", "close".into())];
         let body = crate::request_body::read_limited(body, GRPC_MESSAGE_BYTES);
-        async { (head.headers, added, body.await).into_response() }.boxed()
+        async move {
+            let body = body.await;
+            FINISHED.add_permits(usize::from(head.uri == "/v1/steps"));
+            (head.headers, added, body).into_response()
+        }
+        .boxed()
     }
 
     fn set_busy(&self, busy: bool) {

@@ -24,6 +24,7 @@ use axum::response::IntoResponse;
 use bytes::BytesMut;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::{Service, service_fn};
@@ -263,21 +264,17 @@ impl Context {
     ) -> Result<Response<Body>, Infallible> {
         self.activity.set_busy(true);
         // Only etcd's gateway needs it, and it would cost every other request an allocation.
-        if !request.uri().path().starts_with("/v1/") {
+        if http2::is_cancellable(&request) {
             request.extensions_mut().insert(self.hangup.clone());
         }
         let mut response = self.answer(request.map(Body::new)).await;
         // A WebSocket keeps its permit and is never idle.
         if response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            let has_events = has_events(&response);
-            if has_events {
+            if has_events(&response) {
                 response = response.map(|events| self.hangup.clone().probe(events));
             }
-            let watch = has_events || response.extensions().get::<Endless>().is_some();
+            let watch = is_watch(&response);
             self.activity.set_busy(watch);
-            if watch {
-                self.permits.begin_stream(&self.activity);
-            }
             // The next request then goes to a server that stays, and none meets a connection that is just
             // being closed.
             let leaving = *self.phases.borrow() >= ShutdownPhase::Leaving;
@@ -320,8 +317,20 @@ impl Context {
             let value = HeaderValue::from_static(value);
             response.headers_mut().insert(name, value);
         }
+        if is_watch(&response) {
+            let permit = self.permits.begin_stream(&self.activity);
+            let hold = move |frame| {
+                let _held = &permit;
+                frame
+            };
+            response = response.map(|body| Body::new(body.map_frame(hold)));
+        }
         response
     }
+}
+
+fn is_watch(response: &Response<Body>) -> bool {
+    has_events(response) || response.extensions().get::<Endless>().is_some()
 }
 
 fn has_events(response: &Response<Body>) -> bool {

@@ -15,7 +15,7 @@
 use crate::limits::{IDLE_CLOSED_AFTER, PERMIT_WAIT};
 use crate::open_files::Shares;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -50,7 +50,8 @@ pub struct ConnectionState {
     number: u64,
     began: Instant,
     reserved: AtomicBool,
-    stream: AtomicBool,
+    /// How many watches it carries.
+    streams: AtomicUsize,
     /// A request is under way, or the connection is a WebSocket or a watch now.
     busy: AtomicBool,
     /// The other side has yet to take a part of an answer.
@@ -63,6 +64,12 @@ pub struct ConnectionState {
 
 /// The permit of one connection; it is free again when this is dropped.
 pub struct ConnectionPermit {
+    permits: Arc<Permits>,
+    activity: Arc<ConnectionState>,
+}
+
+/// One watch. When the last one of a connection is dropped, that counts as a client again.
+pub struct StreamPermit {
     permits: Arc<Permits>,
     activity: Arc<ConnectionState>,
 }
@@ -103,7 +110,7 @@ impl Permits {
             number: book.next,
             began: self.began,
             reserved: AtomicBool::new(reserved),
-            stream: AtomicBool::new(false),
+            streams: AtomicUsize::new(0),
             busy: AtomicBool::new(false),
             writing: AtomicBool::new(false),
             moved: AtomicU64::new(0),
@@ -141,17 +148,21 @@ impl Permits {
         }
     }
 
-    /// A connection carries a watch until it closes.
-    pub fn begin_stream(&self, activity: &ConnectionState) {
-        if !activity.is_reserved() && !activity.stream.swap(true, Relaxed) {
-            self.lock().streams += 1;
-            self.freed.notify_waiters();
+    /// A connection carries a watch until the result is dropped. A reserved permit stays in use.
+    #[must_use]
+    pub fn begin_stream(self: &Arc<Self>, activity: &Arc<ConnectionState>) -> Option<StreamPermit> {
+        if activity.is_reserved() {
+            return None;
         }
+        self.lock().streams += usize::from(activity.streams.fetch_add(1, Relaxed) == 0);
+        self.freed.notify_waiters();
+        let (permits, activity) = (Arc::clone(self), Arc::clone(activity));
+        Some(StreamPermit { permits, activity })
     }
 
     /// Whether a client's permit is free.
     fn has_room(&self, book: &Book) -> bool {
-        book.open.len() - book.reserved - book.streams.min(self.streams) < self.clients
+        book.open.len() - book.reserved < self.clients + book.streams.min(self.streams)
     }
 
     fn lock(&self) -> MutexGuard<'_, Book> {
@@ -235,9 +246,15 @@ impl Drop for ConnectionPermit {
         let mut book = self.permits.lock();
         book.open.remove(&self.activity.number);
         book.reserved -= usize::from(self.activity.is_reserved());
-        book.streams -= usize::from(self.activity.stream.load(Relaxed));
         drop(book);
         self.permits.freed.notify_waiters();
+    }
+}
+
+impl Drop for StreamPermit {
+    fn drop(&mut self) {
+        let mut book = self.permits.lock();
+        book.streams -= usize::from(self.activity.streams.fetch_sub(1, Relaxed) == 1);
     }
 }
 
@@ -258,12 +275,18 @@ mod tests {
     async fn a_watch_frees_its_place_while_there_are_places_for_streams() {
         let permits = permits(1, 0);
         let first = permits.enter().await;
-        permits.begin_stream(first.activity());
+        let watch = permits.begin_stream(first.activity());
         let second = permits.try_enter().expect("the permit is free");
-        permits.begin_stream(second.activity());
+        let other = permits.begin_stream(second.activity());
         assert!(permits.try_enter().is_none());
-        drop((first, second));
-        let _client = permits.enter().await;
+        drop((first, watch, second, other));
+        let client = permits.enter().await;
+        assert!(permits.try_enter().is_none());
+        // Over HTTP/2, a connection carries several watches and outlasts them.
+        let [one, last] = [(); 2].map(|()| permits.begin_stream(client.activity()));
+        drop(one);
+        assert!(permits.try_enter().is_some());
+        drop(last);
         assert!(permits.try_enter().is_none());
     }
 

@@ -225,6 +225,79 @@ async fn a_malformed_request_ends_only_its_stream() {
 }
 
 #[tokio::test]
+async fn a_client_that_expects_it_is_told_to_continue() {
+    let mut raw = Raw::new().await;
+    let fields = [&PUT[..], &[("expect", "100-Continue")]].concat();
+    raw.send(&headers(1, &fields)).await;
+    assert_eq!(raw.header(0, 1, ":status").await, "100");
+    raw.send(&[data(1, b"body"), end(1)].concat()).await;
+    assert_eq!(raw.header(0, 1, ":status").await, "200");
+}
+
+#[tokio::test]
+async fn a_body_that_was_dropped_for_lack_of_memory_means_overload() {
+    let _alone = ALONE.lock().await;
+    let (shared, window) = (SharedStreams::new(usize::MAX), vec![0; FIRST_WINDOW]);
+    let newest = (HTTP2_UNREAD_BYTES / FIRST_WINDOW) as u32;
+    for id in 1..=newest {
+        let mut streams = shared.lock();
+        streams.begin(id, false);
+        streams.receive(id, &window, window.len(), false).unwrap();
+    }
+    shared.lock().limit_unread();
+    let fields = PUT.map(|(name, value)| (name.into(), value.into()));
+    let body = exchange::request(&shared, newest, &fields)
+        .unwrap()
+        .into_body();
+    let error = crate::request_body::read_limited(body, 10)
+        .await
+        .unwrap_err();
+    assert_eq!(error.into_response().status(), 503);
+}
+
+#[test]
+fn answers_take_turns_in_whatever_order_they_are_polled() {
+    let shared = SharedStreams::new(3);
+    let mut streams = shared.lock();
+    let long = [0; FIRST_WINDOW];
+    let mut answers = [1, 3, 5].map(|id| (id, &long[..]));
+    for (id, _) in answers {
+        streams.begin(id, true);
+    }
+    for window in [0, 1, 1, 1, 1, 1, 1] {
+        streams.window = window;
+        for (id, rest) in &mut answers {
+            assert!(
+                streams
+                    .send(*id, rest, std::task::Waker::noop())
+                    .is_pending()
+            );
+        }
+    }
+    assert_eq!(answers.map(|(_, rest)| long.len() - rest.len()), [2; 3]);
+}
+
+#[tokio::test]
+async fn a_handler_of_the_api_outlasts_its_stream_and_its_connection() {
+    for resets in [true, false] {
+        let (near, far) = tokio::io::duplex(50_000);
+        let (report, mut busy) = mpsc::unbounded_channel();
+        tokio::spawn(serve(far, BytesMut::new(), Echo(report), pending()));
+        let mut raw = Raw(near);
+        let fields = [&PUT[..3], &[(":path", "/v1/steps")]].concat();
+        raw.send(&[PREFACE, &headers(1, &fields)].concat()).await;
+        assert_eq!(busy.recv().await, Some(true));
+        if resets {
+            raw.send(&frame(RESET, 0, 1, &[0; 4])).await;
+        } else {
+            drop(raw);
+        }
+        let finished = timeout(Duration::from_secs(60), FINISHED.acquire());
+        finished.await.unwrap().unwrap().forget();
+    }
+}
+
+#[tokio::test]
 async fn trailers_end_a_request() {
     let mut raw = Raw::new().await;
     let trailers = frame(HEADERS, END_HEADERS | END_STREAM, 1, b"\0\x01a\x01b");
