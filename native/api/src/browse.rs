@@ -23,6 +23,7 @@ use futures_util::{StreamExt, stream};
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, MAX_KEY_BYTES, Payload, Store};
+use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Rights;
 use raftwerk_wire::access::Right;
@@ -30,15 +31,11 @@ use raftwerk_wire::problem::ErrorKind;
 use scan::{Listing, Show};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// Stores that a process looks through at the same time.
 const SCANS: usize = 2;
-
-/// Longest wait of a request for its turn.
-const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Ranges that are asked at the same time for one request.
 const RANGES: usize = 8;
@@ -228,7 +225,7 @@ where
     let found = group.read(origin, path, Query::All).await?;
     let found = found.try_map(store_of)?;
     let work = prepare()?;
-    let turn = timeout(PATIENCE, TURNS.acquire()).await.map_err(|_| {
+    let turn = timeout(QUEUE_WAIT, TURNS.acquire()).await.map_err(|_| {
         let why = "this node is busy with other searches; try again shortly, or ask another";
         ApiError::new(ErrorKind::Overloaded, why)
     })?;

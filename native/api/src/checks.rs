@@ -18,6 +18,7 @@ use raftwerk_net::tls::Remote;
 use raftwerk_node::access::{Caller, Change, ROOT};
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::client::HEADER_FORWARDED;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Whom a route or a method admits.
@@ -82,9 +83,14 @@ impl Users {
     }
 
     /// A token for a name and a password.
-    pub async fn log_in(&self, user: String, password: String) -> Result<String, AccessError> {
+    pub async fn log_in(
+        &self,
+        user: String,
+        password: String,
+        from: Option<IpAddr>,
+    ) -> Result<String, AccessError> {
         let caller = self
-            .identify(Credentials::Password(user, password), Need::User)
+            .identify(Credentials::Password(user, password, from), Need::User)
             .await?;
         self.logins.token(&self.node.settings().access, &caller)
     }
@@ -154,5 +160,6 @@ fn credentials(request: &Parts, remote: Option<&Remote>) -> Credentials {
             remote.common_name.as_deref()
         }
     });
-    Credentials::new(header.map(HeaderValue::as_bytes), name)
+    let from = remote.map(|remote| remote.address.ip());
+    Credentials::new(header.map(HeaderValue::as_bytes), name, from)
 }

@@ -17,7 +17,7 @@ const CALL_WINDOW_BYTES: u32 = 64 << 10;
 pub struct Connections {
     /// For writes, renewals and changes of the cluster, which must not wait for clients that read slowly.
     writes: Forwarder,
-    /// For writes whose answer is a page of keys. They wait for memory, but not behind reads.
+    /// For writes whose answer is a page of keys. They were executed, so they do not wait for memory.
     paged_writes: Forwarder,
     reads: Forwarder,
     /// Permits for HTTP requests to a leader of an older version.
@@ -83,7 +83,7 @@ impl ConnectionPool {
         };
         let new = Connections {
             writes: Forwarder::default(),
-            paged_writes: Forwarder::paced(),
+            paged_writes: Forwarder::default(),
             reads: Forwarder::paced(),
             relays: Semaphore::new(Shares::now().forwards),
             channel: Channel::new(self.client.clone(), options),

@@ -125,8 +125,10 @@ struct Call {
     /// The group that it sees as the whole store.
     group: Arc<Group>,
     head: Head,
-    /// Its certificate may name a user. `None` in the gateway, where etcd ignores that name, too.
+    /// Its certificate may name a user.
     remote: Option<Arc<Remote>>,
+    /// It has come through the gateway, where etcd ignores that name, too.
+    is_json: bool,
     caller: Caller,
     /// The port of the listener, if that has chosen the range.
     range_port: Option<u16>,
@@ -139,9 +141,15 @@ impl Call {
             etcd,
             head,
             remote,
+            is_json: false,
             caller: Caller::Anonymous,
             range_port: None,
         }
+    }
+
+    /// Where its client is.
+    fn address(&self) -> Option<std::net::IpAddr> {
+        self.remote.as_ref().map(|remote| remote.address.ip())
     }
 
     /// The header of a response.

@@ -147,7 +147,7 @@ impl Sampler {
         }
         self.groups.main.refresh_settings(false).await.ok()?;
         let shown = call.headers.get(header::AUTHORIZATION);
-        let shown = Credentials::new(shown.map(HeaderValue::as_bytes), None);
+        let shown = Credentials::new(shown.map(HeaderValue::as_bytes), None, None);
         self.users.identify(shown, Need::Root).await.ok()
     }
 

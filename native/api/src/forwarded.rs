@@ -6,7 +6,7 @@ use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply};
 use super::group::{Attempt, Failure, Group, Origin, Served, store_of};
 use super::groups::Groups;
 use super::{browse, members, room};
-use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES, REQUEST};
+use crate::limits::{EXECUTED_WAIT, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES, REQUEST};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
@@ -27,7 +27,7 @@ use raftwerk_wire::problem::ErrorKind;
 use serde::Serialize;
 use std::pin::pin;
 use tokio::task::spawn_blocking;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 /// Serves the forwarded requests of another node until it or this one stops.
 pub(super) async fn serve(groups: &Groups, upgrade: OnUpgrade) -> Option<()> {
@@ -177,7 +177,8 @@ async fn write(
         return Ok(written(&applied));
     }
     // It is too late to refuse the transaction for lack of memory.
-    let part = ANSWERS.take(cut(&mut applied.answer, LIST_BYTES)).await;
+    let part = ANSWERS.wait(cut(&mut applied.answer, LIST_BYTES));
+    let part = timeout(EXECUTED_WAIT, part).await.ok();
     if part.is_none() {
         cut(&mut applied.answer, 0);
     }

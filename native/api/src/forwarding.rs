@@ -61,7 +61,7 @@ impl Forwarder {
         F: Future<Output = Result<Upgraded, ClientError>> + Send + 'static,
     {
         let (waiter, reply) = oneshot::channel();
-        {
+        let queue = {
             let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
             current.take_if(|(since, queue)| *since != term || queue.is_closed());
             let (_, queue) = current.get_or_insert_with(|| {
@@ -69,9 +69,14 @@ impl Forwarder {
                 tokio::spawn(connection(open(), queued, self.paced));
                 (term, queue)
             });
-            let queued = queue.try_send((request, waiter));
-            queued.map_err(|why| ClientError::NotSent(why.to_string()))?;
+            queue.clone()
+        };
+        if let Err(refused) = queue.try_send((request, waiter)) {
+            let queued = Box::pin(queue.send(refused.into_inner())).await;
+            queued.map_err(|_| ClientError::NotSent(ENDED.to_string()))?;
         }
+        // A connection that was replaced ends when nobody can add to its queue.
+        drop(queue);
         let broken = |_| Err(ClientError::Unknown("the connection broke".to_string()));
         reply.await.unwrap_or_else(broken)
     }
@@ -146,7 +151,7 @@ async fn exchange(
                 tokio::select! {
                     biased;
                     () = waiter.closed() => {}
-                    _ = ANSWERS.take(reply.answer.len()) => {}
+                    _ = ANSWERS.wait(reply.answer.len()) => {}
                 }
             }
             let _ = waiter.send(Ok(reply));

@@ -39,11 +39,13 @@ pub use retry::{Attempt, Failure, Kind};
 pub use status::silent;
 
 use super::local_node::LocalNode;
+use crate::limits::WRITES_BYTES;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::leadership::Leaderships;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_kv::Keys;
+use raftwerk_net::budget::Budget;
 use raftwerk_net::shutdown::{ShutdownPhase, reached};
 use raftwerk_peers::groups::LocalReplica;
 use raftwerk_wire::ranges::KeyRange;
@@ -62,6 +64,10 @@ pub(super) struct Group {
     replica: Option<Replica>,
     /// The last entry that this node has acknowledged on the leader's word.
     acknowledged: AtomicU64,
+    /// For the writes of this node's clients. Their time limits begin when they have their part.
+    begun: Budget,
+    /// For the writes of all nodes that are in the log of this one.
+    uncommitted: Budget,
 }
 
 /// The range of a group.
@@ -93,6 +99,8 @@ impl Group {
             leader,
             replica: Some(replica),
             acknowledged: AtomicU64::new(0),
+            begun: Budget::new(WRITES_BYTES),
+            uncommitted: Budget::new(WRITES_BYTES),
         }
     }
 
@@ -116,6 +124,8 @@ impl Group {
                 ended: Some(own.ended.clone()),
             }),
             acknowledged: AtomicU64::new(0),
+            begun: Budget::new(WRITES_BYTES),
+            uncommitted: Budget::new(WRITES_BYTES),
         }
     }
 

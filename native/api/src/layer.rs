@@ -15,14 +15,15 @@ use axum::middleware::Next;
 use axum::response::IntoResponse;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_net::guard::Guard;
-use raftwerk_net::limits::FORWARDED_REQUESTS;
+use raftwerk_net::limits::{FORWARDED_REQUESTS, QUEUE_WAIT};
 use raftwerk_net::listener::is_reserved_for;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use std::time::Instant;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
 
 /// Makes a browser ask for a password.
 const BASIC: &str = r#"Basic realm="Raftwerk", charset="UTF-8""#;
@@ -64,8 +65,8 @@ pub async fn layer(
     let mut response = match checked.and_then(|()| check_cluster(&front.node, &request)) {
         Err(error) => error.into_response(),
         Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => Response::default(),
-        Ok(()) => match front.turnstile(&request).try_acquire() {
-            Ok(_permit)
+        Ok(()) => match turn(front.turnstile(&request)).await {
+            Some(_permit)
                 if front.node.local_settings.may_need_users()
                     || supervisor::is_from_supervisor(request.headers()) =>
             {
@@ -74,8 +75,8 @@ pub async fn layer(
                     Err(error) => error.into_response(),
                 }
             }
-            Ok(_permit) => route(&front.node, request, next).await,
-            Err(_) => {
+            Some(_permit) => route(&front.node, request, next).await,
+            None => {
                 let why = "this node has too many requests in progress. Nothing was done; try \
                            again shortly";
                 ApiError::new(ErrorKind::Overloaded, why).into_response()
@@ -112,6 +113,17 @@ pub async fn layer(
         front.metrics.served(began.elapsed(), failed);
     }
     response
+}
+
+/// Waits for a permit; `None`: it has taken too long.
+async fn turn(permits: &Semaphore) -> Option<SemaphorePermit<'_>> {
+    if let Ok(permit) = permits.try_acquire() {
+        return Some(permit);
+    }
+    Box::pin(timeout(QUEUE_WAIT, permits.acquire()))
+        .await
+        .ok()?
+        .ok()
 }
 
 /// Refuses a request for another cluster, whose revisions and leases mean nothing here.

@@ -58,6 +58,17 @@ pub const LEADERLESS: Duration = Duration::from_micros(forward::LEADERLESS.0);
 /// See [`forward::GRACE`].
 pub const GRACE: Duration = Duration::from_micros(forward::GRACE.0);
 
+/// Bytes of large writes that a group has in progress at a node; further ones wait. The core takes 16 MiB,
+/// and the rest of that is left to small ones.
+pub(crate) const WRITES_BYTES: usize = 12 << 20;
+
+/// Pause before a write is offered again to a core that has too many uncommitted ones.
+pub(crate) const COMMIT_PAUSE: Duration = Duration::from_millis(10);
+
+/// A transaction of the HTTP API that was executed waits this long for the memory of its answer. Then its
+/// reads are left out, since a client that gave up would not learn that it was executed.
+pub(crate) const EXECUTED_WAIT: Duration = Duration::from_secs(1);
+
 /// Longest wait for a connection to another node.
 pub(crate) const CONNECT: Duration = Duration::from_secs(1);
 
@@ -85,7 +96,7 @@ pub(crate) const HEALTH: Duration = Duration::from_secs(1);
 /// `/readyz` waits this long for its read: less than the second after which many probes give up.
 pub(crate) const READY: Duration = Duration::from_millis(800);
 
-/// Client requests in progress at the same time.
+/// Client requests in progress at the same time; further ones wait.
 pub(crate) const HTTP_REQUESTS: usize = 1_024;
 
 /// Calls of the etcd API in progress at the same time, streams included.

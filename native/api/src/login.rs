@@ -2,20 +2,23 @@
 //!
 //! A node remembers the credentials that it has accepted, for as long as they are in use. So a
 //! browser that sends its password with each request costs one hash, and use renews a token at that
-//! node, which etcd's clients rely on.
+//! node, which etcd's clients rely on. It also remembers wrong passwords, so that services which keep
+//! trying an old one cost one hash.
 
+mod queue;
 pub(crate) mod secrets;
 pub mod supervisor;
 #[cfg(test)]
 mod tests;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use queue::{HASHING, Turn};
 use raftwerk_node::access::{Access, Caller, Password};
 use raftwerk_wire::access::AccessError;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Life of a token without `--token-seconds`.
 const TOKEN_SECONDS: u64 = 300;
@@ -23,11 +26,9 @@ const TOKEN_SECONDS: u64 = 300;
 /// Credentials that a node remembers; further ones are checked each time.
 const REMEMBERED: usize = 16_384;
 
-/// One password is hashed at a time, so that guessing cannot take more than one core.
-static HASHING: Semaphore = Semaphore::const_new(1);
-
-/// A password waits this long for its turn.
-const HASH_WAIT: Duration = Duration::from_secs(3);
+/// A password that is known to be wrong is refused after this time, which slows a client that tries
+/// again at once.
+const WRONG_PAUSE: Duration = Duration::from_millis(200);
 
 /// What a request shows.
 #[derive(Clone, Default)]
@@ -37,8 +38,8 @@ pub(crate) enum Credentials {
     None,
     /// A token.
     Token(String),
-    /// A name and a password.
-    Password(String, String),
+    /// A name, a password, and the address from which they come.
+    Password(String, String, Option<IpAddr>),
     /// The name in a verified certificate.
     Certificate(String),
 }
@@ -46,7 +47,11 @@ pub(crate) enum Credentials {
 impl Credentials {
     /// The value of a header: `Basic`, `Bearer`, or a bare token. Without one, the certificate counts.
     #[must_use]
-    pub fn new(header: Option<&[u8]>, common_name: Option<&str>) -> Credentials {
+    pub fn new(
+        header: Option<&[u8]>,
+        common_name: Option<&str>,
+        from: Option<IpAddr>,
+    ) -> Credentials {
         let Some(header) = header.filter(|header| !header.is_empty()) else {
             return common_name.map_or(Credentials::None, |name| {
                 Credentials::Certificate(name.into())
@@ -60,7 +65,7 @@ impl Credentials {
         let pair = BASE64_STANDARD.decode(value.trim()).unwrap_or_default();
         let pair = String::from_utf8_lossy(&pair);
         let (name, password) = pair.split_once(':').unwrap_or_default();
-        Credentials::Password(name.into(), password.into())
+        Credentials::Password(name.into(), password.into(), from)
     }
 }
 
@@ -70,6 +75,8 @@ pub(crate) struct Logins {
     pub seconds: u64,
     /// By the signature of the credentials: their user, and when they are forgotten.
     recent: Mutex<HashMap<String, (Caller, u128)>>,
+    /// The signatures of wrong passwords, each with the time since which its user has had the right one.
+    wrong: Mutex<HashSet<(String, u64)>>,
 }
 
 impl Logins {
@@ -79,6 +86,7 @@ impl Logins {
         Logins {
             seconds: seconds.unwrap_or(TOKEN_SECONDS),
             recent: Mutex::default(),
+            wrong: Mutex::default(),
         }
     }
 
@@ -111,7 +119,9 @@ impl Logins {
                 access.rights(&caller)?;
                 Ok(self.remember(key, caller))
             }
-            Credentials::Password(name, text) => self.check_password(access, name, text).await,
+            Credentials::Password(name, text, from) => {
+                Box::pin(self.check_password(access, name, text, from)).await
+            }
         }
     }
 
@@ -138,23 +148,38 @@ impl Logins {
         access: &Access,
         name: String,
         text: String,
+        from: Option<IpAddr>,
     ) -> Result<Caller, AccessError> {
         let key = secrets::sign(&access.secret, &format!("password {name:?} {text}"));
         if let Some(caller) = self.recall(access, &key) {
             return Ok(caller);
         }
-        let turn = turn().await?;
-        // Many clients may have come with the same password at once.
-        if let Some(caller) = self.recall(access, &key) {
-            return Ok(caller);
-        }
         let user = access.users.get(&name).cloned().unwrap_or_default();
-        let password = user.password.unwrap_or_else(secrets::decoy);
-        let (matches, _turn) = hash(turn, move || secrets::matches(&password, &text)).await?;
-        if !matches {
+        let attempt = (key, user.since);
+        let wrong = || self.wrong.lock().unwrap_or_else(PoisonError::into_inner);
+        if wrong().contains(&attempt) {
+            tokio::time::sleep(WRONG_PAUSE).await;
             return Err(AccessError::BadPassword);
         }
-        Ok(self.remember(key, Caller::User(name, user.since)))
+        let turn = HASHING.turn(from, &name).await?;
+        // Many clients may have come with the same password at once.
+        if let Some(caller) = self.recall(access, &attempt.0) {
+            return Ok(caller);
+        }
+        if wrong().contains(&attempt) {
+            return Err(AccessError::BadPassword);
+        }
+        let password = user.password.unwrap_or_else(secrets::decoy);
+        let (matches, _turn) = hash(turn, move || secrets::matches(&password, &text)).await?;
+        if matches {
+            return Ok(self.remember(attempt.0, Caller::User(name, user.since)));
+        }
+        let mut wrong = wrong();
+        if wrong.len() >= REMEMBERED {
+            wrong.clear();
+        }
+        wrong.insert(attempt);
+        Err(AccessError::BadPassword)
     }
 
     fn recall(&self, access: &Access, key: &str) -> Option<Caller> {
@@ -190,9 +215,9 @@ impl Logins {
 /// # Errors
 /// Too many others are waiting.
 pub(crate) async fn hash_password(text: String) -> Result<Password, AccessError> {
-    Ok(hash(turn().await?, move || secrets::new_password(&text))
-        .await?
-        .0)
+    // Only root sets passwords, and it shares no line with clients that log in.
+    let turn = HASHING.turn(None, "").await?;
+    Ok(hash(turn, move || secrets::new_password(&text)).await?.0)
 }
 
 fn token(access: &Access, caller: &Caller, end: u128) -> Result<String, AccessError> {
@@ -200,13 +225,6 @@ fn token(access: &Access, caller: &Caller, end: u128) -> Result<String, AccessEr
         Caller::User(name, since) => Ok(secrets::token(access, name, *since, end)),
         Caller::Anonymous | Caller::Supervisor => Err(AccessError::NotEnabled),
     }
-}
-
-type Turn = SemaphorePermit<'static>;
-
-async fn turn() -> Result<Turn, AccessError> {
-    let turn = tokio::time::timeout(HASH_WAIT, HASHING.acquire()).await;
-    turn.ok().and_then(Result::ok).ok_or(AccessError::Busy)
 }
 
 /// The thread holds the turn, since it goes on even if the client leaves.

@@ -10,7 +10,7 @@ use super::kv::{fitting, json_bound, limit, of_session};
 use super::query::bytes;
 use super::sessions::session_of;
 use super::{Answer, ApiCall, body, json_in, stamped};
-use crate::limits::{LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
+use crate::limits::{EXECUTED_WAIT, LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
@@ -23,6 +23,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::transaction::{self as wire, Condition, Step, StepResult, Txn, TxnResult};
 use std::sync::Arc;
+use tokio::time::timeout;
 
 /// `POST /v1/txn`.
 pub async fn txn(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
@@ -60,7 +61,8 @@ async fn execute(group: Arc<Group>, call: &ApiCall, command: Command) -> Answer 
             revision,
             answers,
         } => {
-            let part = ANSWERS.take(bound(&answers).min(LIST_BYTES)).await;
+            let part = ANSWERS.wait(bound(&answers).min(LIST_BYTES));
+            let part = timeout(EXECUTED_WAIT, part).await.ok();
             let mut left = part.as_ref().map_or(0, |_| LIST_BYTES);
             let results = results(&answers, &mut left);
             let result = TxnResult {

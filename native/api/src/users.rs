@@ -14,6 +14,7 @@ use axum::http::{Request, StatusCode};
 use axum::response::IntoResponse;
 use raftwerk_kv::Keys;
 use raftwerk_net::problem::ApiError;
+use raftwerk_net::tls::Remote;
 use raftwerk_node::access::{Change, Permission};
 use raftwerk_wire::access::{AccessChange, AccessList, KeyPermission, Login, Token};
 use raftwerk_wire::problem::ErrorKind;
@@ -26,10 +27,15 @@ pub async fn token(
     State(groups): State<Arc<Groups>>,
     request: Request<Body>,
 ) -> Answer {
+    let remote = request.extensions().get::<Arc<Remote>>();
+    let from = remote.map(|remote| remote.address.ip());
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let Login { user, password } = parse(&call, r#"{"user":"ada","password":"secret"}"#)?;
     groups.main.refresh_settings(true).await?;
-    let (token, seconds) = (users.log_in(user, password).await?, users.logins.seconds);
+    let (token, seconds) = (
+        users.log_in(user, password, from).await?,
+        users.logins.seconds,
+    );
     // A token is valid in every range, so a client of one may name it here, too.
     groups.route(&call, Vec::new).await?;
     Ok(json(StatusCode::OK, &Token { token, seconds }))

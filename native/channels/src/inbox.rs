@@ -1,7 +1,7 @@
 //! The queue in front of the event loop: bounded, with peers and disk before clients (trap C9).
 //!
-//! Any thread may add to it; only the loop takes from it. Adding never blocks: what does not fit is
-//! refused, and the caller reports that to its client or counts a lost message.
+//! Any thread may add to it; only the loop takes from it. A request of a client waits for room, in
+//! turn. Nothing else ever waits: a message that does not fit is lost, as on a network.
 
 pub mod answer;
 
@@ -147,6 +147,10 @@ pub struct Full;
 pub struct Inbox {
     queues: Mutex<Queues>,
     filled: Notify,
+    /// Its holder is the next to add a request.
+    turn: tokio::sync::Mutex<()>,
+    /// Tells that holder that requests were taken.
+    drained: Notify,
     progress: Progress,
 }
 
@@ -212,22 +216,56 @@ impl Inbox {
         self.filled.notify_one();
     }
 
-    /// Adds a request of a client.
+    /// Adds a request of a client when there is room, after those that have waited longer.
+    ///
+    /// # Errors
+    /// The inbox is closed.
+    pub async fn request_in_turn(&self, request: Request) -> Result<(), Full> {
+        let mut waiting = Some(request);
+        if self.turn.try_lock().is_ok() {
+            self.offer(&mut waiting)?;
+        }
+        if waiting.is_none() {
+            return Ok(());
+        }
+        // Boxed, so that the future of a request that does not wait stays small.
+        Box::pin(async {
+            let _turn = self.turn.lock().await;
+            self.offer(&mut waiting)?;
+            while waiting.is_some() {
+                self.drained.notified().await;
+                self.offer(&mut waiting)?;
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Adds a request of the node itself, which cannot wait.
     ///
     /// # Errors
     /// There is no room.
     pub fn request(&self, request: Request) -> Result<(), Full> {
-        let bytes = request.bytes();
+        let mut waiting = Some(request);
+        self.offer(&mut waiting)?;
+        waiting.map_or(Ok(()), |_| Err(Full))
+    }
+
+    /// Takes the request if there is room. An error: there will never be any.
+    fn offer(&self, waiting: &mut Option<Request>) -> Result<(), Full> {
+        let bytes = waiting.as_ref().map_or(0, Request::bytes);
         let mut queues = self.lock();
-        let full = queues.requests.len() >= INBOX_REQUESTS
-            || queues.request_bytes + bytes > INBOX_REQUEST_BYTES;
-        if full || queues.closed {
+        if queues.closed {
             return Err(Full);
         }
-        queues.request_bytes += bytes;
-        queues.requests.push_back(request);
-        drop(queues);
-        self.filled.notify_one();
+        if queues.requests.len() < INBOX_REQUESTS
+            && queues.request_bytes + bytes <= INBOX_REQUEST_BYTES
+        {
+            queues.request_bytes += bytes;
+            queues.requests.extend(waiting.take());
+            drop(queues);
+            self.filled.notify_one();
+        }
         Ok(())
     }
 
@@ -248,6 +286,8 @@ impl Inbox {
         let requests: VecDeque<Request> = queues.requests.drain(..count).collect();
         let bytes: u64 = requests.iter().map(Request::bytes).sum();
         queues.request_bytes -= bytes;
+        drop(queues);
+        self.drained.notify_one();
         Batch { urgent, requests }
     }
 
@@ -258,6 +298,7 @@ impl Inbox {
             closed: true,
             ..Queues::default()
         };
+        self.drained.notify_one();
     }
 
     /// Whether the loop has ended.
@@ -303,6 +344,22 @@ mod tests {
             },
             answer,
         )
+    }
+
+    #[tokio::test]
+    async fn requests_wait_for_room_in_turn_until_it_is_closed() {
+        let inbox = Inbox::default();
+        let write = |bytes: u64| {
+            let (command, (reply, _)) = (vec![0; bytes as usize].into(), oneshot::channel());
+            inbox.request_in_turn(Request::Write { command, reply })
+        };
+        let large = INBOX_REQUEST_BYTES / 2;
+        assert_eq!(write(large).await, Ok(()));
+        let taken = async { inbox.take().requests.len() };
+        let ended = tokio::join!(biased; write(large), write(1), taken);
+        assert_eq!(ended, (Ok(()), Ok(()), 1), "the small one came later");
+        let ended = tokio::join!(biased; write(large), write(1), async { inbox.close() });
+        assert_eq!(ended, (Err(Full), Err(Full), ()));
     }
 
     #[test]

@@ -8,7 +8,7 @@ pub(crate) const INBOX_MESSAGES: usize = 4_096;
 /// Bytes of entries in those messages.
 pub(crate) const INBOX_MESSAGE_BYTES: u64 = 32 << 20;
 
-/// Client requests that wait for the loop; further ones are refused.
+/// Client requests that are queued for the loop; further ones wait for room.
 pub(crate) const INBOX_REQUESTS: usize = 4_096;
 
 /// Bytes of commands in those requests.

@@ -1,10 +1,13 @@
-//! Memory for the bodies of requests and answers, with one limit for all of them together.
+//! Memory that requests share, and for which they wait in turn.
 //!
-//! Only large bodies count. Small ones are bounded by the number of connections, and never wait
-//! behind large ones. When memory is short, clients that read their answers slowly are disconnected
-//! (`listener::socket`).
+//! Small parts do not count: the number of requests bounds them. Medium ones have a quarter of a budget
+//! to themselves, so that they never wait behind large ones. When memory is short, clients that read
+//! their answers slowly are disconnected (`listener::socket`).
+//!
+//! A request must not wait for a budget of which it holds a part: if all did so, none could go on.
+//! One that needs several takes them in this order: [`BODIES`], [`ANSWERS`], those of its group.
 
-use crate::limits::{ANSWERS_BYTES, BODIES_BYTES, BUDGET_SMALL, BUDGET_WAIT};
+use crate::limits::{ANSWERS_BYTES, BODIES_BYTES, BUDGET_MEDIUM, BUDGET_SMALL, QUEUE_WAIT};
 use axum::body::Bytes;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -22,8 +25,10 @@ pub static ANSWERS: LazyLock<Budget> = LazyLock::new(|| Budget::new(ANSWERS_BYTE
 /// Memory that requests share.
 #[derive(Debug)]
 pub struct Budget {
-    free: Arc<Semaphore>,
-    units: usize,
+    medium: Arc<Semaphore>,
+    large: Arc<Semaphore>,
+    /// A quarter of all units.
+    quarter: usize,
 }
 
 /// A part of a budget; it is given back when the last copy of this is dropped.
@@ -37,29 +42,42 @@ impl Budget {
     /// This many bytes for all bodies together.
     #[must_use]
     pub fn new(bytes: usize) -> Budget {
-        let units = bytes / UNIT;
-        let free = Arc::new(Semaphore::new(units));
-        Budget { free, units }
+        let quarter = bytes / UNIT / 4;
+        Budget {
+            medium: Arc::new(Semaphore::new(quarter)),
+            large: Arc::new(Semaphore::new(3 * quarter)),
+            quarter,
+        }
     }
 
-    /// Waits a while for this many bytes; `None`: others hold too much. A request for more than the
-    /// whole budget gets all of it.
+    /// Waits in turn for this many bytes. No part is larger than a quarter of the budget, however much
+    /// it stands for.
+    pub async fn wait(&self, bytes: usize) -> Part {
+        let free = match bytes {
+            _ if bytes <= BUDGET_SMALL => return Part::default(),
+            ..=BUDGET_MEDIUM => &self.medium,
+            _ => &self.large,
+        };
+        let units = u32::try_from(bytes.div_ceil(UNIT).min(self.quarter)).unwrap_or(u32::MAX);
+        // Boxed, so that the future of a small request stays small.
+        let permit = Box::pin(Arc::clone(free).acquire_many_owned(units)).await;
+        Part {
+            permit: Some(Arc::new(permit.expect("a budget is never closed"))),
+        }
+    }
+
+    /// The same for at most [`QUEUE_WAIT`]; `None`: the turn has not come.
     pub async fn take(&self, bytes: usize) -> Option<Part> {
         if bytes <= BUDGET_SMALL {
             return Some(Part::default());
         }
-        let units = u32::try_from(bytes.div_ceil(UNIT).min(self.units)).unwrap_or(u32::MAX);
-        let free = Arc::clone(&self.free).acquire_many_owned(units);
-        let permit = timeout(BUDGET_WAIT, free).await.ok()?.ok()?;
-        Some(Part {
-            permit: Some(Arc::new(permit)),
-        })
+        Box::pin(timeout(QUEUE_WAIT, self.wait(bytes))).await.ok()
     }
 
-    /// Whether a body may be waiting for memory.
+    /// Whether a request may be waiting for memory.
     #[must_use]
     pub fn is_short(&self) -> bool {
-        self.free.available_permits() == 0
+        self.medium.available_permits() == 0 || self.large.available_permits() == 0
     }
 }
 
@@ -90,20 +108,26 @@ impl<T: AsRef<[u8]>> AsRef<[u8]> for BodyBytes<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::FutureExt;
+    use std::pin::pin;
+
+    const MIB: usize = 1 << 20;
 
     #[tokio::test]
-    async fn large_ones_share_a_limit_and_small_ones_do_not_wait() {
-        let budget = Budget::new(4 * BUDGET_SMALL);
-        let large = vec![7; 3 * BUDGET_SMALL];
-        let part = budget.take(4 * BUDGET_SMALL).await.expect("it is free");
+    async fn large_parts_wait_in_turn_and_keep_no_smaller_one_waiting() {
+        let budget = Budget::new(8 * MIB);
+        let huge = || budget.wait(usize::MAX).now_or_never();
+        let [one, two, _three] = [huge(), huge(), huge()].map(|part| part.expect("it is free"));
         assert!(budget.is_short());
-        let bytes = part.hold(large);
-        assert!(!budget.is_short(), "what it does not need is free again");
-        let rest = bytes.slice(10..20);
-        drop(bytes);
-        assert!(budget.take(2 * BUDGET_SMALL).await.is_none());
-        assert!(budget.take(BUDGET_SMALL).await.is_some());
+        assert!(budget.wait(BUDGET_MEDIUM).now_or_never().is_some());
+        let (mut first, mut second) = (pin!(budget.wait(2 * MIB)), pin!(budget.wait(MIB)));
+        assert!(first.as_mut().now_or_never().is_none());
+        let rest = one.hold(vec![7; MIB]).slice(10..20);
+        assert!(second.as_mut().now_or_never().is_none(), "it came later");
         drop(rest);
-        assert!(budget.take(usize::MAX).await.is_some());
+        let _first = first.now_or_never().expect("it has its turn");
+        assert!(second.as_mut().now_or_never().is_none());
+        let _bytes = two.hold(vec![7; MIB]);
+        assert!(second.now_or_never().is_some(), "the rest is free again");
     }
 }

@@ -117,8 +117,12 @@ pub const ANSWERS_BYTES: usize = 64 << 20;
 /// Bodies up to this length do not count: the number of requests bounds them.
 pub const BUDGET_SMALL: usize = 16 << 10;
 
-/// A body waits this long for its part of that memory; then the request is refused.
-pub const BUDGET_WAIT: Duration = Duration::from_secs(1);
+/// Bodies up to this length never wait behind longer ones.
+pub const BUDGET_MEDIUM: usize = 256 << 10;
+
+/// A request waits this long for its turn, unless its deadline comes first; then it is refused. A client
+/// of HTTP/1.1 names no deadline, and may have left unnoticed.
+pub const QUEUE_WAIT: Duration = Duration::from_secs(30);
 
 /// Bytes read and discarded after a body that is too long, so that the client gets the error.
 pub const BODY_DRAIN_BYTES: usize = 8 << 20;

@@ -21,29 +21,28 @@ use tokio::time::timeout;
 pub async fn read_limited(mut body: Body, limit: usize) -> Result<Bytes, ApiError> {
     let length = body.size_hint().exact().map(usize::try_from);
     let length = length.map_or(limit, |length| length.unwrap_or(limit));
-    let read = async {
-        // Only after the first bytes: announcing a large body must not take memory from others.
-        let first = body.frame().await;
-        let part = BODIES.take(length.min(limit)).await;
-        // Without memory the body is read and discarded, so that the client gets the error.
-        let kept = if part.is_some() { limit } else { 0 };
-        (part, collect(first, body, kept).await)
+    let late = |_| {
+        let why = "the body did not arrive in time. Nothing was done; send it again";
+        ApiError::new(ErrorKind::SlowBody, why)
     };
-    match timeout(BODY_TIMEOUT, read).await {
-        Ok((None, _)) => Err(ApiError::new(
+    // Only after the first bytes: announcing a large body must not take memory from others.
+    let first = timeout(BODY_TIMEOUT, body.frame()).await.map_err(late)?;
+    let part = BODIES.take(length.min(limit)).await;
+    // Without memory the body is read and discarded, so that the client gets the error.
+    let kept = if part.is_some() { limit } else { 0 };
+    // The wait for memory is not the client's fault, so its time begins again.
+    let collected = timeout(BODY_TIMEOUT, collect(first, body, kept)).await;
+    match (part, collected.map_err(late)?) {
+        (None, _) => Err(ApiError::new(
             ErrorKind::Overloaded,
             "too many large requests are in progress. Nothing was done; try again shortly",
         )),
-        Ok((Some(part), Ok(Some(bytes)))) => Ok(part.hold(bytes)),
-        Ok((Some(_), Ok(None))) => Err(ApiError::new(
+        (Some(part), Ok(Some(bytes))) => Ok(part.hold(bytes)),
+        (Some(_), Ok(None)) => Err(ApiError::new(
             ErrorKind::TooLarge,
             format!("the body is longer than {limit} bytes, the limit here. Nothing was done"),
         )),
-        Ok((Some(_), Err(error))) => Err(cut_off(error)),
-        Err(_) => Err(ApiError::new(
-            ErrorKind::SlowBody,
-            "the body did not arrive in time. Nothing was done; send it again",
-        )),
+        (Some(_), Err(error)) => Err(cut_off(error)),
     }
 }
 
@@ -79,6 +78,8 @@ async fn collect(
         }
         next = body.frame().await;
     }
+    // The budget counts the length, and a vector that has grown may be twice as large.
+    bytes.shrink_to_fit();
     Ok((total <= limit).then_some(bytes))
 }
 

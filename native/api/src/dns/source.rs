@@ -24,12 +24,13 @@ impl Source for Group {
     async fn local_store(&self) -> Option<Store> {
         self.node.takes_part(false).ok()?;
         let (reply, answer) = oneshot::channel();
-        self.enqueue(Request::Read {
+        let read = Request::Read {
             path: None,
             what: Query::All,
             reply,
-        })
-        .ok()?;
+        };
+        let until = tokio::time::Instant::now() + HEALTH;
+        self.enqueue(read, until).await.ok()?;
         let ReadOutcome::Served(found) = timeout(HEALTH, answer).await.ok()?.ok()? else {
             return None;
         };

@@ -55,7 +55,7 @@ pub async fn authenticate(
     let token = call
         .etcd
         .users
-        .log_in(request.name, request.password)
+        .log_in(request.name, request.password, call.address())
         .await?;
     Ok(pb::AuthenticateResponse { header, token })
 }

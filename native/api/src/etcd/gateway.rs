@@ -2,7 +2,6 @@
 //! descriptions. A stream is a line of JSON for each message, or a WebSocket.
 
 use super::Call;
-use super::errors::TIMED_OUT;
 use super::methods::{self, METHODS};
 use crate::etcd::Etcd;
 use crate::limits::GATEWAY_BODY_BYTES;
@@ -68,7 +67,11 @@ pub async fn serve(
     let remote = request.extensions().get::<Arc<raftwerk_net::tls::Remote>>();
     // Bytes grow by a third in JSON.
     let most_bytes = GATEWAY_BODY_BYTES.max(2 * etcd.limits.value_bytes);
-    let call = Call::new(etcd, head, None).at_port(remote.map_or(0, |remote| remote.port));
+    let call = Call {
+        is_json: true,
+        ..Call::new(etcd, head, remote.cloned())
+    };
+    let call = call.at_port(remote.map_or(0, |remote| remote.port));
     if let Ok(upgrade) = upgrade {
         let upgrade = upgrade.protocols(["Bearer"]).max_message_size(most_bytes);
         return upgrade.on_upgrade(|socket| converse(call, method, socket));
@@ -281,7 +284,7 @@ async fn line(
         return Ok(to_json(message, output, streams).into());
     }
     let text = spawn_blocking(move || to_json(message, output, streams)).await?;
-    Ok(ANSWERS.take(text.len()).await.ok_or(TIMED_OUT)?.hold(text))
+    Ok(ANSWERS.wait(text.len()).await.hold(text))
 }
 
 /// Default values are left out: Patroni takes any `TTL` for a lease that is alive.

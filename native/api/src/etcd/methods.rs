@@ -1,6 +1,6 @@
 //! All methods, with their paths in gRPC and in the gateway, and what holds for each call.
 
-use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TIMED_OUT, TOO_LARGE};
+use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
 use super::{Call, auth, cluster, kv, lease, lock, maintenance, range_stream, watch};
@@ -322,8 +322,8 @@ async fn encode_large(
     if i32::try_from(length).is_err() {
         return Err(Code::ResourceExhausted.says("the response is longer than 2 GiB; set a limit"));
     }
-    // Not "too many requests": a write has been executed by now.
-    let part = ANSWERS.take(length).await.ok_or(TIMED_OUT)?;
+    // A write has been executed by now, so this must not fail.
+    let part = ANSWERS.wait(length).await;
     Ok(part.hold(spawn_blocking(encode).await?))
 }
 

@@ -4,11 +4,12 @@ use super::refusal::error;
 use super::retry::{Attempt, Failure, Kind};
 use super::{Group, Served};
 use crate::groups::old_map;
-use crate::limits::HEALTH;
+use crate::limits::{COMMIT_PAUSE, HEALTH};
 use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome};
 use raftwerk_channels::inbox::{Query, Request, Urgent};
 use raftwerk_core::{Payload, ReadPath, Refusal};
 use raftwerk_kv::{Answer, StoreError};
+use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Outcome;
 use raftwerk_node::{
@@ -16,23 +17,18 @@ use raftwerk_node::{
 };
 use raftwerk_wire::problem::ErrorKind;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 impl Group {
     /// An attempt of a write at this node's core.
     pub async fn propose(&self, command: Payload, until: Instant) -> Attempt<AppliedWrite> {
-        self.node.pins.admit_write().await;
-        let (reply, answer) = oneshot::channel();
-        self.enqueue(Request::Write { command, reply })?;
-        let outcome = match timeout_at(until, answer).await {
-            Ok(Ok(outcome)) => outcome,
-            // The node is stopping, so it does not wait for the next leader.
-            Ok(Err(_)) => return Err(ApiError::outcome_unknown("this node stopped").into()),
-            Err(_) => {
-                let why = "the write was not committed within the time limit";
-                return Err(Kind::Write.unanswered(why));
-            }
-        };
+        let mut outcome = WriteOutcome::Refused(Refusal::Overloaded);
+        if command.len() <= BUDGET_SMALL {
+            outcome = self.append(command.clone(), until).await?;
+        }
+        if matches!(outcome, WriteOutcome::Refused(Refusal::Overloaded)) {
+            outcome = Box::pin(self.append_in_turn(command, until)).await?;
+        }
         let failure = Outcome::of_write(&outcome).unwrap_or(Outcome::Refused);
         let error = match outcome {
             WriteOutcome::Applied(applied) => match applied.answer {
@@ -80,10 +76,44 @@ impl Group {
         Err(Failure::new(failure, error))
     }
 
+    /// Waits until the log has room for a write. Only those that have a part of the budget ask the core.
+    async fn append_in_turn(&self, command: Payload, until: Instant) -> Attempt<WriteOutcome> {
+        let turn = self.uncommitted.wait(command.len().max(BUDGET_SMALL + 1));
+        let turn = timeout_at(until, turn).await;
+        let _part = turn.map_err(|_| error(Refusal::Overloaded))?;
+        loop {
+            match self.append(command.clone(), until).await? {
+                // The budget knows neither small writes nor those whose clients have left.
+                WriteOutcome::Refused(Refusal::Overloaded)
+                    if Instant::now() + 2 * COMMIT_PAUSE < until =>
+                {
+                    sleep(COMMIT_PAUSE).await;
+                }
+                outcome => return Ok(outcome),
+            }
+        }
+    }
+
+    async fn append(&self, command: Payload, until: Instant) -> Attempt<WriteOutcome> {
+        self.node.pins.admit_write().await;
+        let (reply, answer) = oneshot::channel();
+        self.enqueue(Request::Write { command, reply }, until)
+            .await?;
+        match timeout_at(until, answer).await {
+            Ok(Ok(outcome)) => Ok(outcome),
+            // The node is stopping, so it does not wait for the next leader.
+            Ok(Err(_)) => Err(ApiError::outcome_unknown("this node stopped").into()),
+            Err(_) => {
+                let why = "the write was not committed within the time limit";
+                Err(Kind::Write.unanswered(why))
+            }
+        }
+    }
+
     /// Passes an admin request to this node's core, and waits for its end.
     pub async fn administer(&self, what: AdminRequest, until: Instant) -> Attempt<AdminOutcome> {
         let (reply, answer) = oneshot::channel();
-        self.enqueue(Request::Admin { what, reply })?;
+        self.enqueue(Request::Admin { what, reply }, until).await?;
         match timeout_at(until, answer).await {
             Ok(Ok(outcome)) => Ok(outcome),
             Ok(Err(_)) => Err(ApiError::change_unknown("this node stopped").into()),
@@ -111,7 +141,8 @@ impl Group {
                 Failure::from(error)
             }
         };
-        self.enqueue(Request::Read { path, what, reply })
+        self.enqueue(Request::Read { path, what, reply }, until)
+            .await
             .map_err(stopped)?;
         let Ok(outcome) = timeout_at(until, answer).await else {
             return Err(Failure::new(Outcome::Unknown, ApiError::read_timeout()));
@@ -167,16 +198,13 @@ impl Group {
         Ok((found.revision, seconds))
     }
 
-    pub fn enqueue(&self, request: Request) -> Result<(), ApiError> {
+    /// Waits for room in the inbox.
+    pub async fn enqueue(&self, request: Request, until: Instant) -> Result<(), ApiError> {
         let inbox = &self.replica.as_ref().ok_or_else(ApiError::stopping)?.inbox;
-        inbox.request(request).map_err(|_| {
-            // etcd's clients try another node after the first, but give up after the second.
-            if inbox.is_closed() {
-                ApiError::stopping()
-            } else {
-                error(Refusal::Overloaded)
-            }
-        })
+        match timeout_at(until, inbox.request_in_turn(request)).await {
+            Ok(added) => added.map_err(|_| ApiError::stopping()),
+            Err(_) => Err(error(Refusal::Overloaded)),
+        }
     }
 
     /// Asks the event loop a question that does not wait behind the requests of clients. `None`: it does not

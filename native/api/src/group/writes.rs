@@ -4,8 +4,9 @@ use super::retry::{Attempt, Kind};
 use super::{Group, Origin};
 use crate::forwarding::Operation;
 use bytes::Bytes;
-use raftwerk_core::Payload;
+use raftwerk_core::{Payload, Refusal};
 use raftwerk_kv::{Answer, Command, Request};
+use raftwerk_net::budget::Part;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 
@@ -31,6 +32,7 @@ impl Group {
         request: Payload,
     ) -> Result<AppliedWrite, ApiError> {
         self.check_alarms(&request).await?;
+        let _part = self.begin(origin, &request).await?;
         let here = |until| self.propose(request.clone(), until);
         let there = |leader| self.write_at(leader, origin, request.clone(), true);
         self.retry(origin, Kind::Write, here, there).await
@@ -54,6 +56,7 @@ impl Group {
         request: Payload,
     ) -> Result<AppliedWrite, ApiError> {
         let request = &request;
+        let _part = self.begin(origin, request).await?;
         let here = |until| self.propose(request.clone(), until);
         let there = |leader| async move {
             if self.has_checked(origin) {
@@ -63,6 +66,13 @@ impl Group {
             }
         };
         self.retry(origin, Kind::Write, here, there).await
+    }
+
+    /// Waits for the turn of a write. One that was forwarded has had it at the other node.
+    async fn begin(&self, origin: Origin<'_>, request: &Payload) -> Result<Part, ApiError> {
+        let bytes = if origin.forwarded { 0 } else { request.len() };
+        let part = self.begun.take(bytes).await;
+        part.ok_or_else(|| super::error(Refusal::Overloaded))
     }
 
     /// Without the store, this node can check neither the quota nor the rights for the keys of a lease.

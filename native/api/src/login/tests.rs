@@ -41,6 +41,23 @@ async fn a_token_ends_with_its_time_its_password_or_its_secret() {
     assert_eq!(shown(&access, &token).await, Err(AccessError::BadToken));
 }
 
+#[tokio::test]
+async fn a_password_that_was_wrong_works_when_it_has_been_set() {
+    let (mut access, logins) = (enabled(), Logins::new(None));
+    let shown = async |access: &Access| {
+        let shown = Credentials::Password(ROOT.into(), "new".into(), None);
+        logins.identify(access, shown).await
+    };
+    assert_eq!(shown(&access).await, Err(AccessError::BadPassword));
+    // A second attempt needs no turn.
+    let turn = HASHING.turn(None, ROOT).await.unwrap();
+    assert_eq!(shown(&access).await, Err(AccessError::BadPassword));
+    drop(turn);
+    let change = Change::SetPassword(ROOT.into(), secrets::new_password("new"));
+    access.change(change).unwrap();
+    assert!(shown(&access).await.is_ok());
+}
+
 proptest! {
     #[test]
     fn only_its_user_finds_a_session(id in 1..1u64 << 52) {

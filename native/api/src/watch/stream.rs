@@ -47,11 +47,7 @@ impl Stream {
         // A byte becomes at most six when it is escaped, and two more in base64.
         let bound = 8 * update.events.iter().map(Event::bytes).sum::<usize>();
         // Memory becomes free: clients that hold it and do not read are disconnected.
-        let part = loop {
-            if let Some(part) = ANSWERS.take(bound).await {
-                break part;
-            }
-        };
+        let part = ANSWERS.wait(bound).await;
         let mut text = Vec::new();
         for event in &update.events {
             if std::mem::replace(&mut self.inside_event, true) {

@@ -38,11 +38,10 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
     if need == Need::Anybody {
         return Ok(call);
     }
-    let name = call
-        .remote
-        .as_ref()
-        .and_then(|remote| remote.common_name.as_deref());
-    let (group, shown) = (&call.group, Credentials::new(Some(&call.head.token), name));
+    let remote = call.remote.as_ref().filter(|_| !call.is_json);
+    let name = remote.and_then(|remote| remote.common_name.as_deref());
+    let shown = Credentials::new(Some(&call.head.token), name, call.address());
+    let group = &call.group;
     // A range may be serializable, and is checked when its store is there.
     if matches!(names(&call).1, "Range" | "RangeStream")
         && !call.names_range()
