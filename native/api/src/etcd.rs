@@ -6,10 +6,12 @@
 
 mod auth;
 mod cluster;
+mod encode;
 mod errors;
 pub(super) mod gateway;
 mod kv;
 mod lease;
+mod list;
 mod lock;
 mod maintenance;
 mod methods;
@@ -35,7 +37,7 @@ use super::ApiOptions;
 use super::checks::Users;
 use super::group::{Group, Origin, Served, store_of};
 use super::groups::Groups;
-use crate::limits::{LEADERLESS, LIST_MAX};
+use crate::limits::LEADERLESS;
 use proto::etcdserverpb as pb;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
@@ -44,7 +46,7 @@ use raftwerk_kv::{
     Answer, Command, Compacted, Detail, Keys, Limits, Range, RangeResult, Request, Store,
     Transaction, Watch,
 };
-use raftwerk_net::grpc::{Head, Messages, Status};
+use raftwerk_net::grpc::{Head, Messages, Responses, Status};
 use raftwerk_net::limits::GRPC_STREAMS;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::tls::Remote;
@@ -113,7 +115,7 @@ pub(super) fn call(
     head: Head,
     remote: &Arc<Remote>,
     requests: Messages,
-) -> Messages {
+) -> Responses {
     let call = Call::new(etcd, head, Some(Arc::clone(remote)));
     methods::run(call.at_port(remote.port), requests)
 }
@@ -211,27 +213,18 @@ impl Call {
         Ok(store)
     }
 
+    /// The same, if the caller may read these keys in it.
+    async fn store_for(&self, keys: &Keys, fresh: bool) -> Result<Store, Status> {
+        let store = self.store(fresh).await?;
+        self.may_read(keys)?;
+        self.check_range(keys)?;
+        Ok(store)
+    }
+
     /// Reads keys. Returns them behind the revision of the store.
     async fn range(&self, range: Range, fresh: bool) -> Result<(u64, RangeResult), Status> {
-        let store = self.store(fresh).await?;
-        self.may_read(&range.keys)?;
-        self.check_range(&range.keys)?;
-        let revision = store.revision();
-        let count = || {
-            let count_only = true;
-            store.read(&Range {
-                count_only,
-                ..Range::of(range.keys.clone())
-            })
-        };
-        let found = if matches!(range.keys, Keys::One(_))
-            || (range.revision == 0 && count().map_err(errors::refused)?.count <= LIST_MAX as u64)
-        {
-            store.read(&range)
-        } else {
-            spawn_blocking(move || store.read(&range)).await?
-        };
-        Ok((revision, found.map_err(errors::refused)?))
+        let store = self.store_for(&range.keys, fresh).await?;
+        Ok((store.revision(), list::read(store, range).await?))
     }
 
     /// Executes a transaction; one that only reads needs no entry in the log.

@@ -3,6 +3,7 @@
 pub mod conditions;
 mod leased;
 mod list;
+mod long_page;
 mod merged;
 
 pub use list::{after as list_after, list};
@@ -66,7 +67,10 @@ async fn read(group: Arc<Group>, call: &ApiCall, key: Payload) -> Answer {
             age,
         ));
     };
-    let value = room(item.value.len()).await?.hold(item.value.clone());
+    // A value of this node's own store takes no further memory.
+    let is_copy = found.node != group.node.id;
+    let part = room(if is_copy { item.value.len() } else { 0 }).await?;
+    let value = part.hold(item.value.clone());
     let mut response = Response::new(Body::from(value));
     let form = HeaderValue::from_static("application/octet-stream");
     response.headers_mut().insert(header::CONTENT_TYPE, form);
@@ -404,16 +408,19 @@ pub(super) fn item(kv: &KeyValue) -> Item {
 /// The first keys and values that fit into what is `left` of [`LIST_BYTES`] of JSON, but at least one
 /// if nothing is used yet.
 pub(super) fn fitting(found: &[KeyValue], left: &mut usize) -> Vec<Item> {
-    let mut items = Vec::new();
-    for item in found.iter().map(item) {
-        let bytes = json_length(&item);
-        if bytes > *left && *left < LIST_BYTES {
-            break;
-        }
-        *left = left.saturating_sub(bytes);
-        items.push(item);
-    }
+    let items = found.iter().map(item);
     items
+        .take_while(|item| fits(json_length(item), left))
+        .collect()
+}
+
+/// Whether a page takes an item of this length. If so, less is left.
+fn fits(bytes: usize, left: &mut usize) -> bool {
+    let fits = bytes <= *left || *left == LIST_BYTES;
+    if fits {
+        *left = left.saturating_sub(bytes);
+    }
+    fits
 }
 
 /// An upper bound for the JSON of these keys and values.

@@ -62,6 +62,7 @@ mod older_versions;
 mod openapi;
 mod options;
 pub mod past;
+mod pieces;
 pub mod poll;
 pub mod query;
 mod ranges;
@@ -113,7 +114,7 @@ use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::budget::{ANSWERS, Part};
-use raftwerk_net::grpc::{Head, Messages};
+use raftwerk_net::grpc::{Head, Messages, Responses};
 use raftwerk_net::listener;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::{ShutdownPhase, Stages, reached};
@@ -327,7 +328,7 @@ impl Api {
 }
 
 impl listener::Protocols for Api {
-    fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Messages {
+    fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Responses {
         etcd::call(Arc::clone(&self.etcd), head, remote, requests)
     }
 

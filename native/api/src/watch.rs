@@ -5,6 +5,7 @@
 
 mod feed;
 mod merged;
+mod recent;
 mod stream;
 
 use super::groups::Groups;

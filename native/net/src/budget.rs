@@ -82,6 +82,12 @@ impl Budget {
 }
 
 impl Part {
+    /// Whether others could be waiting for it.
+    #[must_use]
+    pub fn is_counted(&self) -> bool {
+        self.permit.is_some()
+    }
+
     /// Ties this part to its bytes: it is released when the last copy of them is dropped. What they
     /// do not need is released at once.
     #[must_use]

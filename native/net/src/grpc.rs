@@ -3,8 +3,10 @@
 pub(crate) mod call;
 pub mod deadline;
 pub mod errors;
+mod outgoing;
 mod status;
 
+pub use outgoing::{Outgoing, Pieces, Responses};
 pub use status::{Code, Status};
 
 use crate::http2::hpack::Field;
@@ -12,7 +14,7 @@ use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use tokio::time::Instant;
 
-/// The encoded messages of a call in one direction. An error ends them.
+/// The encoded requests of a call. An error ends them.
 pub type Messages = BoxStream<'static, Result<Bytes, Status>>;
 
 /// The headers of a call that matter here.

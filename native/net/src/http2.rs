@@ -18,7 +18,7 @@ pub(crate) mod hpack;
 pub(crate) mod streams;
 mod unread;
 
-use crate::grpc::{self, Head, Messages};
+use crate::grpc::{self, Head, Messages, Responses};
 use crate::limits::{FIRST_REQUEST_TIMEOUT, HTTP2_BUFFER_BYTES, HTTP2_PING, REQUEST_HEAD_BYTES};
 use axum::body::Body;
 use axum::http::{Request, Response};
@@ -42,7 +42,7 @@ const TURN_BYTES: usize = 256 << 10;
 /// would not wake the connection.
 pub trait Service: Sync {
     /// The responses to a gRPC call. They have to end at its deadline.
-    fn call(&self, head: Head, requests: Messages) -> Messages;
+    fn call(&self, head: Head, requests: Messages) -> Responses;
 
     /// The response to any other request. It is dropped if the client cancels a request that
     /// [`is_cancellable`].

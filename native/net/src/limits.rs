@@ -35,6 +35,10 @@ pub const SLOW_TIME: Duration = Duration::from_secs(10);
 /// The same, while others wait for the memory of its answer.
 pub const SLOW_TIME_SHORT: Duration = Duration::from_secs(1);
 
+/// A gRPC call is reset if its client reads nothing of a long message in this time. The message may keep
+/// an old copy of the store in memory.
+pub const GRPC_STALL: Duration = Duration::from_secs(60);
+
 /// See [`SLOW_TIME`].
 pub const SLOW_BYTES: usize = 64 << 10;
 

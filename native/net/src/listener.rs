@@ -12,7 +12,7 @@ pub use hangup::Hangup;
 pub use policy::ListenerPolicy;
 pub(crate) use socket::patience;
 
-use crate::grpc::{Head, Messages};
+use crate::grpc::{Head, Messages, Responses};
 use crate::open_files::Shares;
 use crate::shutdown::{ShutdownPhase, Stages, reached};
 use crate::tls::Remote;
@@ -36,7 +36,7 @@ pub type Listener = (TcpListener, ListenerPolicy);
 /// What a node serves besides the routes of HTTP.
 pub trait Protocols: Send + Sync {
     /// Answers a gRPC call, as [`Service::call`](crate::http2::Service::call) does.
-    fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Messages;
+    fn call(self: Arc<Self>, head: Head, remote: &Arc<Remote>, requests: Messages) -> Responses;
 
     /// The most calls in progress on one gRPC connection.
     fn most_calls(&self) -> usize;

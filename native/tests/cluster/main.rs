@@ -9,6 +9,7 @@ mod figures;
 mod founding;
 mod full;
 mod inspect;
+mod load;
 mod members;
 mod moved;
 mod observe;

@@ -185,6 +185,7 @@ async fn clients_that_do_not_read_take_little_memory_and_no_time() {
         assert!(Instant::now() < end, "no page for those who read");
         most = most.max(fleet.memory(1));
     }
+    most = most.max(fleet.memory(1));
     assert!(most < before + (130 << 20), "{before} bytes before, {most}");
     // The others lose their connections.
     let closed = async || fleet.open_files(1) < slow.len();

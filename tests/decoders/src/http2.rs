@@ -3,10 +3,10 @@
 use crate::meter::most_held;
 use axum::body::{Body, to_bytes};
 use axum::response::{IntoResponse, Response};
-use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, TryStreamExt};
 use http::Request;
-use raftwerk_net::grpc::{Head, Messages};
+use raftwerk_net::grpc::{Head, Messages, Responses};
 use raftwerk_net::http2::{Service, serve};
 use std::future::pending;
 use std::io;
@@ -24,8 +24,8 @@ const MESSAGE_BYTES: usize = 20_000;
 struct Echo;
 
 impl Service for Echo {
-    fn call(&self, _: Head, requests: Messages) -> Messages {
-        requests
+    fn call(&self, _: Head, requests: Messages) -> Responses {
+        Box::pin(requests.map_ok(Into::into))
     }
 
     fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response> {

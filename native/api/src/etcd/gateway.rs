@@ -1,10 +1,13 @@
 //! etcd's JSON gateway under `/v3/`: translates JSON into the messages of gRPC and back, by their
 //! descriptions. A stream is a line of JSON for each message, or a WebSocket.
 
+mod json;
+
 use super::Call;
 use super::methods::{self, METHODS};
 use crate::etcd::Etcd;
 use crate::limits::GATEWAY_BODY_BYTES;
+use crate::pieces::{self, gather};
 use crate::websocket::{Upgrade, hang_up};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
@@ -12,12 +15,11 @@ use axum::extract::ws::{Message, WebSocket};
 use axum::http::{HeaderMap, Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
 use futures_util::{FutureExt, SinkExt, Stream, StreamExt, stream};
+use json::Json;
 use prost::Message as _;
-use prost_reflect::{
-    DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor, SerializeOptions,
-};
-use raftwerk_net::budget::ANSWERS;
-use raftwerk_net::grpc::{Code, Head, Messages, Status, deadline};
+use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor};
+use raftwerk_net::budget::{ANSWERS, Part};
+use raftwerk_net::grpc::{Code, Head, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::listener::{Endless, Hangup, UNBUFFERED};
 use serde::de::IgnoredAny;
@@ -46,6 +48,9 @@ const ENDED_BY_HANGUP: [&str; 6] = [
     "/Observe",
     ".Watch/",
 ];
+
+/// How much longer a response is in JSON, if it has nothing but short keys and their numbers.
+const JSON_GROWTH: usize = 6;
 
 const CANCELED: Status = Code::Canceled.says("context canceled");
 
@@ -102,12 +107,12 @@ pub async fn serve(
         let (status, body) = error(status, false, has_details(&call));
         return (status, FORM, body).into_response();
     }
-    let streams = method.is_server_streaming();
-    let mut lines = responses(call, method, requests, hangup).boxed();
+    if !method.is_server_streaming() {
+        return answer(call, method, requests, hangup).await;
+    }
+    let mut lines = lines(call, method, requests, hangup).boxed();
     let (status, first) = lines.next().await.unwrap_or_default();
-    if !streams || !status.is_success() {
-        // Its end counts the call.
-        lines.next().await;
+    if !status.is_success() {
         return (status, FORM, first).into_response();
     }
     let lines = stream::iter([first]).chain(lines.map(|(_, line)| line));
@@ -158,7 +163,7 @@ async fn converse(call: Call, method: MethodDescriptor, mut socket: WebSocket) {
     let (mut sink, mut source) = (&mut socket).split();
     let (give, mut given) = tokio::sync::mpsc::channel(1);
     let texts = stream::poll_fn(move |context| given.poll_recv(context));
-    let mut lines = responses(call, method.clone(), texts.flatten().boxed(), None).boxed();
+    let mut lines = lines(call, method.clone(), texts.flatten().boxed(), None).boxed();
     let read = async {
         // Messages that the call never takes must not keep this from seeing the end of the socket.
         let mut is_wanted = true;
@@ -196,6 +201,10 @@ fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
         text = Bytes::from_static(b"{}");
     }
     let next = move || {
+        if text.trim_ascii_start().is_empty() {
+            // A watch would keep the memory of its body for ever.
+            text = Bytes::new();
+        }
         let mut objects = serde_json::Deserializer::from_slice(&text).into_iter::<IgnoredAny>();
         let length = objects
             .next()?
@@ -215,11 +224,28 @@ fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
         };
         Some(
             message
-                .map(|message| message.encode_to_vec().into())
+                .map(|message| {
+                    Bytes::from_owner(Translated {
+                        message: message.encode_to_vec(),
+                        _json: object,
+                    })
+                })
                 .map_err(|error| code.because(error)),
         )
     };
     stream::iter(std::iter::from_fn(next)).boxed()
+}
+
+/// A request keeps its JSON, and with that its part of the budget.
+struct Translated {
+    message: Vec<u8>,
+    _json: Bytes,
+}
+
+impl AsRef<[u8]> for Translated {
+    fn as_ref(&self) -> &[u8] {
+        &self.message
+    }
 }
 
 /// Removes the fields that a message does not have, at any depth.
@@ -240,14 +266,8 @@ fn drop_unknown_fields(json: &mut Value, message: &MessageDescriptor) {
     }
 }
 
-/// Runs a call. Each response comes with the HTTP status that it has if it is the first.
-fn responses(
-    call: Call,
-    method: MethodDescriptor,
-    requests: Messages,
-    hangup: Option<Hangup>,
-) -> impl Stream<Item = (StatusCode, Bytes)> {
-    let details = has_details(&call);
+/// Runs a call.
+fn responses(call: Call, requests: Messages, hangup: Option<Hangup>) -> Responses {
     let messages = stream::once(async move {
         // After the deadline, the call only reports that.
         let permit = Arc::clone(&call.etcd.gateway_streams).acquire_owned();
@@ -256,50 +276,83 @@ fn responses(
             let _held = &permit;
         })
     });
-    let mut messages = messages.flatten().boxed();
-    if let Some(hangup) = hangup {
-        messages = methods::until(hangup.wait().map(|()| CANCELED), messages);
+    let messages = messages.flatten().boxed();
+    match hangup {
+        Some(hangup) => methods::until(hangup.wait().map(|()| CANCELED), messages),
+        None => messages,
     }
-    let start = Some((messages, method));
+}
+
+/// Runs a call that has one response.
+async fn answer(
+    call: Call,
+    method: MethodDescriptor,
+    requests: Messages,
+    hangup: Option<Hangup>,
+) -> Response<Body> {
+    let details = has_details(&call);
+    let mut responses = responses(call, requests, hangup);
+    let message = match responses.next().await.unwrap_or(Err(CANCELED)) {
+        Ok(message) => message,
+        Err(status) => {
+            let (status, body) = error(&status, false, details);
+            return (status, FORM, body).into_response();
+        }
+    };
+    // Its end counts the call.
+    responses.next().await;
+    let body = if message.length() <= BUDGET_SMALL {
+        Body::from(text(message, &method))
+    } else {
+        pieces::body(gather(Json::new(message, method.output())))
+    };
+    (FORM, body).into_response()
+}
+
+/// Runs a call whose responses are sent whole: some clients parse each chunk of a stream by itself. Each
+/// comes with the HTTP status that it has if it is the first.
+fn lines(
+    call: Call,
+    method: MethodDescriptor,
+    requests: Messages,
+    hangup: Option<Hangup>,
+) -> impl Stream<Item = (StatusCode, Bytes)> {
+    let details = has_details(&call);
+    let start = Some((responses(call, requests, hangup), method));
     let lines = stream::unfold(start, move |state| async move {
         let (mut messages, method) = state?;
-        let streams = method.is_server_streaming();
-        Some(
-            match line(messages.next().await?, method.output(), streams).await {
-                Ok(line) => ((StatusCode::OK, line), Some((messages, method))),
-                Err(status) => (error(&status, streams, details), None),
-            },
-        )
+        Some(match line(messages.next().await?, &method).await {
+            Ok(line) => ((StatusCode::OK, line), Some((messages, method))),
+            Err(status) => (error(&status, method.is_server_streaming(), details), None),
+        })
     });
     lines.fuse()
 }
 
 async fn line(
-    message: Result<Bytes, Status>,
-    output: MessageDescriptor,
-    streams: bool,
+    message: Result<Outgoing, Status>,
+    method: &MethodDescriptor,
 ) -> Result<Bytes, Status> {
-    let message = message?;
-    if message.len() <= BUDGET_SMALL {
-        return Ok(to_json(message, output, streams).into());
+    let mut message = message?;
+    if message.length() <= BUDGET_SMALL {
+        return Ok(text(message, method).into());
     }
-    let text = spawn_blocking(move || to_json(message, output, streams)).await?;
-    Ok(ANSWERS.wait(text.len()).await.hold(text))
+    // It must not wait for a budget of which it holds a part.
+    message.part = Part::default();
+    let part = ANSWERS.wait(JSON_GROWTH * message.length()).await;
+    let method = method.clone();
+    Ok(spawn_blocking(move || part.hold(text(message, &method).into_boxed_slice())).await?)
 }
 
-/// Default values are left out: Patroni takes any `TTL` for a lease that is alive.
-fn to_json(message: Bytes, output: MessageDescriptor, streams: bool) -> Vec<u8> {
-    let (before, after) = if streams {
+/// The whole text of a response.
+fn text(message: Outgoing, method: &MethodDescriptor) -> Vec<u8> {
+    let (before, after) = if method.is_server_streaming() {
         ("{\"result\":", "}\n")
     } else {
         ("", "")
     };
-    let message = DynamicMessage::decode(output, message).expect("this node has encoded it");
     let mut text = Vec::from(before);
-    let options = SerializeOptions::new().use_proto_field_name(true);
-    let written =
-        message.serialize_with_options(&mut serde_json::Serializer::new(&mut text), &options);
-    written.expect("every message has a form in JSON");
+    Json::new(message, method.output()).for_each(|part| text.extend_from_slice(&part));
     text.extend_from_slice(after.as_bytes());
     text
 }

@@ -1,29 +1,14 @@
-//! The service `KV`.
+//! The service `KV`, except for `Range` (`list`).
 
-use super::errors::{COMPACTED, LEARNER, WRONG_ANSWER};
+use super::errors::{COMPACTED, WRONG_ANSWER};
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, lease, requests, responses};
 use crate::etcd::errors::refused;
-use crate::limits::LIST_MAX;
 use raftwerk_kv::{
     Answer, COMPACTION_STEP, Command, Operation, Put, Store, StoreError, Transaction,
 };
 use raftwerk_net::grpc::Status;
 use tokio::task::spawn_blocking;
-
-pub async fn range(call: Call, request: pb::RangeRequest) -> Result<pb::RangeResponse, Status> {
-    if !request.serializable && call.at_learner() {
-        return Err(LEARNER);
-    }
-    let range = requests::range(&request)?;
-    let (revision, found) = call.range(range, !request.serializable).await?;
-    let header = call.header(revision);
-    if found.items.len() > LIST_MAX {
-        // The event loop runs on this thread, too.
-        return Ok(spawn_blocking(move || responses::range(header, found)).await?);
-    }
-    Ok(responses::range(header, found))
-}
 
 pub async fn put(call: Call, request: pb::PutRequest) -> Result<pb::PutResponse, Status> {
     let command = match requests::put(&request)? {

@@ -1,23 +1,21 @@
 //! All methods, with their paths in gRPC and in the gateway, and what holds for each call.
 
+use super::encode::{Encode, Shared, encode};
 use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
-use super::{Call, auth, cluster, kv, lease, lock, maintenance, range_stream, watch};
+use super::{Call, auth, cluster, kv, lease, list, lock, maintenance, range_stream, watch};
 use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
-use futures_util::{Stream, StreamExt, TryStreamExt};
+use futures_util::{Stream, StreamExt, TryFutureExt, TryStreamExt};
 use prost::Message;
 use raftwerk_channels::metrics::Metrics;
-use raftwerk_net::budget::ANSWERS;
-use raftwerk_net::grpc::{Code, Messages, Status, deadline};
-use raftwerk_net::limits::BUDGET_SMALL;
+use raftwerk_net::grpc::{Code, Messages, Responses, Status, deadline};
 use std::sync::Arc;
 use std::task::{Poll, ready};
 use std::time::Instant;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 /// A method of the API.
@@ -26,14 +24,14 @@ pub struct Method {
     pub path: &'static str,
     /// Its path in the gateway, below `/v3/`; empty if it has none.
     pub gateway: &'static str,
-    run: fn(Call, Messages) -> Messages,
+    run: fn(Call, Messages) -> Responses,
 }
 
 /// The decoded messages of a client's stream.
 pub type Requests<Q> = BoxStream<'static, Result<Q, Status>>;
 
 macro_rules! methods {
-    ($($path:literal, $gateway:literal, $form:ident($handler:path);)*) => {
+    ($($path:literal, $gateway:literal, $form:ident($handler:expr);)*) => {
         /// All methods; the frequent ones come first.
         pub const METHODS: &[Method] = &[$(Method {
             path: $path,
@@ -44,13 +42,13 @@ macro_rules! methods {
 }
 
 methods! {
-    "/etcdserverpb.KV/Range", "kv/range", unary(kv::range);
-    "/etcdserverpb.KV/Put", "kv/put", unary(kv::put);
-    "/etcdserverpb.KV/Txn", "kv/txn", unary(kv::txn);
-    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", unary(kv::delete);
+    "/etcdserverpb.KV/Range", "kv/range", unary(list::range);
+    "/etcdserverpb.KV/Put", "kv/put", unary(|call, asked| kv::put(call, asked).map_ok(Shared));
+    "/etcdserverpb.KV/Txn", "kv/txn", unary(|call, asked| kv::txn(call, asked).map_ok(Shared));
+    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", unary(|call, asked| kv::delete(call, asked).map_ok(Shared));
     "/etcdserverpb.KV/Compact", "kv/compaction", unary(kv::compact);
-    "/etcdserverpb.KV/RangeStream", "", feed(range_stream::range_stream);
-    "/etcdserverpb.Watch/Watch", "watch", streaming(watch::watch);
+    "/etcdserverpb.KV/RangeStream", "", feed(|call, asked| range_stream::range_stream(call, asked).map_ok(Shared));
+    "/etcdserverpb.Watch/Watch", "watch", streaming(|call, asked| watch::watch(call, asked).map_ok(Shared));
     "/etcdserverpb.Lease/LeaseGrant", "lease/grant", unary(lease::grant);
     "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", unary(lease::revoke);
     "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", streaming(lease::keep_alive);
@@ -140,7 +138,7 @@ impl Drop for RunningCall {
 }
 
 /// The responses of a call.
-pub fn run(call: Call, requests: Messages) -> Messages {
+pub fn run(call: Call, requests: Messages) -> Responses {
     let refuse = |status| stream::iter([Err(status)]).boxed();
     let Some(method) = METHODS.iter().find(|method| call.head.path == method.path) else {
         let path = call.head.path.escape_ascii();
@@ -196,37 +194,38 @@ pub fn run(call: Call, requests: Messages) -> Messages {
 }
 
 /// One request, and soon one response.
-fn unary<Q, R, F>(call: Call, mut requests: Messages, handler: fn(Call, Q) -> F) -> Messages
+fn unary<Q, R, F>(call: Call, mut requests: Messages, handler: fn(Call, Q) -> F) -> Responses
 where
     Q: Message + Default + 'static,
-    R: Message + 'static,
+    R: Encode,
     F: Future<Output = Result<R, Status>> + Send + 'static,
 {
     let response = async move {
-        // It keeps its part of the budget until it is answered.
+        // It keeps its part of the budget until it is executed.
         let request = only(&mut requests).await?;
         let decoded = decode(&call, request.clone())?;
         let response = handler(call, decoded).await?;
+        drop(request);
         encode(response).await
     };
     stream::once(response).boxed()
 }
 
 /// One request, and one response that may take any time.
-fn waiting<Q, R, F>(call: Call, requests: Messages, handler: fn(Call, Q) -> F) -> Messages
+fn waiting<Q, R, F>(call: Call, requests: Messages, handler: fn(Call, Q) -> F) -> Responses
 where
     Q: Message + Default + 'static,
-    R: Message + 'static,
+    R: Encode,
     F: Future<Output = Result<R, Status>> + Send + 'static,
 {
     interruptible(call.clone(), unary(call, requests, handler))
 }
 
 /// One request, and a stream of responses.
-fn feed<Q, R, S>(call: Call, mut requests: Messages, handler: fn(Call, Q) -> S) -> Messages
+fn feed<Q, R, S>(call: Call, mut requests: Messages, handler: fn(Call, Q) -> S) -> Responses
 where
     Q: Message + Default + 'static,
-    R: Message + 'static,
+    R: Encode,
     S: Stream<Item = Result<R, Status>> + Send + 'static,
 {
     let own = call.clone();
@@ -241,10 +240,10 @@ fn streaming<Q, R, S>(
     call: Call,
     requests: Messages,
     handler: fn(Call, Requests<Q>) -> S,
-) -> Messages
+) -> Responses
 where
     Q: Message + Default + 'static,
-    R: Message + 'static,
+    R: Encode,
     S: Stream<Item = Result<R, Status>> + Send + 'static,
 {
     let own = call.clone();
@@ -257,7 +256,7 @@ where
 }
 
 /// Ends a long call when its client should go to another node.
-pub fn interruptible(call: Call, responses: Messages) -> Messages {
+pub fn interruptible(call: Call, responses: Responses) -> Responses {
     let end = async move {
         tokio::select! {
             () = call.group.closed() => STOPPED,
@@ -270,8 +269,8 @@ pub fn interruptible(call: Call, responses: Messages) -> Messages {
 /// The responses until `end` returns an error, which has precedence.
 pub fn until(
     end: impl Future<Output = Status> + Send + 'static,
-    mut responses: Messages,
-) -> Messages {
+    mut responses: Responses,
+) -> Responses {
     let mut end = Box::pin(end);
     let responses = stream::poll_fn(move |context| match end.as_mut().poll(context) {
         Poll::Ready(status) => Poll::Ready(Some(Err(status))),
@@ -306,25 +305,6 @@ fn decode<Q: Message + Default>(call: &Call, request: Bytes) -> Result<Q, Status
         return Err(TOO_LARGE);
     }
     Q::decode(request).map_err(|error| Code::InvalidArgument.because(error))
-}
-
-async fn encode<R: Message + 'static>(response: R) -> Result<Bytes, Status> {
-    match response.encoded_len() {
-        ..=BUDGET_SMALL => Ok(response.encode_to_vec().into()),
-        length => encode_large(length, Box::new(move || response.encode_to_vec())).await,
-    }
-}
-
-async fn encode_large(
-    length: usize,
-    encode: Box<dyn FnOnce() -> Vec<u8> + Send>,
-) -> Result<Bytes, Status> {
-    if i32::try_from(length).is_err() {
-        return Err(Code::ResourceExhausted.says("the response is longer than 2 GiB; set a limit"));
-    }
-    // A write has been executed by now, so this must not fail.
-    let part = ANSWERS.wait(length).await;
-    Ok(part.hold(spawn_blocking(encode).await?))
 }
 
 async fn health(_: Call, request: HealthCheckRequest) -> Result<HealthCheckResponse, Status> {

@@ -12,7 +12,7 @@ use crate::login::Logins;
 use axum::http::{HeaderName, Request};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
 use raftwerk_net::client::channel::CallError;
-use raftwerk_net::grpc::{Code, Messages, Status, deadline};
+use raftwerk_net::grpc::{Code, Messages, Responses, Status, deadline};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Outcome;
 use raftwerk_wire::client::HEADER_FORWARDED;
@@ -25,7 +25,7 @@ pub(super) async fn pass_on(
     call: Call,
     path: &str,
     mut requests: Messages,
-) -> Result<Messages, Status> {
+) -> Result<Responses, Status> {
     let group = &call.group;
     group.holder(call.head.forwarded)?;
     let token = Logins::proxy_token(&group.node.settings().access, &call.caller);
@@ -65,7 +65,7 @@ pub(super) async fn pass_on(
     });
     let responses = stream::try_unfold(responses, |mut responses| async {
         match responses.next().await {
-            Ok(message) => Ok(message.map(|message| (message, responses))),
+            Ok(message) => Ok(message.map(|message| (message.into(), responses))),
             Err(CallError::Refused(status)) => Err(status),
             Err(CallError::Unknown(_)) => Err(TIMED_OUT),
         }

@@ -4,7 +4,7 @@ use super::errors::NO_LEADER;
 use super::{Call, proxy};
 use bytes::Bytes;
 use raftwerk_kv::Keys;
-use raftwerk_net::grpc::{Messages, Status};
+use raftwerk_net::grpc::{Messages, Responses, Status};
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::ranges::MAIN;
 
@@ -61,9 +61,9 @@ impl Call {
     pub(super) async fn in_range(
         mut self,
         path: &str,
-        run: fn(Call, Messages) -> Messages,
+        run: fn(Call, Messages) -> Responses,
         requests: Messages,
-    ) -> Result<Messages, Status> {
+    ) -> Result<Responses, Status> {
         if self.names_range() && !OF_MAIN.iter().any(|part| path.contains(part)) {
             self.group = self
                 .etcd

@@ -1,6 +1,6 @@
 //! `GET /v1/kv`: keys with a prefix, page by page. `merged` joins the pages of several ranges.
 
-use super::{fitting, json_bound, limit_of, merged, path_of};
+use super::{fitting, json_bound, limit_of, long_page, merged, path_of};
 use crate::group::{Group, Served};
 use crate::groups::{Groups, across};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
@@ -15,17 +15,10 @@ use raftwerk_channels::inbox;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Keys, Page, Payload, Range};
+use raftwerk_net::limits::BUDGET_MEDIUM;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::ListPage;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
-
-/// Encoding a page of this many bytes takes a moment, so it must not block a thread of the runtime.
-const LARGE: usize = 256 << 10;
-
-/// How many large pages are encoded at a time: each takes twice its memory until it is done.
-static WRITERS: Semaphore = Semaphore::const_new(2);
 
 /// The parameters of a list.
 #[derive(Clone)]
@@ -122,14 +115,10 @@ pub async fn read(
 async fn page(group: &Group, call: &ApiCall, listing: &Listing) -> Answer {
     let (page, served) = read(group, call, listing).await?.split();
     let bytes = json_bound(&page.items);
-    let encode = move |part| json_in(part, StatusCode::OK, &shown(&page));
-    let part = room(bytes).await?;
-    let response = if bytes < LARGE {
-        encode(part)
+    let response = if bytes <= BUDGET_MEDIUM {
+        json_in(room(bytes).await?, StatusCode::OK, &shown(&page))
     } else {
-        let _writer = WRITERS.acquire().await;
-        let written = spawn_blocking(move || encode(part)).await;
-        written.map_err(|_| ApiError::stopping())?
+        long_page::respond(page, served.node != group.node.id).await?
     };
     Ok(served.stamp(response, listing.path))
 }
@@ -137,11 +126,17 @@ async fn page(group: &Group, call: &ApiCall, listing: &Listing) -> Answer {
 /// As much of a page as fits into an answer.
 pub fn shown(page: &Page) -> ListPage {
     let items = fitting(&page.items, &mut { LIST_BYTES });
-    let more = page.more || items.len() < page.items.len();
-    let last = items.len().checked_sub(1).map(|last| &page.items[last]);
+    let rest = without_items(page, items.len());
+    ListPage { items, ..rest }
+}
+
+/// What stands beside the first `count` items of a page.
+pub fn without_items(page: &Page, count: usize) -> ListPage {
+    let more = page.more || count < page.items.len();
+    let last = page.items[..count].last();
     ListPage {
         next: last.filter(|_| more).map(|last| bytes::cursor(&last.key)),
-        items,
+        items: Vec::new(),
         more,
         revision: page.revision,
         revisions: Vec::new(),

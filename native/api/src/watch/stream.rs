@@ -4,6 +4,7 @@
 //! discard an event that breaks off, so they see all of a revision or nothing.
 
 use super::feed::{Feed, Item};
+use super::recent::{self, Recent};
 use crate::kv::item;
 use crate::query::bytes;
 use axum::body::{Body, Bytes};
@@ -13,6 +14,8 @@ use raftwerk_net::budget::ANSWERS;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::watch::WatchChange;
 use std::io;
+
+static RECENT: Recent = Recent::new();
 
 struct Stream {
     feed: Feed,
@@ -33,7 +36,13 @@ impl Stream {
     async fn advance(mut self) -> io::Result<Option<(Bytes, Stream)>> {
         let piece = match self.feed.next().await {
             Ok(None) => return Ok(None),
-            Ok(Some(Item::Changes(update))) => self.encode(&update).await,
+            Ok(Some(Item::Changes(update))) => {
+                let continues = self.inside_event;
+                self.inside_event = update.fragment;
+                RECENT
+                    .text(&update, continues, encode(&update, continues))
+                    .await
+            }
             Ok(Some(Item::Progress(revision))) => progress(revision),
             // Another event would complete this one. The client learns the reason when it resumes.
             Err(why) if self.inside_event => return Err(io::Error::other(why.kind().name())),
@@ -41,29 +50,27 @@ impl Stream {
         };
         Ok(Some((piece, self)))
     }
+}
 
-    /// A `WatchUpdate`, or the next part of one.
-    async fn encode(&mut self, update: &Update) -> Bytes {
-        // A byte becomes at most six when it is escaped, and two more in base64.
-        let bound = 8 * update.events.iter().map(Event::bytes).sum::<usize>();
-        // Memory becomes free: clients that hold it and do not read are disconnected.
-        let part = ANSWERS.wait(bound).await;
-        let mut text = Vec::new();
-        for event in &update.events {
-            if std::mem::replace(&mut self.inside_event, true) {
-                text.push(b',');
-            } else {
-                text.extend(head(update.revision).bytes());
-            }
-            // Texts and numbers can always be written to memory.
-            let _ = serde_json::to_writer(&mut text, &change(event));
+/// A `WatchUpdate`, or the next part of one that it `continues`.
+async fn encode(update: &Update, mut continues: bool) -> Bytes {
+    // A byte becomes at most six when it is escaped, and two more in base64. Memory becomes free:
+    // clients that hold it and do not read are disconnected.
+    let part = ANSWERS.wait(8 * recent::bytes(update)).await;
+    let mut text = Vec::new();
+    for event in &update.events {
+        if std::mem::replace(&mut continues, true) {
+            text.push(b',');
+        } else {
+            text.extend(head(update.revision).bytes());
         }
-        if !update.fragment {
-            text.extend(TAIL.bytes());
-            self.inside_event = false;
-        }
-        part.hold(text.into_boxed_slice())
+        // Texts and numbers can always be written to memory.
+        let _ = serde_json::to_writer(&mut text, &change(event));
     }
+    if !update.fragment {
+        text.extend(TAIL.bytes());
+    }
+    part.hold(text.into_boxed_slice())
 }
 
 /// An event up to its first change.

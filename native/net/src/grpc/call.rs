@@ -1,12 +1,14 @@
 //! One call on its stream: each message follows a flag and its length, and trailers carry the status.
 
 use super::errors::BUSY;
-use super::{Code, Messages, Status, deadline};
+use super::{Code, Messages, Outgoing, Responses, Status, deadline};
 use crate::budget::{ANSWERS, BODIES};
 use crate::http2::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
 use crate::http2::hpack;
 use crate::http2::streams::SharedStreams;
-use crate::limits::{BODY_TIMEOUT, BUDGET_SMALL, SLOW_BYTES, SLOW_TIME, SLOW_TIME_SHORT};
+use crate::limits::{
+    BODY_TIMEOUT, BUDGET_SMALL, GRPC_STALL, SLOW_BYTES, SLOW_TIME, SLOW_TIME_SHORT,
+};
 use bytes::{Buf, Bytes};
 use futures_util::{StreamExt, stream};
 use std::future::poll_fn;
@@ -85,7 +87,7 @@ async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Resul
 pub async fn respond(
     streams: SharedStreams,
     id: u32,
-    mut responses: Messages,
+    mut responses: Responses,
     deadline: Option<Instant>,
 ) {
     let mut headers = Some(RESPONSE);
@@ -98,7 +100,7 @@ pub async fn respond(
             streams.lock().headers(id, headers);
         }
         // No status can follow a part of a message.
-        match deadline::before(deadline, send(&streams, id, &message)).await {
+        match deadline::before(deadline, send(&streams, id, message)).await {
             Some(true) => {}
             Some(false) => return streams.lock().reset(id, INTERNAL_ERROR),
             None => return streams.lock().reset(id, CANCEL),
@@ -117,21 +119,36 @@ pub async fn respond(
         .finish(HEADERS, END_HEADERS | END_STREAM, id, &trailers);
 }
 
-/// Sends a message. False: the client does not read it, and others wait for its memory.
-async fn send(streams: &SharedStreams, id: u32, message: &[u8]) -> bool {
-    let prefix = (message.len() as u64).to_be_bytes();
-    let mut data = prefix[3..].chain(message);
+/// Sends a message. False: the client does not read it.
+async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
+    let length = (message.length() as u64).to_be_bytes();
+    let (mut prefix, is_small) = (&length[3..], message.length() <= BUDGET_SMALL);
+    let is_counted = message.part.is_counted();
+    for piece in message {
+        let mut data = std::mem::take(&mut prefix).chain(piece);
+        if is_small && !is_counted {
+            poll_fn(|context| streams.lock().send(id, &mut data, context.waker())).await;
+        } else if !Box::pin(send_long(streams, id, data, is_counted)).await {
+            return false;
+        }
+    }
+    true
+}
+
+/// Sends a piece of a long message. Its client has less time if others wait for the memory.
+async fn send_long(streams: &SharedStreams, id: u32, mut data: impl Buf, is_counted: bool) -> bool {
+    // The next piece has to be made, on the thread of the event loop.
+    tokio::task::consume_budget().await;
+    let mut progress = Instant::now();
     loop {
         let before = data.remaining();
         let sent = poll_fn(|context| streams.lock().send(id, &mut data, context.waker()));
-        if message.len() <= BUDGET_SMALL {
-            sent.await;
-            return true;
-        }
         if timeout(SLOW_TIME_SHORT, sent).await.is_ok() {
             return true;
         }
-        if data.remaining() == before && ANSWERS.is_short() {
+        if data.remaining() < before {
+            progress = Instant::now();
+        } else if (is_counted && ANSWERS.is_short()) || progress.elapsed() > GRPC_STALL {
             return false;
         }
     }

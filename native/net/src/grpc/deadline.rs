@@ -1,7 +1,7 @@
 //! The header `grpc-timeout`. A client that is frozen or cut off cannot cancel its call, so the
 //! server ends the call when the client has stopped waiting for it.
 
-use super::{Code, Messages, Status};
+use super::{Code, Responses, Status};
 use futures_util::{StreamExt, stream};
 use std::task::Poll;
 use std::time::Duration;
@@ -53,7 +53,7 @@ pub async fn before<T>(deadline: Option<Instant>, work: impl Future<Output = T>)
 }
 
 /// The responses until the deadline, and then an error.
-pub fn limit(deadline: Option<Instant>, mut responses: Messages) -> Messages {
+pub fn limit(deadline: Option<Instant>, mut responses: Responses) -> Responses {
     let Some(deadline) = deadline else {
         return responses;
     };

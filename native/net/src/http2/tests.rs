@@ -27,11 +27,12 @@ static FINISHED: Semaphore = Semaphore::const_new(0);
 struct Echo(mpsc::UnboundedSender<bool>);
 
 impl Service for Echo {
-    fn call(&self, head: Head, requests: Messages) -> Messages {
+    fn call(&self, head: Head, requests: Messages) -> Responses {
         if head.path == "/wait" {
             return stream::pending().boxed();
         }
-        stream::iter([Ok(head.token)]).chain(requests).boxed()
+        let all = stream::iter([Ok(head.token)]).chain(requests);
+        all.map(|message| message.map(Into::into)).boxed()
     }
 
     fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {

@@ -110,7 +110,7 @@ struct Http2<'a> {
 }
 
 impl http2::Service for Http2<'_> {
-    fn call(&self, head: grpc::Head, requests: grpc::Messages) -> grpc::Messages {
+    fn call(&self, head: grpc::Head, requests: grpc::Messages) -> grpc::Responses {
         let Some(node) = self.node.clone() else {
             let why = "this connection does not serve gRPC. Nothing was done; ask another member \
                        of the cluster";

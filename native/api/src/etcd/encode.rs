@@ -1,0 +1,275 @@
+//! Encodes responses. Those that carry keys and values are [`Shared`]: their bytes are made while they are
+//! sent, and a long value goes out of the store's own memory, however many clients read or watch it.
+
+use super::pb::{self, response_op::Response};
+use super::proto::mvccpb;
+use crate::pieces::gather;
+use bytes::Bytes;
+use prost::Message;
+use prost::encoding::{WireType, encode_key, encode_varint};
+use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::grpc::{Code, Outgoing, Pieces, Status};
+use raftwerk_net::limits::{BUDGET_MEDIUM, BUDGET_SMALL};
+use std::iter::once;
+use std::mem::take;
+use tokio::task::spawn_blocking;
+
+/// The memory of a key in a response, without the bytes that it shares with the store.
+const KEY_BYTES: usize = 256;
+
+/// What a method returns.
+pub trait Encode: Send + 'static {
+    /// The memory that it takes while it is sent.
+    fn memory(&self) -> usize;
+
+    fn into_outgoing(self) -> Outgoing;
+}
+
+/// Waits for the memory of a response, without a limit: a write has been executed by now.
+pub async fn encode(response: impl Encode) -> Result<Outgoing, Status> {
+    let memory = response.memory();
+    let part = ANSWERS.wait(memory).await;
+    let mut outgoing = if memory <= BUDGET_MEDIUM {
+        response.into_outgoing()
+    } else {
+        spawn_blocking(move || response.into_outgoing()).await?
+    };
+    if i32::try_from(outgoing.length()).is_err() {
+        return Err(Code::ResourceExhausted.says("the response is longer than 2 GiB; set a limit"));
+    }
+    outgoing.part = part;
+    Ok(outgoing)
+}
+
+impl<M: Message + 'static> Encode for M {
+    fn memory(&self) -> usize {
+        self.encoded_len()
+    }
+
+    fn into_outgoing(self) -> Outgoing {
+        whole(&self).into()
+    }
+}
+
+/// See the module.
+pub struct Shared<M>(pub M);
+
+impl<M: Split> Encode for Shared<M> {
+    fn memory(&self) -> usize {
+        KEY_BYTES * self.0.keys()
+    }
+
+    fn into_outgoing(self) -> Outgoing {
+        let length = self.0.encoded_len();
+        if length > BUDGET_SMALL {
+            return Outgoing::in_pieces(length, gather(self.0.split()));
+        }
+        let mut bytes = Vec::with_capacity(length);
+        self.0.encode_raw(&mut bytes);
+        Bytes::from(bytes).into()
+    }
+}
+
+/// A message that can be encoded field by field. The fields keep the order of their numbers.
+pub trait Split: Message + 'static {
+    /// How many keys it has.
+    fn keys(&self) -> usize;
+
+    fn split(self) -> Pieces;
+}
+
+pub fn whole(message: &impl Message) -> Bytes {
+    message.encode_to_vec().into()
+}
+
+/// What stands before a field of this length, with room for so many more bytes.
+fn field_head(number: u32, length: usize, room: usize) -> Vec<u8> {
+    let mut head = Vec::with_capacity(8 + room);
+    encode_key(number, WireType::LengthDelimited, &mut head);
+    encode_varint(length as u64, &mut head);
+    head
+}
+
+/// These messages as the field of this number.
+pub fn field<M: Split>(
+    number: u32,
+    messages: impl IntoIterator<Item = M>,
+) -> impl Iterator<Item = Bytes> {
+    messages.into_iter().flat_map(move |message| {
+        let length = message.encoded_len();
+        let (first, rest) = if length > BUDGET_SMALL {
+            (field_head(number, length, 0), Some(message.split()))
+        } else {
+            let mut bytes = field_head(number, length, length);
+            message.encode_raw(&mut bytes);
+            (bytes, None)
+        };
+        once(Bytes::from(first)).chain(rest.into_iter().flatten())
+    })
+}
+
+/// A response with these keys in the place of its own.
+pub fn range_with(
+    mut response: pb::RangeResponse,
+    keys: impl Iterator<Item = mvccpb::KeyValue> + Send + 'static,
+) -> Pieces {
+    let before = pb::RangeResponse {
+        header: response.header.take(),
+        ..Default::default()
+    };
+    let all = once(whole(&before)).chain(field(2, keys));
+    Box::new(all.chain([whole(&response)]))
+}
+
+impl Split for pb::RangeResponse {
+    fn keys(&self) -> usize {
+        self.kvs.len()
+    }
+
+    fn split(mut self) -> Pieces {
+        let keys = take(&mut self.kvs);
+        range_with(self, keys.into_iter())
+    }
+}
+
+impl Split for mvccpb::KeyValue {
+    fn keys(&self) -> usize {
+        1
+    }
+
+    fn split(mut self) -> Pieces {
+        let value = take(&mut self.value);
+        let head = (!value.is_empty()).then(|| Bytes::from(field_head(5, value.len(), 0)));
+        let after = mvccpb::KeyValue {
+            lease: take(&mut self.lease),
+            ..Default::default()
+        };
+        Box::new(once(whole(&self)).chain(head).chain([value, whole(&after)]))
+    }
+}
+
+impl Split for pb::ResponseOp {
+    fn keys(&self) -> usize {
+        match &self.response {
+            Some(Response::ResponseRange(range)) => range.keys(),
+            Some(Response::ResponsePut(put)) => put.keys(),
+            Some(Response::ResponseDeleteRange(delete)) => delete.keys(),
+            Some(Response::ResponseTxn(txn)) => txn.keys(),
+            None => 0,
+        }
+    }
+
+    fn split(self) -> Pieces {
+        match self.response {
+            Some(Response::ResponseRange(range)) => Box::new(field(1, [range])),
+            Some(Response::ResponsePut(put)) => Box::new(field(2, [put])),
+            Some(Response::ResponseDeleteRange(delete)) => Box::new(field(3, [delete])),
+            Some(Response::ResponseTxn(txn)) => Box::new(field(4, [txn])),
+            None => Box::new(std::iter::empty()),
+        }
+    }
+}
+
+/// For messages whose keys are in their last fields.
+macro_rules! split_last {
+    ($($message:ty: $($name:ident = $number:literal),+;)*) => {$(
+        impl Split for $message {
+            fn keys(&self) -> usize {
+                [$(self.$name.iter().map(Split::keys).sum::<usize>()),+].iter().sum()
+            }
+
+            fn split(mut self) -> Pieces {
+                $(let $name = field($number, take(&mut self.$name));)+
+                Box::new(once(whole(&self))$(.chain($name))+)
+            }
+        }
+    )*};
+}
+
+split_last! {
+    pb::PutResponse: prev_kv = 2;
+    pb::DeleteRangeResponse: prev_kvs = 3;
+    pb::TxnResponse: responses = 3;
+    pb::RangeStreamResponse: range_response = 1;
+    pb::WatchResponse: events = 11;
+    mvccpb::Event: kv = 2, prev_kv = 3;
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    fn key(length: usize) -> mvccpb::KeyValue {
+        mvccpb::KeyValue {
+            key: "key".into(),
+            version: 3,
+            value: vec![7; length].into(),
+            lease: 9,
+            ..Default::default()
+        }
+    }
+
+    /// Has every sort of operation, with short and long values.
+    pub fn long_transaction() -> pb::TxnResponse {
+        let header = Some(pb::ResponseHeader {
+            revision: 5,
+            ..Default::default()
+        });
+        let keys = [0, 9_000, 9_000, 50_000, 1].map(key).to_vec();
+        let txn = |all: Vec<Response>| pb::TxnResponse {
+            header,
+            succeeded: true,
+            responses: Vec::from_iter(all.into_iter().map(|one| pb::ResponseOp {
+                response: Some(one),
+            })),
+        };
+        let put = Response::ResponsePut(pb::PutResponse {
+            header,
+            prev_kv: Some(key(20_000)),
+        });
+        let range = Response::ResponseRange(pb::RangeResponse {
+            header,
+            kvs: keys.clone(),
+            more: true,
+            count: 8,
+        });
+        let delete = Response::ResponseDeleteRange(pb::DeleteRangeResponse {
+            header,
+            deleted: 5,
+            prev_kvs: keys,
+        });
+        let empty = Response::ResponsePut(pb::PutResponse::default());
+        txn(vec![
+            range,
+            empty,
+            Response::ResponseTxn(txn(vec![put, delete])),
+        ])
+    }
+
+    fn pieces_of(message: impl Split) -> Vec<Bytes> {
+        let (expected, outgoing) = (whole(&message), Shared(message).into_outgoing());
+        assert_eq!(outgoing.length(), expected.len());
+        let pieces: Vec<Bytes> = outgoing.collect();
+        assert!(pieces.concat() == expected);
+        pieces
+    }
+
+    #[test]
+    fn the_pieces_are_the_message_and_long_values_are_not_copied() {
+        assert!(pieces_of(long_transaction()).len() > 5);
+        let (new, old) = (key(30_000), key(40_000));
+        let values = [new.value.as_ptr(), old.value.as_ptr()];
+        let pieces = pieces_of(pb::WatchResponse {
+            watch_id: 4,
+            fragment: true,
+            events: vec![mvccpb::Event {
+                r#type: 1,
+                kv: Some(new),
+                prev_kv: Some(old),
+            }],
+            ..Default::default()
+        });
+        let long = pieces.iter().filter(|piece| piece.len() > BUDGET_SMALL);
+        assert!(long.map(|piece| piece.as_ptr()).eq(values));
+    }
+}

@@ -1,0 +1,163 @@
+//! The method `Range`. A long list is read from a copy of the store while it is sent, a page at a time, so
+//! its memory does not grow with its length.
+
+use super::encode::{Encode, Shared, range_with};
+use super::errors::{LEARNER, refused};
+use super::{Call, pb, requests, responses};
+use crate::limits::LIST_MAX;
+use crate::pieces::gather;
+use prost::Message;
+use prost::encoding::message::encoded_len;
+use raftwerk_kv::{KeyValue, Keys, Range, RangeResult, Store};
+use raftwerk_net::grpc::{Outgoing, Status};
+use std::iter::from_fn;
+use tokio::task::spawn_blocking;
+
+/// Keys that are read from the copy at a time.
+const PAGE_KEYS: u64 = 128;
+
+/// The response to `Range`.
+pub enum List {
+    Read(Shared<pb::RangeResponse>),
+    Paged(Outgoing),
+}
+
+impl Encode for List {
+    fn memory(&self) -> usize {
+        match self {
+            List::Read(response) => response.memory(),
+            List::Paged(_) => 0,
+        }
+    }
+
+    fn into_outgoing(self) -> Outgoing {
+        match self {
+            List::Read(response) => response.into_outgoing(),
+            List::Paged(outgoing) => outgoing,
+        }
+    }
+}
+
+pub async fn range(call: Call, request: pb::RangeRequest) -> Result<List, Status> {
+    if !request.serializable && call.at_learner() {
+        return Err(LEARNER);
+    }
+    let range = requests::range(&request)?;
+    let store = call.store_for(&range.keys, !request.serializable).await?;
+    let header = call.header(store.revision());
+    if let Some(count) = count_if_paged(&store, &range) {
+        let outgoing = spawn_blocking(move || paged(store, range, header, count));
+        return Ok(List::Paged(outgoing.await?));
+    }
+    let found = read(store, range).await?;
+    let response = if found.items.len() > LIST_MAX {
+        spawn_blocking(move || responses::range(header, found)).await?
+    } else {
+        responses::range(header, found)
+    };
+    Ok(List::Read(Shared(response)))
+}
+
+/// Reads keys. The event loop runs on this thread, too, so many are read on another.
+pub async fn read(store: Store, range: Range) -> Result<RangeResult, Status> {
+    let found = if matches!(range.keys, Keys::One(_))
+        || (range.revision == 0 && count(&store, &range.keys) <= LIST_MAX as u64)
+    {
+        store.read(&range)
+    } else {
+        spawn_blocking(move || store.read(&range)).await?
+    };
+    found.map_err(refused)
+}
+
+/// How many of these keys exist now.
+fn count(store: &Store, keys: &Keys) -> u64 {
+    let range = Range {
+        count_only: true,
+        ..Range::of(keys.clone())
+    };
+    store.read(&range).map_or(0, |found| found.count)
+}
+
+/// The number of keys in the interval of a long list whose pages are cheap. With a filter, another order
+/// or a past revision, each page could take a walk over all keys.
+fn count_if_paged(store: &Store, range: &Range) -> Option<u64> {
+    let is_long = |keys| keys > LIST_MAX as u64;
+    if matches!(range.keys, Keys::One(_)) || !(range.limit == 0 || is_long(range.limit)) {
+        return None;
+    }
+    let plain = Range {
+        revision: range.revision,
+        limit: range.limit,
+        keys_only: range.keys_only,
+        ..Range::of(range.keys.clone())
+    };
+    let is_cheap = *range == plain && [0, store.revision()].contains(&range.revision);
+    Some(count(store, &range.keys)).filter(|count| is_cheap && is_long(*count))
+}
+
+/// gRPC sends the length first, so the keys are read twice.
+fn paged(store: Store, range: Range, header: Option<pb::ResponseHeader>, count: u64) -> Outgoing {
+    let sent = match range.limit {
+        0 => count,
+        limit => limit.min(count),
+    };
+    let response = pb::RangeResponse {
+        header,
+        kvs: Vec::new(),
+        more: sent < count,
+        count: count.cast_signed(),
+    };
+    let keys = || {
+        let keys = keys(store.clone(), range.clone()).take(sent as usize);
+        keys.map(responses::key_value)
+    };
+    let length = keys().map(|key| encoded_len(2, &key)).sum::<usize>() + response.encoded_len();
+    Outgoing::in_pieces(length, gather(range_with(response, keys())))
+}
+
+fn keys(store: Store, mut range: Range) -> impl Iterator<Item = KeyValue> {
+    range.limit = PAGE_KEYS;
+    let pages = from_fn(move || {
+        let page = store.read(&range).expect("the copy has its own revision");
+        range.keys = range.keys.clone().after(Some(&page.items.last()?.key));
+        Some(page.items)
+    });
+    pages.flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_kv::{Command, Request};
+
+    #[test]
+    fn a_paged_list_has_the_bytes_of_one_that_is_read_at_once() {
+        let mut store = Store::new();
+        for index in 1..=1_300 {
+            let put = Command::put(format!("key-{index}"), "v".repeat(index as usize % 7));
+            store.apply(index, 0, &Request::from(put).encode());
+        }
+        for (limit, keys_only) in [(0, false), (1_024, true), (1_300, false), (9_000, true)] {
+            let range = Range {
+                limit,
+                keys_only,
+                ..Range::of(Keys::prefix(b"key-"))
+            };
+            let expected = responses::range(None, store.read(&range).unwrap()).encode_to_vec();
+            let count = count_if_paged(&store, &range).unwrap();
+            let outgoing = paged(store.clone(), range, None, count);
+            assert_eq!(outgoing.length(), expected.len());
+            assert!(outgoing.collect::<Vec<_>>().concat() == expected);
+        }
+        let request = pb::RangeRequest {
+            key: "a".into(),
+            range_end: "z".into(),
+            ..Default::default()
+        };
+        let mut range = requests::range(&request).unwrap();
+        assert_eq!(count_if_paged(&store, &range), Some(1_300));
+        range.descending = true;
+        assert_eq!(count_if_paged(&store, &range), None);
+    }
+}

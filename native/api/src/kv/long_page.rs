@@ -1,0 +1,145 @@
+//! The JSON of a long page of a list, made from the store's values while the client reads it.
+//!
+//! serde writes the page without its items, and a long item without its value. The rest is put in between.
+
+use super::list::without_items;
+use super::{fits, item, json_length};
+use crate::limits::LIST_BYTES;
+use crate::pieces::{self, gather};
+use crate::{Answer, room};
+use axum::http::{HeaderValue, header};
+use axum::response::IntoResponse;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
+use raftwerk_kv::{KeyValue, Page, Payload};
+use raftwerk_net::grpc::Pieces;
+use raftwerk_net::problem::ApiError;
+use serde::Serialize;
+use std::iter::{from_fn, once};
+use tokio::task::spawn_blocking;
+
+/// Bytes of a value that are encoded at a time: a multiple of three, which needs no padding in base64.
+const STEP: usize = 6 << 10;
+
+/// The response. If the page `is_copy` from another node, its values take memory until it is sent.
+pub async fn respond(page: Page, is_copy: bool) -> Answer {
+    let copied = page.items.iter().filter(|_| is_copy);
+    let part = room(copied.map(|kv| kv.key.len() + kv.value.len()).sum()).await?;
+    let measured = spawn_blocking(move || encode(page)).await;
+    let (length, parts) = measured.map_err(|_| ApiError::stopping())?;
+    let parts = parts.inspect(move |_| {
+        let _held = &part;
+    });
+    let headers = [
+        (
+            header::CONTENT_TYPE,
+            HeaderValue::from_static("application/json"),
+        ),
+        (header::CONTENT_LENGTH, HeaderValue::from(length)),
+    ];
+    Ok((headers, pieces::body(gather(parts))).into_response())
+}
+
+/// As much of a page as fits into an answer: its length, and its parts.
+fn encode(mut page: Page) -> (usize, impl Iterator<Item = Bytes>) {
+    let mut left = LIST_BYTES;
+    let lengths = page.items.iter().map(|kv| json_length(&item(kv)));
+    let lengths: Vec<usize> = lengths
+        .take_while(|bytes| fits(*bytes, &mut left))
+        .collect();
+    let mut after = json(&without_items(&page, lengths.len()));
+    // The first item has no comma.
+    let length = after.len() + lengths.iter().sum::<usize>().saturating_sub(1);
+    let before = cut_after(&mut after, r#""items":["#);
+    page.items.truncate(lengths.len());
+    let items = page.items.into_iter().enumerate().flat_map(|(place, kv)| {
+        let comma = (place > 0).then_some(Bytes::from_static(b","));
+        comma.into_iter().chain(item_parts(kv))
+    });
+    (length, once(before).chain(items).chain([after]))
+}
+
+fn item_parts(mut kv: KeyValue) -> Pieces {
+    if kv.value.len() <= STEP {
+        return Box::new(once(json(&item(&kv))));
+    }
+    let value = std::mem::take(&mut kv.value);
+    let (mut empty, is_text) = (item(&kv), str::from_utf8(&value).is_ok());
+    empty.lossy |= !is_text;
+    empty.value_base64 = (!is_text).then(String::new);
+    let mut rest = json(&empty);
+    let begun = once(cut_after(&mut rest, r#""value":""#)).chain(escaped(value.clone()));
+    if is_text {
+        return Box::new(begun.chain([rest]));
+    }
+    let between = cut_after(&mut rest, r#""value_base64":""#);
+    let base64 = (0..value.len()).step_by(STEP).map(move |start| {
+        let end = value.len().min(start + STEP);
+        Bytes::from(BASE64_STANDARD.encode(&value[start..end]))
+    });
+    Box::new(begun.chain([between]).chain(base64).chain([rest]))
+}
+
+/// The value as a text of JSON, without its quotes.
+fn escaped(value: Payload) -> impl Iterator<Item = Bytes> {
+    let mut rest = Bytes::from_owner(value);
+    from_fn(move || {
+        // No step ends inside a character, which has at most three bytes after its first.
+        let is_inside = |end: &usize| rest.get(*end).is_some_and(|byte| byte & 0xc0 == 0x80);
+        let end = (STEP - 3..=STEP).rev().find(|end| !is_inside(end));
+        let step = rest.split_to(end.unwrap_or(STEP).min(rest.len()));
+        let quoted = json(&String::from_utf8_lossy(&step));
+        (!step.is_empty()).then(|| quoted.slice(1..quoted.len() - 1))
+    })
+}
+
+fn json(value: &impl Serialize) -> Bytes {
+    let text = serde_json::to_vec(value).expect("all keys are texts");
+    text.into()
+}
+
+/// Takes the text up to the beginning of a field's content. A key cannot look like that: its quotes are
+/// escaped.
+fn cut_after(text: &mut Bytes, field: &str) -> Bytes {
+    let start = text
+        .windows(field.len())
+        .position(|at| at == field.as_bytes());
+    text.split_to(start.expect("serde has written the field") + field.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kv::list::shown;
+
+    #[test]
+    fn the_parts_are_the_page_that_serde_writes() {
+        let values = [
+            Vec::new(),
+            "a\"é€😀\n".repeat(STEP).into_bytes(),
+            format!("x{}", "😀".repeat(STEP)).into_bytes(),
+            [0x80, 0x80, 0x80, 0x80, 0xf0, 0x9f, 0].repeat(STEP),
+            vec![0; LIST_BYTES / 5],
+        ];
+        let items = values.map(|value| KeyValue {
+            key: (*br#""value":""#).into(),
+            value: value.into(),
+            create_revision: 2,
+            mod_revision: 2,
+            version: 1,
+            lease: 7,
+        });
+        let page = Page {
+            items: items.into(),
+            more: false,
+            revision: 9,
+        };
+        let expected = shown(&page);
+        assert!(expected.more && expected.items.len() == 4);
+        let (length, parts) = encode(page);
+        let parts: Vec<Bytes> = parts.collect();
+        assert!(parts.iter().all(|part| part.len() <= 6 * STEP));
+        assert!(parts.concat() == json(&expected));
+        assert_eq!(length, json(&expected).len());
+    }
+}
