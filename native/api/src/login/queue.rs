@@ -16,6 +16,9 @@ const OF_ADDRESS: usize = 512;
 /// Those of them that are for the same user.
 const OF_NAME: usize = 384;
 
+/// Names that agree in this many characters share a line.
+const NAME_CHARACTERS: usize = 64;
+
 /// The queue of this process, in which guessing cannot take more than half of the cores.
 pub static HASHING: LazyLock<Queue> = LazyLock::new(|| {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -48,8 +51,10 @@ impl Queue {
     /// # Errors
     /// Too many of the same address are waiting, or the turn has not come in time.
     pub async fn turn(&self, from: Option<IpAddr>, name: &str) -> Result<Turn, AccessError> {
+        // The name stays in memory as a key, and anybody can send a long one.
+        let name: String = name.chars().take(NAME_CHARACTERS).collect();
         let lines = [
-            self.names.join((from, name.into()), 1, OF_NAME)?,
+            self.names.join((from, name), 1, OF_NAME)?,
             self.addresses.join(from, self.threads, OF_ADDRESS)?,
             Arc::clone(&self.common),
         ];
