@@ -216,13 +216,15 @@ impl Inbox {
         self.filled.notify_one();
     }
 
-    /// Adds a request of a client when there is room, after those that have waited longer.
+    /// Adds a request of a client when there is room; a large one after those that have waited longer.
     ///
     /// # Errors
     /// The inbox is closed.
     pub async fn request_in_turn(&self, request: Request) -> Result<(), Full> {
+        // The first in line may be slow to take its turn, which must not hold up small requests.
+        let is_small = request.bytes() <= raftwerk_net::limits::BUDGET_SMALL as u64;
         let mut waiting = Some(request);
-        if self.turn.try_lock().is_ok() {
+        if is_small || self.turn.try_lock().is_ok() {
             self.offer(&mut waiting)?;
         }
         if waiting.is_none() {
@@ -356,9 +358,9 @@ mod tests {
         let large = INBOX_REQUEST_BYTES / 2;
         assert_eq!(write(large).await, Ok(()));
         let taken = async { inbox.take().requests.len() };
-        let ended = tokio::join!(biased; write(large), write(1), taken);
-        assert_eq!(ended, (Ok(()), Ok(()), 1), "the small one came later");
-        let ended = tokio::join!(biased; write(large), write(1), async { inbox.close() });
+        let ended = tokio::join!(biased; write(large), write(20_000), taken);
+        assert_eq!(ended, (Ok(()), Ok(()), 1), "the smaller one came later");
+        let ended = tokio::join!(biased; write(large), write(20_000), async { inbox.close() });
         assert_eq!(ended, (Err(Full), Err(Full), ()));
     }
 
