@@ -3,7 +3,7 @@
 import shutil
 import subprocess
 
-from client import ALL
+from client import ALL, PASSWORD
 
 
 def save(node, path):
@@ -11,6 +11,16 @@ def save(node, path):
     assert pieces[-1].remaining_bytes == 0 and len(pieces[-1].blob) == 32
     path.write_bytes(b"".join(piece.blob for piece in pieces))
     return path
+
+
+def start_from(file, etcd):
+    etcd.kill()
+    shutil.rmtree(etcd.data)
+    subprocess.run(["etcdutl", "snapshot", "status", file], check=True)
+    member = ["--name=1", f"--initial-cluster=1={etcd.peer_url}"]
+    places = [f"--initial-advertise-peer-urls={etcd.peer_url}", f"--data-dir={etcd.data}"]
+    subprocess.run(["etcdutl", "snapshot", "restore", file, *member, *places], check=True)
+    etcd.start()
 
 
 def content(node):
@@ -46,13 +56,25 @@ def test_S1_a_store_moves_in_and_back_with_its_numbers(running, pytestconfig, tm
         new.login("root").DeleteRange(key=b"k8")
         after = content(new)
 
-        file = save(new.login("root"), tmp_path / "out.db")
-        old.kill()
-        shutil.rmtree(old.data)
-        subprocess.run(["etcdutl", "snapshot", "status", file], check=True)
-        member = ["--name=1", f"--initial-cluster=1={old.peer_url}"]
-        places = [f"--initial-advertise-peer-urls={old.peer_url}", f"--data-dir={old.data}"]
-        subprocess.run(["etcdutl", "snapshot", "restore", file, *member, *places], check=True)
-        old.start()
+        start_from(save(new.login("root"), tmp_path / "out.db"), old)
         assert content(old) == after
         assert old.login("root").put(b"back") == revision + 4
+        assert old.login("ada").get(b"k1").version == 2
+
+
+def test_S2_users_of_raftwerk_get_new_passwords_in_etcd(running, tmp_path):
+    with running(real=True) as etcd, running(real=False) as ours:
+        old, new = etcd.nodes[0], ours.nodes[0]
+        new.put(b"k")
+        new.add_user("ada")
+        new.RoleGrantPermission(name="ada", perm=dict(permType="READ", key=b"k"))
+        new.enable_auth()
+        before = content(new)
+
+        new.login("root").AuthDisable()
+        start_from(save(new, tmp_path / "out.db"), old)
+        for name in ["root", "ada"]:
+            old.UserChangePassword(name=name, password=PASSWORD)
+        old.AuthEnable()
+        assert content(old) == before
+        assert old.login("ada").get(b"k").version == 1
