@@ -11,6 +11,7 @@ use crate::state::State;
 use crate::time::Time;
 use crate::trace::{Cause, Kind, Pace, SnapshotUseless};
 use crate::types::{Index, Lane, LogId, NodeId, SnapshotMeta};
+use std::hash::{Hash, Hasher};
 
 /// The most entries that are trimmed at once. Freeing millions of them, and their files, would hold
 /// up the host for longer than an election timeout.
@@ -20,7 +21,7 @@ const TRIM_ENTRIES: u64 = 32_768;
 const TRIM_BYTES: u64 = 16 << 20;
 
 /// What a node knows about snapshots.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Snapshots {
     /// The newest one in force here. The log starts at its end, or earlier if a tail was kept.
     pub latest: Option<SnapshotMeta>,
@@ -35,6 +36,24 @@ pub(crate) struct Snapshots {
     pub staged: Option<StagedSnapshot>,
     /// Received snapshots that are not needed, reported at the next drain.
     pub discarded: Vec<SnapshotMeta>,
+}
+
+/// A trim counts only while it is under way, so that saved runs keep their hashes.
+impl Hash for Snapshots {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Snapshots {
+            latest,
+            bytes,
+            due,
+            trimming,
+            staged,
+            discarded,
+        } = self;
+        (latest, bytes, due, staged, discarded).hash(state);
+        if let Some(trimming) = trimming {
+            trimming.hash(state);
+        }
+    }
 }
 
 /// A snapshot that was received.
