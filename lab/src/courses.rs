@@ -161,7 +161,7 @@ pub static COURSES: [Course; 20] = [
     Course {
         name: "service",
         about: "A storm in which nodes run with the server's options, and clients use leases, a \
-                lock, lists, watches, transactions and compaction.",
+                lock, lists, watches, transactions, compaction and rights.",
         setup: service::setup,
         play: service::play,
     },

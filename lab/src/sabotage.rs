@@ -190,7 +190,7 @@ impl Plan {
 const NARROW: [(&str, &str); 19] = [
     ("Bounded log", "c5-"),
     ("Commit rule", "r13-"),
-    ("Complete watches", "watch-"),
+    ("Complete watches", "watch- rights-"),
     ("Elected by a majority", "e1- e2- e3- e4- m4- r14- d9-"),
     ("Election timer", "e8- e9- e12- e20- p5-1- l9-"),
     ("Every ticket ends once", "c3- e12- l12- m8-for-ever"),

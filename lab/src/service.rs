@@ -1,5 +1,6 @@
 //! A storm of the service that the server offers: nodes run with its options, and clients use
-//! leases, locks, lists, watches, transactions and compaction. In some seeds the leaders compact, too.
+//! leases, locks, lists, watches, transactions and compaction. In some seeds the leaders compact, too,
+//! and in some the rights of a user change.
 //!
 //! | file        | content                                                                 |
 //! |-------------|-------------------------------------------------------------------------|
@@ -9,6 +10,7 @@
 //! | `lockers`   | clients that take a lock; `lock_calls`: their calls at the nodes        |
 //! | `watchers`  | clients that watch keys; `model`: what they and lists must get          |
 //! | `writers`   | clients that check what becomes of a write that is forwarded            |
+//! | `users`     | a user who writes and watches while its rights come and go              |
 //! | `forwarding`, `connections` | how the requests of owners and writers reach the leader |
 //! | `abandoned` | after healing: leases that nobody renews, while the leader changes      |
 //! | `cut_off`   | at last: no watch may stay open and silent at a node that is cut off    |
@@ -27,6 +29,7 @@ mod model;
 mod owners;
 #[cfg(test)]
 mod tests;
+mod users;
 mod watchers;
 mod writers;
 
@@ -39,6 +42,7 @@ use lockers::Lockers;
 use model::Model;
 use owners::Owner;
 use raftwerk_sim::{Churn, NodeEvent, Purpose, Setup, Stream, Watch, World};
+use users::Users;
 use watchers::Watchers;
 use writers::Writers;
 
@@ -72,6 +76,7 @@ struct Clients {
     lockers: Lockers,
     watchers: Watchers,
     writers: Writers,
+    users: Users,
     forwarding: Forwarding,
     leases: LeaseJudge,
     model: Model,
@@ -86,6 +91,7 @@ impl Clients {
             lockers: Lockers::new(seed),
             watchers: Watchers::new(seed),
             writers: Writers::new(seed),
+            users: Users::new(seed),
             forwarding: Forwarding::new(seed),
             leases: LeaseJudge::default(),
             model: Model::default(),
@@ -129,6 +135,7 @@ impl Clients {
                 NodeEvent::Applied(entry, answer) => {
                     self.leases.applied(world, &store);
                     self.writers.applied(world, store.applied(), entry, answer);
+                    self.users.applied(world, entry, &store);
                 }
                 NodeEvent::Started => {
                     self.lockers.calls.lose(node);
@@ -148,19 +155,24 @@ impl Watch for Clients {
             return;
         }
         self.observe(world);
-        self.watchers.look(world, &self.model);
+        self.watchers.look(world, &self.model, &mut self.users);
         for owner in &mut self.owners {
             owner.look(world, &mut self.forwarding, &mut self.leases, &self.model);
         }
         if self.forwarding.look(world) {
             self.observe(world);
         }
-        for (client, response) in self.forwarding.responses.drain(..) {
+        for (client, response) in std::mem::take(&mut self.forwarding.responses) {
             match client {
                 Client::Owner(call) => {
                     self.owners[(call % OWNERS) as usize].responded(world, call, response);
                 }
                 Client::Writer(number) => self.writers.responded(world, number, &response),
+                Client::User(number) => {
+                    self.users
+                        .responded(world, &mut self.forwarding, number, &response);
+                }
+                Client::NoReply => {}
             }
         }
         self.lockers.look(world, self.leases.newest(), &self.model);
@@ -170,6 +182,7 @@ impl Watch for Clients {
         if let Some(commands) = &mut self.commands {
             commands.look(world);
             self.writers.look(world, &mut self.forwarding);
+            self.users.look(world, &mut self.forwarding);
         }
     }
 }

@@ -52,7 +52,7 @@ pub(super) const IN_FILES: [Planted<FileFault>; 5] = [
     ),
 ];
 
-pub(super) const PLANTED: [Planted<Fault>; 33] = [
+pub(super) const PLANTED: [Planted<Fault>; 34] = [
     planted(
         Fault::NoWaitForSync,
         "ack-before-sync",
@@ -217,6 +217,11 @@ pub(super) const PLANTED: [Planted<Fault>; 33] = [
         Fault::UnlocksAnyTurn,
         "lock-late-unlock",
         "An unlock that arrives late removes the key of the next turn.",
+    ),
+    planted(
+        Fault::SnapshotKeepsSettings,
+        "rights-miss-snapshot",
+        "A node that loads a snapshot goes on with the users and roles that it had.",
     ),
 ];
 

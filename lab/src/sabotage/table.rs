@@ -213,6 +213,7 @@ lock-cleanup-of-holder all service a_holder_that_asks_again_and_gives_up_keeps_t
 lock-without-key all service a_waiter_whose_key_is_gone_gets_no_lock
 lock-without-claim all service a_late_cleanup_leaves_the_lock_that_another_call_was_granted
 lock-late-unlock all service a_late_unlock_misses_the_next_turn
+rights-miss-snapshot all service the_storm_notices_every_planted_fault
 log-no-sync all real-log the_storm_notices_every_fault_of_the_files
 log-name-unsynced all real-log the_storm_notices_every_fault_of_the_files
 log-trims-quiet-group all real-log the_storm_notices_every_fault_of_the_files

@@ -16,6 +16,9 @@ use raftwerk_wire::view::NodeCondition;
 pub(super) enum Client {
     Owner(u64),
     Writer(u64),
+    User(usize),
+    /// It does not look at the response.
+    NoReply,
 }
 
 /// A request as it arrives at a node.

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
-    let mut totals = [0; 19];
+    let mut totals = [0; 22];
     for seed in 0..20 {
         let mut world = World::new(&setup(seed));
         let mut clients = Clients::new(&world);
@@ -29,6 +29,9 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
             watches.resumed,
             watches.compacted,
             watches.by_leaders,
+            clients.users.counts.written,
+            clients.users.counts.denied,
+            clients.users.counts.watches_ended,
             world.counts().installs,
             struck("freeze"),
             struck("disk hangs"),

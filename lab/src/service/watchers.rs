@@ -4,6 +4,7 @@
 //! pace, and `model` decides whether what it gets is right.
 
 use super::model::{Model, Position};
+use super::users::Users;
 use crate::linear::UNRECORDED;
 use raftwerk_kv::{Answer, Compacted, Keys, Request, Store, Watch};
 use raftwerk_node::watches::WatchRefusal;
@@ -11,6 +12,8 @@ use raftwerk_sim::{HostState, NodeEvent, Purpose, Stream, World};
 use std::collections::BTreeMap;
 
 const CLIENTS: u64 = 4;
+/// The client that is a user, and may lose its rights.
+const USER: usize = 0;
 /// Events of the world from the turn of one client to that of the next.
 const PAUSE: u64 = 8;
 /// An open watch is not overtaken by this many compactions. The server's limit is higher.
@@ -111,7 +114,7 @@ impl Watchers {
     }
 
     /// To be called after every event.
-    pub fn look(&mut self, world: &mut World, model: &Model) {
+    pub fn look(&mut self, world: &mut World, model: &Model, users: &mut Users) {
         if world.events() < self.next_turn {
             return;
         }
@@ -124,13 +127,19 @@ impl Watchers {
         }
         // The last clients are slow readers.
         let at = self.draw.below(CLIENTS).min(self.draw.below(CLIENTS)) as usize;
-        if let Err(wrong) = self.turn(at, world, model) {
+        if let Err(wrong) = self.turn(at, world, model, users) {
             let client = &self.clients[at];
             world.report_watch(format!("a watch {wrong}; {client:?}"));
         }
     }
 
-    fn turn(&mut self, at: usize, world: &mut World, model: &Model) -> Result<(), String> {
+    fn turn(
+        &mut self,
+        at: usize,
+        world: &mut World,
+        model: &Model,
+        users: &mut Users,
+    ) -> Result<(), String> {
         let client = &mut self.clients[at];
         let Some(connection) = &client.connection else {
             return self.connect(at, world);
@@ -147,10 +156,12 @@ impl Watchers {
         if self.draw.below(128) == 0 {
             client.position = Position::new(request(&mut self.draw, revision));
             self.disconnect(at, world);
+        } else if at == USER && !users.may_watch(world, connection.node, &connection.watch.keys) {
+            self.disconnect(at, world);
         } else if connection.sleeps && self.draw.below(4) > 0 {
             // Nothing may be missing for a client that nobody wakes.
             client.position.progress(model, revision)?;
-        } else if let Some(compacted) = self.read(at, world, model)? {
+        } else if let Some(compacted) = self.read(at, world, model, users)? {
             self.counts.compacted += 1;
             self.clients[at]
                 .position
@@ -207,6 +218,7 @@ impl Watchers {
         at: usize,
         world: &mut World,
         model: &Model,
+        users: &Users,
     ) -> Result<Option<Compacted>, String> {
         let (client, draw) = (&mut self.clients[at], &mut self.draw);
         let own = client.connection.as_mut().expect("it is connected");
@@ -218,6 +230,9 @@ impl Watchers {
             match own.watch.read(&store, draw.below(400) as usize) {
                 Ok(Some(update)) => {
                     position.update(model, &update, &store)?;
+                    if at == USER {
+                        users.check_events(update.revision, &newest)?;
+                    }
                     self.counts.events += update.events.len() as u64;
                     self.counts.fragments += u64::from(update.fragment);
                 }

@@ -105,6 +105,8 @@ pub enum Fault {
     ForgetsUnknown,
     /// The reply to a forwarded request goes to the caller that has waited longest.
     RepliesInOrder,
+    /// The settings in a snapshot do not replace those that the node had.
+    SnapshotKeepsSettings,
 }
 
 /// Swaps the callers of the next two committed writes.

@@ -67,7 +67,9 @@ impl<C> Replica<C> {
         self.snapshots.logged = 0;
         self.leases.load(&store, last);
         self.raft.applied(now, self.applied);
-        load_settings(&store, host);
+        if !broken!(self.options.fault, SnapshotKeepsSettings) {
+            load_settings(&store, host);
+        }
         let old = std::mem::replace(&mut self.store, store);
         // At once, so that the watches do not hold the last copy of the old store.
         self.publish(host);

@@ -70,6 +70,8 @@ pub(super) struct Oracle {
     leases: Vec<i64>,
     /// The oldest revision that can be read; `None` until the store keeps past versions.
     compacted: Option<u64>,
+    /// The revision of the settings.
+    settings: u64,
 }
 
 impl Default for Oracle {
@@ -81,6 +83,7 @@ impl Default for Oracle {
             sessions: BTreeMap::new(),
             leases: Vec::new(),
             compacted: None,
+            settings: 0,
         }
     }
 }
@@ -159,6 +162,7 @@ impl Oracle {
             Command::Compact { revision } if LABORATORY => self.compact(*revision),
             Command::GrantLease { lease, .. } if LABORATORY => self.grant(*lease),
             Command::RevokeLeases { leases } if LABORATORY => self.revoke(index, leases),
+            Command::SetSettings { expect, .. } if LABORATORY => self.set_settings(*expect),
             Command::Compact { .. }
             | Command::GrantLease { .. }
             | Command::RevokeLeases { .. }

@@ -1,5 +1,5 @@
-//! The part of the plain state machine that only a laboratory uses: leases, compaction, and the
-//! changes that watches must return.
+//! The part of the plain state machine that only a laboratory uses: leases, compaction, settings, and
+//! the changes that watches must return.
 
 use super::Oracle;
 use crate::checks::Checks;
@@ -35,7 +35,8 @@ impl Oracle {
         if let Command::Transaction(_)
         | Command::Compact { .. }
         | Command::GrantLease { .. }
-        | Command::RevokeLeases { .. } = command
+        | Command::RevokeLeases { .. }
+        | Command::SetSettings { .. } = command
         {
             let oldest = if self.revision == 1 { 0 } else { self.revision };
             self.compacted.get_or_insert(oldest);
@@ -52,6 +53,16 @@ impl Oracle {
         }
         self.compacted = Some(at);
         Answer::Compacted { revision }
+    }
+
+    pub(super) fn set_settings(&mut self, expect: u64) -> Answer {
+        let succeeded = expect == self.settings;
+        self.settings += u64::from(succeeded);
+        Answer::Compared {
+            succeeded,
+            revision: self.revision,
+            current: None,
+        }
     }
 
     pub(super) fn grant(&mut self, lease: i64) -> Answer {
