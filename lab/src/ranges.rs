@@ -1,7 +1,10 @@
 //! A storm over a partitioned store: ranges begin and move, and nodes come, go and fail, under load.
+//!
+//! In one seed of seven the replicas run as servers, and each range has leases, a lock and watches.
 
 mod readers;
 
+use crate::service::on_ranges;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Purpose, Setup, Stream};
 use raftwerk_wire::client::ReadMode;
@@ -39,7 +42,10 @@ pub(crate) fn range_storm_with(
     let weights = KINDS.map(|(weight, _)| weight * draw.below(3) as u32);
     for _ in 0..EVENTS[draw.below(EVENTS.len() as u64) as usize] {
         let longest = [4, 20, 20, 120][draw.below(4) as usize];
-        (0..draw.below(longest)).try_for_each(|_| readers.tick(&mut cluster))?;
+        for _ in 0..draw.below(longest) {
+            readers.tick(&mut cluster)?;
+            on_ranges::begin(&mut cluster);
+        }
         let (_, events) = KINDS[draw.weighted(&weights).unwrap_or(0)];
         let mut dice = Dice {
             draw: &mut draw,
@@ -50,7 +56,9 @@ pub(crate) fn range_storm_with(
             let _ = cluster.act(event);
         }
     }
+    on_ranges::rest(&mut cluster);
     readers.finish(&mut cluster)?;
+    on_ranges::finish(&mut cluster)?;
     Ok((cluster, readers))
 }
 
@@ -67,6 +75,7 @@ static LINEARIZABLE: [ReadMode; 4] = [
 fn begin(cluster: &mut Cluster) -> Result<(), String> {
     cluster.after_rest(vec![Event::add("z", "z", ""), Event::Load(500_000)]);
     cluster.wait("no range is made", &|it| !it.map().ranges.is_empty())?;
+    on_ranges::begin(cluster);
     cluster.act(Event::Join)?;
     let members = cluster.nodes().count();
     cluster.wait("no node joins", &|it| it.view().nodes.len() == members)?;
@@ -80,7 +89,7 @@ fn begin(cluster: &mut Cluster) -> Result<(), String> {
 
 fn setup(seed: u64, draw: &mut Stream) -> Setup {
     let mut setup = Setup::playground([1, 2, 3, 3, 4, 4, 5, 6][draw.below(8) as usize], seed);
-    setup.clients = Readers::CLIENTS;
+    (setup.clients, setup.as_server) = (Readers::CLIENTS, seed % 7 == 2);
     setup.switches.lease_reads = draw.below(2) == 0;
     let mut rate = |most| (draw.below(2) * draw.below(most)) as u32;
     setup.network.loss_per_million = rate(100_000);

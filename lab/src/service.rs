@@ -14,6 +14,7 @@
 //! | `forwarding`, `connections` | how the requests of owners and writers reach the leader |
 //! | `abandoned` | after healing: leases that nobody renews, while the leader changes      |
 //! | `cut_off`   | at last: no watch may stay open and silent at a node that is cut off    |
+//! | `on_ranges` | the same clients in the storm of ranges                                 |
 //!
 //! These clients are not interventions, so a failing seed replays but has no link.
 
@@ -26,6 +27,7 @@ mod leases;
 mod lock_calls;
 mod lockers;
 mod model;
+pub(crate) mod on_ranges;
 mod owners;
 #[cfg(test)]
 mod tests;
@@ -69,8 +71,9 @@ pub(crate) fn play(world: &mut World, steps: u64) {
 }
 
 /// All clients, and what judges them.
+#[derive(Clone, Debug)]
 struct Clients {
-    /// `None` once the random phase is over.
+    /// `None` on a range, and once the random phase is over.
     commands: Option<Commands>,
     owners: Vec<Owner>,
     lockers: Lockers,
@@ -100,10 +103,7 @@ impl Clients {
 
     fn play(&mut self, world: &mut World, steps: u64) {
         rage(world, steps, self);
-        self.commands = None;
-        self.forwarding.is_calm = true;
-        self.owners.iter_mut().for_each(Owner::rest);
-        self.lockers.rest(world);
+        self.rest(world);
         settle(world, self);
         if world.violation().is_none() {
             abandoned::play(world, self);
@@ -112,6 +112,14 @@ impl Clients {
             cut_off::play(world, self);
             world.check_everything();
         }
+    }
+
+    /// Ends the random phase.
+    fn rest(&mut self, world: &World) {
+        self.commands = None;
+        self.forwarding.is_calm = true;
+        self.owners.iter_mut().for_each(Owner::rest);
+        self.lockers.rest(world);
     }
 
     /// Passes on what the nodes have done.

@@ -225,6 +225,14 @@ impl Cluster {
         &self.groups[group as usize].world
     }
 
+    /// The same, for a laboratory that has clients of its own there.
+    ///
+    /// # Panics
+    /// If there is no such group.
+    pub fn world_mut(&mut self, group: u32) -> &mut World {
+        &mut self.groups[group as usize].world
+    }
+
     /// All that has happened to a group, as a run of its own.
     ///
     /// # Panics

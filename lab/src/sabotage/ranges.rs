@@ -18,7 +18,7 @@ struct Planted {
     seed: u64,
 }
 
-const PLANTED: [Planted; 6] = [
+const PLANTED: [Planted; 8] = [
     Planted {
         fault: Fault::WritesByOldMap,
         name: "map-old-request",
@@ -61,15 +61,30 @@ const PLANTED: [Planted; 6] = [
         noticed: "but was destroyed",
         seed: 8,
     },
+    Planted {
+        fault: Fault::SnapshotEndsLeases,
+        name: "move-ends-leases",
+        what: "A replica that begins from a snapshot gives its leases no time.",
+        noticed: "Leases keep their time",
+        seed: 2,
+    },
+    Planted {
+        fault: Fault::SnapshotWakesNoWatch,
+        name: "move-wakes-no-watch",
+        what: "The changes in the snapshot of a replica wake none of its watches.",
+        noticed: "Complete watches",
+        seed: 2,
+    },
 ];
 
 const HEAD: &str = "
 ## Rules of ranges
 
 These faults lie in the machine that keeps the replicas of a node and carries out placement
-(`node/src/node.rs`), and in the rule by which `main` refuses entries (`node/src/settings.rs`). Each is
-planted in every node of a storm of ranges (`lab/src/ranges.rs`), in which replicas move while nodes
-join, leave and fail. The test `the_storms_of_ranges_notice_every_planted_fault` replays the seeds.
+(`node/src/node.rs`), in the rule by which `main` refuses entries (`node/src/settings.rs`), and in the
+replica. Each is planted in every node of a storm of ranges (`lab/src/ranges.rs`), in which replicas
+move while nodes join, leave and fail.
+The test `the_storms_of_ranges_notice_every_planted_fault` replays the seeds.
 
 | rule | without it | the violation says | seed |
 |---|---|---|---|

@@ -20,6 +20,7 @@ const LEASES: u64 = 3;
 const LONG_KEY_FROM: u64 = 40;
 
 /// Gives commands to clients that pause.
+#[derive(Clone, Debug)]
 pub(super) struct Commands(Stream);
 
 impl Watch for Commands {

@@ -11,7 +11,7 @@ use raftwerk_sim::World;
 use std::collections::VecDeque;
 
 /// See the module. The callers are the numbers of attempts.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Connection {
     pub from: u64,
     pub to: u64,

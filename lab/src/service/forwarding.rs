@@ -22,7 +22,7 @@ pub(super) enum Client {
 }
 
 /// A request as it arrives at a node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Asked {
     pub client: Client,
     pub node: u64,
@@ -36,7 +36,7 @@ pub(super) struct Asked {
 }
 
 /// What the client is told.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Response {
     /// The reply of this node, with its store.
     Served(u64, Reply, Box<Store>),
@@ -57,7 +57,7 @@ pub(super) struct ForwardCounts {
 }
 
 /// A request in progress.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Open {
     asked: Asked,
     retry: Retry<Outcome>,
@@ -67,7 +67,7 @@ struct Open {
 }
 
 /// The requests in progress at all nodes, and their connections.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Forwarding {
     pub counts: ForwardCounts,
     /// Nothing is lost any more.

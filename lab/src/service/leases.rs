@@ -18,7 +18,7 @@ pub(super) struct LeaseCounts {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LeaseJudge {
     pub counts: LeaseCounts,
     /// The time, and what the clock of each node showed when it was last read.
@@ -38,9 +38,11 @@ impl LeaseJudge {
 
     /// Reads the clocks.
     pub fn tick(&mut self, world: &World) {
-        self.clocks.resize(world.setup().nodes as usize, 0);
+        let read = |node| world.own_time(node, Time(world.now())).0;
+        let new_nodes = self.clocks.len() as u64 + 1..=world.setup().nodes;
+        self.clocks.extend(new_nodes.map(read));
         let passed = self.clocks.iter_mut().zip(1..).map(|(before, node)| {
-            let shown = world.own_time(node, Time(world.now())).0;
+            let shown = read(node);
             shown - std::mem::replace(before, shown)
         });
         self.now += passed.max().unwrap_or(0);

@@ -15,7 +15,7 @@ use raftwerk_wire::view::NodeCondition;
 pub(super) const FIRST_REQUEST: u64 = 1 << 40;
 
 /// What a call does.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Job {
     Lock(Waiter),
     Unlock(KeyUpdate),
@@ -32,7 +32,7 @@ pub(super) enum Ending {
     Failed,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Call {
     id: u64,
     node: u64,
@@ -47,7 +47,7 @@ struct Call {
 }
 
 /// A request of a call that has no answer yet.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Pending {
     number: u64,
     /// What is read; `None` for a write.
@@ -58,7 +58,7 @@ struct Pending {
 }
 
 /// A request on its way to a replica.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Flight {
     due: u64,
     node: u64,
@@ -67,7 +67,7 @@ struct Flight {
 }
 
 /// The calls of all nodes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct LockCalls {
     /// Cleanups that have removed a key, and those that have missed.
     pub cleanups: [u64; 2],

@@ -15,7 +15,7 @@ use raftwerk_node::locks::{KeyUpdate, Waiter, first_of};
 use raftwerk_sim::{Purpose, Stream, World};
 
 /// All of them.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Lockers {
     /// How often one was granted the lock.
     pub granted: u64,
@@ -25,7 +25,7 @@ pub(super) struct Lockers {
     draw: Stream,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Locker {
     /// Its lease, and its key in the queue.
     own: Option<(i64, Payload)>,

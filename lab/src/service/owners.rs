@@ -36,7 +36,7 @@ enum Ask {
 }
 
 /// One attempt.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Call {
     ask: Ask,
     /// When it was sent, by the judge's time; and the newest revision that any answer had shown.
@@ -47,14 +47,14 @@ struct Call {
     give_up: u64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Message {
     Request(Request),
     Response(Response),
 }
 
 /// A client.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Owner {
     draw: Stream,
     /// The node that it asks.

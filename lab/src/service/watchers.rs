@@ -35,7 +35,7 @@ pub(super) struct WatchCounts {
 }
 
 /// The clients. The reader of a watch is the place of its client.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Watchers {
     pub counts: WatchCounts,
     clients: Vec<Client>,
@@ -45,7 +45,7 @@ pub(super) struct Watchers {
     next_turn: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Node {
     /// Counts compactions. A snapshot counts for more than a watch has to survive.
     compactions: u64,
@@ -53,13 +53,13 @@ struct Node {
     knows_leader: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Client {
     position: Position,
     connection: Option<Connection>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Connection {
     node: u64,
     id: u64,

@@ -8,7 +8,7 @@ use raftwerk_node::forward::{Effect, Patience};
 use raftwerk_node::{Reply, Request, WriteOutcome};
 use raftwerk_sim::{Purpose, Stream, World};
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Write {
     effect: Effect,
     /// The revisions that it has made.
@@ -26,7 +26,7 @@ impl Write {
 }
 
 /// See the module. They all write one key, and the value is the number of the write.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Writers {
     writes: Vec<Write>,
     /// The newest entry that any node has applied.
