@@ -72,7 +72,12 @@ impl<T> LabOnly<T> {
         ))
     }
 
+    /// Always inlined, so that the page also lacks the code that would use the value.
+    #[inline(always)]
     pub fn get(&mut self) -> Option<&mut T> {
+        if !LABORATORY {
+            return None;
+        }
         self.0.first_mut()?.as_mut()
     }
 }
@@ -88,7 +93,7 @@ impl NodeEvents {
     }
 
     pub fn add(&mut self, node: u64, store: &Store, event: impl FnOnce() -> NodeEvent) {
-        if LABORATORY && let Some(events) = self.0.get() {
+        if let Some(events) = self.0.get() {
             events.push((node, event(), store.clone()));
         }
     }

@@ -80,13 +80,11 @@ impl Host for CheckedHost<'_> {
     }
 
     fn settings(&mut self) -> Option<&mut Arc<Settings>> {
-        let state = self.state.get().filter(|_| LABORATORY)?;
-        Some(&mut state.settings)
+        Some(&mut self.state.get()?.settings)
     }
 
     fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<usize>>> {
-        let state = self.state.get().filter(|_| LABORATORY)?;
-        Some(&mut state.watches)
+        Some(&mut self.state.get()?.watches)
     }
 
     fn wake(&mut self, reader: usize) {
