@@ -187,7 +187,7 @@ impl Plan {
 
 /// Checks that cover a single subject, each with the prefixes of the rules that can make it fail.
 /// All other checks may fail whatever rule is broken.
-const NARROW: [(&str, &str); 19] = [
+const NARROW: [(&str, &str); 20] = [
     ("Bounded log", "c5-"),
     ("Commit rule", "r13-"),
     ("Complete watches", "watch- rights-"),
@@ -209,6 +209,7 @@ const NARROW: [(&str, &str); 19] = [
     ("One vote per term", "e1- e2- d9-"),
     ("Only voters in elections", "e16- m"),
     ("Session answers identical", "c1- s11- wrong-caller"),
+    ("Short turns", "turn-"),
     ("Silence kept", "l8- l9-"),
     ("Snapshots hold the past", "s"),
     ("Synced data survives", "log-"),

@@ -141,8 +141,9 @@ pub trait Host {
     /// Frees copies of the store from before a compaction, which may take long.
     fn free(&mut self, _stores: Vec<Arc<Store>>) {}
 
-    /// Whether this command can be executed at once. If it would take long, the host may begin to execute
-    /// it on a clone of the store. The replica stops before the command, and asks again when it next applies.
+    /// Whether this command can be executed at once. The host may put it off, or begin to execute it on a
+    /// clone of the store ([`crate::turn`]). The replica stops before the command, and asks again when it next
+    /// applies.
     fn can_execute(
         &mut self,
         _store: &Store,

@@ -14,6 +14,7 @@
 //! | `waiting`   | the callers that wait, by ticket                                   |
 //! | `forward`   | where a request is tried, and when it is tried again               |
 //! | `gathering` | writes that wait in order to share a round                         |
+//! | `turn`      | how much the store does before Raft goes on                        |
 //! | `leases`    | when leases end                                                    |
 //! | `retention` | when the leader compacts the history                               |
 //! | `locks`     | what a call of a lock or an election reads, writes and watches     |
@@ -53,6 +54,7 @@ mod request;
 mod retention;
 mod schedule;
 pub mod settings;
+pub mod turn;
 pub mod unapplied;
 mod waiting;
 pub mod watches;

@@ -7,6 +7,7 @@
 mod applying;
 mod clients;
 mod snapshots;
+mod turns;
 
 use crate::checks::NodeSummary;
 use crate::clock::Clock;
@@ -28,6 +29,7 @@ pub(crate) use snapshots::{ChunkOutcome, Sending, Snapshots, StreamStart};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
+pub(crate) use turns::Turns;
 
 /// Most messages kept for a frozen or busy node; more are lost, as in a full socket buffer.
 pub(crate) const MAX_INBOX: usize = 1_024;

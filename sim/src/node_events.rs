@@ -1,6 +1,7 @@
 //! What replicas do and what their hosts keep for them, for a laboratory. Its clients have leases,
 //! watches and rights, which the page has no room for.
 
+use crate::node::Turns;
 use crate::setup::Setup;
 use raftwerk_kv::{Answer, Payload, Store};
 use raftwerk_node::Reply;
@@ -38,18 +39,20 @@ pub struct HostState {
     pub watches: OpenWatches<usize>,
     /// The readers that the replica has woken, until the laboratory takes them.
     pub woken: Vec<usize>,
+    pub(crate) turns: Option<Turns>,
 }
 
 impl HostState {
     /// That of a node that starts with this store.
-    pub(crate) fn new(_setup: &Setup, store: &Store) -> HostState {
+    pub(crate) fn new(setup: &Setup, store: &Store) -> HostState {
         let watches = OpenWatches::new(MAX_WATCHES);
         #[cfg(feature = "sabotage")]
-        let watches = watches.with_fault(_setup.planted);
+        let watches = watches.with_fault(setup.planted);
         HostState {
             settings: Arc::new(Settings::of(store)),
             watches,
             woken: Vec::new(),
+            turns: Turns::of(setup),
         }
     }
 }
@@ -79,6 +82,10 @@ impl<T> LabOnly<T> {
             return None;
         }
         self.0.first_mut()?.as_mut()
+    }
+
+    pub fn peek(&self) -> Option<&T> {
+        self.0.first()?.as_ref()
     }
 }
 

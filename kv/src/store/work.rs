@@ -26,13 +26,13 @@ impl<'a> DecodedEntry<'a> {
 }
 
 impl Store {
-    /// Whether an entry may touch more than this many keys or past changes. Finding that out takes
-    /// far less time than touching them.
-    pub fn touches_more_than(&self, entry: &DecodedEntry, limit: u64) -> bool {
+    /// How many keys or past changes an entry may touch. It may stop counting above `limit`. Finding
+    /// that out takes far less time than touching them.
+    pub fn keys_touched(&self, entry: &DecodedEntry, limit: u64) -> u64 {
         let Ok((request, _)) = &entry.request else {
-            return false;
+            return 0;
         };
-        let touched = match &request.command {
+        match &request.command {
             Command::Transaction(transaction) => self.touched_by(transaction),
             Command::RevokeLeases { leases } => {
                 let keys = |lease: &i64| self.leases.keys(*lease).len() as u64;
@@ -48,8 +48,7 @@ impl Store {
                 ..
             } => self.staged().map_or(0, |staged| staged.keys.len() as u64),
             _ => 0,
-        };
-        touched > limit
+        }
     }
 
     /// Counts both branches, since the comparisons may be the expensive part.
@@ -140,7 +139,7 @@ mod tests {
         ] {
             let entry = encoded(command);
             let entry = DecodedEntry::new(&entry);
-            assert!(store.touches_more_than(&entry, 19) && !store.touches_more_than(&entry, 20));
+            assert_eq!(store.keys_touched(&entry, 20), 20);
         }
     }
 }

@@ -52,7 +52,7 @@ pub(super) const IN_FILES: [Planted<FileFault>; 5] = [
     ),
 ];
 
-pub(super) const PLANTED: [Planted<Fault>; 34] = [
+pub(super) const PLANTED: [Planted<Fault>; 35] = [
     planted(
         Fault::NoWaitForSync,
         "ack-before-sync",
@@ -222,6 +222,11 @@ pub(super) const PLANTED: [Planted<Fault>; 34] = [
         Fault::SnapshotKeepsSettings,
         "rights-miss-snapshot",
         "A node that loads a snapshot goes on with the users and roles that it had.",
+    ),
+    planted(
+        Fault::EndlessTurn,
+        "turn-without-end",
+        "A turn takes any number of commands, if each of them would fit alone.",
     ),
 ];
 

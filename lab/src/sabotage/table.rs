@@ -214,6 +214,7 @@ lock-without-key all service a_waiter_whose_key_is_gone_gets_no_lock
 lock-without-claim all service a_late_cleanup_leaves_the_lock_that_another_call_was_granted
 lock-late-unlock all service a_late_unlock_misses_the_next_turn
 rights-miss-snapshot all service the_storm_notices_every_planted_fault
+turn-without-end all service commands_share_a_turn_and_one_that_fits_in_none_goes_aside
 log-no-sync all real-log the_storm_notices_every_fault_of_the_files
 log-name-unsynced all real-log the_storm_notices_every_fault_of_the_files
 log-trims-quiet-group all real-log the_storm_notices_every_fault_of_the_files

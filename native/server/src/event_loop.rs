@@ -176,10 +176,12 @@ impl EventLoop {
             if alarm.is_elapsed() || due + Duration::from_millis(1) < alarm.deadline() {
                 alarm.as_mut().reset(due);
             }
-            tokio::select! {
-                biased;
-                () = self.inbox.filled() => {}
-                () = &mut alarm => {}
+            if !self.host.turn.is_over() {
+                tokio::select! {
+                    biased;
+                    () = self.inbox.filled() => {}
+                    () = &mut alarm => {}
+                }
             }
             // The connections first deliver what has arrived, which makes batches larger.
             yield_now().await;
@@ -207,6 +209,7 @@ impl EventLoop {
         }
         self.replica.drop_abandoned(Caller::is_gone);
         self.replica.advance(now, &mut self.host);
+        self.host.turn.begin();
         self.drain(now);
         // When a node ends at an entry, its store may be ahead of what the core counts as applied.
         if self.ended.is_none() {
@@ -346,7 +349,8 @@ impl EventLoop {
         }
         let to = self.replica.applicable();
         let before = self.replica.applied();
-        if to <= before || matches!(self.host.long_command, LongCommand::Running) {
+        let is_aside = matches!(self.host.long_command, LongCommand::Running);
+        if to <= before || is_aside || self.host.turn.is_over() {
             return false;
         }
         self.replica.apply(now, to, &mut self.host);

@@ -12,8 +12,8 @@ pub const OBSERVE_SAMPLE: u64 = 100;
 /// Time between two views of the observe stream: 20 a second.
 pub const OBSERVE_VIEW_PAUSE: Duration = Duration::from_millis(50);
 
-/// A command that touches more keys or past changes is executed on another thread. This many take
-/// some tens of milliseconds.
+/// The keys or past changes that the commands of one turn may touch. This many take some tens of
+/// milliseconds.
 pub const KEYS_ON_THE_LOOP: u64 = 16_384;
 
 /// A leader that is stopped waits this long for another node to take over.

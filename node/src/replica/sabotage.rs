@@ -107,6 +107,8 @@ pub enum Fault {
     RepliesInOrder,
     /// The settings in a snapshot do not replace those that the node had.
     SnapshotKeepsSettings,
+    /// A turn takes any number of commands, if each of them would fit alone.
+    EndlessTurn,
 }
 
 /// Swaps the callers of the next two committed writes.

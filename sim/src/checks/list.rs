@@ -38,6 +38,7 @@ pub(crate) enum Check {
     Watches,
     Leases,
     Files,
+    Turns,
     Tickets,
     Progress,
     Availability,
@@ -54,13 +55,18 @@ impl Check {
     pub fn is_everywhere(self) -> bool {
         !matches!(
             self,
-            Check::History | Check::Refinement | Check::Watches | Check::Leases | Check::Files
+            Check::History
+                | Check::Refinement
+                | Check::Watches
+                | Check::Leases
+                | Check::Files
+                | Check::Turns
         )
     }
 }
 
 /// Every check with its name and its statement.
-pub(super) const ALL: [(Check, &str, &str); 38] = [
+pub(super) const ALL: [(Check, &str, &str); 39] = [
     (
         Check::Node,
         "Node invariants",
@@ -256,6 +262,11 @@ pub(super) const ALL: [(Check, &str, &str); 38] = [
         Check::Files,
         "Synced data survives",
         "The server's files keep what was synced or recorded; checked in some storms.",
+    ),
+    (
+        Check::Turns,
+        "Short turns",
+        "The store touches only so many keys before Raft goes on; checked in some storms.",
     ),
     (
         Check::Tickets,

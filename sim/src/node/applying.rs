@@ -6,6 +6,7 @@ use crate::node_events::NodeEvent;
 use crate::queue::NEVER;
 use crate::setup::HostModel;
 use raftwerk_core::{Index, SnapshotMeta};
+use raftwerk_node::Host;
 
 impl Node {
     /// The last entry applied in this life.
@@ -63,10 +64,17 @@ impl Node {
         let Some((replica, mut host)) = self.hosted(checks) else {
             return;
         };
+        if let Some(turns) = host.turns() {
+            turns.begin();
+        }
         let Some(snapshot) = loading else {
             // Otherwise the snapshot to install is missing, which a check has reported.
             if !replica.is_installing() {
                 replica.apply(now, to, &mut host);
+                // What the host has put off belongs to the next batch.
+                if host.is_executing() {
+                    self.applying = self.applied();
+                }
             }
             return;
         };
@@ -80,6 +88,9 @@ impl Node {
         checks
             .node_events
             .add(node, &store, || NodeEvent::Installed);
+        if let Some(turns) = host.turns() {
+            turns.forget();
+        }
         replica.install(now, store, &mut host);
     }
 }

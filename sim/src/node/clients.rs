@@ -1,11 +1,11 @@
 //! Translates between simulated clients and the replica, and lets the checks see what it does.
 
-use super::Node;
-use crate::checks::{Checks, TicketKind};
+use super::{Node, Turns};
+use crate::checks::{Check, Checks, TicketKind};
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
 use crate::node_events::{HostState, LABORATORY, LabOnly, NodeEvent};
 use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
-use raftwerk_kv::{Answer, Store};
+use raftwerk_kv::{Answer, DecodedEntry, Store};
 use raftwerk_node::settings::Settings;
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as machine, Accepted, Host, ReadRefusal, Replica};
@@ -47,6 +47,13 @@ pub(crate) struct CheckedHost<'a> {
     disk_full: bool,
     state: &'a mut LabOnly<Box<HostState>>,
     pub checks: &'a mut Checks,
+}
+
+impl CheckedHost<'_> {
+    #[inline(always)]
+    pub fn turns(&mut self) -> Option<&mut Turns> {
+        self.state.get()?.turns.as_mut()
+    }
 }
 
 impl Host for CheckedHost<'_> {
@@ -93,7 +100,34 @@ impl Host for CheckedHost<'_> {
         }
     }
 
+    fn can_execute(
+        &mut self,
+        store: &Store,
+        index: u64,
+        _: &Payload,
+        entry: &DecodedEntry,
+    ) -> bool {
+        let turns = self.turns();
+        turns.is_none_or(|turns| turns.can_execute(store, index, entry))
+    }
+
+    fn is_executing(&self) -> bool {
+        let turns = self.state.peek().and_then(|state| state.turns.as_ref());
+        turns.is_some_and(Turns::is_executing)
+    }
+
+    fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
+        match self.turns() {
+            Some(turns) => turns.execute(store, index, entry),
+            None => store.apply_decoded(index, 0, entry),
+        }
+    }
+
     fn applied(&mut self, store: &Store, command: &[u8], answer: &Answer) {
+        if let Some(work) = self.turns().and_then(|turns| turns.excess()) {
+            let detail = format!("S{} touches {work} keys in one turn", self.node);
+            self.checks.fail(Check::Turns, detail);
+        }
         let (index, digest) = (store.applied(), store.digest());
         self.checks
             .on_apply(self.node, index, digest, command, answer);

@@ -9,6 +9,7 @@ use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
 use raftwerk_kv::{Answer, DecodedEntry, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
 use raftwerk_node::settings::Settings;
+use raftwerk_node::turn::{Place, Turn};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{Accepted, CompactionCause, Host};
 use raftwerk_peers::Peers;
@@ -28,6 +29,7 @@ pub(super) struct ServerHost {
     metrics: Arc<Metrics>,
     pub watches: Watches,
     inbox: Arc<Inbox>,
+    pub turn: Turn,
     pub long_command: LongCommand,
     pub disk_full: bool,
     /// In `main`: the settings of the store, which decide what it executes.
@@ -46,6 +48,7 @@ impl ServerHost {
             metrics: Arc::clone(&parts.metrics),
             watches: parts.inbox.progress().watches().clone(),
             inbox: Arc::clone(&parts.inbox),
+            turn: Turn::new(KEYS_ON_THE_LOOP),
             long_command: LongCommand::None,
             disk_full: false,
             settings: (parts.group == 0).then(|| Arc::new(Settings::of(&parts.store))),
@@ -115,18 +118,22 @@ impl Host for ServerHost {
         command: &Payload,
         entry: &DecodedEntry,
     ) -> bool {
-        if self.long_command.is_done(index) || !store.touches_more_than(entry, KEYS_ON_THE_LOOP) {
+        if self.long_command.is_done(index) {
             return true;
         }
-        self.long_command.begin(store, index, command, &self.inbox);
-        false
+        let place = self.turn.place(store, entry);
+        if place == Place::Aside {
+            self.long_command.begin(store, index, command, &self.inbox);
+        }
+        place == Place::Now
     }
 
     fn is_executing(&self) -> bool {
-        matches!(
-            self.long_command,
-            LongCommand::Running | LongCommand::Done(_)
-        )
+        self.turn.is_over()
+            || matches!(
+                self.long_command,
+                LongCommand::Running | LongCommand::Done(_)
+            )
     }
 
     fn execute(&mut self, store: &mut Store, index: u64, entry: DecodedEntry) -> Answer {
