@@ -66,7 +66,7 @@ const PLANTED: [Planted; 8] = [
         name: "move-ends-leases",
         what: "A replica that begins from a snapshot gives its leases no time.",
         noticed: "Leases keep their time",
-        seed: 2,
+        seed: 9,
     },
     Planted {
         fault: Fault::SnapshotWakesNoWatch,
