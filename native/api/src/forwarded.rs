@@ -3,10 +3,10 @@
 
 use super::backup::pins::take_step;
 use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply};
-use super::group::{Attempt, Failure, Group, Origin, Served, store_of};
+use super::group::{Attempt, Failure, Group, Origin, Served, TimeLimits, store_of};
 use super::groups::Groups;
 use super::{browse, members, room};
-use crate::limits::{EXECUTED_WAIT, FORWARDED_BATCH, FORWARDED_REPLY_BYTES, LIST_BYTES, REQUEST};
+use crate::limits::{EXECUTED_WAIT, FORWARDED_BATCH, FORWARDED_QUEUE_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES, REQUEST};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
@@ -27,7 +27,7 @@ use raftwerk_wire::problem::ErrorKind;
 use serde::Serialize;
 use std::pin::pin;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// Serves the forwarded requests of another node until it or this one stops.
 pub(super) async fn serve(groups: &Groups, upgrade: OnUpgrade) -> Option<()> {
@@ -75,13 +75,13 @@ async fn execute(groups: &Groups, group: &Group, request: ForwardedRequest) -> A
         let performed = true;
         return Ok(Reply { performed, ..reply });
     }
-    let until = Instant::now() + REQUEST;
+    let limits = TimeLimits::new(FORWARDED_QUEUE_WAIT, REQUEST);
     if request.anonymous {
         let admitted = group.node.authorize(&Caller::Anonymous, |_| Ok(()));
         admitted.map_err(ApiError::from)?;
     }
     if request.command.is_empty() {
-        let counted = group.lease_time_here(request.lease, request.renew, until);
+        let counted = group.lease_time_here(request.lease, request.renew, limits);
         let (revision, seconds) = Box::pin(counted).await?;
         return Ok(Reply {
             seconds,
@@ -92,7 +92,7 @@ async fn execute(groups: &Groups, group: &Group, request: ForwardedRequest) -> A
     decode(&request.command)?;
     let command = request.command[..].into();
     drop(request);
-    Ok(written(&group.propose(command, until).await?))
+    Ok(written(&group.propose(command, limits).await?))
 }
 
 /// Executes an operation with the checks that a client of this node would meet.

@@ -35,7 +35,7 @@ pub use local::ordered;
 pub use origin::{Origin, Served};
 pub use reads::store_of;
 pub use refusal::error;
-pub use retry::{Attempt, Failure, Kind};
+pub use retry::{Attempt, Failure, Kind, TimeLimits};
 pub use status::silent;
 
 use super::local_node::LocalNode;

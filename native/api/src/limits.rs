@@ -62,6 +62,10 @@ pub const GRACE: Duration = Duration::from_micros(forward::GRACE.0);
 /// and the rest of that is left to small ones.
 pub(crate) const WRITES_BYTES: usize = 12 << 20;
 
+/// A forwarded request waits this long for room in the inbox or the log. Then its sender, which would soon
+/// take it for lost, is told that nothing was done, and sends it again.
+pub(crate) const FORWARDED_QUEUE_WAIT: Duration = Duration::from_secs(3);
+
 /// Pause before a write is offered again to a core that has too many uncommitted ones.
 pub(crate) const COMMIT_PAUSE: Duration = Duration::from_millis(10);
 

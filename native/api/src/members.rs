@@ -13,7 +13,7 @@ pub use own::{change_members, transfer_to};
 pub use words::objection;
 
 use super::forwarding::Operation;
-use super::group::{Attempt, Group, Kind, Origin, Served, ordered};
+use super::group::{TimeLimits, Attempt, Group, Kind, Origin, Served, ordered};
 use super::older_versions::or_relay;
 use super::ranges::check_removal;
 use super::{Answer, ApiCall, body, json, stamped};
@@ -122,8 +122,8 @@ pub async fn hand_over(
     to: Option<u64>,
 ) -> Result<Served<Transferred>, ApiError> {
     check_transfer(main, to).await?;
-    let here = |until| async move {
-        let ended = ordered(main.administer(AdminRequest::Transfer(to), until).await?)?;
+    let here = |limits| async move {
+        let ended = ordered(main.administer(AdminRequest::Transfer(to), limits).await?)?;
         match ended.outcome {
             Outcome::HandedOver(to) => Ok(served(main, ended.term, Transferred { leader: to.0 })),
             outcome => Err(words::not_transferred(outcome).into()),
@@ -142,8 +142,8 @@ pub async fn make_change(
 ) -> Result<Served<MemberList>, ApiError> {
     check(main, &wish.change)?;
     check_removal(&main.node, wish)?;
-    let here = |until| async move {
-        let ended = try_change(main, wish, until).await?;
+    let here = |limits| async move {
+        let ended = try_change(main, wish, limits).await?;
         learn_address(main, &wish.change);
         match ended.outcome {
             Outcome::Committed(_) => {
@@ -179,12 +179,13 @@ fn learn_address(main: &Group, change: &MemberChange) {
 }
 
 /// An attempt at this node's core, which refuses the change if this node does not lead.
-async fn try_change(main: &Group, wish: &ChangeRequest, until: Instant) -> Attempt<AdminEnd> {
+async fn try_change(main: &Group, wish: &ChangeRequest, limits: TimeLimits) -> Attempt<AdminEnd> {
     let asked = Instant::now();
     loop {
         examine(main, wish, asked).await.map_err(words::objection)?;
         let what = AdminRequest::Change(wish.change.clone());
-        let outcome = main.administer(what, until).await?;
+        let answer = limits.answer.saturating_sub(asked.elapsed());
+        let outcome = main.administer(what, TimeLimits { answer, ..limits }).await?;
         // Another change came first, or this leader has only just been elected.
         let passes = matches!(
             outcome,

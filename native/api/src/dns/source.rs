@@ -2,14 +2,9 @@
 
 use super::{NodeUrls, Sockets, Source};
 use crate::group::{Group, Origin};
-use crate::limits::HEALTH;
-use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome};
-use raftwerk_channels::inbox::{Query, Request};
 use raftwerk_kv::Store;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::sync::Arc;
-use tokio::sync::oneshot;
-use tokio::time::timeout;
 
 /// Runs as long as the node does.
 pub(crate) async fn serve(main: &Arc<Group>, sockets: Option<Sockets>) {
@@ -20,24 +15,9 @@ pub(crate) async fn serve(main: &Arc<Group>, sockets: Option<Sockets>) {
 }
 
 impl Source for Group {
-    /// Unlike [`Group::store`], this never waits for a leader.
     async fn local_store(&self) -> Option<Store> {
         self.node.takes_part(false).ok()?;
-        let (reply, answer) = oneshot::channel();
-        let read = Request::Read {
-            path: None,
-            what: Query::All,
-            reply,
-        };
-        let until = tokio::time::Instant::now() + HEALTH;
-        self.enqueue(read, until).await.ok()?;
-        let ReadOutcome::Served(found) = timeout(HEALTH, answer).await.ok()?.ok()? else {
-            return None;
-        };
-        match found.result {
-            QueryResult::All(store) => Some(*store),
-            _ => None,
-        }
+        self.store_now().await
     }
 
     async fn node_urls(&self) -> Option<Vec<NodeUrls>> {

@@ -1,6 +1,6 @@
 //! The time that a lease has left, which only the leader knows, and its renewal.
 
-use super::retry::{Attempt, Failure, Kind};
+use super::retry::{Attempt, Failure, Kind, TimeLimits};
 use super::{Group, Origin, store_of};
 use crate::forwarding::ForwardedRequest;
 use crate::limits::FORWARD;
@@ -8,7 +8,6 @@ use raftwerk_channels::inbox::Query;
 use raftwerk_core::ReadPath;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Outcome;
-use tokio::time::Instant;
 
 /// The revision of the leader, and the seconds that a lease has left there, if it exists.
 type LeaseTime = (u64, Option<u64>);
@@ -16,15 +15,15 @@ type LeaseTime = (u64, Option<u64>);
 impl Group {
     /// Asks the leader for the time of a lease.
     pub async fn lease_time(&self, origin: Origin<'_>, lease: i64) -> Result<LeaseTime, ApiError> {
-        let here = |until| self.lease_time_here(lease, false, until);
+        let here = |limits| self.lease_time_here(lease, false, limits);
         let there = |leader| self.lease_time_at(leader, lease, false);
         self.retry(origin, Kind::LeaderRead, here, there).await
     }
 
     /// Gives a lease its whole time again. If it has ended, its keys are gone from this node's store.
     pub async fn renew_lease(&self, origin: Origin<'_>, lease: i64) -> Result<LeaseTime, ApiError> {
-        let here = |until| async move {
-            let time = self.lease_time_here(lease, true, until).await?;
+        let here = |limits| async move {
+            let time = self.lease_time_here(lease, true, limits).await?;
             self.confirm_end(lease, time).await
         };
         let there = |leader| async move {
@@ -50,8 +49,8 @@ impl Group {
     /// lease, and one of e3c4c09 also when it has just stepped down.
     async fn confirm_end(&self, lease: i64, (revision, seconds): LeaseTime) -> Attempt<LeaseTime> {
         if seconds.is_none() {
-            let (path, until) = (Some(ReadPath::Follower), Instant::now() + FORWARD);
-            let found = Box::pin(self.read_once(path, Query::All, until)).await?;
+            let (path, limits) = (Some(ReadPath::Follower), TimeLimits::new(FORWARD, FORWARD));
+            let found = Box::pin(self.read_once(path, Query::All, limits)).await?;
             if store_of(found.result)?.lease(lease).is_some() {
                 return Err(Failure::new(Outcome::NotExecuted, ApiError::read_timeout()));
             }

@@ -1,14 +1,14 @@
 //! Single attempts at the replica on this node, and what their outcomes mean.
 
 use super::refusal::error;
-use super::retry::{Attempt, Failure, Kind};
-use super::{Group, Served};
+use super::retry::{Attempt, Failure, Kind, TimeLimits};
+use super::{Group, Served, store_of};
 use crate::groups::old_map;
 use crate::limits::{COMMIT_PAUSE, HEALTH};
 use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome};
 use raftwerk_channels::inbox::{Query, Request, Urgent};
 use raftwerk_core::{Payload, ReadPath, Refusal};
-use raftwerk_kv::{Answer, StoreError};
+use raftwerk_kv::{Answer, Store, StoreError};
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Outcome;
@@ -21,13 +21,13 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 impl Group {
     /// An attempt of a write at this node's core.
-    pub async fn propose(&self, command: Payload, until: Instant) -> Attempt<AppliedWrite> {
+    pub async fn propose(&self, command: Payload, limits: TimeLimits) -> Attempt<AppliedWrite> {
         let mut outcome = WriteOutcome::Refused(Refusal::Overloaded);
         if command.len() <= BUDGET_SMALL {
-            outcome = self.append(command.clone(), until).await?;
+            outcome = self.append(command.clone(), limits).await?;
         }
         if matches!(outcome, WriteOutcome::Refused(Refusal::Overloaded)) {
-            outcome = Box::pin(self.append_in_turn(command, until)).await?;
+            outcome = Box::pin(self.append_in_turn(command, limits)).await?;
         }
         let failure = Outcome::of_write(&outcome).unwrap_or(Outcome::Refused);
         let error = match outcome {
@@ -77,15 +77,14 @@ impl Group {
     }
 
     /// Waits until the log has room for a write. Only those that have a part of the budget ask the core.
-    async fn append_in_turn(&self, command: Payload, until: Instant) -> Attempt<WriteOutcome> {
+    async fn append_in_turn(&self, command: Payload, limits: TimeLimits) -> Attempt<WriteOutcome> {
         let turn = self.uncommitted.wait(command.len().max(BUDGET_SMALL + 1));
-        let turn = timeout_at(until, turn).await;
+        let turn = timeout_at(limits.turn, turn).await;
         let _part = turn.map_err(|_| error(Refusal::Overloaded))?;
         loop {
-            match self.append(command.clone(), until).await? {
+            match self.append(command.clone(), limits).await? {
                 // The budget knows neither small writes nor those whose clients have left.
-                WriteOutcome::Refused(Refusal::Overloaded)
-                    if Instant::now() + 2 * COMMIT_PAUSE < until =>
+                WriteOutcome::Refused(Refusal::Overloaded) if Instant::now() < limits.turn =>
                 {
                     sleep(COMMIT_PAUSE).await;
                 }
@@ -94,12 +93,12 @@ impl Group {
         }
     }
 
-    async fn append(&self, command: Payload, until: Instant) -> Attempt<WriteOutcome> {
+    async fn append(&self, command: Payload, limits: TimeLimits) -> Attempt<WriteOutcome> {
         self.node.pins.admit_write().await;
         let (reply, answer) = oneshot::channel();
-        self.enqueue(Request::Write { command, reply }, until)
+        self.enqueue(Request::Write { command, reply }, limits.turn)
             .await?;
-        match timeout_at(until, answer).await {
+        match timeout(limits.answer, answer).await {
             Ok(Ok(outcome)) => Ok(outcome),
             // The node is stopping, so it does not wait for the next leader.
             Ok(Err(_)) => Err(ApiError::outcome_unknown("this node stopped").into()),
@@ -111,10 +110,10 @@ impl Group {
     }
 
     /// Passes an admin request to this node's core, and waits for its end.
-    pub async fn administer(&self, what: AdminRequest, until: Instant) -> Attempt<AdminOutcome> {
+    pub async fn administer(&self, what: AdminRequest, limits: TimeLimits) -> Attempt<AdminOutcome> {
         let (reply, answer) = oneshot::channel();
-        self.enqueue(Request::Admin { what, reply }, until).await?;
-        match timeout_at(until, answer).await {
+        self.enqueue(Request::Admin { what, reply }, limits.turn).await?;
+        match timeout(limits.answer, answer).await {
             Ok(Ok(outcome)) => Ok(outcome),
             Ok(Err(_)) => Err(ApiError::change_unknown("this node stopped").into()),
             Err(_) => {
@@ -129,7 +128,7 @@ impl Group {
         &self,
         path: Option<ReadPath>,
         what: Query,
-        until: Instant,
+        limits: TimeLimits,
     ) -> Attempt<Served<QueryResult>> {
         let (kind, (reply, answer)) = (Kind::of_read(path), oneshot::channel());
         let needs_leader = kind == Kind::LeaderRead;
@@ -141,10 +140,10 @@ impl Group {
                 Failure::from(error)
             }
         };
-        self.enqueue(Request::Read { path, what, reply }, until)
+        self.enqueue(Request::Read { path, what, reply }, limits.turn)
             .await
             .map_err(stopped)?;
-        let Ok(outcome) = timeout_at(until, answer).await else {
+        let Ok(outcome) = timeout(limits.answer, answer).await else {
             return Err(Failure::new(Outcome::Unknown, ApiError::read_timeout()));
         };
         match outcome.map_err(|_| stopped(ApiError::stopping()))? {
@@ -181,14 +180,14 @@ impl Group {
         &self,
         lease: i64,
         renew: bool,
-        until: Instant,
+        limits: TimeLimits,
     ) -> Attempt<(u64, Option<u64>)> {
         let query = if renew {
             Query::KeepAlive
         } else {
             Query::Lease
         };
-        let found = self.read_once(Some(ReadPath::Leader), query(lease), until);
+        let found = self.read_once(Some(ReadPath::Leader), query(lease), limits);
         let found = found.await?;
         let seconds = match found.result {
             QueryResult::Kept(lease) => lease.map(|lease| lease.seconds),
@@ -198,8 +197,14 @@ impl Group {
         Ok((found.revision, seconds))
     }
 
+    /// A copy of this node's store as it is. Unlike [`Group::store`], this never waits for a leader.
+    pub async fn store_now(&self) -> Option<Store> {
+        let found = self.read_once(None, Query::All, TimeLimits::new(HEALTH, HEALTH));
+        store_of(found.await.ok()?.result).ok()
+    }
+
     /// Waits for room in the inbox.
-    pub async fn enqueue(&self, request: Request, until: Instant) -> Result<(), ApiError> {
+    async fn enqueue(&self, request: Request, until: Instant) -> Result<(), ApiError> {
         let inbox = &self.replica.as_ref().ok_or_else(ApiError::stopping)?.inbox;
         match timeout_at(until, inbox.request_in_turn(request)).await {
             Ok(added) => added.map_err(|_| ApiError::stopping()),

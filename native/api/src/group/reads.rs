@@ -3,7 +3,7 @@
 //! The leader serves `read=leader` and `read=lease`. This node serves all other
 //! reads from its own store, and forwards them only if it has no replica of the group.
 
-use super::retry::{Attempt, Kind};
+use super::retry::{Attempt, Kind, TimeLimits};
 use super::{Group, Origin, Served};
 use crate::forwarding::{Operation, Reply};
 use crate::limits::LEADERLESS;
@@ -17,7 +17,6 @@ use serde::de::DeserializeOwned;
 use std::future::pending;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::task::spawn_blocking;
-use tokio::time::Instant;
 
 impl Group {
     /// Reads; `path` says how the result is proven fresh. Another node returns keys as
@@ -33,14 +32,14 @@ impl Group {
         what: Query,
     ) -> Result<Served<QueryResult>, ApiError> {
         let what = &what;
-        let here = |until| async move {
+        let here = |limits| async move {
             match what {
                 Query::Range(range)
                     if range.revision > 0 && !matches!(range.keys, Keys::One(_)) =>
                 {
-                    Box::pin(self.read_past(path, range.clone(), until)).await
+                    Box::pin(self.read_past(path, range.clone(), limits)).await
                 }
-                _ => self.read_once(path, what.clone(), until).await,
+                _ => self.read_once(path, what.clone(), limits).await,
             }
         };
         let there = |node| Box::pin(self.read_at(node, origin, path, what.clone()));
@@ -75,8 +74,8 @@ impl Group {
             .as_ref()
             .map(|own| own.inbox.progress().applied());
         if applied.is_some_and(|applied| applied < self.acknowledged.load(Relaxed)) {
-            let (path, until) = (Some(ReadPath::Follower), Instant::now() + LEADERLESS);
-            let _ = self.read_once(path, Query::All, until).await;
+            let (path, limits) = (Some(ReadPath::Follower), TimeLimits::new(LEADERLESS, LEADERLESS));
+            let _ = self.read_once(path, Query::All, limits).await;
         }
     }
 
@@ -96,9 +95,9 @@ impl Group {
         &self,
         path: Option<ReadPath>,
         range: Range,
-        until: Instant,
+        limits: TimeLimits,
     ) -> Attempt<Served<QueryResult>> {
-        let found = self.read_once(path, Query::All, until).await?;
+        let found = self.read_once(path, Query::All, limits).await?;
         let (store, served) = found.try_map(store_of)?.split();
         let found = spawn_blocking(move || store.read(&range)).await;
         let found = found.map_err(|_| ApiError::stopping())?;

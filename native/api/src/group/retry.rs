@@ -1,11 +1,13 @@
 //! Drives the rule of `raftwerk_node::forward` in the task of a request.
 
 use super::{Group, Origin};
-use crate::limits::GRACE;
+use crate::limits::{FORWARDED_QUEUE_WAIT, GRACE};
 use raftwerk_channels::leadership::{self, Leadership};
 use raftwerk_core::Time;
+use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::{Effect, End, Executor, Outcome, Policy, Retry, Step};
+use raftwerk_wire::problem::ErrorKind;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
@@ -36,6 +38,23 @@ impl From<ApiError> for Failure {
     }
 }
 
+/// How long an attempt at this node's replica may take.
+#[derive(Clone, Copy)]
+pub struct TimeLimits {
+    /// It waits until then for room in the inbox and the log.
+    pub turn: Instant,
+    /// Once it has that, it waits this long for its answer.
+    pub answer: Duration,
+}
+
+impl TimeLimits {
+    /// For an attempt that begins now.
+    pub fn new(turn: Duration, answer: Duration) -> TimeLimits {
+        let turn = Instant::now() + turn;
+        TimeLimits { turn, answer }
+    }
+}
+
 /// What a request is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -61,12 +80,12 @@ impl Kind {
 
 impl Group {
     /// Makes attempts until one has an answer, or the rule gives up. `here` makes one at the replica on
-    /// this node, until a time; `there` makes one at another node, and needs no time limit.
+    /// this node, within limits; `there` makes one at another node, and needs no time limit.
     pub async fn retry<T, H, R>(
         &self,
         origin: Origin<'_>,
         kind: Kind,
-        here: impl Fn(Instant) -> H,
+        here: impl Fn(TimeLimits) -> H,
         there: impl Fn(u64) -> R,
     ) -> Result<T, ApiError>
     where
@@ -75,14 +94,24 @@ impl Group {
     {
         self.node.takes_part(origin.forwarded)?;
         let arrived = Instant::now();
-        let now = || Time(arrived.elapsed().as_micros() as u64);
-        let instant = |time: Time| arrived + Duration::from_micros(time.0);
+        let turn = match origin.forwarded {
+            true => arrived + FORWARDED_QUEUE_WAIT,
+            false => arrived + QUEUE_WAIT,
+        };
+        // The clock of the rule stands still while the request waits for its turn at another node.
+        let mut zero = arrived;
         let own = self.has_store().then_some(self.node.id);
         let mut retry = Retry::new(Time(0), own, self.policy(origin, kind));
         let mut step = retry.next(Time(0), self.known(kind));
         loop {
+            let now = move || Time(zero.elapsed().as_micros() as u64);
+            let instant = move |time: Time| zero + Duration::from_micros(time.0);
+            let began = Instant::now();
             let attempt = match step {
-                Step::Here { until } => here(instant(until)).await,
+                Step::Here { until } => {
+                    let answer = instant(until) - began;
+                    here(TimeLimits { turn, answer }).await
+                }
                 Step::At { node, term, until } => {
                     tokio::select! {
                         biased;
@@ -102,7 +131,13 @@ impl Group {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
             };
-            let known = self.known(kind);
+            let (known, took) = (self.known(kind), began.elapsed());
+            let has_waited = error.kind() == ErrorKind::Overloaded && took >= FORWARDED_QUEUE_WAIT;
+            if has_waited && Instant::now() < turn {
+                step = retry.next(Time((began - zero).as_micros() as u64), known);
+                zero += took;
+                continue;
+            }
             let outcome = match outcome {
                 // The hint of a range's core names a replica, not a node.
                 Outcome::NotLeader(_) if self.range.is_some() => Outcome::NotLeader(known),

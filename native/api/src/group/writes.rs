@@ -33,7 +33,7 @@ impl Group {
     ) -> Result<AppliedWrite, ApiError> {
         self.check_alarms(&request).await?;
         let _part = self.begin(origin, &request).await?;
-        let here = |until| self.propose(request.clone(), until);
+        let here = |limits| self.propose(request.clone(), limits);
         let there = |leader| self.write_at(leader, origin, request.clone(), true);
         self.retry(origin, Kind::Write, here, there).await
     }
@@ -57,7 +57,7 @@ impl Group {
     ) -> Result<AppliedWrite, ApiError> {
         let request = &request;
         let _part = self.begin(origin, request).await?;
-        let here = |until| self.propose(request.clone(), until);
+        let here = |limits| self.propose(request.clone(), limits);
         let there = |leader| async move {
             if self.has_checked(origin) {
                 self.propose_at(leader, origin, request.clone()).await
