@@ -6,8 +6,10 @@
 //! first write after it copies one node of each level. Equality compares only the rows: the shape of
 //! the tree depends on the past and must not matter.
 
+mod builder;
 mod parts;
 
+pub(crate) use builder::Builder;
 pub(crate) use parts::Key;
 
 use parts::{Parts, WIDTH};

@@ -11,7 +11,7 @@ use crate::entry::{Form, read_key, read_key_value, read_value, write_key_value};
 use crate::history::Change;
 use crate::leases::{KeySet, Lease};
 use crate::store::{Batch, Past, Store};
-use crate::table::Table;
+use crate::table::{Builder, Table};
 use crate::versions::{KeyChange, Position, Revision, Versions};
 
 impl Store {
@@ -129,6 +129,7 @@ impl Store {
         compacted: u64,
         positions: &mut Table<Position>,
     ) -> Result<Vec<Payload>, DecodeError> {
+        let (mut items, mut places) = (Builder::new(), Builder::new());
         // No key is empty.
         let (mut changed, mut last) = (0, Payload::default());
         while from.flag("key flag")? {
@@ -148,11 +149,12 @@ impl Store {
             changed += usize::from(item.mod_revision == compacted);
             self.leases.hold(&item.key, 0, item.lease);
             if position > 0 {
-                positions.insert(Position(item.key.clone(), position));
+                places.push(Position(item.key.clone(), position));
             }
             self.bytes += item.bytes();
-            self.keys.insert(item);
+            items.push(item);
         }
+        (self.keys, *positions) = (items.finish(), places.finish());
         let (mut keys, mut seen) = (Vec::new(), KeySet::new());
         for _ in 0..from.number()? {
             let key = read_key(from)?;

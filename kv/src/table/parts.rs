@@ -148,7 +148,7 @@ impl<T: Row> Parts<T> {
 /// The four bytes from `shared` on, with zeros after the end of the key.
 fn hint(key: &[u8], shared: usize) -> u32 {
     let byte = |at| key.get(shared + at).copied().unwrap_or(0);
-    u32::from_be_bytes([0, 1, 2, 3].map(byte))
+    u32::from_be_bytes([byte(0), byte(1), byte(2), byte(3)])
 }
 
 impl<T> Deref for Parts<T> {

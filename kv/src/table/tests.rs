@@ -191,3 +191,17 @@ fn ascending_rows_fill_nodes_and_removal_leaves_few() {
     assert!(left <= 2 * 100 / (WIDTH / 2) + 1, "{left}");
     table.check();
 }
+
+#[test]
+fn a_built_table_has_its_rows_and_takes_more() {
+    for rows in [0, 1, 32, 33, 1_024, 1_025, 1_100] {
+        let key = |number: u32| Payload::from(format!("key-{number:05}").as_bytes());
+        let mut builder = Builder::new();
+        (0..rows).for_each(|row| builder.push(key(2 * row)));
+        let mut table = builder.finish();
+        table.check();
+        (0..rows).for_each(|row| assert_eq!(table.insert(key(2 * row + 1)), None));
+        table.check();
+        assert!(table.iter().cloned().eq((0..2 * rows).map(key)));
+    }
+}
