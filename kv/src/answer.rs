@@ -203,7 +203,7 @@ impl Answer {
     }
 
     /// Length of the value in it, or of all keys and values that a transaction returns.
-    pub(crate) fn value_bytes(&self) -> u64 {
+    pub fn value_bytes(&self) -> u64 {
         match self {
             Answer::Put { previous: item, .. }
             | Answer::Deleted { previous: item, .. }

@@ -73,4 +73,4 @@ pub use range::{Keys, Order, Range, RangeResult};
 pub use session::SessionInfo;
 pub use store::{COMPACTION_STEP, DecodedEntry, Page, Store};
 pub use transaction::{Compare, Operation, OperationAnswer, Put, Relation, Target, Transaction};
-pub use watch::{Event, Update, Watch, Watchers};
+pub use watch::{EVENT_BYTES, Event, Update, Watch, Watchers};

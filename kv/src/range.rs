@@ -158,7 +158,11 @@ impl Keys {
         }
     }
 
-    pub(crate) fn validate(&self) -> Result<(), CommandError> {
+    /// Checks the keys that name it.
+    ///
+    /// # Errors
+    /// One is too long, or a single key is empty.
+    pub fn validate(&self) -> Result<(), CommandError> {
         let bound = |key: &Payload| match key.len() {
             bytes if bytes > MAX_KEY_BYTES => Err(CommandError::KeyTooLong { bytes }),
             _ => Ok(()),

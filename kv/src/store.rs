@@ -5,11 +5,12 @@
 //!
 //! Guarantees: equal sequences of `apply` give equal stores; every entry gets an answer.
 //!
-//! `read` has the reads, `transaction` the transactions, `compaction` forgets the past, and
-//! `work` tells beforehand whether an entry takes long.
+//! `read` has the reads, `transaction` the transactions, and `compaction` forgets the past. `work` tells
+//! beforehand whether an entry takes long, and `read_size` how much a read returns.
 
 mod compaction;
 mod read;
+mod read_size;
 mod records;
 mod transaction;
 mod work;

@@ -19,7 +19,7 @@ use crate::range::Keys;
 use crate::store::{Past, Store};
 
 /// What an event counts beside its keys and values, in bytes.
-const EVENT_BYTES: usize = 64;
+pub const EVENT_BYTES: usize = 64;
 
 /// Which changes a reader wants, and how far it has read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -120,6 +120,15 @@ impl Watch {
             events,
             fragment: false,
         }))
+    }
+
+    /// After a fragment: the most events that the rest of its revision has.
+    pub fn rest_of_revision(&self, store: &Store) -> usize {
+        let Past::Versions(versions) = &store.past else {
+            return 0;
+        };
+        let revision = versions.changes_of(self.after + 1);
+        revision.map_or(0, |revision| revision.changes.len() - self.offset)
     }
 
     /// The event for the change of a key, if this watch wants it.

@@ -1,0 +1,77 @@
+//! How much a read returns at most, so that a host can find the memory for it beforehand.
+
+use super::{Past, Store};
+use crate::range::{Keys, Order, Range};
+
+impl Store {
+    /// The most keys that are in memory while a range is read. This takes no walk over them.
+    pub fn keys_read(&self, range: &Range) -> usize {
+        if range.count_only {
+            return 0;
+        }
+        let keys = match (&range.keys, &self.past) {
+            (Keys::One(_), _) => 1,
+            (keys, Past::Versions(versions)) if range.revision > 0 => {
+                self.items(keys).len() + versions.at(keys, range.revision).most_steps()
+            }
+            (keys, _) => self.items(keys).len(),
+        };
+        // In any other order, all keys are sorted before the limit is applied.
+        match usize::try_from(range.limit) {
+            Ok(limit @ 1..) if range.order == Order::Key => keys.min(limit),
+            _ => keys,
+        }
+    }
+
+    /// Lengths whose sum is no less than that of the keys and values that a range returns.
+    pub fn lengths_read(&self, range: &Range) -> impl Iterator<Item = usize> {
+        let first_keys = Range {
+            limit: range.limit,
+            keys_only: range.keys_only,
+            ..Range::of(range.keys.clone())
+        };
+        let is_known = range.count_only || *range == first_keys;
+        let most = if is_known {
+            self.keys_read(range)
+        } else {
+            usize::MAX
+        };
+        let past = match &self.past {
+            Past::Versions(versions) if range.revision > 0 => Some(versions.bytes()),
+            _ => None,
+        };
+        let present = self.items(&range.keys).take(most).map(|item| item.bytes());
+        present.chain(past).map(|bytes| bytes as usize)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Command, Request};
+
+    #[test]
+    fn no_read_returns_more_than_was_announced() {
+        let mut store = Store::new();
+        let puts = (0..40).map(|key| Command::put([key], vec![0; key.into()]));
+        let deletes = (10..30).map(|key| Command::delete([key]));
+        let start = [Command::Compact { revision: 0 }].into_iter();
+        for command in start.chain(puts).chain(deletes) {
+            store.apply(store.applied() + 1, 0, &Request::from(command).encode());
+        }
+        for (revision, limit, descending) in
+            [(0, 0, false), (0, 3, true), (41, 0, false), (41, 30, true)]
+        {
+            let range = Range {
+                revision,
+                limit,
+                descending,
+                ..Range::of(Keys::all())
+            };
+            let items = store.read(&range).unwrap().items;
+            assert_eq!(store.keys_read(&range), items.len());
+            let bytes: u64 = items.iter().map(|item| item.bytes()).sum();
+            assert!(store.lengths_read(&range).sum::<usize>() as u64 >= bytes);
+        }
+    }
+}
