@@ -5,8 +5,10 @@
 use super::joined::put;
 use super::rig::{BOUND, Fleet, problem, wait_for};
 use futures_util::future::join_all;
-use hyper::http::Method;
-use raftwerk_net::client::Client;
+use hyper::http::{Method, Request};
+use raftwerk_net::client::channel::{Channel, ChannelOptions};
+use raftwerk_net::client::{Client, Limits};
+use raftwerk_wire::peer_url::PeerUrl;
 use std::time::Instant;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpSocket, TcpStream};
@@ -92,6 +94,29 @@ async fn busy_clients_leave_room_for_probes_and_are_refused_when_there_is_none()
     assert_eq!(get(&fleet, 1, "/healthz").await, 200);
     drop(held);
     put(&fleet, 1, "key", "value").await;
+}
+
+/// These files leave one permit for a stream.
+#[tokio::test]
+async fn a_connection_with_a_grpc_stream_frees_its_permit() {
+    let fleet = start(1, FILES).await;
+    let url = PeerUrl::parse(&fleet.url(1)).unwrap();
+    let options = ChannelOptions {
+        limits: Limits::default(),
+        window_bytes: 1 << 16,
+        pings: false,
+    };
+    let mut held = Vec::new();
+    for _ in 0..FILES / 2 {
+        let channel = Channel::new(Client::default(), options);
+        let head = Request::post("http://node/etcdserverpb.Lease/LeaseKeepAlive");
+        let (mut requests, mut responses) =
+            channel.call(&url, head.body(()).unwrap()).await.unwrap();
+        requests.send(&[]).await;
+        responses.next().await.unwrap();
+        held.push((channel, requests, responses));
+    }
+    assert_eq!(get(&fleet, 1, "/v1/kv/key").await, 404);
 }
 
 #[tokio::test]

@@ -102,6 +102,9 @@ pub const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
 #[derive(Clone, Copy)]
 pub struct Endless;
 
+/// The gRPC methods that count as watches: their clients keep them open for as long as they run.
+const ENDLESS_CALLS: [&[u8]; 3] = [b"/Watch", b"/Observe", b"/LeaseKeepAlive"];
+
 /// A connection with HTTP/2.
 struct Http2<'a> {
     context: &'a Context,
@@ -116,7 +119,22 @@ impl http2::Service for Http2<'_> {
                        of the cluster";
             return stream::iter([Err(Code::Unavailable.says(why))]).boxed();
         };
-        node.call(head, &self.context.remote, requests)
+        let Context {
+            permits,
+            activity,
+            remote,
+            ..
+        } = self.context;
+        let is_endless = ENDLESS_CALLS.iter().any(|name| head.path.ends_with(name));
+        let responses = node.call(head, remote, requests);
+        if !is_endless {
+            return responses;
+        }
+        let permit = permits.begin_stream(activity);
+        let hold = move |_: &_| {
+            let _held = &permit;
+        };
+        responses.inspect(hold).boxed()
     }
 
     fn answer(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
