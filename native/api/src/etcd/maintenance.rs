@@ -207,7 +207,8 @@ pub fn snapshot(
             },
         ))
     };
-    stream::once(begun).try_flatten()
+    // On a task of its own: if the call is cancelled, the permit stays with the work that goes on.
+    stream::once(async { tokio::spawn(begun).await? }).try_flatten()
 }
 
 pub async fn move_leader(
