@@ -14,6 +14,7 @@ mod lease;
 mod list;
 mod lock;
 mod maintenance;
+mod memory;
 mod methods;
 pub(super) mod probes;
 mod profile;
@@ -46,6 +47,7 @@ use raftwerk_kv::{
     Answer, Command, Compacted, Detail, Keys, Limits, Range, RangeResult, Request, Store,
     Transaction, Watch,
 };
+use raftwerk_net::budget::Part;
 use raftwerk_net::grpc::{Head, Messages, Responses, Status};
 use raftwerk_net::limits::GRPC_STREAMS;
 use raftwerk_net::problem::ApiError;
@@ -56,7 +58,6 @@ use raftwerk_node::watches::WatchRefusal;
 use raftwerk_wire::ranges::keys_of;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 /// The default of `--etcd-version`. Kubernetes asks for the progress of watches from 3.5.13 on,
@@ -190,6 +191,11 @@ impl Call {
 
     /// Executes a command. What the store refuses is an error.
     async fn write(&self, command: Command) -> Result<Answer, Status> {
+        Ok(self.write_counted(command).await?.0)
+    }
+
+    /// The same, with the memory for a response that has the keys of the answer.
+    async fn write_counted(&self, command: Command) -> Result<(Answer, Part), Status> {
         command
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
@@ -197,12 +203,16 @@ impl Call {
         self.group
             .check_command::<Status>(&self.caller, &command)
             .await?;
+        let part = match &command {
+            Command::Transaction(transaction) => memory::for_write(self, transaction).await?,
+            _ => Part::default(),
+        };
         let request: raftwerk_core::Payload =
             Request::from(command).encode_with(Detail::Revisions).into();
         let applied = self.group.write(self.origin(), request).await;
         match applied.map_err(|error| self.status(error))?.answer {
             Answer::Refused(error) => Err(errors::refused(error)),
-            answer => Ok(answer),
+            answer => Ok((answer, part)),
         }
     }
 
@@ -221,16 +231,20 @@ impl Call {
         Ok(store)
     }
 
-    /// Reads keys. Returns them behind the revision of the store.
+    /// Reads a few keys. Returns them behind the revision of the store.
     async fn range(&self, range: Range, fresh: bool) -> Result<(u64, RangeResult), Status> {
         let store = self.store_for(&range.keys, fresh).await?;
-        Ok((store.revision(), list::read(store, range).await?))
+        Ok((store.revision(), list::read(store, range).await?.0))
     }
 
     /// Executes a transaction; one that only reads needs no entry in the log.
-    async fn transact(&self, transaction: Transaction, fresh: bool) -> Result<Answer, Status> {
+    async fn transact(
+        &self,
+        transaction: Transaction,
+        fresh: bool,
+    ) -> Result<(Answer, Part), Status> {
         if !transaction.only_reads() {
-            return self.write(Command::Transaction(transaction)).await;
+            return self.write_counted(Command::Transaction(transaction)).await;
         }
         transaction
             .validate_within(self.etcd.limits)
@@ -242,9 +256,9 @@ impl Call {
         for keys in keys_of(&Command::Transaction(transaction.clone())) {
             self.check_range(&keys)?;
         }
-        spawn_blocking(move || store.look(transaction))
-            .await?
-            .map_err(errors::refused)
+        let part = memory::for_transaction(&transaction, &store, false).await?;
+        let (answer, part) = memory::apart(part, move || store.look(transaction)).await?;
+        Ok((answer.map_err(errors::refused)?, part))
     }
 
     /// Opens a watch. Returns it behind the revision of the store.
@@ -253,6 +267,7 @@ impl Call {
         watch: Watch,
         from_now: bool,
     ) -> Result<(u64, Result<Watcher, Compacted>), Status> {
+        watch.keys.validate().map_err(errors::invalid)?;
         self.may_read(&watch.keys)?;
         self.check_range(&watch.keys)?;
         let found = self.read(false, Query::Watch { watch, from_now }).await?;

@@ -6,7 +6,10 @@ use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply};
 use super::group::{Attempt, Failure, Group, Origin, Served, TimeLimits, store_of};
 use super::groups::Groups;
 use super::{browse, members, room};
-use crate::limits::{EXECUTED_WAIT, FORWARDED_BATCH, FORWARDED_QUEUE_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES, REQUEST};
+use crate::limits::{
+    EXECUTED_WAIT, FORWARDED_BATCH, FORWARDED_QUEUE_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES,
+    REQUEST,
+};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use hyper::upgrade::OnUpgrade;
@@ -56,7 +59,7 @@ async fn reply(groups: &Groups, request: ForwardedRequest) -> Reply {
         Ok(reply) if reply.answer.len() < FORWARDED_REPLY_BYTES / 2 => {
             return Reply { id, ..reply };
         }
-        Ok(_) => ApiError::outcome_unknown("the answer is too large to be passed on"),
+        Ok(_) => too_large(),
         Err(Failure { outcome, error }) => match outcome {
             Outcome::NotLeader(_) => ApiError::not_leader(),
             _ => *error,
@@ -92,7 +95,7 @@ async fn execute(groups: &Groups, group: &Group, request: ForwardedRequest) -> A
     decode(&request.command)?;
     let command = request.command[..].into();
     drop(request);
-    Ok(written(&group.propose(command, limits).await?))
+    Ok(written(&group.propose(command, limits).await?)?)
 }
 
 /// Executes an operation with the checks that a client of this node would meet.
@@ -154,13 +157,21 @@ fn decode(request: &[u8]) -> Result<Request, ApiError> {
     })
 }
 
-fn written(applied: &AppliedWrite) -> Reply {
-    Reply {
+fn too_large() -> ApiError {
+    ApiError::outcome_unknown("the answer is too large to be passed on")
+}
+
+/// The sender has counted the memory of a long answer, and so bounds those that are here at a time.
+fn written(applied: &AppliedWrite) -> Result<Reply, ApiError> {
+    if applied.answer.value_bytes() >= FORWARDED_REPLY_BYTES as u64 / 2 {
+        return Err(too_large());
+    }
+    Ok(Reply {
         answer: applied.answer.encode().into(),
         term: applied.term,
         index: applied.index,
         ..Reply::default()
-    }
+    })
 }
 
 async fn write(
@@ -174,7 +185,7 @@ async fn write(
     checked.await?;
     let mut applied = group.write(origin, request.into()).await?;
     if !paged {
-        return Ok(written(&applied));
+        return written(&applied);
     }
     // It is too late to refuse the transaction for lack of memory.
     let part = ANSWERS.wait(cut(&mut applied.answer, LIST_BYTES));
@@ -182,7 +193,7 @@ async fn write(
     if part.is_none() {
         cut(&mut applied.answer, 0);
     }
-    let reply = written(&applied);
+    let reply = written(&applied)?;
     let answer = part.unwrap_or_default().hold(reply.answer);
     Ok(Reply { answer, ..reply })
 }

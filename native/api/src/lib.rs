@@ -66,6 +66,7 @@ mod pieces;
 pub mod poll;
 pub mod query;
 mod ranges;
+mod recent;
 pub mod relay;
 mod restore;
 mod sessions;

@@ -118,11 +118,17 @@ pub(crate) const RANGE_STREAM_BYTES: usize = 1 << 20;
 /// Longest body of a request to etcd's JSON gateway, unless twice `--max-request-bytes` is more.
 pub(crate) const GATEWAY_BODY_BYTES: usize = 4 << 20;
 
+/// Longest frame that the gateway sends on a WebSocket, and longest message that it takes without a value.
+pub(crate) const GATEWAY_FRAME_BYTES: usize = 64 << 10;
+
 /// A stream that asks for a leader ends after this time without one.
 pub(crate) const ETCD_LEADERLESS: Duration = Duration::from_secs(3);
 
 /// A response of a watch takes no further revision when its events have this many bytes.
 pub(crate) const ETCD_WATCH_BYTES: usize = 512 << 10;
+
+/// Or when it has this many events. They are read before their memory is counted.
+pub(crate) const ETCD_WATCH_EVENTS: usize = 64;
 
 /// A watch that asks for it reports its progress after at most this time without an event.
 pub(crate) const ETCD_WATCH_PROGRESS: Duration = Duration::from_secs(10);

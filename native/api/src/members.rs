@@ -13,7 +13,7 @@ pub use own::{change_members, transfer_to};
 pub use words::objection;
 
 use super::forwarding::Operation;
-use super::group::{TimeLimits, Attempt, Group, Kind, Origin, Served, ordered};
+use super::group::{Attempt, Group, Kind, Origin, Served, TimeLimits, ordered};
 use super::older_versions::or_relay;
 use super::ranges::check_removal;
 use super::{Answer, ApiCall, body, json, stamped};
@@ -185,7 +185,9 @@ async fn try_change(main: &Group, wish: &ChangeRequest, limits: TimeLimits) -> A
         examine(main, wish, asked).await.map_err(words::objection)?;
         let what = AdminRequest::Change(wish.change.clone());
         let answer = limits.answer.saturating_sub(asked.elapsed());
-        let outcome = main.administer(what, TimeLimits { answer, ..limits }).await?;
+        let outcome = main
+            .administer(what, TimeLimits { answer, ..limits })
+            .await?;
         // Another change came first, or this leader has only just been elected.
         let passes = matches!(
             outcome,

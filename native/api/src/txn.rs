@@ -9,14 +9,14 @@ use super::groups::Groups;
 use super::kv::{fitting, json_bound, limit, of_session};
 use super::query::bytes;
 use super::sessions::session_of;
-use super::{Answer, ApiCall, body, json_in, stamped};
+use super::{Answer, ApiCall, body, json_in, room, stamped};
 use crate::limits::{EXECUTED_WAIT, LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
 use raftwerk_kv::{
-    Answer as Stored, Command, Compare, Detail, Keys, Operation, OperationAnswer, Payload, Put,
-    Range, Relation, StoreError, Target, Transaction,
+    Answer as Stored, Command, Compare, Detail, KeyValue, Keys, Operation, OperationAnswer,
+    Payload, Put, Range, Relation, StoreError, Target, Transaction,
 };
 use raftwerk_net::budget::ANSWERS;
 use raftwerk_net::problem::ApiError;
@@ -48,9 +48,17 @@ async fn execute(group: Arc<Group>, call: &ApiCall, command: Command) -> Answer 
         .check_command::<ApiError>(&call.caller, &command)
         .await?;
     let session = session_of(&group.node, call)?;
-    let is_paged = matches!(&command, Command::Transaction(all) if reads(all));
+    let keys = match &command {
+        Command::Transaction(transaction) => keys_read(transaction),
+        _ => 0,
+    };
+    // More keys than a list has must not be read before there is memory for them.
+    let early = match keys > LIST_MAX {
+        true => Some(room(LIST_BYTES + keys * size_of::<KeyValue>()).await?),
+        false => None,
+    };
     let request = raftwerk_kv::Request { session, command }.encode_with(Detail::Value);
-    let applied = if is_paged {
+    let applied = if keys > 0 {
         group.write_paged(call.origin(), request.into()).await?
     } else {
         group.write(call.origin(), request.into()).await?
@@ -62,7 +70,10 @@ async fn execute(group: Arc<Group>, call: &ApiCall, command: Command) -> Answer 
             answers,
         } => {
             let part = ANSWERS.wait(bound(&answers).min(LIST_BYTES));
-            let part = timeout(EXECUTED_WAIT, part).await.ok();
+            let part = match early {
+                None => timeout(EXECUTED_WAIT, part).await.ok(),
+                early => early,
+            };
             let mut left = part.as_ref().map_or(0, |_| LIST_BYTES);
             let results = results(&answers, &mut left);
             let result = TxnResult {
@@ -78,13 +89,15 @@ async fn execute(group: Arc<Group>, call: &ApiCall, command: Command) -> Answer 
     }
 }
 
-fn reads(transaction: &Transaction) -> bool {
-    let mut all = transaction.success.iter().chain(&transaction.failure);
-    all.any(|operation| match operation {
-        Operation::Range(_) => true,
-        Operation::Transaction(inner) => reads(inner),
-        Operation::Put(_) | Operation::Delete { .. } => false,
-    })
+/// The most keys that the reads of a transaction return. Each has a limit, or is of one key.
+fn keys_read(transaction: &Transaction) -> usize {
+    let all = transaction.success.iter().chain(&transaction.failure);
+    let keys = all.map(|operation| match operation {
+        Operation::Range(range) => range.limit.max(1) as usize,
+        Operation::Transaction(inner) => keys_read(inner),
+        Operation::Put(_) | Operation::Delete { .. } => 0,
+    });
+    keys.sum()
 }
 
 /// The API error for a refusal of the store.

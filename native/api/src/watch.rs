@@ -5,7 +5,6 @@
 
 mod feed;
 mod merged;
-mod recent;
 mod stream;
 
 use super::groups::Groups;

@@ -87,6 +87,12 @@ impl Watcher {
         }
     }
 
+    /// See [`Watch::rest_of_revision`].
+    pub fn rest_of_revision(&mut self) -> usize {
+        let store = self.all.lock().source(self.id, &mut self.watch);
+        self.watch.rest_of_revision(&store)
+    }
+
     /// Waits for the next update. Nothing is lost if the wait is cancelled.
     ///
     /// # Errors

@@ -4,10 +4,16 @@
 //! to themselves, so that they never wait behind large ones. When memory is short, clients that read
 //! their answers slowly are disconnected (`listener::socket`).
 //!
+//! So that nobody takes all, no part is larger than a quarter of its budget. What needs more gets that
+//! quarter, but only one at a time: a budget is exceeded by at most one body.
+//!
 //! A request must not wait for a budget of which it holds a part: if all did so, none could go on.
-//! One that needs several takes them in this order: [`BODIES`], [`ANSWERS`], those of its group.
+//! One that needs several takes them in this order: [`BODIES`], [`ANSWERS`], [`EVENTS`], those of its
+//! group.
 
-use crate::limits::{ANSWERS_BYTES, BODIES_BYTES, BUDGET_MEDIUM, BUDGET_SMALL, QUEUE_WAIT};
+use crate::limits::{
+    ANSWERS_BYTES, BODIES_BYTES, BUDGET_MEDIUM, BUDGET_SMALL, EVENTS_BYTES, QUEUE_WAIT,
+};
 use axum::body::Bytes;
 use std::sync::{Arc, LazyLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -22,11 +28,16 @@ pub static BODIES: LazyLock<Budget> = LazyLock::new(|| Budget::new(BODIES_BYTES)
 /// For bodies of answers, until the client has read them.
 pub static ANSWERS: LazyLock<Budget> = LazyLock::new(|| Budget::new(ANSWERS_BYTES));
 
+/// For the JSON of events, and of all other messages on streams, until the last client has read them.
+pub static EVENTS: LazyLock<Budget> = LazyLock::new(|| Budget::new(EVENTS_BYTES));
+
 /// Memory that requests share.
 #[derive(Debug)]
 pub struct Budget {
     medium: Arc<Semaphore>,
     large: Arc<Semaphore>,
+    /// The right to exceed a quarter is two of its three permits. One who waits has taken the third.
+    excess: Arc<Semaphore>,
     /// A quarter of all units.
     quarter: usize,
 }
@@ -35,7 +46,13 @@ pub struct Budget {
 #[derive(Clone, Debug, Default)]
 pub struct Part {
     /// Small ones have none.
-    permit: Option<Arc<OwnedSemaphorePermit>>,
+    permits: Option<Arc<Permits>>,
+}
+
+#[derive(Debug)]
+struct Permits {
+    units: OwnedSemaphorePermit,
+    excess: Option<OwnedSemaphorePermit>,
 }
 
 impl Budget {
@@ -46,24 +63,31 @@ impl Budget {
         Budget {
             medium: Arc::new(Semaphore::new(quarter)),
             large: Arc::new(Semaphore::new(3 * quarter)),
+            excess: Arc::new(Semaphore::new(3)),
             quarter,
         }
     }
 
-    /// Waits in turn for this many bytes. No part is larger than a quarter of the budget, however much
-    /// it stands for.
+    /// Waits in turn for this many bytes.
     pub async fn wait(&self, bytes: usize) -> Part {
         let free = match bytes {
             _ if bytes <= BUDGET_SMALL => return Part::default(),
             ..=BUDGET_MEDIUM => &self.medium,
             _ => &self.large,
         };
-        let units = u32::try_from(bytes.div_ceil(UNIT).min(self.quarter)).unwrap_or(u32::MAX);
+        let units = bytes.div_ceil(UNIT);
+        let counted = u32::try_from(units.min(self.quarter)).unwrap_or(u32::MAX);
         // Boxed, so that the future of a small request stays small.
-        let permit = Box::pin(Arc::clone(free).acquire_many_owned(units)).await;
-        Part {
-            permit: Some(Arc::new(permit.expect("a budget is never closed"))),
-        }
+        let permits = Box::pin(async {
+            let mut excess = None;
+            if units > self.quarter {
+                excess = Some(acquire(&self.excess, 2).await);
+            }
+            let units = acquire(free, counted).await;
+            Permits { units, excess }
+        });
+        let permits = Some(Arc::new(permits.await));
+        Part { permits }
     }
 
     /// The same for at most [`QUEUE_WAIT`]; `None`: the turn has not come.
@@ -77,25 +101,41 @@ impl Budget {
     /// Whether a request may be waiting for memory.
     #[must_use]
     pub fn is_short(&self) -> bool {
-        self.medium.available_permits() == 0 || self.large.available_permits() == 0
+        let all = [&self.medium, &self.large, &self.excess];
+        all.iter().any(|free| free.available_permits() == 0)
     }
+}
+
+async fn acquire(free: &Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit {
+    let permit = Arc::clone(free).acquire_many_owned(count).await;
+    permit.expect("a budget is never closed")
 }
 
 impl Part {
     /// Whether others could be waiting for it.
     #[must_use]
     pub fn is_counted(&self) -> bool {
-        self.permit.is_some()
+        self.permits.is_some()
+    }
+
+    /// Releases what is beyond this many bytes, unless there is a copy of this part.
+    pub fn shrink(&mut self, bytes: usize) {
+        if let Some(permits) = self.permits.as_mut().and_then(Arc::get_mut)
+            && let Some(spare) = permits
+                .units
+                .num_permits()
+                .checked_sub(bytes.div_ceil(UNIT))
+        {
+            drop(permits.units.split(spare));
+            permits.excess = None;
+        }
     }
 
     /// Ties this part to its bytes: it is released when the last copy of them is dropped. What they
     /// do not need is released at once.
     #[must_use]
     pub fn hold(mut self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
-        let units = bytes.as_ref().len().div_ceil(UNIT);
-        if let Some(permit) = self.permit.as_mut().and_then(Arc::get_mut) {
-            drop(permit.split(permit.num_permits().saturating_sub(units)));
-        }
+        self.shrink(bytes.as_ref().len());
         Bytes::from_owner(BodyBytes { bytes, _part: self })
     }
 }
@@ -122,7 +162,7 @@ mod tests {
     #[tokio::test]
     async fn large_parts_wait_in_turn_and_keep_no_smaller_one_waiting() {
         let budget = Budget::new(8 * MIB);
-        let huge = || budget.wait(usize::MAX).now_or_never();
+        let huge = || budget.wait(2 * MIB).now_or_never();
         let [one, two, _three] = [huge(), huge(), huge()].map(|part| part.expect("it is free"));
         assert!(budget.is_short());
         assert!(budget.wait(BUDGET_MEDIUM).now_or_never().is_some());
@@ -135,5 +175,19 @@ mod tests {
         assert!(second.as_mut().now_or_never().is_none());
         let _bytes = two.hold(vec![7; MIB]);
         assert!(second.now_or_never().is_some(), "the rest is free again");
+    }
+
+    #[tokio::test]
+    async fn only_one_part_at_a_time_stands_for_more_than_a_quarter() {
+        let budget = Budget::new(8 * MIB);
+        let mut first = budget.wait(100 * MIB).await;
+        assert!(!budget.is_short());
+        let mut second = pin!(budget.wait(3 * MIB));
+        assert!(second.as_mut().now_or_never().is_none() && budget.is_short());
+        assert!(budget.wait(2 * MIB).now_or_never().is_some());
+        first.shrink(3 * MIB);
+        assert!(second.as_mut().now_or_never().is_none());
+        first.shrink(2 * MIB);
+        assert!(second.now_or_never().is_some());
     }
 }

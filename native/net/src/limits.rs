@@ -118,6 +118,9 @@ pub const BODIES_BYTES: usize = 64 << 20;
 /// Bodies of answers in memory, all together, until the client has read them.
 pub const ANSWERS_BYTES: usize = 64 << 20;
 
+/// The JSON of events and of other messages on streams in memory, all together.
+pub const EVENTS_BYTES: usize = 64 << 20;
+
 /// Bodies up to this length do not count: the number of requests bounds them.
 pub const BUDGET_SMALL: usize = 16 << 10;
 

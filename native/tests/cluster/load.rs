@@ -5,17 +5,21 @@ use super::rig::Rig;
 use super::wait::{BOUND, wait_for};
 use axum::http::{Method, Request};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_all};
+use futures_util::{SinkExt, StreamExt};
 use prost::Message;
 use raftwerk_api::etcd::proto::etcdserverpb as pb;
+use raftwerk_api::etcd::proto::v3electionpb::CampaignRequest;
 use raftwerk_api::limits::REQUEST;
 use raftwerk_net::client::channel::{Channel, ChannelOptions, Responses};
 use raftwerk_net::client::{Client, Limits};
 use raftwerk_wire::client::ListPage;
 use raftwerk_wire::peer_url::PeerUrl;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::pin::pin;
 use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::Message as SocketMessage;
+use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
 /// One gRPC connection to a node.
 struct Grpc(Channel, PeerUrl);
@@ -32,7 +36,7 @@ impl Grpc {
     }
 
     async fn begin(&self, method: &str, request: impl Message) -> Responses {
-        let head = Request::post(format!("http://node/etcdserverpb.KV/{method}"));
+        let head = Request::post(format!("http://node/{method}"));
         let begun = self.0.call(&self.1, head.body(()).expect("a head")).await;
         let (requests, responses) = begun.expect("it begins");
         requests.finish(Some(&request.encode_to_vec()));
@@ -46,15 +50,15 @@ impl Grpc {
             prev_kv: true,
             ..Default::default()
         };
-        self.begin("Put", request).await
+        self.begin("etcdserverpb.KV/Put", request).await
     }
 
     async fn put(&self, key: String, bytes: usize) -> pb::PutResponse {
-        response(self.begin_put(key, bytes).await).await
+        response(&mut self.begin_put(key, bytes).await).await
     }
 }
 
-async fn response<M: Message + Default>(mut responses: Responses) -> M {
+async fn response<M: Message + Default>(responses: &mut Responses) -> M {
     let message = timeout(BOUND, responses.next()).await;
     let message = message.expect("it ends").expect("it succeeds");
     M::decode(message.expect("a response")).expect("of this type")
@@ -95,7 +99,7 @@ async fn writes_wait_for_room_in_the_log_for_longer_than_an_attempt_takes() {
         let mut responses = nodes[at].begin_put(format!("late-{at}"), 250_000).await;
         responses.next().await.map(drop)
     });
-    let mut any = pin!(futures_util::future::select_all(late.map(Box::pin)));
+    let mut any = pin!(select_all(late.map(Box::pin)));
     let ended = timeout(REQUEST + REQUEST / 10, &mut any).await;
     assert!(ended.is_err(), "{:?}", ended.map(|(how, ..)| how));
     rig.chaos(1, r#"{"fault":"heal"}"#).await;
@@ -117,7 +121,7 @@ async fn lists_that_are_not_read_keep_nobody_waiting() {
         range_end: "key.".into(),
         ..Default::default()
     };
-    let lists = join_all((0..20).map(|_| slow.begin("Range", all.clone()))).await;
+    let lists = join_all((0..20).map(|_| slow.begin("etcdserverpb.KV/Range", all.clone()))).await;
     let previous = polite.put("key-0".into(), 500_000).await.prev_kv;
     assert_eq!(previous.unwrap().value.len(), 500_000);
     assert_eq!(rig.get(1, "key-1").await.body.len(), 500_000);
@@ -130,7 +134,94 @@ async fn lists_that_are_not_read_keep_nobody_waiting() {
     let page: ListPage = serde_json::from_slice(&page.unwrap().body).unwrap();
     assert!(page.more && page.items[0].value.len() == 500_000);
 
-    for list in lists {
-        assert_eq!(response::<pb::RangeResponse>(list).await.kvs.len(), 8);
+    for mut list in lists {
+        assert_eq!(response::<pb::RangeResponse>(&mut list).await.kvs.len(), 8);
     }
+}
+
+/// Their requests together are longer than the memory for bodies of this size.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn campaigns_that_wait_free_the_memory_of_their_requests() {
+    let rig = Rig::started(1).await;
+    let node = Grpc::to(&rig, 1);
+    let campaign = |lease| {
+        let (name, value) = ("name".into(), vec![7; 250_000].into());
+        let request = CampaignRequest { name, lease, value };
+        node.begin("v3electionpb.Election/Campaign", request)
+    };
+    let _campaigns = join_all((0..70).map(|_| campaign(0))).await;
+    let has_keys = async |count| metric(&rig, 1, "raftwerk_store_keys").await == count;
+    wait_for("all are in the queue", async || has_keys(70).await).await;
+
+    let grant = br#"{"ID":7,"TTL":600}"#;
+    let granted = rig
+        .send(1, Method::POST, "/v3/lease/grant", &[], grant)
+        .await;
+    assert_eq!(granted.unwrap().status, 200);
+    let mut first = campaign(7).await;
+    wait_for("it is in the queue", async || has_keys(71).await).await;
+    let _second = campaign(7).await;
+    let ended = timeout(BOUND, first.next()).await.unwrap().unwrap_err();
+    assert!(ended.to_string().contains("replaced the value"), "{ended}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_response_of_a_watch_has_few_events_or_ends_with_one_long_revision() {
+    let rig = Rig::started(1).await;
+    for batch in 0..30 {
+        let put = |key| json!({"do": "put", "key": format!("key-{batch}-{key}"), "value": ""});
+        let body = json!({"then": Vec::from_iter((0..20).map(put))}).to_string();
+        let done = rig
+            .send(1, Method::POST, "/v1/txn", &[], body.as_bytes())
+            .await;
+        assert_eq!(done.unwrap().status, 200);
+    }
+    let node = Grpc::to(&rig, 1);
+    let (key, range_end) = ("key-", "key.");
+    let delete = pb::DeleteRangeRequest {
+        key: key.into(),
+        range_end: range_end.into(),
+        prev_kv: true,
+    };
+    let mut deleted = node.begin("etcdserverpb.KV/DeleteRange", delete).await;
+    let deleted: pb::DeleteRangeResponse = response(&mut deleted).await;
+    assert_eq!(deleted.prev_kvs.len(), 600);
+    node.put("key-last".into(), 1).await;
+
+    let create = pb::WatchCreateRequest {
+        key: key.into(),
+        range_end: range_end.into(),
+        start_revision: 2,
+        ..Default::default()
+    };
+    let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
+    let request = pb::WatchRequest { request_union };
+    let mut watch = node.begin("etcdserverpb.Watch/Watch", request).await;
+    for events in [0, 80, 80, 80, 80, 80, 80, 80, 40 + 600, 1] {
+        let next: pb::WatchResponse = response(&mut watch).await;
+        assert_eq!(next.events.len(), events);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_websocket_has_short_frames_and_takes_long_messages_only_with_values() {
+    let rig = Rig::started(1).await;
+    let value = BASE64_STANDARD.encode(vec![7; 200_000]);
+    let ask = async |path: &str, request: Value| {
+        let url = format!("{}/v3/{path}", rig.url(1).replace("http", "ws"));
+        let config = WebSocketConfig::default().max_frame_size(Some(64 << 10));
+        let opened = tokio_tungstenite::connect_async_with_config(url, Some(config), false);
+        let (mut socket, _) = opened.await.unwrap();
+        // A node that refuses a message may hang up before it is sent.
+        let _ = socket.send(request.to_string().into()).await;
+        match timeout(BOUND, socket.next()).await.unwrap() {
+            Some(Ok(SocketMessage::Text(text))) => serde_json::from_str::<Value>(&text).ok(),
+            _ => None,
+        }
+    };
+    let put = ask("kv/put", json!({"key": "YQ==", "value": value})).await;
+    assert_eq!(put.unwrap()["header"]["revision"], "2");
+    let found = ask("kv/range", json!({"key": "YQ=="})).await;
+    assert!(found.unwrap()["kvs"][0]["value"] == value);
+    assert_eq!(ask("kv/range", json!({"key": value})).await, None);
 }

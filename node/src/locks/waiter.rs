@@ -141,6 +141,12 @@ impl Waiter {
         self.entry.is_some()
     }
 
+    /// Whether another call has written its key since it did.
+    #[must_use]
+    pub fn is_overwritten(&self) -> bool {
+        self.entry.is_some_and(|entry| entry.is_shared)
+    }
+
     /// What to do next.
     #[must_use]
     pub fn step(&self) -> Step {
@@ -266,6 +272,10 @@ impl Waiter {
             };
         };
         let is_last_writer = own.mod_revision == entry.written;
+        if is_last_writer {
+            // The bytes are the same, and the store's copy takes no further memory.
+            self.value = own.value.clone();
+        }
         match found.get(1) {
             Some(ahead) => {
                 let is_shared = entry.is_shared || !is_last_writer;

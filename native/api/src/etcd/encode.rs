@@ -1,42 +1,48 @@
 //! Encodes responses. Those that carry keys and values are [`Shared`]: their bytes are made while they are
 //! sent, and a long value goes out of the store's own memory, however many clients read or watch it.
 
+use super::memory::{KEY_BYTES, apart};
 use super::pb::{self, response_op::Response};
 use super::proto::mvccpb;
 use crate::pieces::gather;
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
-use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::budget::{ANSWERS, Part};
 use raftwerk_net::grpc::{Code, Outgoing, Pieces, Status};
 use raftwerk_net::limits::{BUDGET_MEDIUM, BUDGET_SMALL};
 use std::iter::once;
 use std::mem::take;
-use tokio::task::spawn_blocking;
-
-/// The memory of a key in a response, without the bytes that it shares with the store.
-const KEY_BYTES: usize = 256;
 
 /// What a method returns.
 pub trait Encode: Send + 'static {
     /// The memory that it takes while it is sent.
     fn memory(&self) -> usize;
 
+    /// The memory that it got before it was made.
+    fn take_part(&mut self) -> Part {
+        Part::default()
+    }
+
     fn into_outgoing(self) -> Outgoing;
 }
 
-/// Waits for the memory of a response, without a limit: a write has been executed by now.
-pub async fn encode(response: impl Encode) -> Result<Outgoing, Status> {
-    let memory = response.memory();
-    let part = ANSWERS.wait(memory).await;
-    let mut outgoing = if memory <= BUDGET_MEDIUM {
-        response.into_outgoing()
+/// Waits for the memory of a response that has none yet, without a limit: a write has been executed by now.
+pub async fn encode(mut response: impl Encode) -> Result<Outgoing, Status> {
+    let (memory, mut part) = (response.memory(), response.take_part());
+    if !part.is_counted() {
+        part = ANSWERS.wait(memory).await;
+    }
+    let (mut outgoing, mut part) = if memory <= BUDGET_MEDIUM {
+        (response.into_outgoing(), part)
     } else {
-        spawn_blocking(move || response.into_outgoing()).await?
+        apart(part, move || response.into_outgoing()).await?
     };
     if i32::try_from(outgoing.length()).is_err() {
         return Err(Code::ResourceExhausted.says("the response is longer than 2 GiB; set a limit"));
     }
+    // Its values are copies if they have come from the leader.
+    part.shrink(memory + outgoing.length());
     outgoing.part = part;
     Ok(outgoing)
 }
@@ -48,6 +54,23 @@ impl<M: Message + 'static> Encode for M {
 
     fn into_outgoing(self) -> Outgoing {
         whole(&self).into()
+    }
+}
+
+/// A response that could be long, with the memory for which it has waited before it was made.
+pub struct Counted<E>(pub E, pub Part);
+
+impl<E: Encode> Encode for Counted<E> {
+    fn memory(&self) -> usize {
+        self.0.memory()
+    }
+
+    fn take_part(&mut self) -> Part {
+        take(&mut self.1)
+    }
+
+    fn into_outgoing(self) -> Outgoing {
+        self.0.into_outgoing()
     }
 }
 

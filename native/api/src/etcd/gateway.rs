@@ -2,23 +2,24 @@
 //! descriptions. A stream is a line of JSON for each message, or a WebSocket.
 
 mod json;
+mod socket;
 
 use super::Call;
+use super::memory::apart;
 use super::methods::{self, METHODS};
 use crate::etcd::Etcd;
 use crate::limits::GATEWAY_BODY_BYTES;
 use crate::pieces::{self, gather};
-use crate::websocket::{Upgrade, hang_up};
+use crate::recent::{RECENT, Source};
 use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::extract::ws::{Message, WebSocket};
 use axum::http::{HeaderMap, Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse;
-use futures_util::{FutureExt, SinkExt, Stream, StreamExt, stream};
+use futures_util::{FutureExt, Stream, StreamExt, stream};
 use json::Json;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor};
-use raftwerk_net::budget::{ANSWERS, Part};
+use raftwerk_net::budget::{EVENTS, Part};
 use raftwerk_net::grpc::{Code, Head, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::listener::{Endless, Hangup, UNBUFFERED};
@@ -26,7 +27,6 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::sync::{Arc, LazyLock};
-use tokio::task::spawn_blocking;
 
 static DESCRIPTIONS: LazyLock<DescriptorPool> = LazyLock::new(|| {
     let bytes = include_bytes!(concat!(env!("OUT_DIR"), "/proto.bin"));
@@ -55,11 +55,7 @@ const JSON_GROWTH: usize = 6;
 const CANCELED: Status = Code::Canceled.says("context canceled");
 
 /// `POST /v3/...` and `/v3beta/...`.
-pub async fn serve(
-    State(etcd): State<Arc<Etcd>>,
-    upgrade: Upgrade,
-    request: Request<Body>,
-) -> Response<Body> {
+pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) -> Response<Body> {
     let whole = request.uri().path();
     let (range, rest) = super::range::split(whole).unwrap_or(("", whole));
     let Some((path, method)) = find(rest) else {
@@ -77,9 +73,9 @@ pub async fn serve(
         ..Call::new(etcd, head, remote.cloned())
     };
     let call = call.at_port(remote.map_or(0, |remote| remote.port));
-    if let Ok(upgrade) = upgrade {
-        let upgrade = upgrade.protocols(["Bearer"]).max_message_size(most_bytes);
-        return upgrade.on_upgrade(|socket| converse(call, method, socket));
+    if let Some((response, upgrade)) = socket::accept(&mut request) {
+        tokio::spawn(socket::serve(call, method, upgrade, most_bytes));
+        return response;
     }
     let allow = [(header::ALLOW, "POST")];
     match *request.method() {
@@ -156,37 +152,6 @@ fn head(path: &'static str, headers: &HeaderMap) -> Head {
         needs_leader: get("grpc-metadata-hasleader") == Some(b"true"),
         ..Head::default()
     }
-}
-
-/// Serves a call on a WebSocket.
-async fn converse(call: Call, method: MethodDescriptor, mut socket: WebSocket) {
-    let (mut sink, mut source) = (&mut socket).split();
-    let (give, mut given) = tokio::sync::mpsc::channel(1);
-    let texts = stream::poll_fn(move |context| given.poll_recv(context));
-    let mut lines = lines(call, method.clone(), texts.flatten().boxed(), None).boxed();
-    let read = async {
-        // Messages that the call never takes must not keep this from seeing the end of the socket.
-        let mut is_wanted = true;
-        while let Some(Ok(message)) = source.next().await {
-            if is_wanted && let Message::Text(_) | Message::Binary(_) = message {
-                is_wanted = method.is_client_streaming();
-                let _ = give.send(requests(&method, message.into_data())).await;
-            }
-        }
-    };
-    let write = async {
-        while let Some((_, line)) = lines.next().await
-            && let Ok(text) = line.slice_ref(line.trim_ascii_end()).try_into()
-            && sink.send(Message::Text(text)).await.is_ok()
-        {}
-    };
-    tokio::select! {
-        biased;
-        () = read => {}
-        () = write => {}
-    }
-    drop((lines, sink, source));
-    hang_up(&mut socket, Some((1_000, ""))).await;
 }
 
 /// The messages in a text of JSON objects.
@@ -333,15 +298,37 @@ async fn line(
     message: Result<Outgoing, Status>,
     method: &MethodDescriptor,
 ) -> Result<Bytes, Status> {
-    let mut message = message?;
-    if message.length() <= BUDGET_SMALL {
+    let message = message?;
+    let length = message.length();
+    let counted = if length > BUDGET_SMALL {
+        JSON_GROWTH * length
+    } else {
+        0
+    };
+    let part = EVENTS.wait(counted).await;
+    if !matches!(method.name(), "Watch" | "Observe") {
+        return translate(message, method, part).await;
+    }
+    let (pieces, part): (Vec<Bytes>, _) = match part.is_counted() {
+        true => apart(part, move || message.collect()).await?,
+        false => (message.collect(), part),
+    };
+    let source = Source::Message(method.clone(), pieces.clone());
+    let message = Outgoing::in_pieces(length, Box::new(pieces.into_iter()));
+    RECENT.text(source, translate(message, method, part)).await
+}
+
+async fn translate(
+    message: Outgoing,
+    method: &MethodDescriptor,
+    part: Part,
+) -> Result<Bytes, Status> {
+    if !part.is_counted() {
         return Ok(text(message, method).into());
     }
-    // It must not wait for a budget of which it holds a part.
-    message.part = Part::default();
-    let part = ANSWERS.wait(JSON_GROWTH * message.length()).await;
     let method = method.clone();
-    Ok(spawn_blocking(move || part.hold(text(message, &method).into_boxed_slice())).await?)
+    let (text, part) = apart(part, move || text(message, &method).into_boxed_slice()).await?;
+    Ok(part.hold(text))
 }
 
 /// The whole text of a response.
@@ -390,4 +377,39 @@ fn error(status: &Status, streams: bool, details: bool) -> (StatusCode, Bytes) {
         format!(r#"{{"error":{text},"message":{text},"code":{code}{details}}}"#)
     };
     (http, body.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::etcd::encode::{Encode, Shared};
+    use crate::etcd::{pb, proto::mvccpb};
+
+    #[tokio::test]
+    async fn watches_that_get_the_same_response_share_its_text() {
+        let method = find("/v3/watch").unwrap().1;
+        let line = async |watch_id, bytes| {
+            let kv = mvccpb::KeyValue {
+                value: vec![7; bytes].into(),
+                ..Default::default()
+            };
+            let event = mvccpb::Event {
+                kv: Some(kv),
+                ..Default::default()
+            };
+            let response = pb::WatchResponse {
+                watch_id,
+                events: vec![event],
+                ..Default::default()
+            };
+            line(Ok(Shared(response).into_outgoing()), &method)
+                .await
+                .unwrap()
+        };
+        for bytes in [10, 100_000] {
+            let first = line(1, bytes).await;
+            assert_eq!(line(1, bytes).await.as_ptr(), first.as_ptr());
+            assert!(line(2, bytes).await != first);
+        }
+    }
 }

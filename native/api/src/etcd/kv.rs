@@ -1,5 +1,6 @@
 //! The service `KV`, except for `Range` (`list`).
 
+use super::encode::{Counted, Shared};
 use super::errors::{COMPACTED, WRONG_ANSWER};
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, lease, requests, responses};
@@ -10,7 +11,10 @@ use raftwerk_kv::{
 use raftwerk_net::grpc::Status;
 use tokio::task::spawn_blocking;
 
-pub async fn put(call: Call, request: pb::PutRequest) -> Result<pb::PutResponse, Status> {
+pub async fn put(
+    call: Call,
+    request: pb::PutRequest,
+) -> Result<Counted<Shared<pb::PutResponse>>, Status> {
     let command = match requests::put(&request)? {
         // The usual put has a shorter entry.
         Operation::Put(Put {
@@ -21,7 +25,7 @@ pub async fn put(call: Call, request: pb::PutRequest) -> Result<pb::PutResponse,
         }) => Command::Put { key, value },
         operation => alone(operation),
     };
-    let written = call.write(command).await;
+    let written = call.write_counted(command).await;
     // If both are missing, etcd reports the key in a transaction, but the lease here.
     if request.lease != 0
         && written.as_ref().err() == Some(&refused(StoreError::NoSuchKey))
@@ -29,28 +33,34 @@ pub async fn put(call: Call, request: pb::PutRequest) -> Result<pb::PutResponse,
     {
         return Err(refused(StoreError::NoSuchLease));
     }
-    let (header, prev_kv) = match written? {
+    let (answer, part) = written?;
+    let (header, prev_kv) = match answer {
         Answer::Put { revision, .. } => (call.header(revision), None),
         answer => match only(&call, answer)? {
             (header, Response::ResponsePut(put)) => (header, put.prev_kv),
             _ => return Err(WRONG_ANSWER),
         },
     };
-    Ok(pb::PutResponse { header, prev_kv })
+    Ok(Counted(Shared(pb::PutResponse { header, prev_kv }), part))
 }
 
 pub async fn delete(
     call: Call,
     request: pb::DeleteRangeRequest,
-) -> Result<pb::DeleteRangeResponse, Status> {
-    let answer = call.write(alone(requests::delete(&request)?)).await?;
+) -> Result<Counted<Shared<pb::DeleteRangeResponse>>, Status> {
+    let command = alone(requests::delete(&request)?);
+    let (answer, part) = call.write_counted(command).await?;
     let (header, Response::ResponseDeleteRange(deleted)) = only(&call, answer)? else {
         return Err(WRONG_ANSWER);
     };
-    Ok(pb::DeleteRangeResponse { header, ..deleted })
+    let response = pb::DeleteRangeResponse { header, ..deleted };
+    Ok(Counted(Shared(response), part))
 }
 
-pub async fn txn(call: Call, request: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
+pub async fn txn(
+    call: Call,
+    request: pb::TxnRequest,
+) -> Result<Counted<Shared<pb::TxnResponse>>, Status> {
     let transaction = requests::transaction(&request)?;
     let operations = request.success.iter().chain(&request.failure);
     let may_be_stale = operations.map(|operation| {
@@ -58,7 +68,8 @@ pub async fn txn(call: Call, request: pb::TxnRequest) -> Result<pb::TxnResponse,
     });
     // Comparisons alone have not asked for a stale answer.
     let fresh = may_be_stale.min() != Some(true);
-    txn_response(&call, call.transact(transaction, fresh).await?)
+    let (answer, part) = call.transact(transaction, fresh).await?;
+    Ok(Counted(Shared(txn_response(&call, answer)?), part))
 }
 
 pub async fn compact(

@@ -1,6 +1,8 @@
 //! The service `Lease`. The time of leases is counted in `node/src/leases.rs`.
 
+use super::encode::Counted;
 use super::errors::{NO_LEADER, WRONG_ANSWER};
+use super::memory::{self, KEY_BYTES};
 use super::methods::Requests;
 use super::{Call, pb};
 use crate::etcd::errors::refused;
@@ -14,6 +16,9 @@ use raftwerk_wire::access::Right;
 
 /// The shortest lease in seconds, as in etcd: it outlasts an election.
 const SHORTEST: i64 = 2;
+
+/// The memory of a lease in a list: its id, and that id encoded.
+const LEASE_BYTES: usize = 24;
 
 /// Requests of one stream that are in progress together, and so share a round to the followers.
 const TOGETHER: usize = 64;
@@ -84,7 +89,7 @@ async fn renew(
 pub async fn time_to_live(
     call: Call,
     request: pb::LeaseTimeToLiveRequest,
-) -> Result<pb::LeaseTimeToLiveResponse, Status> {
+) -> Result<Counted<pb::LeaseTimeToLiveResponse>, Status> {
     let id = request.id;
     let (_, left) = seconds(&call, id).await?;
     let store = call.store(true).await?;
@@ -94,26 +99,32 @@ pub async fn time_to_live(
             .authorize(&call.caller, |rights| rights.lease(Right::Read, id, &store))?;
     }
     let lease = store.lease(id).zip(left);
-    let keys = store.keys_of_lease(id).take_while(|_| request.keys);
-    Ok(pb::LeaseTimeToLiveResponse {
+    let keys = || store.keys_of_lease(id).take_while(|_| request.keys);
+    let bytes = keys().map(|key| KEY_BYTES + key.len()).sum();
+    let part = memory::for_bytes(bytes).await?;
+    let response = pb::LeaseTimeToLiveResponse {
         header: call.header(store.revision()),
         id,
         ttl: lease.map_or(-1, |(_, left)| left.cast_signed()),
         granted_ttl: lease.map_or(0, |(lease, _)| lease.seconds.cast_signed()),
-        keys: keys.cloned().map(Bytes::from_owner).collect(),
-    })
+        keys: keys().cloned().map(Bytes::from_owner).collect(),
+    };
+    Ok(Counted(response, part))
 }
 
 pub async fn list(
     call: Call,
     _: pb::LeaseLeasesRequest,
-) -> Result<pb::LeaseLeasesResponse, Status> {
+) -> Result<Counted<pb::LeaseLeasesResponse>, Status> {
     let store = call.store(true).await?;
+    let bytes = LEASE_BYTES * store.leases().count();
+    let part = memory::for_bytes(bytes).await?;
     let leases = store.leases().map(|lease| pb::LeaseStatus { id: lease.id });
-    Ok(pb::LeaseLeasesResponse {
+    let response = pb::LeaseLeasesResponse {
         header: call.header(store.revision()),
         leases: leases.collect(),
-    })
+    };
+    Ok(Counted(response, part))
 }
 
 /// The revision of the leader, and the time that it still gives a lease.

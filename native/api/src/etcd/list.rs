@@ -1,14 +1,16 @@
 //! The method `Range`. A long list is read from a copy of the store while it is sent, a page at a time, so
 //! its memory does not grow with its length.
 
-use super::encode::{Encode, Shared, range_with};
+use super::encode::{Counted, Encode, Shared, range_with};
 use super::errors::{LEARNER, refused};
+use super::memory::{self, KEY_BYTES, apart};
 use super::{Call, pb, requests, responses};
 use crate::limits::LIST_MAX;
 use crate::pieces::gather;
 use prost::Message;
 use prost::encoding::message::encoded_len;
 use raftwerk_kv::{KeyValue, Keys, Range, RangeResult, Store};
+use raftwerk_net::budget::Part;
 use raftwerk_net::grpc::{Outgoing, Status};
 use std::iter::from_fn;
 use tokio::task::spawn_blocking;
@@ -38,7 +40,7 @@ impl Encode for List {
     }
 }
 
-pub async fn range(call: Call, request: pb::RangeRequest) -> Result<List, Status> {
+pub async fn range(call: Call, request: pb::RangeRequest) -> Result<Counted<List>, Status> {
     if !request.serializable && call.at_learner() {
         return Err(LEARNER);
     }
@@ -47,27 +49,31 @@ pub async fn range(call: Call, request: pb::RangeRequest) -> Result<List, Status
     let header = call.header(store.revision());
     if let Some(count) = count_if_paged(&store, &range) {
         let outgoing = spawn_blocking(move || paged(store, range, header, count));
-        return Ok(List::Paged(outgoing.await?));
+        return Ok(Counted(List::Paged(outgoing.await?), Part::default()));
     }
-    let found = read(store, range).await?;
-    let response = if found.items.len() > LIST_MAX {
-        spawn_blocking(move || responses::range(header, found)).await?
+    let (found, part) = read(store, range).await?;
+    let (response, part) = if found.items.len() > LIST_MAX {
+        apart(part, move || responses::range(header, found)).await?
     } else {
-        responses::range(header, found)
+        (responses::range(header, found), part)
     };
-    Ok(List::Read(Shared(response)))
+    Ok(Counted(List::Read(Shared(response)), part))
 }
 
-/// Reads keys. The event loop runs on this thread, too, so many are read on another.
-pub async fn read(store: Store, range: Range) -> Result<RangeResult, Status> {
-    let found = if matches!(range.keys, Keys::One(_))
+/// Reads keys when there is memory for them. The event loop runs on this thread, too, so many are read on
+/// another.
+pub async fn read(store: Store, range: Range) -> Result<(RangeResult, Part), Status> {
+    let part = memory::for_bytes(KEY_BYTES * store.keys_read(&range)).await?;
+    let (found, mut part) = if matches!(range.keys, Keys::One(_))
         || (range.revision == 0 && count(&store, &range.keys) <= LIST_MAX as u64)
     {
-        store.read(&range)
+        (store.read(&range), part)
     } else {
-        spawn_blocking(move || store.read(&range)).await?
+        apart(part, move || store.read(&range)).await?
     };
-    found.map_err(refused)
+    let found = found.map_err(refused)?;
+    part.shrink(KEY_BYTES * found.items.len());
+    Ok((found, part))
 }
 
 /// How many of these keys exist now.

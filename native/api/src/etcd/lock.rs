@@ -76,8 +76,9 @@ pub fn observe(
     call: Call,
     request: LeaderRequest,
 ) -> impl Stream<Item = Result<LeaderResponse, Status>> {
+    let oldest = first_of(&request.name);
     stream::try_unfold(None, move |mut watched: Option<(Keys, u64)>| {
-        let (call, oldest) = (call.clone(), first_of(&request.name));
+        let (call, oldest) = (call.clone(), oldest.clone());
         async move {
             let (revision, leader) = loop {
                 if let Some((keys, after)) = watched

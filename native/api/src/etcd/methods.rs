@@ -1,6 +1,6 @@
 //! All methods, with their paths in gRPC and in the gateway, and what holds for each call.
 
-use super::encode::{Encode, Shared, encode};
+use super::encode::{Encode, encode};
 use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
@@ -8,7 +8,7 @@ use super::{Call, auth, cluster, kv, lease, list, lock, maintenance, range_strea
 use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
-use futures_util::{Stream, StreamExt, TryFutureExt, TryStreamExt};
+use futures_util::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_net::grpc::{Code, Messages, Responses, Status, deadline};
@@ -43,12 +43,12 @@ macro_rules! methods {
 
 methods! {
     "/etcdserverpb.KV/Range", "kv/range", unary(list::range);
-    "/etcdserverpb.KV/Put", "kv/put", unary(|call, asked| kv::put(call, asked).map_ok(Shared));
-    "/etcdserverpb.KV/Txn", "kv/txn", unary(|call, asked| kv::txn(call, asked).map_ok(Shared));
-    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", unary(|call, asked| kv::delete(call, asked).map_ok(Shared));
+    "/etcdserverpb.KV/Put", "kv/put", unary(kv::put);
+    "/etcdserverpb.KV/Txn", "kv/txn", unary(kv::txn);
+    "/etcdserverpb.KV/DeleteRange", "kv/deleterange", unary(kv::delete);
     "/etcdserverpb.KV/Compact", "kv/compaction", unary(kv::compact);
-    "/etcdserverpb.KV/RangeStream", "", feed(|call, asked| range_stream::range_stream(call, asked).map_ok(Shared));
-    "/etcdserverpb.Watch/Watch", "watch", streaming(|call, asked| watch::watch(call, asked).map_ok(Shared));
+    "/etcdserverpb.KV/RangeStream", "", feed(range_stream::range_stream);
+    "/etcdserverpb.Watch/Watch", "watch", streaming(watch::watch);
     "/etcdserverpb.Lease/LeaseGrant", "lease/grant", unary(lease::grant);
     "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke", unary(lease::revoke);
     "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", streaming(lease::keep_alive);
@@ -194,7 +194,7 @@ pub fn run(call: Call, requests: Messages) -> Responses {
 }
 
 /// One request, and soon one response.
-fn unary<Q, R, F>(call: Call, mut requests: Messages, handler: fn(Call, Q) -> F) -> Responses
+fn unary<Q, R, F>(call: Call, requests: Messages, handler: fn(Call, Q) -> F) -> Responses
 where
     Q: Message + Default + 'static,
     R: Encode,
@@ -202,7 +202,7 @@ where
 {
     let response = async move {
         // It keeps its part of the budget until it is executed.
-        let request = only(&mut requests).await?;
+        let request = only(requests).await?;
         let decoded = decode(&call, request.clone())?;
         let response = handler(call, decoded).await?;
         drop(request);
@@ -211,26 +211,31 @@ where
     stream::once(response).boxed()
 }
 
-/// One request, and one response that may take any time.
+/// One request, and one response that may take any time. The memory of the request is free as soon as the
+/// handler drops it.
 fn waiting<Q, R, F>(call: Call, requests: Messages, handler: fn(Call, Q) -> F) -> Responses
 where
     Q: Message + Default + 'static,
     R: Encode,
     F: Future<Output = Result<R, Status>> + Send + 'static,
 {
-    interruptible(call.clone(), unary(call, requests, handler))
+    let own = call.clone();
+    let response = async move {
+        let decoded = decode(&own, only(requests).await?)?;
+        encode(handler(own, decoded).await?).await
+    };
+    interruptible(call, stream::once(response).boxed())
 }
 
 /// One request, and a stream of responses.
-fn feed<Q, R, S>(call: Call, mut requests: Messages, handler: fn(Call, Q) -> S) -> Responses
+fn feed<Q, R, S>(call: Call, requests: Messages, handler: fn(Call, Q) -> S) -> Responses
 where
     Q: Message + Default + 'static,
     R: Encode,
     S: Stream<Item = Result<R, Status>> + Send + 'static,
 {
     let own = call.clone();
-    let begun =
-        async move { decode(&own, only(&mut requests).await?).map(|one| handler(own, one)) };
+    let begun = async move { decode(&own, only(requests).await?).map(|one| handler(own, one)) };
     let responses = stream::once(begun).try_flatten();
     interruptible(call, responses.and_then(encode).boxed())
 }
@@ -295,7 +300,7 @@ async fn leaderless(call: &Call) {
     }
 }
 
-async fn only(requests: &mut Messages) -> Result<Bytes, Status> {
+async fn only(mut requests: Messages) -> Result<Bytes, Status> {
     let missing = Code::Internal.says("the call has no request");
     requests.next().await.ok_or(missing)?
 }

@@ -11,8 +11,9 @@ use crate::limits::CONNECT;
 use crate::login::Logins;
 use axum::http::{HeaderName, Request};
 use futures_util::stream::{self, StreamExt, TryStreamExt};
-use raftwerk_net::client::channel::CallError;
-use raftwerk_net::grpc::{Code, Messages, Responses, Status, deadline};
+use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::client::channel::{self, CallError};
+use raftwerk_net::grpc::{Code, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Outcome;
 use raftwerk_wire::client::HEADER_FORWARDED;
@@ -64,11 +65,11 @@ pub(super) async fn pass_on(
         pending().await
     });
     let responses = stream::try_unfold(responses, |mut responses| async {
-        match responses.next().await {
-            Ok(message) => Ok(message.map(|message| (message.into(), responses))),
-            Err(CallError::Refused(status)) => Err(status),
-            Err(CallError::Unknown(_)) => Err(TIMED_OUT),
-        }
+        let message = receive(&mut responses).await.map_err(|error| match error {
+            CallError::Refused(status) => status,
+            CallError::Unknown(_) => TIMED_OUT,
+        })?;
+        Ok(message.map(|message| (message, responses)))
     });
     let mut responses = responses.boxed();
     let both = stream::poll_fn(move |context| match send.as_mut().poll(context) {
@@ -81,4 +82,17 @@ pub(super) async fn pass_on(
     } else {
         interruptible(call, both.boxed())
     })
+}
+
+/// The next response, as soon as there is memory for it. Until then, the other node cannot send it.
+async fn receive(responses: &mut channel::Responses) -> Result<Option<Outgoing>, CallError> {
+    let Some(length) = responses.next_length().await? else {
+        return Ok(None);
+    };
+    let part = ANSWERS.wait(length).await;
+    Ok(responses.next().await?.map(|message| {
+        let mut outgoing = Outgoing::from(message);
+        outgoing.part = part;
+        outgoing
+    }))
 }

@@ -4,20 +4,24 @@
 //! All keys are read at one revision, a page at a time. So a slow client makes the node hold only one
 //! page, and as in etcd, the call fails if a compaction overtakes it.
 
+use super::encode::{Counted, Shared};
 use super::errors::LEARNER;
-use super::{Call, pb, requests, responses};
+use super::{Call, list, pb, requests, responses};
 use crate::limits::{RANGE_STREAM_BYTES, RANGE_STREAM_KEYS};
 use futures_util::{Stream, TryStreamExt, stream};
 use raftwerk_kv::{KeyValue, Order, Range};
+use raftwerk_net::budget::Part;
 use raftwerk_net::grpc::{Code, Status};
 
 const SORTED: Status =
     Code::Unimplemented.says("RangeStream returns keys only in ascending order; use Range");
 
+type Response = Counted<Shared<pb::RangeStreamResponse>>;
+
 pub fn range_stream(
     call: Call,
     request: pb::RangeRequest,
-) -> impl Stream<Item = Result<pb::RangeStreamResponse, Status>> {
+) -> impl Stream<Item = Result<Response, Status>> {
     let responses = |reader| stream::try_unfold(Some(reader), next);
     stream::once(Reader::open(call, request))
         .map_ok(responses)
@@ -25,9 +29,7 @@ pub fn range_stream(
 }
 
 /// The next response, and the reader unless that is the last.
-async fn next(
-    reader: Option<Reader>,
-) -> Result<Option<(pb::RangeStreamResponse, Option<Reader>)>, Status> {
+async fn next(reader: Option<Reader>) -> Result<Option<(Response, Option<Reader>)>, Status> {
     let Some(mut reader) = reader else {
         return Ok(None);
     };
@@ -38,10 +40,11 @@ async fn next(
         (response.more, response.count) = (reader.more, reader.count.cast_signed());
     }
     let range_response = Some(response);
-    Ok(Some((
-        pb::RangeStreamResponse { range_response },
-        (!ends).then_some(reader),
-    )))
+    let response = Counted(
+        Shared(pb::RangeStreamResponse { range_response }),
+        reader.part.clone(),
+    );
+    Ok(Some((response, (!ends).then_some(reader))))
 }
 
 struct Reader {
@@ -52,6 +55,8 @@ struct Reader {
     /// The keys that were read and not sent yet, and whether others follow them.
     page: std::vec::IntoIter<KeyValue>,
     more: bool,
+    /// The memory of that page.
+    part: Part,
     /// What is left to read; `None` after the last key, or at the client's limit.
     rest: Option<Range>,
 }
@@ -71,6 +76,7 @@ impl Reader {
             count: 0,
             page: Vec::new().into_iter(),
             more: false,
+            part: Part::default(),
             rest: None,
         };
         (reader.revision, reader.count) = reader.read(range, !request.serializable).await?;
@@ -85,7 +91,11 @@ impl Reader {
             range.limit
         };
         range.limit = wanted.min(RANGE_STREAM_KEYS);
-        let (revision, found) = self.call.range(range.clone(), fresh).await?;
+        // It must not wait for a budget of which it holds a part.
+        (self.page, self.part) = Default::default();
+        let store = self.call.store_for(&range.keys, fresh).await?;
+        let revision = store.revision();
+        let (found, part) = list::read(store, range.clone()).await?;
         let left = wanted - found.items.len() as u64;
         let last = found.items.last().filter(|_| found.more && left > 0);
         self.rest = last.map(|last| Range {
@@ -98,7 +108,7 @@ impl Reader {
             limit: left,
             ..range
         });
-        (self.page, self.more) = (found.items.into_iter(), found.more);
+        (self.page, self.more, self.part) = (found.items.into_iter(), found.more, part);
         Ok((revision, found.count))
     }
 

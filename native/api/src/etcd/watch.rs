@@ -1,21 +1,25 @@
 //! The service `Watch`: many watches on one stream.
 //!
 //! A response is made only when the client has taken the last one, so nothing is queued. Watches that
-//! have events take turns.
+//! have events take turns. A response has few events, unless a revision has many: then it waits for their
+//! memory before it reads them.
 
+use super::encode::{Counted, Shared};
 use super::errors::COMPACTED;
+use super::memory::KEY_BYTES;
 use super::methods::Requests;
 use super::pb::watch_create_request::FilterType;
 use super::pb::watch_request::RequestUnion;
 use super::pb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use super::proto::mvccpb;
 use super::{Call, requests, responses};
-use crate::limits::{ETCD_WATCH_BYTES, ETCD_WATCH_PROGRESS};
+use crate::limits::{ETCD_WATCH_BYTES, ETCD_WATCH_EVENTS, ETCD_WATCH_PROGRESS};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
 use raftwerk_channels::watches::Watcher;
-use raftwerk_kv::{Compacted, Event, Keys, Watch};
+use raftwerk_kv::{Compacted, EVENT_BYTES, Event, Keys, Watch};
+use raftwerk_net::budget::{ANSWERS, Part};
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_node::settings::Settings;
 use std::collections::{BTreeMap, VecDeque};
@@ -42,6 +46,8 @@ struct WatchStream {
     sleeping: FuturesUnordered<BoxFuture<'static, i64>>,
     /// What has to follow the last response at once.
     follows: Option<WatchResponse>,
+    /// The memory of the response that was just made.
+    part: Part,
     /// This watch is in the middle of a revision; clients expect nothing between its fragments.
     unfinished: Option<i64>,
     /// Progress below this revision would make the client go back.
@@ -67,7 +73,7 @@ struct OpenWatch {
 pub fn watch(
     call: Call,
     requests: Requests<WatchRequest>,
-) -> impl Stream<Item = Result<WatchResponse, Status>> {
+) -> impl Stream<Item = Result<Counted<Shared<WatchResponse>>, Status>> {
     let tick = ETCD_WATCH_PROGRESS / 2;
     let mut timer = interval_at(Instant::now() + tick, tick);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -80,22 +86,28 @@ pub fn watch(
         due: VecDeque::new(),
         sleeping: FuturesUnordered::new(),
         follows: None,
+        part: Part::default(),
         unfinished: None,
         newest: 0,
         progress_rounds: 0,
         timer,
     });
     stream::unfold(watches, async |mut watches| {
-        Some((watches.next().await, watches))
+        let response = watches.next().await;
+        let part = std::mem::take(&mut watches.part);
+        Some((
+            response.map(|response| Counted(Shared(response), part)),
+            watches,
+        ))
     })
 }
 
 impl WatchStream {
     async fn next(&mut self) -> Result<WatchResponse, Status> {
-        let mut response = self.follows.take().or_else(|| {
-            let id = self.unfinished.take()?;
-            self.events(id)
-        });
+        let mut response = self.follows.take();
+        if let Some(id) = self.unfinished.take_if(|_| response.is_none()) {
+            response = self.events(id).await;
+        }
         loop {
             if let Some(response) = response {
                 return Ok(response);
@@ -117,7 +129,7 @@ impl WatchStream {
                     None
                 }
                 () = tokio::task::consume_budget(), if self.has_work() => match self.due.pop_front() {
-                    Some(id) => self.events(id),
+                    Some(id) => self.events(id).await,
                     None => self.progress(),
                 }
             };
@@ -243,13 +255,25 @@ impl WatchStream {
     }
 
     /// The next response of one watch, if it has one.
-    fn events(&mut self, id: i64) -> Option<WatchResponse> {
+    async fn events(&mut self, id: i64) -> Option<WatchResponse> {
         let watch = self.watches.get_mut(&id)?;
         watch.is_due = false;
         let (mut events, mut bytes, mut fragment) = (Vec::new(), 0, false);
         // How many events belong to revisions that are complete.
         let mut whole = 0;
-        while bytes < ETCD_WATCH_BYTES || (fragment && !watch.fragments) {
+        let (mut part, mut is_full) = (Part::default(), false);
+        while !is_full {
+            if fragment && !part.is_counted() {
+                let mut rest = watch.watcher.rest_of_revision();
+                if watch.fragments {
+                    rest = rest.min(ETCD_WATCH_BYTES / EVENT_BYTES);
+                }
+                // An event may have its key twice, as it is and as it was.
+                part = ANSWERS.wait(2 * KEY_BYTES * (events.len() + rest)).await;
+            } else if fragment {
+                // The event loop runs on this thread, too.
+                tokio::task::consume_budget().await;
+            }
             match watch.watcher.try_next() {
                 Ok(Some(update)) => {
                     bytes += update.events.iter().map(Event::bytes).sum::<usize>();
@@ -257,6 +281,14 @@ impl WatchStream {
                     fragment = update.fragment;
                     whole = if fragment { whole } else { events.len() };
                     self.newest = self.newest.max(update.revision);
+                    is_full = match fragment {
+                        true => watch.fragments && bytes >= ETCD_WATCH_BYTES,
+                        false => {
+                            bytes >= ETCD_WATCH_BYTES
+                                || events.len() >= ETCD_WATCH_EVENTS
+                                || part.is_counted()
+                        }
+                    };
                 }
                 Ok(None) => break,
                 Err(compacted) => {
@@ -298,9 +330,10 @@ impl WatchStream {
         }
         if fragment {
             self.unfinished = Some(id);
-        } else if bytes >= ETCD_WATCH_BYTES {
+        } else if is_full {
             self.make_due(id);
         }
+        self.part = part;
         Some(WatchResponse {
             fragment,
             ..self.with_events(id, events)

@@ -84,8 +84,7 @@ impl Group {
         loop {
             match self.append(command.clone(), limits).await? {
                 // The budget knows neither small writes nor those whose clients have left.
-                WriteOutcome::Refused(Refusal::Overloaded) if Instant::now() < limits.turn =>
-                {
+                WriteOutcome::Refused(Refusal::Overloaded) if Instant::now() < limits.turn => {
                     sleep(COMMIT_PAUSE).await;
                 }
                 outcome => return Ok(outcome),
@@ -110,9 +109,14 @@ impl Group {
     }
 
     /// Passes an admin request to this node's core, and waits for its end.
-    pub async fn administer(&self, what: AdminRequest, limits: TimeLimits) -> Attempt<AdminOutcome> {
+    pub async fn administer(
+        &self,
+        what: AdminRequest,
+        limits: TimeLimits,
+    ) -> Attempt<AdminOutcome> {
         let (reply, answer) = oneshot::channel();
-        self.enqueue(Request::Admin { what, reply }, limits.turn).await?;
+        self.enqueue(Request::Admin { what, reply }, limits.turn)
+            .await?;
         match timeout(limits.answer, answer).await {
             Ok(Ok(outcome)) => Ok(outcome),
             Ok(Err(_)) => Err(ApiError::change_unknown("this node stopped").into()),

@@ -74,7 +74,10 @@ impl Group {
             .as_ref()
             .map(|own| own.inbox.progress().applied());
         if applied.is_some_and(|applied| applied < self.acknowledged.load(Relaxed)) {
-            let (path, limits) = (Some(ReadPath::Follower), TimeLimits::new(LEADERLESS, LEADERLESS));
+            let (path, limits) = (
+                Some(ReadPath::Follower),
+                TimeLimits::new(LEADERLESS, LEADERLESS),
+            );
             let _ = self.read_once(path, Query::All, limits).await;
         }
     }

@@ -4,18 +4,19 @@
 //! discard an event that breaks off, so they see all of a revision or nothing.
 
 use super::feed::{Feed, Item};
-use super::recent::{self, Recent};
 use crate::kv::item;
 use crate::query::bytes;
+use crate::recent::{self, RECENT, Source};
 use axum::body::{Body, Bytes};
 use futures_util::stream::try_unfold;
 use raftwerk_kv::{Change, Event, Update};
-use raftwerk_net::budget::ANSWERS;
+use raftwerk_net::budget::EVENTS;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::watch::WatchChange;
 use std::io;
 
-static RECENT: Recent = Recent::new();
+/// An update with fewer bytes is encoded sooner than it is found.
+const SHORT: usize = 1 << 10;
 
 struct Stream {
     feed: Feed,
@@ -39,9 +40,14 @@ impl Stream {
             Ok(Some(Item::Changes(update))) => {
                 let continues = self.inside_event;
                 self.inside_event = update.fragment;
-                RECENT
-                    .text(&update, continues, encode(&update, continues))
-                    .await
+                let encode = async { io::Result::Ok(encode(&update, continues).await) };
+                if recent::bytes(&update) < SHORT {
+                    encode.await?
+                } else {
+                    RECENT
+                        .text(Source::Update(update.clone(), continues), encode)
+                        .await?
+                }
             }
             Ok(Some(Item::Progress(revision))) => progress(revision),
             // Another event would complete this one. The client learns the reason when it resumes.
@@ -56,7 +62,7 @@ impl Stream {
 async fn encode(update: &Update, mut continues: bool) -> Bytes {
     // A byte becomes at most six when it is escaped, and two more in base64. Memory becomes free:
     // clients that hold it and do not read are disconnected.
-    let part = ANSWERS.wait(8 * recent::bytes(update)).await;
+    let part = EVENTS.wait(8 * recent::bytes(update)).await;
     let mut text = Vec::new();
     for event in &update.events {
         if std::mem::replace(&mut continues, true) {

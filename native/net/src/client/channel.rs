@@ -5,7 +5,8 @@
 use super::connection::unreachable;
 use super::{Client, ClientError, Limits};
 use crate::grpc::{Code, Status};
-use crate::limits::{FORWARD_LIVE, FORWARD_SILENCE, HTTP2_BUFFER_BYTES};
+use crate::http2::frames::FRAME_BYTES;
+use crate::limits::{BUDGET_SMALL, FORWARD_LIVE, FORWARD_SILENCE, HTTP2_BUFFER_BYTES};
 use crate::percent;
 use bytes::{Buf, Bytes, BytesMut};
 use h2::client::{Builder, ResponseFuture, SendRequest};
@@ -180,6 +181,36 @@ impl Responses {
     /// # Errors
     /// How the call has failed.
     pub async fn next(&mut self) -> Result<Option<Bytes>, CallError> {
+        let Some(length) = self.next_length().await? else {
+            return Ok(None);
+        };
+        // With room for the frame in which it ends.
+        let is_long = length > BUDGET_SMALL;
+        self.input
+            .reserve(if is_long { length + FRAME_BYTES } else { 0 });
+        if !self.fill(5 + length).await? {
+            return Ok(None);
+        }
+        self.input.advance(5);
+        let message = self.input.split_to(length).freeze();
+        if is_long {
+            // Otherwise the call would keep the buffer after the message is gone.
+            self.input = BytesMut::from(&self.input[..]);
+        }
+        Ok(Some(message))
+    }
+
+    /// The length of the next message, before that is received; `None`: the call has succeeded.
+    ///
+    /// # Errors
+    /// How the call has failed.
+    pub async fn next_length(&mut self) -> Result<Option<usize>, CallError> {
+        let has_more = self.fill(5).await?;
+        Ok(has_more.then(|| (&self.input[1..]).get_u32() as usize))
+    }
+
+    /// Receives until the input has this many bytes. False: the call has succeeded before.
+    async fn fill(&mut self, bytes: usize) -> Result<bool, CallError> {
         let (headers, body) = match &mut self.begun {
             Some(begun) => begun,
             empty => {
@@ -187,23 +218,16 @@ impl Responses {
                 empty.insert((head.headers, body))
             }
         };
-        loop {
-            if let Some(([_, length @ ..], rest)) = self.input.split_first_chunk::<5>()
-                && let length = u32::from_be_bytes(*length) as usize
-                && length <= rest.len()
-            {
-                self.input.advance(5);
-                return Ok(Some(self.input.split_to(length).freeze()));
-            }
+        while self.input.len() < bytes {
             let Some(data) = body.data().await.transpose()? else {
-                break;
+                // A call that fails at once has its status in the headers.
+                let trailers = body.trailers().await?;
+                return status(trailers.as_ref().unwrap_or(headers)).map(|()| false);
             };
             body.flow_control().release_capacity(data.len())?;
             self.input.extend_from_slice(&data);
         }
-        // A call that fails at once has its status in the headers.
-        let trailers = body.trailers().await?;
-        status(trailers.as_ref().unwrap_or(headers)).map(|()| None)
+        Ok(true)
     }
 
     /// Instead of [`Responses::next`]: waits for the end of the call without copying its messages, which a

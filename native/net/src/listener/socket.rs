@@ -3,7 +3,7 @@
 
 use super::hangup::{Hangup, Input};
 use super::permits::{ConnectionPermit, ConnectionState};
-use crate::budget::ANSWERS;
+use crate::budget::{ANSWERS, EVENTS};
 use crate::limits::{SLOW_BYTES, SLOW_TIME, SLOW_TIME_SHORT};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -38,7 +38,7 @@ struct Slow {
 pub async fn patience() {
     let end = Instant::now() + SLOW_TIME;
     sleep(SLOW_TIME_SHORT).await;
-    while !ANSWERS.is_short() && Instant::now() < end {
+    while !ANSWERS.is_short() && !EVENTS.is_short() && Instant::now() < end {
         sleep(LOOK).await;
     }
 }

@@ -5,23 +5,24 @@ use super::{next_change, unknown};
 use crate::etcd::errors::TIMED_OUT;
 use crate::etcd::proto::v3electionpb::{CampaignRequest, LeaderKey};
 use crate::etcd::{Call, lease, pb};
+use bytes::Bytes;
 use raftwerk_kv::Command;
 use raftwerk_net::grpc::{Code, Status};
+use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_node::locks::{Step, Waiter, revision_of};
 
 /// The lease of a client that names none, in seconds.
 const DEFAULT_TTL: i64 = 60;
+
+const REPLACED: Status =
+    Code::Unknown.says("election: another call with this lease has replaced the value");
 
 /// Returns the key of a client when it is the first in its queue, behind the revision of the store.
 pub async fn wait_for_turn(
     call: &Call,
     request: CampaignRequest,
 ) -> Result<(u64, LeaderKey), Status> {
-    let CampaignRequest {
-        name,
-        mut lease,
-        value,
-    } = request;
+    let (mut lease, is_long) = (request.lease, request.value.len() > BUDGET_SMALL);
     let owns_lease = lease == 0;
     if owns_lease {
         let (ttl, id) = (DEFAULT_TTL, 0);
@@ -29,7 +30,12 @@ pub async fn wait_for_turn(
             .await?
             .id;
     }
-    let mut guard = Guard::new(call, Waiter::new(&name, lease, &value, owns_lease));
+    let mut guard = Guard::new(
+        call,
+        Waiter::new(&request.name, lease, &request.value, owns_lease),
+    );
+    let name = Bytes::copy_from_slice(&request.name);
+    let mut request = Some(request);
     loop {
         match guard.waiter.step() {
             Step::Read(range) => match call.range(range, true).await {
@@ -41,7 +47,11 @@ pub async fn wait_for_turn(
             Step::Write(command) => {
                 guard = tokio::spawn(write(call.clone(), guard, command)).await??;
             }
+            // Only this call would keep that value in memory, for any time.
+            Step::Watch { .. } if is_long && guard.waiter.is_overwritten() => return Err(REPLACED),
             Step::Watch { own, ahead, after } => {
+                // The store has the value now, so others may have the memory of the request.
+                drop(request.take());
                 let change = tokio::select! {
                     biased;
                     change = next_change(call, own, after) => change?,

@@ -1,0 +1,121 @@
+//! Waits for the memory of a response before its keys are read, by how many there can be.
+
+use super::Call;
+use super::errors::BUSY;
+use raftwerk_kv::{Keys, Operation, Range, Store, Transaction};
+use raftwerk_net::budget::{ANSWERS, Part};
+use raftwerk_net::grpc::{Code, Status};
+use raftwerk_net::limits::ANSWERS_BYTES;
+use tokio::task::spawn_blocking;
+
+/// The memory of a key in a response, without the bytes that it shares with the store.
+pub const KEY_BYTES: usize = 256;
+
+/// With this many keys a response is beyond what a budget counts, whatever their values are.
+const COUNTED_KEYS: usize = ANSWERS_BYTES / 4 / KEY_BYTES;
+
+/// The reads of a transaction may cover this many keys together, or twice the store if that is more.
+const TRANSACTION_KEYS: usize = 1 << 20;
+
+const REPEATS: Status = Code::ResourceExhausted.says(
+    "the reads of this transaction cover the store more than twice. Nothing was done; set limits",
+);
+
+/// For a response with at most this many bytes.
+pub async fn for_bytes(bytes: usize) -> Result<Part, Status> {
+    ANSWERS.take(bytes).await.ok_or(BUSY)
+}
+
+/// For a transaction at this store. If `is_copy`, its values will come from another node.
+pub async fn for_transaction(
+    transaction: &Transaction,
+    store: &Store,
+    is_copy: bool,
+) -> Result<Part, Status> {
+    for_bytes(bytes_of(&reads(transaction), store, is_copy)?).await
+}
+
+/// For a transaction that goes into the log. Afterwards it would be too late to wait.
+pub async fn for_write(call: &Call, transaction: &Transaction) -> Result<Part, Status> {
+    let is_copy = call.group.leader.borrow().leader != Some(call.group.node.id);
+    let may_be_long = |range: &Range| is_copy || !matches!(range.keys, Keys::One(_));
+    if reads(transaction).iter().any(may_be_long)
+        && let Some(store) = Box::pin(call.group.store_now()).await
+    {
+        return for_transaction(transaction, &store, is_copy).await;
+    }
+    Ok(Part::default())
+}
+
+/// Runs work on another thread, which keeps its memory even if the call is cancelled.
+pub async fn apart<T: Send + 'static>(
+    part: Part,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<(T, Part), Status> {
+    Ok(spawn_blocking(move || (work(), part)).await?)
+}
+
+/// What a transaction may return, in either branch.
+fn reads(transaction: &Transaction) -> Vec<Range> {
+    let mut all = Vec::new();
+    for operation in transaction.success.iter().chain(&transaction.failure) {
+        match operation {
+            Operation::Range(range) => all.push(range.clone()),
+            Operation::Put(put) if put.previous => all.push(Range::of(Keys::One(put.key.clone()))),
+            Operation::Delete { keys, previous } if *previous => all.push(Range::of(keys.clone())),
+            Operation::Transaction(inner) => all.extend(reads(inner)),
+            Operation::Put(_) | Operation::Delete { .. } => {}
+        }
+    }
+    all
+}
+
+fn bytes_of(reads: &[Range], store: &Store, is_copy: bool) -> Result<usize, Status> {
+    let keys: usize = reads.iter().map(|range| store.keys_read(range)).sum();
+    let everything = Range {
+        revision: 1,
+        ..Range::of(Keys::all())
+    };
+    if keys > TRANSACTION_KEYS && keys > 2 * store.keys_read(&everything) {
+        return Err(REPEATS);
+    }
+    let mut bytes = KEY_BYTES * keys;
+    if is_copy {
+        let mut lengths = reads.iter().flat_map(|range| store.lengths_read(range));
+        bytes += lengths.by_ref().take(COUNTED_KEYS).sum::<usize>();
+        // The event loop runs on this thread, so the rest is not added up.
+        bytes += lengths.next().map_or(0, |_| ANSWERS_BYTES);
+    }
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_kv::{Command, Order, Request};
+
+    #[test]
+    fn a_transaction_counts_what_it_can_return() {
+        let mut store = Store::new();
+        for index in 1..=1_000 {
+            let put = Command::put(format!("{index:04}"), "v".repeat(96));
+            store.apply(index, 0, &Request::from(put).encode());
+        }
+        let all = Range::of(Keys::all());
+        let page = Range {
+            limit: 10,
+            ..all.clone()
+        };
+        let sorted = Range {
+            order: Order::Version,
+            ..page.clone()
+        };
+        for (read, keys) in [(&all, 1_000), (&page, 10), (&sorted, 1_000)] {
+            let bytes = |is_copy| bytes_of(std::slice::from_ref(read), &store, is_copy);
+            assert_eq!(bytes(false), Ok(keys * KEY_BYTES));
+            assert_eq!(bytes(true), Ok(keys * (KEY_BYTES + 100)));
+        }
+        assert!(bytes_of(&vec![all.clone(); 1_000], &store, true).is_ok());
+        assert_eq!(bytes_of(&vec![all; 1_100], &store, false), Err(REPEATS));
+    }
+}
