@@ -1,17 +1,21 @@
-//! `cargo xtask bench core`: compares the core with other Raft crates, and measures the simulator.
+//! `cargo xtask bench`: what all benchmarks share, and the one of the core.
 //!
-//! It runs `cargo bench -p raftwerk-core` and `storm`, which both end with one line of JSON, and
-//! writes tables and charts into docs/measurements.md. With `--quick` nothing is written, because
-//! the rounds are too short to publish.
+//! Each writes its tables into docs/measurements.md. With `--quick` nothing is written, because the rounds
+//! are too short to publish. `bench core` runs `cargo bench -p raftwerk-core` and `storm`, which both end
+//! with one line of JSON.
 
+mod clients;
 mod cluster;
 mod live;
+mod rude;
 mod server;
 
 use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead, BufReader};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
@@ -20,7 +24,7 @@ use crate::chart::{Axis, Chart, Curve, Panel, grouped};
 use crate::page;
 use crate::workspace::{Workspace, command_line};
 
-/// Load above which other programs take part of what is measured.
+/// Busy cores above which other programs take part of what is measured.
 const MOST_LOAD: f64 = 0.5;
 
 /// Seeds and steps of the simulator's run.
@@ -34,18 +38,39 @@ const STORM: [&str; 7] = [
     "--json",
 ];
 
+/// One run of a benchmark.
+struct Run<'a> {
+    workspace: &'a Workspace,
+    quick: bool,
+    as_json: bool,
+    /// A server that is built already.
+    program: Option<PathBuf>,
+    machine: Value,
+}
+
 /// Runs the named benchmark.
 pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
-    let (benchmark, args): (fn(_, _, _) -> _, _) = match args {
-        [what, rest @ ..] if what == "core" => (core, rest),
-        [what, rest @ ..] if what == "server" => (server::run, rest),
-        [what, rest @ ..] if what == "ranges" => (server::ranges::run, rest),
-        [what, rest @ ..] if what == "page" => (live::run, rest),
-        _ => bail!("unknown benchmark; choose core, server, ranges or page"),
+    let (name, mut args) = args.split_first().map_or(("", Vec::new()), |(name, rest)| {
+        (name.as_str(), rest.to_vec())
+    });
+    let benchmark = match name {
+        "core" => core,
+        "server" => server::run,
+        "rude" => rude::run,
+        "ranges" => server::ranges::run,
+        "watched" => server::watched::run,
+        "page" => live::run,
+        _ => bail!("unknown benchmark; choose core, server, rude, ranges, watched or page"),
     };
-    crate::only(args, &["--json", "--quick"])?;
-    let quick = crate::has(args, "--quick");
-    let load: f64 = load().parse().unwrap_or_default();
+    let mut program = None;
+    if let Some(at) = args.iter().position(|arg| arg == "--program") {
+        ensure!(name != "core", "`bench core` runs no server");
+        let path = args.get(at + 1).context("--program needs a file")?;
+        program = Some(fs::canonicalize(path).with_context(|| format!("cannot find {path}"))?);
+        args.drain(at..at + 2);
+    }
+    crate::only(&args, &["--json", "--quick"])?;
+    let (quick, load) = (crate::has(&args, "--quick"), load());
     ensure!(
         quick || load <= MOST_LOAD,
         "the machine is busy (load {load}), so the tables would be wrong. Wait until the load is below \
@@ -56,10 +81,42 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         "the tables name the commit that was measured, and there are changes outside docs/. Commit \
          them, or use --quick, which writes nothing"
     );
-    benchmark(workspace, quick, crate::has(args, "--json"))
+    benchmark(&Run {
+        workspace,
+        quick,
+        as_json: crate::has(&args, "--json"),
+        program,
+        machine: machine(load),
+    })
 }
 
-fn core(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
+impl Run<'_> {
+    /// The server that is measured.
+    fn raftwerk(&self) -> Result<PathBuf> {
+        let named = self.program.clone();
+        named.map_or_else(|| crate::server::build(self.workspace), Ok)
+    }
+
+    /// Prints the result, and writes its text below this heading of the page. The text continues the
+    /// sentence about the machine.
+    fn publish(&self, heading: &str, text: &str, mut result: Value) -> Result<()> {
+        let text = format!("{}{text}", describe(&self.machine));
+        if !self.quick {
+            let page = self.workspace.root.join("docs/measurements.md");
+            page::fill_section(&page, heading, &text)?;
+        }
+        if self.as_json {
+            result["machine"] = self.machine.clone();
+            println!("{result}");
+        } else {
+            println!("{text}");
+        }
+        Ok(())
+    }
+}
+
+fn core(run: &Run) -> Result<()> {
+    let workspace = run.workspace;
     let mut bench = workspace.cargo();
     bench.args([
         "bench",
@@ -69,7 +126,7 @@ fn core(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
         "--bench",
         "compare",
     ]);
-    if quick {
+    if run.quick {
         bench.args(["--", "--quick"]);
     }
     let mut storm = workspace.cargo();
@@ -85,19 +142,13 @@ fn core(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
     ]);
     storm.args(STORM);
     let result = json!({
-        "machine": machine(),
         "core": last_line(&mut bench)?,
         "simulator": last_line(&mut storm)?,
     });
-    if !quick {
-        write(workspace, &result)?;
+    if !run.quick {
+        draw(workspace, &result)?;
     }
-    if as_json {
-        println!("{result}");
-    } else {
-        println!("{}", table(&result)?);
-    }
-    Ok(())
+    run.publish("## The core", &table(&result)?, result)
 }
 
 /// Runs a program, shows its standard error, and parses its last line as JSON.
@@ -121,14 +172,24 @@ pub fn last_line(command: &mut Command) -> Result<Value> {
     serde_json::from_str(&last).with_context(|| format!("the last line of `{line}` is not JSON"))
 }
 
-/// The load of the last minute; nothing where the system does not say it.
-fn load() -> String {
-    let load = fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    load.split(' ').next().unwrap_or_default().to_string()
+/// How many cores are busy during the next second; 0 where the system does not say it. The system's own
+/// average would remember the last build for minutes.
+fn load() -> f64 {
+    let busy_ticks = || {
+        let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
+        // The time of users, of niced users and of the system, in hundredths of a second.
+        let ticks = stat.split_whitespace().skip(1).take(3);
+        ticks
+            .filter_map(|ticks| ticks.parse::<u64>().ok())
+            .sum::<u64>()
+    };
+    let before = busy_ticks();
+    std::thread::sleep(Duration::from_secs(1));
+    (busy_ticks() - before) as f64 / 100.0
 }
 
 /// The machine that was measured.
-fn machine() -> Value {
+fn machine(load: f64) -> Value {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let cpu = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let name = cpu.lines().find_map(|line| line.strip_prefix("model name"));
@@ -140,7 +201,7 @@ fn machine() -> Value {
         "architecture": std::env::consts::ARCH,
         "date": said_by("date", &["-u", "+%Y-%m-%d"]),
         "commit": said_by("git", &["rev-parse", "--short", "HEAD"]),
-        "load_before": load(),
+        "load_before": load.to_string(),
     })
 }
 
@@ -168,9 +229,8 @@ fn said_by(program: &str, args: &[&str]) -> String {
     text.unwrap_or_default()
 }
 
-fn write(workspace: &Workspace, result: &Value) -> Result<()> {
-    let docs = workspace.root.join("docs");
-    let pictures = docs.join("benchmarks");
+fn draw(workspace: &Workspace, result: &Value) -> Result<()> {
+    let pictures = workspace.root.join("docs/benchmarks");
     fs::create_dir_all(&pictures)?;
     let speed = Axis::decades("entries per second", (1e4, 1e8), |at| grouped(at as u64));
     let picture = chart(result, "per_second", "Committed entries per second", speed)?;
@@ -178,11 +238,7 @@ fn write(workspace: &Workspace, result: &Value) -> Result<()> {
     fs::write(pictures.join("speed.svg"), picture.svg())?;
     let picture = chart(result, "allocations", "Allocations per entry", count)?;
     fs::write(pictures.join("allocations.svg"), picture.svg())?;
-    page::fill_section(
-        &docs.join("measurements.md"),
-        "## The core",
-        &table(result)?,
-    )
+    Ok(())
 }
 
 /// One panel per payload, one curve per contestant.
@@ -235,14 +291,13 @@ fn empty(title: String, axis: &Axis, contestants: &[Value]) -> Panel {
 
 /// All measurements, in Markdown.
 fn table(result: &Value) -> Result<String> {
-    let (machine, core) = (&result["machine"], &result["core"]);
+    let core = &result["core"];
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let mut out = format!(
-        "{} The best of {} rounds, contestants in turn. Each cell lists `raftwerk`, `raft` and \
+        " The best of {} rounds, contestants in turn. Each cell lists `raftwerk`, `raft` and \
          `openraft`.\n\n\
          | bytes | per drain | ours is, times | ns/entry | allocations/entry | messages/entry |\n\
          |---:|---:|---:|---:|---:|---:|\n",
-        describe(machine),
         core["rounds"],
     );
     for cell in list(&core["cells"])? {

@@ -57,15 +57,15 @@ Build and test commands of Raftwerk
   cargo xtask pictures         film the page for the README, and take the preview picture of links
   cargo xtask size [--json] [--check]
                                print the size of the page; --check fails above the budget
-  cargo xtask bench core [--quick] [--json]
-                               compare the core with other Raft crates and measure the simulator;
-                               writes docs/measurements.md unless --quick
-  cargo xtask bench server [--quick] [--json]
-                               the same for the server, beside the etcd on the PATH
-  cargo xtask bench ranges [--quick] [--json]
-                               the same for up to 64 ranges on three and five nodes
-  cargo xtask bench page [--quick] [--json]
-                               the same for Live under load: the age of its picture, its idle time
+  cargo xtask bench NAME [--quick] [--json] [--program FILE]
+                               measure, and write docs/measurements.md unless --quick; --program
+                               names a server that is built already. NAME is one of:
+                                 core     the core beside other Raft crates, and the simulator
+                                 server   the server beside etcd 3.5 or newer
+                                 rude     a polite client beside rude ones, in etcd and in Raftwerk
+                                 ranges   up to 64 ranges on three and five nodes
+                                 watched  the writes of a cluster that a page watches
+                                 page     Live under load: the age of its picture, its idle time
   cargo xtask image [tag]      build a Docker image of the server, named `raftwerk` by default;
                                --program builds only the static program that goes into it
   cargo xtask package          build target/package/raftwerk-VERSION-ARCH-linux.tar.gz, a server

@@ -303,18 +303,22 @@ pub const STEPS: &[Step] = &[
     step(
         "bench",
         When::Soak,
-        "the core and other crates end with the same digests",
+        "the core and other crates end with the same digests, and the benchmarks' clients build",
         |workspace| {
             let bench = "--manifest-path bench/Cargo.toml --target-dir target/bench";
-            let all = "--features peers";
-            cargo(workspace, "fmt --check --manifest-path bench/Cargo.toml")?;
+            let all = "--workspace --features peers";
+            cargo(
+                workspace,
+                "fmt --all --check --manifest-path bench/Cargo.toml",
+            )?;
             cargo(
                 workspace,
                 &format!("clippy {bench} {all} --all-targets {STRICT}"),
             )?;
             cargo(workspace, &format!("test {bench} {all}"))
         },
-    ),
+    )
+    .needing(&[&[setup::PROTOC]]),
     step(
         "core-package",
         When::Soak,

@@ -3,12 +3,16 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+
+use super::Run;
+use crate::setup::command_with_etcd;
+use crate::workspace::Workspace;
 
 /// Whose servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,14 +29,34 @@ pub struct Cluster {
     folder: PathBuf,
 }
 
-impl Cluster {
-    /// Starts an empty cluster, and waits for its leader.
-    pub fn start(
-        system: System,
-        nodes: usize,
-        raftwerk: &Path,
-        folder: PathBuf,
-    ) -> Result<Cluster> {
+/// The programs from which clusters are started.
+pub struct Servers<'a> {
+    workspace: &'a Workspace,
+    pub raftwerk: PathBuf,
+}
+
+impl<'a> Servers<'a> {
+    pub fn new(run: &Run<'a>) -> Result<Servers<'a>> {
+        Ok(Servers {
+            workspace: run.workspace,
+            raftwerk: run.raftwerk()?,
+        })
+    }
+
+    pub fn etcd_version(&self) -> Result<String> {
+        let output = self.etcd().arg("--version").output()?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        let version = text.split_whitespace().nth(2);
+        Ok(version.context("etcd names no version")?.to_owned())
+    }
+
+    fn etcd(&self) -> Command {
+        command_with_etcd(self.workspace, "etcd")
+    }
+
+    /// Starts an empty cluster in a folder of this name, and waits for its leader.
+    pub fn start(&self, system: System, nodes: usize, name: &str) -> Result<Cluster> {
+        let folder = self.workspace.target.join("bench-server").join(name);
         let _ = fs::remove_dir_all(&folder);
         let taken = Vec::from_iter((0..2 * nodes).map(|_| TcpListener::bind("127.0.0.1:0")));
         let free = taken.into_iter().map(|listener| listener?.local_addr());
@@ -52,13 +76,13 @@ impl Cluster {
             folder,
         };
         for (id, (own, peer)) in (1..).zip(cluster.addresses.iter().zip(peers)) {
-            let (program, flags) = match system {
+            let (mut program, flags) = match system {
                 System::Raftwerk => (
-                    raftwerk,
+                    Command::new(&self.raftwerk),
                     format!("node --cluster b --id {id} --listen {own} --data"),
                 ),
                 System::Etcd => (
-                    Path::new("etcd"),
+                    self.etcd(),
                     format!(
                         "--name {id} --listen-client-urls http://{own} --advertise-client-urls \
                          http://{own} --listen-peer-urls http://{peer} \
@@ -66,7 +90,7 @@ impl Cluster {
                     ),
                 ),
             };
-            let started = Command::new(program)
+            let started = program
                 .args(flags.split(' '))
                 .arg(cluster.folder.join(id.to_string()))
                 .args(["--initial-cluster", &members.join(",")])
@@ -75,7 +99,7 @@ impl Cluster {
                 .spawn();
             cluster
                 .processes
-                .push(started.with_context(|| format!("cannot start {program:?}"))?);
+                .push(started.with_context(|| format!("cannot start {system:?}"))?);
         }
         for _ in 0..100 {
             sleep(Duration::from_millis(100));
@@ -87,6 +111,13 @@ impl Cluster {
             }
         }
         bail!("{system:?} has no leader after ten seconds")
+    }
+}
+
+impl Cluster {
+    /// The addresses, as a client takes them.
+    pub fn endpoints(&self) -> String {
+        Vec::from_iter(self.addresses.iter().map(ToString::to_string)).join(",")
     }
 
     /// A metric of each node. Raftwerk reports those that are needed here under etcd's names, too.

@@ -5,22 +5,18 @@ use std::fmt::Write as _;
 use anyhow::Result;
 use serde_json::json;
 
-use super::{describe, last_line, list, machine, number};
+use super::{Run, last_line, list, number};
 use crate::chart::grouped;
-use crate::workspace::Workspace;
-use crate::{page, server};
 
-pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
-    let machine = machine();
-    let mut pace = workspace.cargo();
-    pace.env("RAFTWERK_BIN", server::build(workspace)?);
+pub fn run(run: &Run) -> Result<()> {
+    let mut pace = run.workspace.cargo();
+    pace.env("RAFTWERK_BIN", run.raftwerk()?);
     // It only drives the browser, so it need not be optimised.
     pace.args("run --quiet -p raftwerk-tests --bin pace --".split(' '));
-    let rows = last_line(pace.arg(if quick { "5" } else { "30" }))?;
-    let mut text = format!(
-        "{}\n\n| load | writes/s | median age, ms | highest age, ms | thread idle, % |\n\
+    let rows = last_line(pace.arg(if run.quick { "5" } else { "30" }))?;
+    let mut text = String::from(
+        "\n\n| load | writes/s | median age, ms | highest age, ms | thread idle, % |\n\
          |---|---:|---:|---:|---:|\n",
-        describe(&machine)
     );
     let columns = [
         "writes_per_second",
@@ -35,14 +31,5 @@ pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
         }
         text.push('\n');
     }
-    if !quick {
-        let path = workspace.root.join("docs/measurements.md");
-        page::fill_section(&path, "## Live under load", &text)?;
-    }
-    if as_json {
-        println!("{}", json!({"machine": machine, "rows": rows}));
-    } else {
-        println!("{text}");
-    }
-    Ok(())
+    run.publish("## Live under load", &text, json!({"rows": rows}))
 }

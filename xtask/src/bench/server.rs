@@ -1,208 +1,169 @@
 //! `cargo xtask bench server`: the same loads on etcd and on Raftwerk, in turns.
 //!
-//! `raftwerk bench` drives both. The speed of a shared machine drifts, so each load runs on one system
-//! right after the other, while that one is idle. Each round has new clusters.
+//! The speed of a shared machine drifts, so each load runs on one system right after the other, while that
+//! one is idle. Each round has new clusters.
 
 pub mod ranges;
 mod tables;
+pub mod watched;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use super::cluster::{Cluster, System, children_cpu};
-use super::{describe, machine, number, said_by};
-use crate::workspace::Workspace;
-use crate::{page, server};
+use super::clients::{Clients, drive};
+use super::cluster::{Cluster, Servers, System, children_cpu};
+use super::{Run, number};
 
-/// Name and flags of each load. The last word of a name is the number of clients.
-const LOADS: [(&str, &str); 12] = [
-    ("writes, 256", ""),
-    ("writes, 64", ""),
-    ("writes, 16", ""),
-    ("writes, 1", ""),
-    ("open loop, 64", "--rate 3000"),
-    ("reads, 64", "--reads 100"),
-    ("empty, 64", "--empty"),
-    ("unshared, 64", "--connections 64"),
-    ("HTTP writes, 256", "--api http"),
-    ("HTTP writes, 64", "--api http"),
-    ("HTTP writes, 16", "--api http"),
-    ("HTTP empty, 64", "--api http --empty"),
+/// Which program makes a load, with its arguments except for the time.
+#[derive(Clone, Copy)]
+enum Load {
+    /// `bench/clients`: the crate `etcd-client`, with a connection for each caller.
+    Outside(&'static str),
+    /// `raftwerk bench`, whose callers share a connection to each node.
+    Shared(&'static str),
+    /// The same over Raftwerk's HTTP API. It is compared with this other load of etcd.
+    Http(&'static str, &'static str),
+}
+
+#[rustfmt::skip]
+const LOADS: [(&str, Load); 11] = [
+    ("1 writer", Load::Outside("writes 1 256")),
+    ("64 writers", Load::Outside("writes 64 256")),
+    ("256 writers", Load::Outside("writes 256 256")),
+    ("64 readers", Load::Outside("reads 64")),
+    ("64 writers, shared", Load::Shared("--clients 64")),
+    ("256 writers, shared", Load::Shared("--clients 256")),
+    ("64 readers, shared", Load::Shared("--clients 64 --reads 100")),
+    ("64 writers, HTTP", Load::Http("--clients 64 --api http", "64 writers")),
+    ("64 writers of 4 kB", Load::Outside("writes 64 4000")),
+    ("Kubernetes: 64 updaters", Load::Outside("updates 64")),
+    ("Kubernetes: 3 listers", Load::Outside("pages 3")),
 ];
-
-/// Turns of a watched cluster in each round.
-const WATCH_TURNS: usize = 6;
 
 /// What each round has measured, by the names of system and load.
 type Results = BTreeMap<String, Vec<Value>>;
 
-struct Bench {
-    raftwerk: PathBuf,
-    folder: PathBuf,
+struct Comparison<'a> {
+    servers: Servers<'a>,
+    clients: Clients,
+    /// The time of each load.
+    seconds: u32,
     results: Results,
 }
 
-pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
-    let (machine, etcd) = (machine(), said_by("etcd", &["--version"]));
-    let etcd = etcd.split_whitespace().nth(2).unwrap_or_default();
-    ensure!(
-        !etcd.is_empty(),
-        "there is no etcd on the PATH; on Debian: apt-get install etcd-server"
-    );
-    let mut bench = Bench {
-        raftwerk: server::build(workspace)?,
-        folder: workspace.target.join("bench-server"),
+pub fn run(run: &Run) -> Result<()> {
+    let (rounds, seconds, keys) = match run.quick {
+        true => (1, 1, 100_000),
+        false => (3, 3, 1_000_000),
+    };
+    let mut comparison = Comparison {
+        clients: Clients::build(run.workspace)?,
+        servers: Servers::new(run)?,
+        seconds,
         results: Results::new(),
     };
-    let (rounds, keys) = if quick { (2, 100_000) } else { (5, 1_000_000) };
     let mut systems = [System::Etcd, System::Raftwerk];
     for _ in 0..rounds {
-        bench.round(systems)?;
-        bench.watch()?;
+        comparison.round(systems)?;
         systems.reverse();
     }
-    bench.fill(System::Etcd, keys)?;
-    bench.fill(System::Raftwerk, keys)?;
-    let tables = tables::write(&bench.results)?;
-    let text = format!(
-        "{} etcd {etcd}. Medians of {rounds} rounds.\n\n{tables}",
-        describe(&machine)
-    );
-    if !quick {
-        page::fill_section(
-            &workspace.root.join("docs/measurements.md"),
-            "## The server beside etcd 3.4",
-            &text,
-        )?;
+    for system in systems {
+        comparison.fill(system, keys)?;
     }
-    if as_json {
-        println!(
-            "{}",
-            json!({"machine": machine, "etcd": etcd, "results": bench.results})
-        );
-    } else {
-        println!("{text}");
-    }
-    Ok(())
+    let (etcd, results) = (comparison.servers.etcd_version()?, comparison.results);
+    let tables = tables::write(&results)?;
+    let text = format!(" etcd {etcd}. Medians of {rounds} rounds.\n\n{tables}");
+    let result = json!({"etcd": etcd, "results": results});
+    run.publish("## The server beside etcd", &text, result)
 }
 
-impl Bench {
+impl Comparison<'_> {
     /// Each load on one system and then on the other; at last, their leaders are killed.
     fn round(&mut self, systems: [System; 2]) -> Result<()> {
         let mut clusters = Vec::new();
         for system in systems {
-            clusters.push((system, self.start_warm(system, &format!("{system:?}"))?));
+            let cluster = self.servers.start(system, 3, &format!("{system:?}"))?;
+            drive(self.clients.command(&cluster, "fill 10000"))?;
+            drive(self.clients.command(&cluster, "objects"))?;
+            clusters.push((system, cluster));
         }
-        for (name, flags) in LOADS {
-            let clients = name.rsplit(' ').next().unwrap_or_default();
-            let flags = format!("--seconds 3 --clients {clients} {flags}");
+        for (name, load) in LOADS {
             for (system, cluster) in &clusters {
-                if *system == System::Raftwerk || !name.starts_with("HTTP") {
-                    let result = self.measure(cluster, &flags)?;
-                    self.note(*system, name, result);
-                }
+                let seconds = self.seconds;
+                let driver = match load {
+                    Load::Outside(load) => {
+                        self.clients.command(cluster, &format!("{load} {seconds}"))
+                    }
+                    Load::Http(..) if *system == System::Etcd => continue,
+                    Load::Shared(flags) | Load::Http(flags, _) => bench(
+                        &self.servers,
+                        cluster,
+                        &format!("{flags} --seconds {seconds}"),
+                    ),
+                };
+                self.note(*system, name, measure(cluster, driver)?);
             }
         }
         for (system, mut cluster) in clusters {
             // Without a short limit, a write that etcd has passed to its dead leader waits 7 seconds.
-            let driver = self.driver(&cluster, "--seconds 5 --clients 16 --give-up-ms 100");
+            let flags = "--seconds 4 --clients 16 --give-up-ms 100";
+            let driver = bench(&self.servers, &cluster, flags);
             let driving = std::thread::spawn(move || drive(driver));
-            std::thread::sleep(Duration::from_secs(1));
+            std::thread::sleep(Duration::from_millis(500));
             cluster.kill_leader()?;
             self.note(system, "killed", driving.join().expect("no panic")?);
         }
         Ok(())
     }
 
-    /// The difference is small, so it needs many short turns. A node goes on recording for a while after
-    /// a page has left, so the other turns are those of a second cluster.
-    fn watch(&mut self) -> Result<()> {
-        let start = |name| anyhow::Ok((name, self.start_warm(System::Raftwerk, name)?));
-        let mut clusters = [start("watched")?, start("unwatched")?];
-        for _ in 0..WATCH_TURNS {
-            for (name, cluster) in &clusters {
-                let page = (*name == "watched").then(|| cluster.watch()).transpose()?;
-                // A node reports only samples once it has been busy for half a second.
-                drive(self.driver(cluster, "--seconds 1"))?;
-                let result = self.measure(cluster, "--seconds 1")?;
-                drop(page);
-                self.note(System::Raftwerk, name, result);
-            }
-            clusters.reverse();
-        }
-        Ok(())
-    }
-
     fn fill(&mut self, system: System, keys: u32) -> Result<()> {
-        let cluster = self.start(system, "filled")?;
-        let flags = format!("--clients 256 --keys {keys} --requests {keys} --seconds 3600");
-        // On a slow machine, etcd refuses a few of these writes.
-        let mut result = drive(self.driver(&cluster, &flags))?;
-        let is_full = number(&result["answered"])? >= 0.99 * f64::from(keys);
-        ensure!(is_full, "requests have failed: {result}");
+        let cluster = self.servers.start(system, 3, "filled")?;
+        let mut result = drive(self.clients.command(&cluster, &format!("fill {keys}")))?;
         result["resident"] = cluster.memory("VmRSS:")?.into();
         result["without_files"] = cluster.memory("RssAnon:")?.into();
         self.note(system, "filled", result);
         Ok(())
     }
 
-    fn start(&self, system: System, name: &str) -> Result<Cluster> {
-        Cluster::start(system, 3, &self.raftwerk, self.folder.join(name))
-    }
-
-    /// Until its history is full, a store has nothing to compact, and is faster.
-    fn start_warm(&self, system: System, name: &str) -> Result<Cluster> {
-        let cluster = self.start(system, name)?;
-        self.measure(&cluster, "--seconds 3 --clients 256")?;
-        Ok(cluster)
-    }
-
-    fn driver(&self, cluster: &Cluster, flags: &str) -> Command {
-        let endpoints: Vec<_> = cluster.addresses.iter().map(ToString::to_string).collect();
-        let mut driver = Command::new(&self.raftwerk);
-        driver.args(["bench", "--json", "--endpoint", &endpoints.join(",")]);
-        if !flags.contains("--api") {
-            driver.args(["--api", "etcd"]);
-        }
-        driver.args(flags.split_whitespace());
-        driver
-    }
-
-    /// What the driver reports, and what a request has cost.
-    fn measure(&self, cluster: &Cluster, flags: &str) -> Result<Value> {
-        let costs = || {
-            let syncs = cluster.metric("etcd_disk_wal_fsync_duration_seconds_count")?;
-            anyhow::Ok([
-                ("syncs", syncs.iter().sum()),
-                ("server_us", cluster.cpu()?),
-                ("driver_us", children_cpu()?),
-            ])
-        };
-        let before = costs()?;
-        let mut result = drive(self.driver(cluster, flags))?;
-        ensure!(result["errors"] == 0, "requests have failed: {result}");
-        for ((name, before), (_, after)) in before.into_iter().zip(costs()?) {
-            result[name] = ((after - before) / number(&result["answered"])?).into();
-        }
-        Ok(result)
-    }
-
     fn note(&mut self, system: System, load: &str, result: Value) {
-        eprintln!("{system:?} {load}: {result}");
-        self.results
-            .entry(format!("{system:?} {load}"))
-            .or_default()
-            .push(result);
+        let name = format!("{system:?} {load}");
+        eprintln!("{name}: {result}");
+        self.results.entry(name).or_default().push(result);
     }
 }
 
-fn drive(mut driver: Command) -> Result<Value> {
-    let output = driver.output()?;
-    ensure!(output.status.success(), "the driver has failed: {output:?}");
-    Ok(serde_json::from_slice(&output.stdout)?)
+/// `raftwerk bench`; over gRPC, unless the flags name another API.
+fn bench(servers: &Servers, cluster: &Cluster, flags: &str) -> Command {
+    let mut driver = Command::new(&servers.raftwerk);
+    driver.args(["bench", "--json", "--endpoint", &cluster.endpoints()]);
+    if !flags.contains("--api") {
+        driver.args(["--api", "etcd"]);
+    }
+    driver.args(flags.split_whitespace());
+    driver
+}
+
+/// What the driver reports, and what a request has cost.
+fn measure(cluster: &Cluster, driver: Command) -> Result<Value> {
+    let costs = || {
+        let syncs = cluster.metric("etcd_disk_wal_fsync_duration_seconds_count")?;
+        anyhow::Ok([
+            ("syncs", syncs.iter().sum()),
+            ("server_us", cluster.cpu()?),
+            ("driver_us", children_cpu()?),
+        ])
+    };
+    let before = costs()?;
+    let mut result = drive(driver)?;
+    // The outside clients stop at their first error, and so count none.
+    let errors = result["errors"].as_u64().unwrap_or_default();
+    ensure!(errors == 0, "requests have failed: {result}");
+    for ((name, before), (_, after)) in before.into_iter().zip(costs()?) {
+        result[name] = ((after - before) / number(&result["answered"])?).into();
+    }
+    Ok(result)
 }

@@ -1,10 +1,8 @@
 //! `cargo xtask bench ranges`: what more ranges and more nodes cost.
 
-use super::{Bench, Results};
-use crate::bench::cluster::{Cluster, System, request};
-use crate::bench::{describe, machine, number};
-use crate::workspace::Workspace;
-use crate::{page, server};
+use super::{bench, measure};
+use crate::bench::cluster::{Cluster, Servers, System, request};
+use crate::bench::{Run, number};
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use std::thread::sleep;
@@ -20,88 +18,74 @@ const COLUMNS: [&str; 7] = [
     "leaders back, ms",
 ];
 
-pub fn run(workspace: &Workspace, quick: bool, as_json: bool) -> Result<()> {
-    let machine = machine();
-    let bench = Bench {
-        raftwerk: server::build(workspace)?,
-        folder: workspace.target.join("bench-server"),
-        results: Results::new(),
-    };
+pub fn run(run: &Run) -> Result<()> {
+    let servers = Servers::new(run)?;
     let mut text = format!(
-        "{}\n\n| {} |\n{}|\n",
-        describe(&machine),
+        "\n\n| {} |\n{}|\n",
         COLUMNS.join(" | "),
         "|---:".repeat(COLUMNS.len())
     );
     let mut rows = Vec::new();
     for nodes in [3, 5] {
-        for ranges in if quick { &[64][..] } else { &[0, 1, 4, 16, 64] } {
-            let row = bench.row(nodes, *ranges)?;
+        for ranges in if run.quick {
+            &[64][..]
+        } else {
+            &[0, 1, 4, 16, 64]
+        } {
+            let row = row(&servers, nodes, *ranges)?;
             text += &format!("| {} |\n", row.map(|cell| format!("{cell:.0}")).join(" | "));
             rows.push(row);
         }
     }
-    if !quick {
-        page::fill_section(
-            &workspace.root.join("docs/measurements.md"),
-            "## Ranges",
-            &text,
-        )?;
-    }
-    if as_json {
-        println!(
-            "{}",
-            json!({"machine": machine, "columns": COLUMNS, "rows": rows})
-        );
-    } else {
-        println!("{text}");
-    }
-    Ok(())
+    run.publish(
+        "## Ranges",
+        &text,
+        json!({"columns": COLUMNS, "rows": rows}),
+    )
 }
 
-impl Bench {
-    fn row(&self, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
-        let mut cluster =
-            Cluster::start(System::Raftwerk, nodes, &self.raftwerk, self.folder.clone())?;
-        // The driver scatters its keys over all numbers of 32 bits.
-        let bound = |at: u64| format!("bench/{:010}", (at << 32) / ranges);
-        for at in 0..ranges {
-            let add = json!({"do": "add", "name": format!("r{at}"), "from": bound(at), "to": bound(at + 1)});
-            request(&cluster.addresses[0], "POST /v1/ranges", &add.to_string())?;
-        }
-        // Leaders are spread when the nodes have been steady for ten seconds.
-        sleep(Duration::from_secs(if ranges == 0 { 0 } else { 14 }));
-        let before = cluster.cpu()?;
-        sleep(Duration::from_secs(3));
-        let (idle, memory) = (
-            (cluster.cpu()? - before) / 3e3 / nodes as f64,
-            cluster.memory("VmRSS:")?,
-        );
-        let load = self.measure(&cluster, "--seconds 4 --clients 256 --api http")?;
-
-        let led = leaders(&cluster, 0)?;
-        let count = |node: &u64| led.iter().filter(|leader| *leader == node).count();
-        let victim = led.iter().copied().max_by_key(count).unwrap_or(1);
-        cluster.kill(victim as usize - 1)?;
-        let killed = Instant::now();
-        while leaders(&cluster, victim as usize % nodes)?
-            .iter()
-            .any(|node| [0, victim].contains(node))
-        {
-            ensure!(killed.elapsed().as_secs() < 30, "a range gets no leader");
-            sleep(Duration::from_millis(10));
-        }
-        let (writes, syncs) = (number(&load["per_second"])?, 1e3 * number(&load["syncs"])?);
-        Ok([
-            nodes as f64,
-            ranges as f64,
-            writes,
-            syncs,
-            idle,
-            memory,
-            killed.elapsed().as_secs_f64() * 1e3,
-        ])
+fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
+    let mut cluster = servers.start(System::Raftwerk, nodes, "ranges")?;
+    // The driver scatters its keys over all numbers of 32 bits.
+    let bound = |at: u64| format!("bench/{:010}", (at << 32) / ranges);
+    for at in 0..ranges {
+        let add =
+            json!({"do": "add", "name": format!("r{at}"), "from": bound(at), "to": bound(at + 1)});
+        request(&cluster.addresses[0], "POST /v1/ranges", &add.to_string())?;
     }
+    // Leaders are spread when the nodes have been steady for ten seconds.
+    sleep(Duration::from_secs(if ranges == 0 { 0 } else { 14 }));
+    let before = cluster.cpu()?;
+    sleep(Duration::from_secs(3));
+    let (idle, memory) = (
+        (cluster.cpu()? - before) / 3e3 / nodes as f64,
+        cluster.memory("VmRSS:")?,
+    );
+    let flags = "--seconds 4 --clients 256 --api http";
+    let load = measure(&cluster, bench(servers, &cluster, flags))?;
+
+    let led = leaders(&cluster, 0)?;
+    let count = |node: &u64| led.iter().filter(|leader| *leader == node).count();
+    let victim = led.iter().copied().max_by_key(count).unwrap_or(1);
+    cluster.kill(victim as usize - 1)?;
+    let killed = Instant::now();
+    while leaders(&cluster, victim as usize % nodes)?
+        .iter()
+        .any(|node| [0, victim].contains(node))
+    {
+        ensure!(killed.elapsed().as_secs() < 30, "a range gets no leader");
+        sleep(Duration::from_millis(10));
+    }
+    let (writes, syncs) = (number(&load["per_second"])?, 1e3 * number(&load["syncs"])?);
+    Ok([
+        nodes as f64,
+        ranges as f64,
+        writes,
+        syncs,
+        idle,
+        memory,
+        killed.elapsed().as_secs_f64() * 1e3,
+    ])
 }
 
 /// The node that leads `main` and each range, as the node at this position sees it; 0: none.

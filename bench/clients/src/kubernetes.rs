@@ -1,0 +1,156 @@
+//! What the API servers of Kubernetes ask of their store: conditional updates that are watched, and paged lists.
+
+use std::cell::RefCell;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use etcd_client::{Client, Compare, CompareOp, GetOptions, Txn, TxnOp, WatchOptions, WatchStream};
+use futures_util::future::try_join_all;
+use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
+
+use crate::callers::{put_all, repeat};
+use crate::latencies::report;
+
+const OBJECTS: usize = 10_000;
+const OBJECT_BYTES: usize = 2_000;
+
+/// All objects lie between these keys.
+const FIRST: &str = "/registry/";
+const END: &str = "/registry0";
+
+/// Each kind of object has a prefix, which each API server watches.
+const KINDS: usize = 250;
+const WATCHERS_OF_A_KIND: usize = 4;
+
+/// The size of a page that `kubectl` and the controllers ask for.
+const PAGE_KEYS: i64 = 500;
+
+/// An event that is this much later than the last update counts as lost.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+fn prefix(kind: usize) -> String {
+    format!("{FIRST}kind-{kind}/")
+}
+
+pub async fn store(client: Client) -> Result<Value> {
+    let keys = (0..OBJECTS).map(|at| format!("{}default/object-{at}", prefix(at % KINDS)));
+    put_all(client.kv_client(), keys, OBJECT_BYTES).await?;
+    Ok(json!({"answered": OBJECTS}))
+}
+
+/// Each caller updates objects of its own. An object begins with the time at which it was sent, from
+/// which the watchers know the delay of its event.
+pub async fn update(mut clients: Vec<Client>, time: Duration) -> Result<Value> {
+    let (began, delays) = (Instant::now(), RefCell::new(Vec::new()));
+    let all = GetOptions::new().with_range(END).with_keys_only();
+    let objects = clients[0].get(FIRST, Some(all)).await?.take_kvs();
+    ensure!(objects.len() == OBJECTS, "store the objects first");
+    let watches = (0..KINDS * WATCHERS_OF_A_KIND)
+        .zip(clients.iter().cycle())
+        .map(|(at, client)| open_watch(client, at / WATCHERS_OF_A_KIND));
+    let watches = try_join_all(watches).await?.into_iter();
+    let watchers = watches.map(|watch| receive(watch, began, &delays));
+
+    let count = clients.len();
+    let callers = clients.into_iter().zip(0..).map(|(mut client, first)| {
+        let own = objects.iter().skip(first).step_by(count);
+        let mut own = Vec::from_iter(own.map(|one| (one.key().to_vec(), one.mod_revision())));
+        // The callers begin with different kinds.
+        let mut at = first * own.len() / count;
+        async move || {
+            at = (at + 1) % own.len();
+            let (key, revision) = &mut own[at];
+            *revision = replace(&mut client, key, *revision, began.elapsed()).await?;
+            Ok(())
+        }
+    });
+    let updates = async {
+        let mut result = repeat(callers, time).await?;
+        let updates = result["answered"].as_u64().context("a count")? as usize;
+        let delivered = async {
+            while delays.borrow().len() != updates * WATCHERS_OF_A_KIND {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let delivered = timeout(PATIENCE, delivered).await;
+        delivered.context("the watchers have not got each event once")?;
+        result["event_p99_ms"] = report(delays.take(), time)?["p99_ms"].take();
+        Ok(result)
+    };
+    tokio::select! {
+        result = updates => result,
+        Err(error) = try_join_all(watchers) => Err(error),
+    }
+}
+
+async fn open_watch(client: &Client, kind: usize) -> Result<WatchStream> {
+    let options = WatchOptions::new().with_prefix().with_prev_key();
+    let mut watches = client.watch_client();
+    let mut watch = watches.watch(prefix(kind), Some(options)).await?;
+    let first = watch.message().await?;
+    let is_open = first.is_some_and(|first| first.created() && !first.canceled());
+    ensure!(is_open, "a watch was refused");
+    Ok(watch)
+}
+
+/// Notes the delay of each event. It returns only with an error.
+async fn receive(
+    mut watch: WatchStream,
+    began: Instant,
+    delays: &RefCell<Vec<Duration>>,
+) -> Result<()> {
+    loop {
+        let response = watch.message().await?.context("a watch has ended")?;
+        ensure!(!response.canceled(), "a watch was cancelled");
+        for event in response.events() {
+            ensure!(event.prev_kv().is_some(), "an event lacks the old object");
+            let sent = event.kv().and_then(|object| object.value().first_chunk());
+            let sent = u64::from_le_bytes(*sent.context("an event lacks its object")?);
+            let delay = began.elapsed() - Duration::from_micros(sent);
+            delays.borrow_mut().push(delay);
+        }
+    }
+}
+
+/// The transaction with which Kubernetes updates an object. Returns the new revision.
+async fn replace(client: &mut Client, key: &[u8], revision: i64, now: Duration) -> Result<i64> {
+    let mut object = vec![b'x'; OBJECT_BYTES];
+    object[..8].copy_from_slice(&(now.as_micros() as u64).to_le_bytes());
+    let txn = Txn::new()
+        .when([Compare::mod_revision(key, CompareOp::Equal, revision)])
+        .and_then([TxnOp::put(key, object, None)])
+        .or_else([TxnOp::get(key, None)]);
+    let response = client.txn(txn).await?;
+    ensure!(response.succeeded(), "another client has changed an object");
+    Ok(response.header().context("no header")?.revision())
+}
+
+/// Each caller lists all objects again and again. A whole list counts as one request.
+pub async fn list(clients: Vec<Client>, time: Duration) -> Result<Value> {
+    let callers = clients.into_iter();
+    repeat(
+        callers.map(|mut client| async move || list_once(&mut client).await),
+        time,
+    )
+    .await
+}
+
+async fn list_once(client: &mut Client) -> Result<()> {
+    let (mut from, mut revision, mut count) = (FIRST.as_bytes().to_vec(), 0, 0);
+    while count < OBJECTS {
+        let options = GetOptions::new().with_range(END).with_limit(PAGE_KEYS);
+        let options = options.with_revision(revision);
+        let page = client.get(from, Some(options)).await?;
+        let last = page.kvs().last().context("objects are missing")?;
+        from = [last.key(), &[0]].concat();
+        count += page.kvs().len();
+        ensure!(page.more() == (count < OBJECTS), "a list has a wrong end");
+        if revision == 0 {
+            revision = page.header().context("no header")?.revision();
+            // A real cluster is never still, so the further pages are those of a past revision.
+            client.put("/heartbeat", "", None).await?;
+        }
+    }
+    Ok(())
+}

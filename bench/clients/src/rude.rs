@@ -1,0 +1,108 @@
+//! A polite client, first alone and then beside rude ones. All of them use every node and every API.
+
+mod client;
+mod habits;
+mod link;
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use futures_util::future::{join_all, try_join_all};
+use serde_json::{Value, json};
+use tokio::time::{sleep_until, timeout};
+
+use crate::latencies::report;
+use client::{Api, Client, Work};
+use habits::{Counts, Habit};
+
+/// The polite client sends this often, whether or not its last request is answered. If it waited, a long
+/// pause would delay only one request, and hide from the p99.
+const POLITE_PERIOD: Duration = Duration::from_millis(5);
+
+/// A polite request that takes longer is an error.
+const POLITE_PATIENCE: Duration = Duration::from_secs(5);
+
+/// The nodes, their APIs, and a token of root.
+#[derive(Clone)]
+struct Cluster {
+    nodes: Vec<SocketAddr>,
+    apis: Vec<Api>,
+    token: String,
+}
+
+impl Cluster {
+    /// The node and the API of a client. Consecutive numbers go through all pairs of them.
+    fn pair(&self, number: usize) -> (SocketAddr, Api) {
+        let api = self.apis[number / self.nodes.len() % self.apis.len()];
+        (self.nodes[number % self.nodes.len()], api)
+    }
+
+    async fn client(&self, number: usize) -> Result<Client> {
+        let (node, api) = self.pair(number);
+        Client::new(node, api, &self.token).await
+    }
+}
+
+/// Needs a new cluster, in which it enables users.
+pub async fn run(nodes: &[SocketAddr], habits: &str, apis: &str, time: Duration) -> Result<Value> {
+    let habits = habits.split(',').map(Habit::named);
+    let habits: Vec<Habit> = habits.collect::<Result<_>>()?;
+    let cluster = Cluster {
+        nodes: nodes.to_vec(),
+        apis: apis.split(',').map(Api::named).collect::<Result<_>>()?,
+        token: enable_users(nodes[0]).await?,
+    };
+    habits::store_list(&cluster.client(0).await?).await?;
+    let pairs = 0..nodes.len() * cluster.apis.len();
+    let polite = try_join_all(pairs.map(|number| cluster.client(number))).await?;
+    // The nodes are still busy with the list.
+    be_polite(&polite, time / 10).await?;
+    let alone = be_polite(&polite, time / 2).await?;
+    ensure!(alone["errors"] == 0, "errors without rude clients: {alone}");
+
+    // On a thread of their own, which ends with the process, they cannot hold up the polite client's tasks.
+    let counts = Counts::default();
+    let shared = counts.clone();
+    let rude = std::thread::spawn(|| crate::on_this_thread(habits::run(habits, cluster, shared)));
+    let beside = be_polite(&polite, time).await?;
+    if rude.is_finished() {
+        rude.join().ok().context("a rude client has panicked")??;
+    }
+    Ok(json!({"alone": alone, "beside": beside, "rude": counts.report()}))
+}
+
+/// Returns a token of root.
+async fn enable_users(node: SocketAddr) -> Result<String> {
+    let mut client = etcd_client::Client::connect([node.to_string()], None).await?;
+    client.user_add("root", "right", None).await?;
+    client.role_add("root").await?;
+    client.user_grant_role("root", "root").await?;
+    client.auth_enable().await?;
+    let mut auth = client.auth_client();
+    let answer = auth.authenticate("root".into(), "right".into()).await?;
+    Ok(answer.token().to_owned())
+}
+
+/// Writes a key through each of the clients, then reads it through each, and so on.
+async fn be_polite(clients: &[Client], time: Duration) -> Result<Value> {
+    let began = Instant::now();
+    let count = time.div_duration_f64(POLITE_PERIOD) as usize;
+    let requests = (0..count).map(async |number| {
+        sleep_until((began + POLITE_PERIOD * number as u32).into()).await;
+        let work = match number / clients.len() % 2 {
+            0 => Work::Put("polite", 256),
+            _ => Work::List("polite"),
+        };
+        let sent = Instant::now();
+        let answer = timeout(POLITE_PATIENCE, clients[number % clients.len()].ask(work)).await;
+        let answer = answer.context("no answer in time").flatten();
+        (sent.elapsed(), answer.err())
+    });
+    let (latencies, errors): (Vec<_>, Vec<_>) = join_all(requests).await.into_iter().unzip();
+    let errors = Vec::from_iter(errors.into_iter().flatten());
+    let mut result = report(latencies, time)?;
+    result["errors"] = errors.len().into();
+    result["first_error"] = errors.first().map(|error| format!("{error:#}")).into();
+    Ok(result)
+}

@@ -1,0 +1,180 @@
+//! The same requests in each API. Answers are read to their end, and discarded.
+
+use std::net::SocketAddr;
+
+use anyhow::{Result, bail, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use etcd_client::{Channel, DeleteOptions, GetOptions, KvClient};
+use http_body_util::BodyExt;
+use hyper::Request;
+use hyper::header::{AUTHORIZATION, HeaderValue};
+use hyper_util::client::legacy::{self, connect::HttpConnector};
+use hyper_util::rt::TokioExecutor;
+use serde_json::json;
+use tonic::transport::Endpoint;
+use tower::util::BoxCloneSyncService;
+use tower::{BoxError, ServiceExt};
+
+#[derive(Clone, Copy, Debug)]
+pub enum Api {
+    Grpc,
+    /// etcd's API as JSON.
+    Gateway,
+    /// Raftwerk's own.
+    Http,
+}
+
+impl Api {
+    pub fn named(name: &str) -> Result<Api> {
+        Ok(match name {
+            "grpc" => Api::Grpc,
+            "gateway" => Api::Gateway,
+            "http" => Api::Http,
+            _ => bail!("unknown API {name:?}; choose grpc, gateway or http"),
+        })
+    }
+}
+
+/// A request. The texts of `List` and `Delete` are prefixes.
+#[derive(Clone, Copy)]
+pub enum Work<'a> {
+    /// A value of this length.
+    Put(&'a str, usize),
+    List(&'a str),
+    Delete(&'a str),
+    /// The function gets the length of each piece of events. A watch ends only with an error.
+    Watch(&'a str, &'a dyn Fn(usize)),
+    /// As root, with this password.
+    LogIn(&'a str),
+}
+
+/// A client of one node. Its connections open when they are needed, and stay open.
+pub struct Client {
+    api: Api,
+    node: SocketAddr,
+    token: String,
+    grpc: etcd_client::Client,
+    http: legacy::Client<HttpConnector, String>,
+}
+
+impl Client {
+    pub async fn new(node: SocketAddr, api: Api, token: &str) -> Result<Client> {
+        // The crate would log in for each connection, and hundreds of logins are a rudeness of their own.
+        let header = HeaderValue::from_str(token)?;
+        let sign = move |mut request: Request<_>| {
+            request.headers_mut().insert("token", header.clone());
+            request
+        };
+        let channel = Endpoint::try_from(format!("http://{node}"))?.connect_lazy();
+        let channel = BoxCloneSyncService::new(channel.map_request(sign).map_err(BoxError::from));
+        let mut connector = HttpConnector::new();
+        connector.set_nodelay(true);
+        Ok(Client {
+            api,
+            node,
+            token: token.to_owned(),
+            grpc: etcd_client::Client::from_channel(Channel::Custom(channel), None).await?,
+            http: legacy::Client::builder(TokioExecutor::new()).build(connector),
+        })
+    }
+
+    /// For gRPC, whatever the API of this client is.
+    pub fn kv(&self) -> KvClient {
+        self.grpc.kv_client().max_decoding_message_size(usize::MAX)
+    }
+
+    pub async fn ask(&self, work: Work<'_>) -> Result<()> {
+        let ((method, path, body), token) = match self.api {
+            Api::Grpc => return self.call(work).await,
+            Api::Gateway => (in_gateway(work), self.token.clone()),
+            Api::Http => (in_http(work), format!("Bearer {}", self.token)),
+        };
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("http://{}{path}", self.node))
+            .header(AUTHORIZATION, token);
+        let mut response = self.http.request(request.body(body)?).await?;
+        let status = response.status();
+        if !status.is_success() {
+            let body = response.collect().await?.to_bytes();
+            bail!("{status}: {}", String::from_utf8_lossy(&body));
+        }
+        while let Some(frame) = response.frame().await {
+            if let (Some(data), Work::Watch(_, received)) = (frame?.data_ref(), work) {
+                received(data.len());
+            }
+        }
+        ensure!(!matches!(work, Work::Watch(..)), "the watch has ended");
+        Ok(())
+    }
+
+    async fn call(&self, work: Work<'_>) -> Result<()> {
+        match work {
+            Work::Put(key, bytes) => {
+                self.kv().put(key, vec![b'x'; bytes], None).await?;
+            }
+            Work::List(prefix) => {
+                let options = GetOptions::new().with_prefix();
+                self.kv().get(prefix, Some(options)).await?;
+            }
+            Work::Delete(prefix) => {
+                let options = DeleteOptions::new().with_prefix();
+                self.kv().delete(prefix, Some(options)).await?;
+            }
+            Work::Watch(key, received) => {
+                let watches = self.grpc.watch_client();
+                let mut watches = watches.max_decoding_message_size(usize::MAX);
+                let mut watch = watches.watch(key, None).await?;
+                while let Some(response) = watch.message().await?.filter(|one| !one.canceled()) {
+                    let pairs = response.events().iter().filter_map(|event| event.kv());
+                    received(pairs.map(|pair| pair.value().len()).sum());
+                }
+                bail!("the watch has ended");
+            }
+            Work::LogIn(password) => {
+                let mut auth = self.grpc.auth_client();
+                auth.authenticate("root".into(), password.into()).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Method, path and body.
+type Parts = (&'static str, String, String);
+
+fn in_gateway(work: Work) -> Parts {
+    let base64 = |text: &str| BASE64_STANDARD.encode(text);
+    let span = |first| json!({"key": base64(first), "range_end": base64(&format!("{first}\x7f"))});
+    let (path, body) = match work {
+        Work::Put(key, bytes) => {
+            let value = base64("xxx").repeat(bytes / 3);
+            ("kv/put", json!({"key": base64(key), "value": value}))
+        }
+        Work::List(prefix) => ("kv/range", span(prefix)),
+        Work::Delete(prefix) => ("kv/deleterange", span(prefix)),
+        Work::Watch(key, _) => ("watch", json!({"create_request": {"key": base64(key)}})),
+        Work::LogIn(password) => (
+            "auth/authenticate",
+            json!({"name": "root", "password": password}),
+        ),
+    };
+    ("POST", format!("/v3/{path}"), body.to_string())
+}
+
+fn in_http(work: Work) -> Parts {
+    let get = |path| ("GET", path, String::new());
+    match work {
+        Work::Put(key, bytes) => ("PUT", format!("/v1/kv/{key}"), "x".repeat(bytes)),
+        Work::List(prefix) => get(format!("/v1/kv?prefix={prefix}&limit=1000")),
+        Work::Delete(prefix) => {
+            let txn = json!({"then": [{"do": "delete_prefix", "prefix": prefix}]});
+            ("POST", "/v1/txn".into(), txn.to_string())
+        }
+        Work::Watch(key, _) => get(format!("/v1/watch?key={key}")),
+        Work::LogIn(password) => {
+            let login = json!({"user": "root", "password": password});
+            ("POST", "/v1/tokens".into(), login.to_string())
+        }
+    }
+}

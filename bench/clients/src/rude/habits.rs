@@ -1,0 +1,176 @@
+//! What the rude clients do, each of them again and again.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use futures_util::future::try_join_all;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::Cluster;
+use super::client::{Client, Work};
+use super::link::Link;
+use crate::callers::put_all;
+
+/// The keys of the list, and those that one deletion removes.
+const KEYS: usize = 20_000;
+
+/// Without a pause between bursts, the history would fill etcd's quota.
+const BURST_PAUSE: Duration = Duration::from_secs(2);
+
+/// Pause between the writes of the watched key.
+const WATCHED_PAUSE: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Copy, Debug)]
+pub enum Habit {
+    Lists,
+    SlowReaders,
+    VanishedReaders,
+    Bursts,
+    Deletions,
+    Watchers,
+    Passwords,
+    /// Keeps every core busy, and sends nothing. This shows what the wait for a core costs by itself.
+    BusyCores,
+}
+
+impl Habit {
+    pub fn named(name: &str) -> Result<Habit> {
+        Ok(match name {
+            "lists" => Habit::Lists,
+            "slow" => Habit::SlowReaders,
+            "vanished" => Habit::VanishedReaders,
+            "bursts" => Habit::Bursts,
+            "deletions" => Habit::Deletions,
+            "watchers" => Habit::Watchers,
+            "passwords" => Habit::Passwords,
+            "cores" => Habit::BusyCores,
+            _ => bail!("unknown habit {name:?}"),
+        })
+    }
+
+    fn clients(self) -> usize {
+        match self {
+            Habit::Lists | Habit::Deletions => 9,
+            Habit::SlowReaders | Habit::VanishedReaders => 36,
+            Habit::Bursts | Habit::Passwords => 72,
+            // And the client that writes what they watch.
+            Habit::Watchers => 200 + 1,
+            Habit::BusyCores => std::thread::available_parallelism().map_or(1, usize::from),
+        }
+    }
+
+    /// The life of one client. It returns only with an error.
+    async fn client(self, number: usize, cluster: &Cluster, counts: &Counts) -> Result<()> {
+        let (node, api) = cluster.pair(number);
+        let address = match self {
+            Habit::SlowReaders => Link::Slow.to(node).await?,
+            Habit::VanishedReaders => Link::Dead.to(node).await?,
+            _ => node,
+        };
+        let client = Client::new(address, api, &cluster.token).await?;
+        let count = counts.of(format!("{self:?} {api:?}"));
+        loop {
+            match self.once(number, &client, &count).await {
+                Ok(()) => {
+                    count.served.fetch_add(1, Relaxed);
+                }
+                Err(error) => {
+                    count.refused.fetch_add(1, Relaxed);
+                    count.first_refusal.get_or_init(|| format!("{error:#}"));
+                }
+            }
+            if let Habit::Bursts = self {
+                sleep(BURST_PAUSE).await;
+            }
+        }
+    }
+
+    async fn once(self, number: usize, client: &Client, count: &Count) -> Result<()> {
+        let own = format!("{self:?}/{number}/");
+        match self {
+            Habit::Lists | Habit::SlowReaders | Habit::VanishedReaders => {
+                client.ask(Work::List("list/")).await
+            }
+            Habit::Bursts => client.ask(Work::Put(&own, 1_000_000)).await,
+            Habit::Deletions => {
+                put_all(client.kv(), (0..KEYS).map(|at| format!("{own}{at}")), 3).await?;
+                client.ask(Work::Delete(&own)).await
+            }
+            Habit::Watchers if number == 0 => {
+                sleep(WATCHED_PAUSE).await;
+                client.ask(Work::Put("watched", 100_000)).await
+            }
+            Habit::Watchers => {
+                let received = |bytes| {
+                    count.event_bytes.fetch_add(bytes, Relaxed);
+                };
+                client.ask(Work::Watch("watched", &received)).await
+            }
+            Habit::Passwords => {
+                // Raftwerk remembers a wrong password, and does not hash it again.
+                let guess = format!("{own}{}", count.refused.load(Relaxed));
+                client.ask(Work::LogIn(&guess)).await
+            }
+            Habit::BusyCores => {
+                std::thread::spawn(|| {
+                    loop {
+                        std::hint::spin_loop();
+                    }
+                });
+                std::future::pending().await
+            }
+        }
+    }
+}
+
+/// Stores 20 MB. Half of them are in the first 1,000 keys, since the HTTP API lists no more at a time.
+pub async fn store_list(client: &Client) -> Result<()> {
+    let key = |at| format!("list/{at:05}");
+    put_all(client.kv(), (0..1_000).map(key), 10_000).await?;
+    put_all(client.kv(), (1_000..KEYS).map(key), 500).await
+}
+
+/// Runs all clients of these habits.
+pub async fn run(habits: Vec<Habit>, cluster: Cluster, counts: Counts) -> Result<()> {
+    let mut clients = Vec::new();
+    for habit in habits {
+        clients.extend((0..habit.clients()).map(|number| habit.client(number, &cluster, &counts)));
+    }
+    try_join_all(clients).await.map(drop)
+}
+
+/// What has become of the rude requests of each habit in each API. A node that refuses all of them has an
+/// easy life, and so has one that gets only malformed ones.
+#[derive(Clone, Default)]
+pub struct Counts(Arc<Mutex<BTreeMap<String, Arc<Count>>>>);
+
+#[derive(Default)]
+struct Count {
+    served: AtomicUsize,
+    refused: AtomicUsize,
+    event_bytes: AtomicUsize,
+    first_refusal: OnceLock<String>,
+}
+
+impl Counts {
+    fn of(&self, name: String) -> Arc<Count> {
+        let mut all = self.0.lock().expect("no panic under this lock");
+        Arc::clone(all.entry(name).or_default())
+    }
+
+    pub fn report(&self) -> Value {
+        let all = self.0.lock().expect("no panic under this lock");
+        let counts = all.iter().map(|(name, count)| {
+            let count = json!({
+                "served": count.served, "refused": count.refused,
+                "event_bytes": count.event_bytes, "first_refusal": count.first_refusal.get(),
+            });
+            (name.clone(), count)
+        });
+        Value::Object(counts.collect())
+    }
+}

@@ -1,0 +1,45 @@
+//! The program of `bench/clients`, which loads a cluster with clients that are not ours.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use serde_json::Value;
+
+use super::cluster::Cluster;
+use crate::setup::{self, Missing};
+use crate::workspace::{Workspace, command_line, must};
+
+pub struct Clients(PathBuf);
+
+impl Clients {
+    /// Installs what a comparison with etcd needs, and builds the program.
+    pub fn build(workspace: &Workspace) -> Result<Clients> {
+        Missing::find(workspace, &[setup::ETCD, setup::PROTOC])?.install(workspace)?;
+        let target = workspace.target.join("bench");
+        let mut build = workspace.cargo();
+        build.args(["build", "--release", "--locked", "--manifest-path"]);
+        build.args(["bench/clients/Cargo.toml", "--target-dir"]);
+        must(build.arg(&target))?;
+        Ok(Clients(target.join("release/raftwerk-bench-clients")))
+    }
+
+    pub fn command(&self, cluster: &Cluster, load: &str) -> Command {
+        let mut command = Command::new(&self.0);
+        command.arg(cluster.endpoints()).args(load.split(' '));
+        command
+    }
+}
+
+/// Runs these clients or `raftwerk bench`, and returns their report.
+pub fn drive(mut driver: Command) -> Result<Value> {
+    let output = driver.output()?;
+    ensure!(
+        output.status.success(),
+        "`{}` has failed: {}{}",
+        command_line(&driver),
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(serde_json::from_slice(&output.stdout)?)
+}

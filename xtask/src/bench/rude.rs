@@ -1,0 +1,101 @@
+//! `cargo xtask bench rude`: what rude clients do to a polite one, in etcd and in Raftwerk.
+//!
+//! Each row has a new cluster of each system. The clients are in `bench/clients/src/rude.rs`.
+
+use std::fmt::Write;
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::clients::{Clients, drive};
+use super::cluster::{Servers, System};
+use super::{Run, number};
+use crate::chart::grouped;
+
+/// The name of each row, and the habits of its rude clients.
+const ROWS: [(&str, &str); 9] = [
+    ("none, but other programs use every core", "cores"),
+    ("huge lists", "lists"),
+    ("slow readers", "slow"),
+    ("vanished readers", "vanished"),
+    ("bursts of large values", "bursts"),
+    ("mass deletions", "deletions"),
+    ("watchers of large values", "watchers"),
+    ("wrong passwords", "passwords"),
+    (
+        "all at once",
+        "lists,slow,vanished,bursts,deletions,watchers,passwords",
+    ),
+];
+
+/// The heading of each column, and its place in a result.
+const COLUMNS: [(&str, &str); 7] = [
+    ("p99 alone, ms", "/alone/p99_ms"),
+    ("p50 beside them", "/beside/p50_ms"),
+    ("p99 beside them", "/beside/p99_ms"),
+    ("longest", "/beside/max_ms"),
+    ("errors", "/beside/errors"),
+    ("elections", "/elections"),
+    ("peak MiB", "/peak_mib"),
+];
+
+pub fn run(run: &Run) -> Result<()> {
+    let (clients, servers) = (Clients::build(run.workspace)?, Servers::new(run)?);
+    let (etcd, seconds) = (servers.etcd_version()?, if run.quick { 2 } else { 8 });
+    let mut text = format!(
+        " Each cell lists Raftwerk and etcd {etcd}.\n\n| rude clients | {} |\n|---{}|\n",
+        COLUMNS.map(|(heading, _)| heading).join(" | "),
+        "|---:".repeat(COLUMNS.len())
+    );
+    let mut rows = Vec::new();
+    for (name, habits) in ROWS {
+        let measure = |system| measure(&servers, &clients, system, habits, seconds);
+        let (ours, theirs) = (measure(System::Raftwerk)?, measure(System::Etcd)?);
+        write!(text, "| {name} |")?;
+        for (_, place) in COLUMNS {
+            write!(
+                text,
+                " {} / {} |",
+                cell(&ours, place)?,
+                cell(&theirs, place)?
+            )?;
+        }
+        text.push('\n');
+        let row = json!({"rude": name, "raftwerk": ours, "etcd": theirs});
+        eprintln!("{row}");
+        rows.push(row);
+    }
+    let result = json!({"etcd": etcd, "rows": rows});
+    run.publish("## Rude neighbours", &text, result)
+}
+
+fn measure(
+    servers: &Servers,
+    clients: &Clients,
+    system: System,
+    habits: &str,
+    seconds: u32,
+) -> Result<Value> {
+    let cluster = servers.start(system, 3, "rude")?;
+    let apis = match system {
+        System::Raftwerk => "grpc,gateway,http",
+        System::Etcd => "grpc,gateway",
+    };
+    let leaders = || {
+        let seen = cluster.metric("etcd_server_leader_changes_seen_total")?;
+        anyhow::Ok(seen.into_iter().fold(0.0, f64::max) as u64)
+    };
+    let before = leaders()?;
+    let mut result = drive(clients.command(&cluster, &format!("rude {habits} {apis} {seconds}")))?;
+    result["elections"] = (leaders()? - before).into();
+    result["peak_mib"] = (cluster.memory("VmHWM:")? as u64).into();
+    Ok(result)
+}
+
+fn cell(result: &Value, place: &str) -> Result<String> {
+    let value = result.pointer(place).unwrap_or(&Value::Null);
+    Ok(match number(value)? {
+        small if value.is_f64() && small < 10.0 => format!("{small:.1}"),
+        other => grouped(other.round() as u64),
+    })
+}
