@@ -17,6 +17,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no leader. `raftwerk status` shows which members are missing."
 
+      - alert: RaftwerkRangeNoLeader
+        expr: raftwerk_range_leader == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} hears no leader of range {{ $labels.range }}. `raftwerk status` names the remedy."
+
       - alert: RaftwerkStopped
         expr: raftwerk_fenced == 1
         labels: { severity: critical }
@@ -49,7 +56,7 @@ groups:
           summary: "{{ $labels.instance }} has written no backup for three hours. Its log says why."
 
       - alert: RaftwerkDamagedCommand
-        expr: increase(raftwerk_damaged_total[1h]) > 0
+        expr: increase(raftwerk_damaged_total[1h]) > 0 or increase(raftwerk_range_damaged_total[1h]) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} refused a damaged command. Test the memory of the machines."
@@ -67,7 +74,7 @@ groups:
           summary: "{{ $labels.instance }} has a certificate that has to be renewed. `raftwerk status` names the file."
 
       - alert: RaftwerkDamagedLog
-        expr: raftwerk_suspect == 1
+        expr: raftwerk_suspect == 1 or raftwerk_range_suspect == 1
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -95,20 +102,20 @@ groups:
           summary: "{{ $labels.instance }} needs over 100 ms for one sync in a hundred. Give it a disk of its own."
 
       - alert: RaftwerkSnapshotFailed
-        expr: increase(raftwerk_snapshots_failed_total[1h]) > 0
+        expr: increase(raftwerk_snapshots_failed_total[1h]) > 0 or increase(raftwerk_range_snapshots_failed_total[1h]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} could not write a snapshot, so its log grows. Check its disk."
 
       - alert: RaftwerkRequestsWait
-        expr: raftwerk_open_requests > 800
+        expr: raftwerk_open_requests > 800 or raftwerk_range_open_requests > 800
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is close to its limit of pending requests. Reduce the load."
 
       - alert: RaftwerkHistoryShort
-        expr: increase(raftwerk_compactions_forced_total[10m]) > 0
+        expr: increase(raftwerk_compactions_forced_total[10m]) > 0 or increase(raftwerk_range_compactions_forced_total[10m]) > 0
         for: 15m
         labels: { severity: warning }
         annotations:

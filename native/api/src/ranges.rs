@@ -10,10 +10,11 @@ use crate::limits::{JSON_BODY_BYTES, REQUEST};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, StatusCode};
+use raftwerk_channels::metrics::RangeScrape;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{ChangeRequest, MemberChange};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::RangeChange;
+use raftwerk_wire::ranges::{KeyRange, RangeChange};
 use std::sync::Arc;
 
 /// `GET /v1/ranges`.
@@ -80,6 +81,29 @@ pub fn range_advice(node: &LocalNode) -> Vec<String> {
         let (view, ranges) = (node.view(), node.view().map.ranges.iter());
         ranges.filter_map(|range| view.advice(range)).collect()
     })
+}
+
+/// The node that leads a range; 0 if none was heard lately.
+pub fn leader_of(node: &LocalNode, range: &KeyRange) -> u64 {
+    let is_heard = node.machine.with(|node, now| {
+        let mut reports = node.reports(now).iter();
+        reports.any(|report| report.group == range.group)
+    });
+    let leader = node.peers.group(range.group).leader.borrow().leader;
+    leader.filter(|_| is_heard).unwrap_or(0)
+}
+
+/// The metrics of each range.
+pub fn range_metrics(node: &LocalNode) -> Vec<RangeScrape> {
+    let of = |range: &KeyRange| {
+        let replica = node.peers.group(range.group).replica();
+        RangeScrape {
+            name: range.name.clone(),
+            leader: leader_of(node, range),
+            replica: replica.map(|own| Arc::clone(&own.metrics)),
+        }
+    };
+    node.settings().ranges.ranges.iter().map(of).collect()
 }
 
 /// The gauges about ranges, if there are any.

@@ -2,7 +2,7 @@
 
 use super::etcd::Etcd;
 use super::group::{Group, silent};
-use super::ranges::{Ranges, leaderless_ranges, range_advice, range_gauges};
+use super::ranges::{Ranges, leaderless_ranges, range_advice, range_gauges, range_metrics};
 use super::{Answer, ApiCall, json};
 use crate::limits::{JSON_BODY_BYTES, READY};
 use axum::body::Body;
@@ -99,6 +99,7 @@ pub async fn metrics(
         etcd_version: &etcd.version,
         quota: main.node.quota_bytes,
         gauges,
+        ranges: range_metrics(&main.node),
     }))
 }
 

@@ -10,7 +10,7 @@ mod text;
 
 pub use durations::Durations;
 pub use etcd::CallCounts;
-pub use text::Scrape;
+pub use text::{RangeScrape, Scrape};
 
 use crate::figures::Timer;
 use prometheus_client::metrics::counter::Counter;

@@ -76,11 +76,21 @@ impl Fleet {
 
     /// One of the numbers that a node reports; `None`: it does not answer.
     pub async fn metric(&self, id: u64, name: &str) -> Option<u64> {
+        let series = format!("raftwerk_{name}{{node=\"{id}\"}} ");
+        Some(self.series(id, &series).await?.unwrap())
+    }
+
+    /// The same for a range; `None` also if the node has no such number.
+    pub async fn range_metric(&self, id: u64, range: &str, name: &str) -> Option<u64> {
+        let series = format!("raftwerk_range_{name}{{node=\"{id}\",range=\"{range}\"}} ");
+        self.series(id, &series).await?
+    }
+
+    async fn series(&self, id: u64, start: &str) -> Option<Option<u64>> {
         let answer = self.send(id, Method::GET, "/metrics", &[], "").await.ok()?;
         let text = String::from_utf8(answer.body.to_vec()).unwrap();
-        let start = format!("raftwerk_{name}{{node=\"{id}\"}} ");
-        let line = text.lines().find_map(|line| line.strip_prefix(&start));
-        Some(line.unwrap().parse().unwrap())
+        let line = text.lines().find_map(|line| line.strip_prefix(start));
+        Some(line.map(|number| number.parse().unwrap()))
     }
 
     /// Waits until a node ends by itself; gives the end of what it said.

@@ -4,6 +4,11 @@ use super::*;
 use raftwerk_kv::{Answer, OperationAnswer};
 
 fn render(metrics: &Metrics) -> String {
+    let range = |name: &str, replica| RangeScrape {
+        name: name.to_string(),
+        leader: 2,
+        replica,
+    };
     metrics.render(&Scrape {
         node: 7,
         etcd_version: "3.4.23",
@@ -14,6 +19,10 @@ fn render(metrics: &Metrics) -> String {
             ("backup_age_seconds", "Age", 0),
             ("alarms", "Alarms", 0),
             ("memory_full", "Full", 0),
+        ],
+        ranges: vec![
+            range("here", Some(Default::default())),
+            range("there", None),
         ],
     })
 }
@@ -38,6 +47,9 @@ fn the_text_is_what_prometheus_reads() {
         "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Put\",\
          grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"} 1",
         "raftwerk_term{node=\"7\"} 0",
+        "raftwerk_range_term{node=\"7\",range=\"here\"} 0",
+        "raftwerk_range_reads_total{node=\"7\",range=\"here\"} 0",
+        "raftwerk_range_leader{node=\"7\",range=\"there\"} 2",
         "raftwerk_log_writes_total{node=\"7\"} 5",
         "raftwerk_log_sync_seconds_bucket{node=\"7\",le=\"0.000250\"} 0",
         "raftwerk_log_sync_seconds_bucket{node=\"7\",le=\"0.000500\"} 1",

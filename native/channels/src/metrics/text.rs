@@ -1,11 +1,13 @@
 //! The answer to `GET /metrics`: the names of the metrics, and their text.
 
-use super::{KINDS, Metrics};
+use super::{Gauge, KINDS, Metrics};
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
+use std::sync::Arc;
 
 pub(super) const SYNCS: &str = "Time to write and sync one batch of the log";
 
@@ -19,7 +21,57 @@ pub struct Scrape<'a> {
     pub quota: Option<u64>,
     /// Name, help and value of the gauges that are only worked out now.
     pub gauges: Vec<(&'static str, &'static str, usize)>,
+    /// All ranges of the cluster.
+    pub ranges: Vec<RangeScrape>,
 }
+
+/// What it knows about one range.
+pub struct RangeScrape {
+    /// Its name.
+    pub name: String,
+    /// The node that leads it; 0 if none was heard lately.
+    pub leader: u64,
+    /// The numbers of its replica on this node.
+    pub replica: Option<Arc<Metrics>>,
+}
+
+/// Name and help of a number, and where a replica has it.
+type OfReplica<T> = (&'static str, &'static str, fn(&Metrics) -> &T);
+
+#[rustfmt::skip]
+const GAUGES_OF_A_REPLICA: [OfReplica<Gauge>; 15] = [
+    ("term", "Current term", |all| &all.term),
+    ("role", "0 follower, 1 pre-candidate, 2 candidate, 3 leader", |all| &all.role),
+    ("log_last_index", "Last index in the log", |all| &all.last),
+    ("log_durable_index", "Last index on disk", |all| &all.durable),
+    ("commit_index", "Commit index", |all| &all.commit),
+    ("applied_index", "Applied index", |all| &all.applied),
+    ("store_revision", "Revision of the store", |all| &all.revision),
+    ("store_compacted_revision", "Oldest revision that can be read; 0 is all", |all| &all.compacted),
+    ("store_history_bytes", "Memory of the past revisions, about", |all| &all.history_bytes),
+    ("store_keys", "Keys in the store", |all| &all.keys),
+    ("store_bytes", "Keys and values, with their past versions", |all| &all.bytes),
+    ("open_requests", "Requests that wait for the core", |all| &all.open),
+    ("suspect", "1 while the node is recovering what its log lost", |all| &all.suspect),
+    ("watches", "Open watches of keys", |all| &all.watches),
+    ("snapshot_index", "Last index inside the newest snapshot; 0 is none", |all| &all.snapshot),
+];
+
+/// Each name gets the ending `_total`.
+#[rustfmt::skip]
+const COUNTERS_OF_A_REPLICA: [OfReplica<Counter>; 11] = [
+    ("leader_changes", "Terms whose leader this node has seen", |all| &all.leaders),
+    ("proposals", "Proposals accepted into the log", |all| &all.proposals),
+    ("refused", "Proposals and reads refused", |all| &all.refused),
+    ("damaged", "Appends and writes refused: a command was damaged", |all| &all.damaged),
+    ("reads", "Reads served", |all| &all.reads),
+    ("elections", "Elections and pre-elections started", |all| &all.elections),
+    ("forwarded", "Requests forwarded to the leader", |all| &all.forwarded),
+    ("snapshots_taken", "Snapshots written", |all| &all.taken),
+    ("snapshots_failed", "Snapshots that could not be written", |all| &all.not_taken),
+    ("snapshots_installed", "Snapshots installed from a leader", |all| &all.installed),
+    ("compactions_forced", "Compactions proposed for lack of memory", |all| &all.forced_compactions),
+];
 
 impl Metrics {
     /// The text, in version 0.0.4 of the format of Prometheus.
@@ -35,6 +87,7 @@ impl Metrics {
         }
         self.register_counters(ours);
         ours.register("log_sync_seconds", SYNCS, self.sync_seconds.metric());
+        register_ranges(ours.sub_registry_with_prefix("range"), &scrape.ranges);
         self.register_etcd(&mut registry, scrape, node);
         let mut text = String::new();
         encode_registry(&mut text, &registry).expect("every value can be encoded");
@@ -42,56 +95,29 @@ impl Metrics {
     }
 
     fn register_gauges(&self, registry: &mut Registry) {
+        for (name, help, of) in GAUGES_OF_A_REPLICA {
+            gauge(registry, name, help, of(self).get());
+        }
         #[rustfmt::skip]
         let gauges = [
-            ("term", "Current term", &self.term),
-            ("role", "0 follower, 1 pre-candidate, 2 candidate, 3 leader", &self.role),
             ("leader", "Leader this node believes in; 0 is none", &self.leader),
-            ("log_last_index", "Last index in the log", &self.last),
-            ("log_durable_index", "Last index on disk", &self.durable),
-            ("commit_index", "Commit index", &self.commit),
-            ("applied_index", "Applied index", &self.applied),
-            ("store_revision", "Revision of the store", &self.revision),
-            ("store_compacted_revision", "Oldest revision that can be read; 0 is all", &self.compacted),
-            ("store_history_bytes", "Memory of the past revisions, about", &self.history_bytes),
-            ("store_keys", "Keys in the store", &self.keys),
-            ("store_bytes", "Keys and values, with their past versions", &self.bytes),
             ("learner", "1 while the node is a learner", &self.learner),
-            ("open_requests", "Requests that wait for the core", &self.open),
             ("fenced", "1 when the node has stopped for good", &self.fenced),
-            ("suspect", "1 while the node is recovering what its log lost", &self.suspect),
             ("disk_low", "1 while the disk is full and the reserve is in use", &self.low),
             ("peers_connected", "Peers with an open connection", &self.connected),
             ("members", "Voters and learners of the cluster", &self.members),
             ("observers", "Subscribers of the observe stream", &self.observers),
-            ("watches", "Open watches of keys", &self.watches),
-            ("snapshot_index", "Last index inside the newest snapshot; 0 is none", &self.snapshot),
         ];
         for (name, help, value) in gauges {
             gauge(registry, name, help, value.get());
         }
     }
 
-    /// Each name gets the ending `_total`.
     fn register_counters(&self, registry: &mut Registry) {
-        #[rustfmt::skip]
-        let counters = [
-            ("leader_changes", "Terms whose leader this node has seen", &self.leaders),
-            ("proposals", "Proposals accepted into the log", &self.proposals),
-            ("refused", "Proposals and reads refused", &self.refused),
-            ("damaged", "Appends and writes refused: a command was damaged", &self.damaged),
-            ("reads", "Reads served", &self.reads),
-            ("elections", "Elections and pre-elections started", &self.elections),
-            ("forwarded", "Requests forwarded to the leader", &self.forwarded),
-            ("snapshots_taken", "Snapshots written", &self.taken),
-            ("snapshots_failed", "Snapshots that could not be written", &self.not_taken),
-            ("snapshots_installed", "Snapshots installed from a leader", &self.installed),
-            ("compactions_forced", "Compactions proposed for lack of memory", &self.forced_compactions),
-            ("log_writes", "Writes made durable", &self.writes),
-        ];
-        for (name, help, counter) in counters {
-            registry.register(name, help, counter.clone());
+        for (name, help, of) in COUNTERS_OF_A_REPLICA {
+            registry.register(name, help, of(self).clone());
         }
+        registry.register("log_writes", "Writes made durable", self.writes.clone());
         for (fate, counts) in [
             ("sent", &self.sent),
             ("received", &self.received),
@@ -107,6 +133,27 @@ impl Metrics {
         let series = series.map(|(status, count)| (vec![("status", status.to_string())], count));
         let help = "HTTP requests by status";
         registry.register("http_requests", help, Counts(series.collect()));
+    }
+}
+
+/// The ranges have names of their own, so that a query for `main` does not begin to match them.
+fn register_ranges(registry: &mut Registry, ranges: &[RangeScrape]) {
+    if ranges.is_empty() {
+        return;
+    }
+    let label = |range: &RangeScrape| vec![("range", range.name.clone())];
+    let leaders = ranges.iter().map(|range| (label(range), range.leader));
+    let help = "Node that leads the range; 0 if none was heard lately";
+    registry.register("leader", help, Gauges(leaders.collect()));
+    let series = |value: &dyn Fn(&Metrics) -> u64| {
+        let of = |range: &RangeScrape| Some((label(range), value(range.replica.as_deref()?)));
+        ranges.iter().filter_map(of).collect()
+    };
+    for (name, help, of) in GAUGES_OF_A_REPLICA {
+        registry.register(name, help, Gauges(series(&|all| of(all).get())));
+    }
+    for (name, help, of) in COUNTERS_OF_A_REPLICA {
+        registry.register(name, help, Counts(series(&|all| of(all).get())));
     }
 }
 
@@ -135,6 +182,24 @@ impl EncodeMetric for Counts {
 
     fn metric_type(&self) -> MetricType {
         MetricType::Counter
+    }
+}
+
+/// The series of a gauge with labels.
+#[derive(Debug)]
+struct Gauges(Vec<(Labels, u64)>);
+
+impl EncodeMetric for Gauges {
+    fn encode(&self, mut encoder: MetricEncoder) -> std::fmt::Result {
+        for (labels, value) in &self.0 {
+            let value = i64::try_from(*value).unwrap_or(i64::MAX);
+            encoder.encode_family(labels)?.encode_gauge(&value)?;
+        }
+        Ok(())
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Gauge
     }
 }
 
