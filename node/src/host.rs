@@ -18,6 +18,9 @@ pub struct Options {
     pub group: u32,
     /// How often the leader of a range renews its report.
     pub report_interval: Span,
+    /// It takes part in its range only while its node's map is confirmed: see
+    /// [`Replica::confirm_map`](crate::Replica::confirm_map).
+    pub needs_confirmed_map: bool,
     /// Tickets continue after this one, so that a trace can tell those of two lives apart.
     pub last_ticket: u64,
     /// The store is behind what it held before the last restart.

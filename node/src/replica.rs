@@ -107,6 +107,8 @@ pub struct Replica<C> {
     snapshots: snapshots::SnapshotWork,
     /// When the leader of a range renews its report.
     report_due: Time,
+    /// It pauses from this time on, unless the map is confirmed again.
+    confirmed_until: Time,
     /// The store has not caught up yet with what it held before the last restart.
     starting: bool,
     halted: Option<Halt>,
@@ -144,6 +146,11 @@ impl<C> Replica<C> {
             sent: applying::LastSent::default(),
             snapshots: snapshots::SnapshotWork::default(),
             report_due: Time(0),
+            confirmed_until: if options.needs_confirmed_map {
+                Time(0)
+            } else {
+                Time::NEVER
+            },
             starting: options.starting,
             halted: None,
             #[cfg(feature = "sabotage")]
@@ -156,6 +163,7 @@ impl<C> Replica<C> {
     /// Handles an input.
     pub fn input(&mut self, now: Time, input: Input) {
         match input {
+            Input::Message(_) if self.is_paused(now) => {}
             Input::Message(message) => self.raft.receive(now, message),
             Input::Deadline => self.expire(now),
             Input::Fire(timer) => self.raft.fire(now, timer),

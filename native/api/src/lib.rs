@@ -114,6 +114,7 @@ use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
+use raftwerk_core::Span;
 use raftwerk_net::budget::{ANSWERS, Part};
 use raftwerk_net::grpc::{Head, Messages, Responses};
 use raftwerk_net::listener;
@@ -158,6 +159,7 @@ pub struct Api {
     ranges: Arc<Ranges>,
     sampler: Arc<Sampler>,
     profile: etcd::Profile,
+    election_max: Span,
 }
 
 /// The state of the router.
@@ -256,6 +258,7 @@ impl Api {
         let groups = Arc::new(Groups::new(Arc::clone(&main)));
         let users = Arc::new(Users::new(&main, options.token_seconds));
         Api {
+            election_max: options.election_max,
             etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), &options)),
             console: Arc::new(Console::new(&options)),
             ranges: Arc::new(Ranges::new(&main)),
@@ -285,6 +288,7 @@ impl Api {
             () = self.sampler.keep_figures() => {}
             () = backup::keep_schedule(&self.groups) => {}
             () = memory_alarm::keep(main) => {}
+            () = ranges::keep_map_confirmed(main, self.election_max) => {}
             () = dns::serve(main, dns) => {}
         }
     }

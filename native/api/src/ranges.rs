@@ -1,7 +1,9 @@
 //! `/v1/ranges`: shows and changes the map. The rules are in `raftwerk_wire::ranges`.
 
+mod confirmation;
 mod handle;
 
+pub(crate) use confirmation::keep_map_confirmed;
 pub use handle::Ranges;
 
 use super::local_node::LocalNode;

@@ -141,7 +141,7 @@ pub struct Metrics {
     pub failed: AtomicU64,
     /// Syncs of the log since that sample.
     pub syncs: Timer,
-    /// Reads that a console has caused, and does not want to see.
+    /// Reads that a console does not want to see: its own, and those that confirm the map.
     pub console_reads: Counter,
     /// Terms whose leader this node has seen.
     pub leaders: Counter,

@@ -1,6 +1,6 @@
 //! The settings of the cluster, as one node knows them.
 
-use raftwerk_core::{Entry, EntryBody};
+use raftwerk_core::{Entry, EntryBody, Time};
 use raftwerk_kv::{Command, Request, TRANSACTION_VERSION};
 use raftwerk_node::settings::Settings;
 use std::sync::Arc;
@@ -15,6 +15,8 @@ pub struct LocalSettings {
     revision: AtomicU64,
     /// The newest revision with users enabled that was applied, logged, or named by a peer; 0: none.
     guarded: AtomicU64,
+    /// Until this time, the replicas of ranges may rely on the map.
+    confirmed_until: AtomicU64,
 }
 
 impl LocalSettings {
@@ -41,6 +43,17 @@ impl LocalSettings {
     #[must_use]
     pub fn is_behind(&self) -> bool {
         self.revision.load(SeqCst) < self.guarded.load(SeqCst)
+    }
+
+    /// Until when the replicas of ranges may rely on the map.
+    #[must_use]
+    pub fn confirmed_until(&self) -> Time {
+        Time(self.confirmed_until.load(SeqCst))
+    }
+
+    /// Notes that `main` has confirmed the map.
+    pub fn note_confirmed(&self, until: Time) {
+        self.confirmed_until.store(until.0, SeqCst);
     }
 
     /// Notes that users are enabled at a revision.

@@ -128,6 +128,7 @@ impl EventLoop {
             node: parts.status.node,
             group: parts.group,
             report_interval: Span(RANGE_REPORTS.as_micros() as u64 / 2),
+            needs_confirmed_map: parts.group != 0,
             starting: !parts.applied.complete,
             retention: Some(parts.retention),
             ..Options::server()
@@ -198,6 +199,9 @@ impl EventLoop {
     fn turn(&mut self, batch: Batch) {
         let now = clock::now();
         self.publisher.start_turn(now);
+        let settings = &self.settings;
+        self.replica
+            .confirm_map(settings.confirmed_until(), || settings.get());
         for urgent in batch.urgent {
             self.urgent(now, urgent);
         }

@@ -33,7 +33,8 @@ impl<C> Replica<C> {
             let (index, lease, age) = (self.applied, None, None);
             return self.reply(caller, Reply::Read(Ok(ReadPermit { index, lease, age })));
         }
-        match self.raft.read(now, self.next_ticket(), path) {
+        let asked = self.check_not_paused(now);
+        match asked.and_then(|()| self.raft.read(now, self.next_ticket(), path)) {
             Ok(()) => {
                 let ticket = self.accepted(Accepted::Read, host);
                 self.waiting.push(ticket, caller, Stage::Reading(subject));

@@ -281,6 +281,46 @@ fn only_the_leader_of_a_range_reports_at_once_and_then_after_each_interval() {
 }
 
 #[test]
+fn a_range_serves_and_listens_only_while_a_confirmed_map_has_its_replica() {
+    let mut rig = Rig::leading(Options {
+        group: 1,
+        needs_confirmed_map: true,
+        ..Options::default()
+    });
+    let assert_paused = |rig: &mut Rig| {
+        let (hint, term) = (None, Term(1));
+        let why = Refusal::NotLeader { hint, term };
+        assert_eq!(
+            rig.ask(put()),
+            Some(Reply::Write(WriteOutcome::Refused(why)))
+        );
+        let refused = Reply::Read(Err(ReadRefusal::Refused(why)));
+        assert_eq!(rig.ask(read(Subject::Store)), Some(refused));
+        let (path, subject) = (None, Subject::Store);
+        assert!(is_permitted(&rig.ask(Request::Read { path, subject })));
+        let vote = message(1, Term(9), Body::VoteReply { granted: false });
+        rig.replica.input(rig.now, Input::Message(vote));
+        assert_eq!(rig.replica.raft().view().term(), term);
+    };
+    assert_paused(&mut rig);
+    let until = rig.now + Span::millis(1);
+    rig.replica.confirm_map(until, Arc::default);
+    assert!(is_applied(&rig.ask(put())));
+    rig.now = until;
+    assert_paused(&mut rig);
+
+    let mut recovered = Settings::default();
+    recovered.ranges.ranges = vec![raftwerk_wire::ranges::KeyRange {
+        group: 1,
+        last_replica: 1,
+        ..Default::default()
+    }];
+    let until = rig.now + Span::millis(1);
+    rig.replica.confirm_map(until, || Arc::new(recovered));
+    assert_paused(&mut rig);
+}
+
+#[test]
 fn the_heartbeats_of_a_range_fall_on_the_shared_beat() {
     let mut rig = Rig::leading(Options {
         group: 1,

@@ -28,6 +28,7 @@ impl<C> Replica<C> {
         if !Request::is_intact(&command) {
             return Err(WriteOutcome::Damaged);
         }
+        self.check_not_paused(now).map_err(WriteOutcome::Refused)?;
         let view = self.raft.view();
         let leads = view.role() == Role::Leader;
         // Only writes of clients are refused: messages of peers, and whatever frees space, go on

@@ -1,8 +1,9 @@
 //! A range that has lost its majority, and the new group that replaces it.
 //!
 //! The new group has new replica ids, so a lost node that returns cannot vote in it, and destroys its
-//! replica as soon as it has the map. The group begins in the middle of an import: it serves no client
-//! until a restore has given it keys, and a revision far above the old ones.
+//! replica as soon as it has the map. Until then that replica pauses, as all do without a confirmed map.
+//! The group begins in the middle of an import: it serves no client until a restore has given it keys, and
+//! a revision far above the old ones.
 
 use super::{Action, Decision, KeyRange, RangeMap, RangesView, Replica};
 use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members, NodeId};

@@ -1,6 +1,7 @@
-//! The errors of a range that has lost its majority, or is being recovered.
+//! The errors of a range that has lost its majority, is being recovered, or may have been.
 
 use super::Group;
+use raftwerk_channels::clock;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{KeyRange, MAIN};
@@ -19,19 +20,13 @@ impl Group {
         ApiError::new(ErrorKind::Restoring, why)
     }
 
-    /// Adds the cause and the remedy to the error of a request, if its range has lost its majority.
-    pub(super) fn with_advice(&self, error: ApiError) -> ApiError {
+    /// Adds the cause and the remedy to the error of a request, if its range cannot work.
+    pub fn with_advice(&self, error: ApiError) -> ApiError {
         if self.range.is_none() || error.kind().status() < 500 {
             return error;
         }
-        let advice = self.node.machine.with(|node, now| {
-            node.reports(now);
-            let view = node.view();
-            let range = view.map.group(self.number())?;
-            view.has_lost_majority(range).then(|| view.advice(range))?
-        });
         let mut problem = error.problem().clone();
-        match advice {
+        match self.advice() {
             // Another node may have added it.
             Some(advice) if !problem.detail.contains(&advice) => {
                 problem.detail = format!("{}. The {advice}", problem.detail);
@@ -39,5 +34,22 @@ impl Group {
             }
             _ => error,
         }
+    }
+
+    fn advice(&self) -> Option<String> {
+        let name = &self.range.as_ref()?.name;
+        if clock::now() >= self.node.local_settings.confirmed_until() {
+            return Some(format!(
+                "range {name} pauses on node {}, which has not reached a leader of main lately; see \
+                 `raftwerk status`",
+                self.node.id
+            ));
+        }
+        self.node.machine.with(|node, now| {
+            node.reports(now);
+            let view = node.view();
+            let range = view.map.group(self.number())?;
+            view.has_lost_majority(range).then(|| view.advice(range))?
+        })
     }
 }

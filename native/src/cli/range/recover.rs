@@ -28,11 +28,6 @@ Each surviving replica is first saved to a file. Without --from, the range gets 
 Writes that reached only the lost nodes are gone. The range gets new replicas on nodes that answer. Its
 revisions go on far above the old ones, and clients that watch it have to list their keys again.";
 
-/// Until `main` has caught them up, such nodes run the old group by their old map.
-const RETURNING: &str = "\
-Its lost nodes must stay stopped: started together, they can acknowledge writes that are then discarded. \
-Replace them; or start them afterwards one at a time, each until its /readyz answers 200.";
-
 /// A lost node that gives no answer within this time is silent for this command, too.
 const PROBE: Duration = Duration::from_secs(2);
 
@@ -86,9 +81,7 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         None if survivors.is_empty() => return Err(no_survivor(name)),
         None => "what has survived; writes that reached only the lost nodes are gone".to_string(),
     };
-    complain(&format!(
-        "Range {name} begins again with {source}.\n{RETURNING}"
-    ));
+    complain(&format!("Range {name} begins again with {source}."));
     if !flags.yes {
         confirm("Are its lost nodes gone for good?")?;
     }

@@ -4,6 +4,7 @@ use crate::rig::{Fleet, PROGRAM, problem};
 use axum::http::Method;
 use raftwerk_disk::backup::Reader;
 use raftwerk_wire::ranges::RangesView;
+use rustix::process::Signal;
 use serde_json::Value;
 
 /// The nodes of a range.
@@ -66,8 +67,19 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
     assert_eq!(fleet.run(survivor, "get c").unwrap(), "kept");
     assert!(fleet.write(survivor, "e") > 1_000_000_000);
 
+    // They return together, with their old map, and meet no node that could tell them.
+    let others = Vec::from_iter(fleet.ids().into_iter().filter(|id| !lost.contains(id)));
+    others.iter().for_each(|id| fleet.signal(*id, Signal::STOP));
+    lost.iter().for_each(|id| fleet.restart(*id));
     for node in lost {
-        fleet.restart(*node);
+        let campaigns =
+            async || fleet.range_metric(*node, "low", "elections_total").await > Some(0);
+        crate::rig::wait_for("the old replica campaigns", campaigns).await;
+    }
+    let write = fleet.send(lost[0], Method::PUT, "/v1/kv/e", &[], "").await;
+    assert!(problem(&write.unwrap()).detail.contains("low pauses"));
+    others.iter().for_each(|id| fleet.signal(*id, Signal::CONT));
+    for node in lost {
         let is_new = |view: &RangesView| view.map.named("low").is_some_and(|low| low.lost > 0);
         fleet.until(*node, is_new).await;
         assert_eq!(fleet.run(*node, "get e").unwrap(), "new");
