@@ -155,10 +155,9 @@ pub fn inspect(path: &Path, shown: Option<RangeInclusive<u64>>) -> Result<Inspec
     let behind = behind.filter(|entry| entry.id.index > covered);
     all.newer = entries::newer(behind).map(|newer| newer.to_string());
     all.members = newest(log.main(), snapshot.as_ref(), noted.as_ref());
-    let shown = shown.unwrap_or(RangeInclusive::new(1, 0));
-    let entries = log.main().entries.iter();
-    let entries = entries.filter(|entry| shown.contains(&entry.id.index.0));
-    all.entries = entries.map(EntryView::from).collect();
+    if let Some(shown) = shown {
+        all.show_entries(&log, &shown);
+    }
     Ok(all)
 }
 

@@ -153,6 +153,8 @@ impl Peers {
     ) {
         let (to, lane, last) = (transfer.to, transfer.lane, transfer.meta.last);
         let (group, member, meta) = (transfer.group, transfer.member, transfer.meta.clone());
+        let range = self.settings.get().ranges.group(group).cloned();
+        let of = range.map_or_else(String::new, |range| format!(" of range {}", range.name));
         let link = self.find(to);
         let _turn = match &link {
             Some(link) => Some(link.sending.lock().await),
@@ -163,7 +165,7 @@ impl Peers {
         let damaged = matches!(opened, Err(SourceError::Damaged(_)));
         let ended = match opened {
             Ok(source) => {
-                info!(parent: &self.span, "sends node {to} its snapshot up to {last}");
+                info!(parent: &self.span, "sends node {to} its snapshot{of} up to {last}");
                 self.send_missing(transfer, source, received).await
             }
             Err(SourceError::Gone) => Err("a newer snapshot has replaced it".to_string()),
@@ -172,7 +174,7 @@ impl Peers {
         let outcome = match ended {
             Ok(()) => Streamed::Delivered,
             Err(why) => {
-                warn!(parent: &self.span, "node {to} did not get the snapshot up to {last}: {why}");
+                warn!(parent: &self.span, "node {to} did not get the snapshot{of} up to {last}: {why}");
                 Streamed::Failed
             }
         };

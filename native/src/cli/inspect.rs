@@ -3,7 +3,8 @@
 use super::backup::{BackupFile, Kind};
 use super::output::{Failure, Output};
 use clap::Args;
-use raftwerk_disk::inspect::{self, Inspected, MembersRecord, Shared};
+use raftwerk_disk::inspect::{self, Inspected, MembersRecord, Replica, Shared, Snapshot};
+use raftwerk_wire::ranges::MAIN;
 use serde_json::json;
 use std::fmt::Write;
 use std::ops::RangeInclusive;
@@ -17,6 +18,9 @@ pub struct InspectFlags {
     /// Show these log entries, such as 17..20, 17.. or ..20. Both ends are included.
     #[arg(long, value_name = "FROM..TO", value_parser = range)]
     entries: Option<RangeInclusive<u64>>,
+    /// Show the entries of this range instead of those of main.
+    #[arg(long = "of", value_name = "RANGE", requires = "entries")]
+    range: Option<String>,
     /// Exit with status 1 if anything is damaged, or was written by a newer version.
     #[arg(long)]
     pub check: bool,
@@ -35,7 +39,14 @@ pub fn inspect(flags: &InspectFlags) -> Result<(Output, bool), Failure> {
         return Ok((backup(&BackupFile::open(&flags.dir)?), true));
     }
     let found = inspect::inspect(&flags.dir, flags.entries.clone());
-    let found = found.map_err(|why| Failure::new("unreadable", why))?;
+    let mut found = found.map_err(|why| Failure::new("unreadable", why))?;
+    if let Some(name) = flags.range.as_ref().filter(|name| *name != MAIN) {
+        let mut replicas = found.shared.iter().flat_map(|log| &log.replicas);
+        let replica = replicas.find(|one| one.range.as_ref() == Some(name));
+        let why = format!("this directory has no replica of range {name}");
+        let replica = replica.ok_or_else(|| Failure::new("no_such_range", why))?;
+        found.entries = replica.entries.clone();
+    }
     let output = Output {
         plain: words(&found).into_bytes(),
         json: json!(found),
@@ -136,12 +147,7 @@ fn words(found: &Inspected) -> String {
         .map_or("nobody".to_string(), |node| format!("node {node}"));
     lines.push(format!("term {}, vote for {vote}", found.term));
     lines.push(log(found));
-    for one in &found.snapshots {
-        lines.push(format!(
-            "snapshot {}: up to entry {} of term {}, {} bytes, {} keys, revision {}",
-            one.name, one.last, one.term, one.bytes, one.keys, one.revision
-        ));
-    }
+    lines.extend(found.snapshots.iter().map(snapshot));
     if found.snapshots.is_empty() {
         lines.push("no snapshot".to_string());
     }
@@ -203,21 +209,38 @@ fn shared(log: &Shared) -> Vec<String> {
     let mut lines = vec![format!(
         "shared log, {main} main: {files} files, {bytes} bytes"
     )];
-    for one in &log.replicas {
-        let vote = one.vote.map_or("nobody".to_string(), |id| id.to_string());
-        let snapshot = one.snapshots.first().map_or(0, |newest| newest.last);
-        let group = match &one.range {
-            Some(range) => format!("range {range} (group {})", one.group),
-            None => format!("group {}", one.group),
-        };
-        lines.push(format!(
-            "{group}, replica {}: term {}, vote for {vote}, log up to {}, snapshot up to {snapshot}",
-            one.id, one.term, one.last
-        ));
-        let lost = one.suspect.iter();
-        lines.extend(lost.map(|lost| format!("{group}, suspect: {lost}")));
-    }
+    lines.extend(log.replicas.iter().flat_map(replica));
     lines
+}
+
+fn replica(one: &Replica) -> Vec<String> {
+    let node = |id: u64| match one.nodes.get(&id) {
+        Some(node) => format!("node {node}"),
+        None => format!("replica {id}"),
+    };
+    let vote = one.vote.map_or("nobody".to_string(), node);
+    let mut facts = vec![format!(
+        "term {}, vote for {vote}, log up to {}",
+        one.term, one.last
+    )];
+    facts.extend(one.snapshots.iter().map(snapshot));
+    facts.extend(one.suspect.iter().map(|lost| format!("suspect: {lost}")));
+    // Entries that change the members have these ids.
+    let ids = one.nodes.iter();
+    let ids = Vec::from_iter(ids.map(|(id, node)| format!("node {node} is member {id}")));
+    facts.extend((!ids.is_empty() && !one.entries.is_empty()).then(|| ids.join(", ")));
+    let group = match &one.range {
+        Some(range) => format!("range {range}"),
+        None => format!("group {}", one.group),
+    };
+    Vec::from_iter(facts.iter().map(|fact| format!("{group}: {fact}")))
+}
+
+fn snapshot(one: &Snapshot) -> String {
+    format!(
+        "snapshot {}: up to entry {} of term {}, {} bytes, {} keys, revision {}",
+        one.name, one.last, one.term, one.bytes, one.keys, one.revision
+    )
 }
 
 fn members(record: &MembersRecord) -> String {

@@ -8,7 +8,10 @@ use raftwerk_core::{ClusterId, EntryBody};
 use raftwerk_kv::{Command, Payload, Request};
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::explain::suspicion;
+use raftwerk_wire::view::EntryView;
 use serde::Serialize;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 /// The log that ranges share, as far as it can be read.
@@ -43,6 +46,11 @@ pub struct Replica {
     pub suspect: Option<String>,
     /// Its snapshots, the newest first.
     pub snapshots: Vec<Snapshot>,
+    /// The node of each replica of the range, as far as the maps in this directory have them.
+    pub nodes: BTreeMap<u64, u64>,
+    /// Its entries that were asked for.
+    #[serde(skip)]
+    pub entries: Vec<EntryView>,
 }
 
 impl Inspected {
@@ -67,12 +75,24 @@ impl Inspected {
         }
     }
 
-    /// Names the ranges that these settings know, and that have no name yet.
+    /// Names the ranges that these settings know, and the nodes of their replicas.
     pub(super) fn name_ranges(&mut self, settings: &[u8]) {
         let ranges = Settings::read(0, settings).ranges;
         for replica in self.shared.iter_mut().flat_map(|log| &mut log.replicas) {
             if let Some(range) = ranges.group(replica.group) {
                 replica.range.get_or_insert_with(|| range.name.clone());
+                let nodes = range.replicas.iter().map(|one| (one.id, one.node));
+                replica.nodes.extend(nodes);
+            }
+        }
+    }
+
+    /// Adds these entries of `main` and of each range.
+    pub(super) fn show_entries(&mut self, log: &LogContent, shown: &RangeInclusive<u64>) {
+        self.entries = entries(log.main(), shown);
+        for replica in self.shared.iter_mut().flat_map(|log| &mut log.replicas) {
+            if let Some(state) = log.groups.get(&replica.group) {
+                replica.entries = entries(state, shown);
             }
         }
     }
@@ -118,6 +138,14 @@ impl Inspected {
             last: state.end().0,
             suspect: state.suspicion.map(suspicion),
             snapshots,
+            nodes: BTreeMap::new(),
+            entries: Vec::new(),
         })
     }
+}
+
+fn entries(log: &State, shown: &RangeInclusive<u64>) -> Vec<EntryView> {
+    let all = log.entries.iter();
+    let wanted = all.filter(|entry| shown.contains(&entry.id.index.0));
+    wanted.map(EntryView::from).collect()
 }

@@ -107,8 +107,8 @@ impl EventLoop {
     pub(super) fn note_losses(&mut self) {
         let broken = self.replica.raft().view().broken();
         if broken != self.broken {
-            for NodeId(id) in broken.iter().filter(|id| !self.broken.contains(id)) {
-                warn!("node {id}: {BROKEN}");
+            for id in broken.iter().filter(|id| !self.broken.contains(id)) {
+                warn!("node {}: {BROKEN}", self.peers.node_of(self.group, *id));
             }
             self.broken = broken;
         }

@@ -96,10 +96,8 @@ impl Line {
     }
 
     fn text(&self) -> String {
-        let speaker = match (self.speaker.node, &self.speaker.range, self.speaker.replica) {
-            (Some(node), Some(range), Some(id)) => {
-                format!("node {node}, replica {id} of {range}: ")
-            }
+        let speaker = match (self.speaker.node, &self.speaker.range) {
+            (Some(node), Some(range)) => format!("node {node}, range {range}: "),
             (Some(0), ..) => "new node: ".to_string(),
             (Some(node), ..) => format!("node {node}: "),
             (None, ..) => String::new(),

@@ -50,7 +50,7 @@ fn a_line_says_who_speaks_at_every_level() {
     let all = [
         "node 1: leads",
         "new node: WARNING: waits",
-        "node 2, replica 7 of users: ERROR: fails",
+        "node 2, range users: ERROR: fails",
     ];
     let levels = [LogLevel::Info, LogLevel::Warn, LogLevel::Error];
     for (skipped, level) in levels.into_iter().enumerate() {
@@ -64,7 +64,7 @@ fn a_text_from_outside_forges_no_line() {
     let text = "a\nnode 2: \"b\"\r\u{1b}[2K";
     let speak = |_: &Output| info!(parent: &replica(1, "x\ny", 3), "{text}");
     let lines = logged(LogLevel::Info, LogFormat::Text, speak);
-    let expected = r#"node 1, replica 3 of x\ny: a\nnode 2: "b"\r\u{1b}[2K"#;
+    let expected = r#"node 1, range x\ny: a\nnode 2: "b"\r\u{1b}[2K"#;
     assert_eq!(without_times(&lines), [expected]);
 
     let lines = logged(LogLevel::Info, LogFormat::Json, speak);
