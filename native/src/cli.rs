@@ -157,7 +157,7 @@ enum Verb {
     /// Turn the last data directory that is left into a new cluster of one node.
     #[command(after_help = recover::HELP)]
     Recover(recover::RecoverFlags),
-    /// Transfer leadership to another voter.
+    /// Transfer the leadership of main, or of --range, to another voter.
     Transfer {
         /// The new leader [default: the voter that has most of the log].
         to: Option<u64>,

@@ -76,6 +76,9 @@ pub struct KeyRange {
     pub last_replica: u64,
     /// The replica that should lead; 0: any.
     pub preferred: u64,
+    /// An operator has chosen that replica, so the lead is not moved just to spread the load.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub leader_pinned: bool,
     /// The generation at which the move in progress was decided; 0: there is none.
     pub moving: u64,
     /// An operator has moved it, so it is not moved just to spread the load.

@@ -144,7 +144,7 @@ async fn perform(
         }
         Operation::Transfer(to) => {
             check_root()?;
-            json(members::hand_over(main, origin, to).await?).await
+            json(members::hand_over(group, origin, to).await?).await
         }
     }
 }

@@ -14,8 +14,9 @@ pub use words::objection;
 
 use super::forwarding::Operation;
 use super::group::{Attempt, Group, Kind, Origin, Served, TimeLimits, ordered};
+use super::groups::Groups;
 use super::older_versions::or_relay;
-use super::ranges::check_removal;
+use super::ranges::{Ranges, check_removal, successor};
 use super::{Answer, ApiCall, body, json, stamped};
 use crate::limits::MAX_NODE_ID;
 use crate::limits::{HEALTH, JSON_BODY_BYTES};
@@ -100,7 +101,11 @@ fn respond<T: Serialize>(done: Served<T>) -> Response<Body> {
 }
 
 /// `POST /v1/cluster/transfer`: with `{"to":2}`, or with `{}` to let the leader choose.
-pub async fn transfer(State(main): State<Arc<Group>>, request: Request<Body>) -> Answer {
+pub async fn transfer(
+    State(groups): State<Arc<Groups>>,
+    State(ranges): State<Arc<Ranges>>,
+    request: Request<Body>,
+) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let text: &[u8] = if call.body.is_empty() {
         b"{}"
@@ -111,27 +116,42 @@ pub async fn transfer(State(main): State<Arc<Group>>, request: Request<Body>) ->
         let detail = format!(r#"this is not a transfer: {error}. Example: {{"to":2}}"#);
         ApiError::new(ErrorKind::BadTransfer, detail)
     })?;
-    let transfer = || async { hand_over(&main, call.origin(), to).await.map(respond) };
-    or_relay(&main, &call, transfer).await
+    let group = groups.route(&call, Vec::new).await?;
+    // An older leader would ignore the range in a relayed request, and transfer `main`.
+    if group.range.is_some() {
+        return ranges
+            .transfer(&group, call.origin(), to)
+            .await
+            .map(respond);
+    }
+    let transfer = || async { hand_over(&group, call.origin(), to).await.map(respond) };
+    or_relay(&group, &call, transfer).await
 }
 
-/// Returns the new leader, with the term in which the old one was asked.
+/// Returns the new leader, with the term in which the old one was asked. Both `to` and that leader are nodes.
 pub async fn hand_over(
-    main: &Group,
+    group: &Group,
     origin: Origin<'_>,
     to: Option<u64>,
 ) -> Result<Served<Transferred>, ApiError> {
-    check_transfer(main, to).await?;
+    let member = if group.range.is_some() {
+        to.map(|node| successor(group, node)).transpose()?
+    } else {
+        check_transfer(group, to).await?;
+        to
+    };
     let here = |limits| async move {
-        let ended = ordered(main.administer(AdminRequest::Transfer(to), limits).await?)?;
-        match ended.outcome {
-            Outcome::HandedOver(to) => Ok(served(main, ended.term, Transferred { leader: to.0 })),
-            outcome => Err(words::not_transferred(outcome).into()),
-        }
+        let what = AdminRequest::Transfer(member);
+        let ended = ordered(group.administer(what, limits).await?)?;
+        let Outcome::HandedOver(to) = ended.outcome else {
+            return Err(words::not_transferred(ended.outcome).into());
+        };
+        let leader = group.node.peers.node_of(group.number(), to);
+        Ok(served(group, ended.term, Transferred { leader }))
     };
     let operation = Operation::Transfer(to);
-    let there = |leader| main.ask_at(leader, origin, Kind::Change, &operation);
-    main.retry(origin, Kind::Change, here, there).await
+    let there = |leader| group.ask_at(leader, origin, Kind::Change, &operation);
+    group.retry(origin, Kind::Change, here, there).await
 }
 
 /// Returns the members after the change, with its term.

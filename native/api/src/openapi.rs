@@ -180,6 +180,12 @@ const RANGE: Parameter = (
     Name,
     "The range that serves this as a whole store; without it, the keys choose the range",
 );
+const LED: Parameter = (
+    "Raftwerk-Range",
+    "header",
+    Name,
+    "The range whose leader changes; without it, that of main",
+);
 const FORCE: Parameter = (
     "force",
     "query",
@@ -337,7 +343,7 @@ const OPERATIONS: &[Operation] = &[
     ("get", "/v1/cluster/members", "List the members", &[], None, 200, Some(Type("MemberList"))),
     ("post", "/v1/cluster/members", "Change the members", &[], Some(Type("MemberChange")), 200, Some(Type("MemberList"))),
     ("delete", "/v1/cluster/members/{id}", "Remove a member", &[MEMBER, FORCE], None, 200, Some(Type("MemberList"))),
-    ("post", "/v1/cluster/transfer", "Transfer leadership", &[], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
+    ("post", "/v1/cluster/transfer", "Transfer leadership", &[LED], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
     ("get", "/v1/ranges", "Show the ranges, their leaders, and the last decisions", &[], None, 200, Some(Type("RangesView"))),
     ("post", "/v1/ranges", "Add or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
     ("get", "/v1/past", "The last minutes of the cluster", PAST, None, 200, Some(Type("ClusterPast"))),

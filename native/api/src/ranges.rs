@@ -2,9 +2,11 @@
 
 mod confirmation;
 mod handle;
+mod transfer;
 
 pub(crate) use confirmation::keep_map_confirmed;
 pub use handle::Ranges;
+pub(crate) use transfer::successor;
 
 use super::local_node::LocalNode;
 use super::{Answer, ApiCall, body, json};

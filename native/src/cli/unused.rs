@@ -13,18 +13,17 @@ use std::path::Path;
 
 /// The commands that work on the store that `--range` names.
 #[rustfmt::skip]
-const OF_A_STORE: [&str; 12] = [
-    "backup", "bench", "del", "elect", "get", "lease", "list", "lock", "put", "restore", "txn", "watch",
+const OF_A_STORE: [&str; 13] = [
+    "backup", "bench", "del", "elect", "get", "lease", "list", "lock", "put", "restore", "transfer", "txn", "watch",
 ];
 
 /// The commands that are about `main`, which may be said.
-const OF_MAIN: [&str; 4] = ["member", "register", "status", "transfer"];
+const OF_MAIN: [&str; 3] = ["member", "register", "status"];
 
 /// Why a command does not take the name of a range; `None`: it does.
 fn without_range(verb: &str) -> Option<&'static str> {
     match verb {
         _ if OF_A_STORE.contains(&verb) => None,
-        "transfer" => Some("it moves the lead of main; the cluster places the leaders of ranges"),
         "register" => Some("DNS reads its records only from main"),
         "access" => Some("users and their rights hold in all ranges"),
         _ => Some("it is about the whole cluster; `raftwerk range list` shows each range"),

@@ -41,6 +41,8 @@ pub enum Action {
         group: u32,
         /// The replica.
         replica: u64,
+        /// An operator has chosen it.
+        pinned: bool,
     },
     /// Replaces the label of a node.
     Label(NodeLabel),
@@ -109,7 +111,14 @@ impl RangeMap {
                     replica.arriving = false;
                 }
             }
-            Action::Prefer { group, replica } => self.range_mut(group).preferred = replica,
+            Action::Prefer {
+                group,
+                replica,
+                pinned,
+            } => {
+                let range = self.range_mut(group);
+                (range.preferred, range.leader_pinned) = (replica, pinned);
+            }
             Action::Label(ref label) => {
                 self.labels.retain(|old| old.node != label.node);
                 if !label.serves() || label.full || !label.zone.is_empty() {

@@ -83,6 +83,27 @@ impl RangesView {
     }
 }
 
+impl KeyRange {
+    /// The decision that keeps the lead on a node to which an operator has transferred it, unless the map
+    /// has that already. If the operator has named the node, the lead is `pinned` there.
+    #[must_use]
+    pub fn keep_lead_on(&self, node: u64, pinned: bool) -> Option<Decision> {
+        let (group, replica) = (self.group, self.on(node)?.id);
+        if (self.preferred, self.leader_pinned) == (replica, pinned) {
+            return None;
+        }
+        Action::Prefer {
+            group,
+            replica,
+            pinned,
+        }
+        .because(format!(
+            "Node {node} becomes the leader of {}: an operator asked for it.",
+            self.name
+        ))
+    }
+}
+
 impl<'a> Placement<'a> {
     pub fn new(view: &'a RangesView) -> Placement<'a> {
         let hosts = view.nodes.iter().map(|node| Host {
@@ -230,6 +251,9 @@ impl<'a> Placement<'a> {
     }
 
     fn spread_leaders(&self, range: &KeyRange) -> Option<Decision> {
+        if range.leader_pinned && range.node_of(range.preferred).is_some() {
+            return None;
+        }
         let from = self.host(self.leader(range)?)?;
         let able = self
             .holders(range)
@@ -238,7 +262,8 @@ impl<'a> Placement<'a> {
             .min_by_key(|host| host.leads)
             .filter(|to| from.leads >= to.leads + 2)?;
         let (group, replica) = (range.group, range.on(to.label.node)?.id);
-        Action::Prefer { group, replica }.because(format!(
+        let pinned = false;
+        Action::Prefer { group, replica, pinned }.because(format!(
             "Node {0} becomes the leader of {1}: node {2} leads {3} ranges, while node {0} leads {4}.",
             to.label.node, range.name, from.label.node, from.leads, to.leads
         ))

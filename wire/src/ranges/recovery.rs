@@ -51,6 +51,7 @@ impl KeyRange {
             recoveries: self.recoveries + 1,
             last_replica: founders,
             preferred: 0,
+            leader_pinned: false,
             moving: 0,
             pinned: false,
             ..self.clone()

@@ -66,6 +66,22 @@ fn settle(view: &mut RangesView) {
 }
 
 #[test]
+fn a_lead_stays_only_on_a_node_that_an_operator_has_named() {
+    for (pinned, kept) in [(true, 3), (false, 1)] {
+        let mut view = cluster(3);
+        for (at, (from, to)) in [("a", "b"), ("b", "c"), ("c", "d")].into_iter().enumerate() {
+            add(&mut view, from, to);
+            if let Some(decision) = view.map.ranges[at].keep_lead_on(2, pinned) {
+                view.map.apply(&decision);
+            }
+        }
+        settle(&mut view);
+        let stays = |range: &&KeyRange| range.node_of(range.preferred) == Some(2);
+        assert_eq!(view.map.ranges.iter().filter(stays).count(), kept);
+    }
+}
+
+#[test]
 fn the_last_replica_of_a_leaving_node_goes_to_a_drained_one() {
     let mut view = cluster(2);
     ask(&mut view, &RangeChange::Drain { node: 1 });
@@ -139,7 +155,7 @@ fn leaders_are_spread_over_the_nodes() {
     for _ in 0..10 {
         let Some(decision) = view.place() else { break };
         view.map.apply(&decision);
-        if let Action::Prefer { group, replica } = decision.action {
+        if let Action::Prefer { group, replica, .. } = decision.action {
             let at = group as usize - 1;
             let mut replicas = view.map.ranges[at].replicas.iter();
             let node = replicas.find(|one| one.id == replica).unwrap().node;

@@ -7,7 +7,9 @@ use super::snapshot::{CHECKSUM, Snapshot};
 use super::{Call, responses};
 use crate::backup;
 use crate::etcd::errors::refused;
+use crate::group::Origin;
 use crate::members::transfer_to;
+use crate::ranges::Ranges;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use prost::Message;
 use raftwerk_kv::{Change, Store, StoreError};
@@ -215,9 +217,15 @@ pub async fn move_leader(
     call: Call,
     request: pb::MoveLeaderRequest,
 ) -> Result<pb::MoveLeaderResponse, Status> {
-    // Its client has seen the leader of the range, but this would move that of `main`.
     if call.names_range() {
-        return Err(FailedPrecondition.says("the leaders of ranges are placed by the cluster"));
+        let groups = &call.etcd.groups;
+        let (range, to) = (
+            groups.named(&call.head.range, false).await?,
+            request.target_id,
+        );
+        let ranges = Ranges::new(&groups.main);
+        ranges.transfer(&range, Origin::NODE, Some(to)).await?;
+        return Ok(pb::MoveLeaderResponse::default());
     }
     let (status, target) = (call.group.status().await?, request.target_id);
     if status.leader != Some(status.node) {

@@ -66,7 +66,12 @@ async fn no_route_takes_what_belongs_to_another() {
     assert_eq!(put.await.expect("answers").status, 400);
     let path = "/ranges/users/v3/maintenance/transfer-leadership";
     let moved = rig.send(1, Method::POST, path, &[], br#"{"targetID":1}"#);
-    assert_eq!(moved.await.expect("answers").status, 400);
+    let moved = moved.await.expect("answers");
+    let why = String::from_utf8_lossy(&moved.body);
+    assert!(
+        moved.status.is_client_error() && why.contains("no range"),
+        "{why}"
+    );
     for (method, path, body) in [
         (Method::POST, "/v1/sessions", "{}"),
         (Method::GET, "/readyz?verbose", ""),

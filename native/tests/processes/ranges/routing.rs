@@ -4,6 +4,7 @@ use crate::ranges::outsider;
 use crate::rig::{Fleet, problem};
 use axum::http::Method;
 use raftwerk_wire::client::{ListPage, ReadMode};
+use raftwerk_wire::ranges::RangesView;
 use std::io::{BufRead, BufReader};
 
 #[tokio::test]
@@ -102,6 +103,36 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
         .unwrap();
     assert!(restored.starts_with("wrote 1 of 8 keys"), "{restored}");
     assert_eq!(fleet.run(1, "get x").unwrap(), "hidden");
+}
+
+#[tokio::test]
+async fn any_node_transfers_the_lead_of_a_range_and_placement_leaves_it_there() {
+    let (fleet, view) = Fleet::partitioned().await;
+    let (asked, low) = (outsider(&view, "low"), view.map.named("low").unwrap());
+    let refused = fleet.run(asked, &format!("transfer {asked} --range low"));
+    assert!(refused.unwrap_err().contains("has no replica"));
+    let mut others = low.replicas.iter().filter(|one| one.id != low.preferred);
+    for over_etcd in [false, true] {
+        let to = others.next().unwrap();
+        let line = format!("transfer {} --range low", to.node);
+        let path = "/ranges/low/v3/maintenance/transfer-leadership";
+        let body = format!(r#"{{"targetID":{}}}"#, to.node);
+        let is_transferred = async || match over_etcd {
+            false => fleet.run(asked, &line) == Ok(format!("node {} leads\n", to.node)),
+            true => {
+                let answer = fleet.send(asked, Method::POST, path, &[], &body).await;
+                answer.is_ok_and(|answer| answer.status == 200)
+            }
+        };
+        crate::rig::wait_for("the lead is transferred", is_transferred).await;
+        let is_kept = |view: &RangesView| {
+            let (low, report) = (view.map.named("low").unwrap(), view.report(low.group));
+            low.leader_pinned
+                && low.preferred == to.id
+                && report.is_some_and(|it| it.replica == to.id)
+        };
+        fleet.until(asked, is_kept).await;
+    }
 }
 
 #[tokio::test]

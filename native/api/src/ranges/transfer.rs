@@ -1,0 +1,57 @@
+//! Transfers the lead of a range for an operator. Placement would undo that, so the map is changed, too.
+
+use super::Ranges;
+use crate::group::{Group, Origin, Served};
+use crate::members::hand_over;
+use raftwerk_net::problem::ApiError;
+use raftwerk_node::node::Ending;
+use raftwerk_wire::client::Transferred;
+use raftwerk_wire::problem::ErrorKind;
+
+/// How often the map is proposed while other changes come between.
+const ATTEMPTS: usize = 8;
+
+impl Ranges {
+    /// Makes the node `to` the leader of a range, or any other node if none is named.
+    pub(crate) async fn transfer(
+        &self,
+        group: &Group,
+        origin: Origin<'_>,
+        to: Option<u64>,
+    ) -> Result<Served<Transferred>, ApiError> {
+        let done = hand_over(group, origin, to).await?;
+        let leader = done.result.leader;
+        for _ in 0..ATTEMPTS {
+            let mut map = self.node.settings().ranges.clone();
+            let range = map.group(group.number());
+            let Some(decision) = range.and_then(|range| range.keep_lead_on(leader, to.is_some()))
+            else {
+                return Ok(done);
+            };
+            map.apply(&decision);
+            match self.propose(&map).await {
+                Ok(Ending::Done) => return Ok(done),
+                Ok(_) => {}
+                Err(_) => break,
+            }
+        }
+        let why = format!(
+            "node {leader} leads now, but the map may not say so, and then the lead returns. Try again"
+        );
+        Err(ApiError::new(ErrorKind::OutcomeUnknown, why))
+    }
+}
+
+/// The replica of a range on a node that is to lead it.
+pub fn successor(group: &Group, node: u64) -> Result<u64, ApiError> {
+    let settings = group.node.settings();
+    let range = settings.ranges.group(group.number());
+    let replica = range.and_then(|range| range.serving_on(node));
+    replica.map(|replica| replica.id).ok_or_else(|| {
+        let why = format!(
+            "node {node} has no replica of this range, or one that is moving. The leader has not \
+             changed; see `raftwerk range list`"
+        );
+        ApiError::new(ErrorKind::Inapplicable, why)
+    })
+}
