@@ -29,7 +29,7 @@ pub use remote::{Remote, change};
 pub use run::Run;
 pub use script::{LESSONS, lesson_named};
 pub use source::Source;
-pub use words::sentence;
+pub use words::{sentence, with_names};
 
 use crate::action::{Action, Selection};
 use crate::lessons::words::{Words, translate};

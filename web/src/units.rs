@@ -1,5 +1,7 @@
 //! Numbers and sizes, as the pages of Live write them.
 
+pub use raftwerk_wire::figures::size;
+
 /// Stands where nothing is known.
 pub const DASH: &str = "\u{2013}";
 
@@ -17,17 +19,6 @@ pub fn grouped(count: u64) -> String {
 pub fn counted(count: u64, thing: &str) -> String {
     let ending = if count == 1 { "" } else { "s" };
     format!("{} {thing}{ending}", grouped(count))
-}
-
-/// A size with two or three digits.
-#[must_use]
-pub fn size(bytes: u64) -> String {
-    let power = (bytes.max(1).ilog2() / 10).min(4);
-    let unit = ["B", "KiB", "MiB", "GiB", "TiB"][power as usize];
-    match bytes.saturating_mul(10) >> (10 * power) {
-        tenths if tenths < 100 && power > 0 => format!("{}.{} {unit}", tenths / 10, tenths % 10),
-        tenths => format!("{} {unit}", tenths / 10),
-    }
 }
 
 /// Names in a sentence: "S1", "S1 and S2", "S1, S2 and S3".

@@ -1,6 +1,10 @@
 //! `GET /v1/figures`: what a console shows of a cluster beside the state of Raft. Every list has a
 //! limit, so the answer does not grow with the rate of requests or with the data.
 
+mod advice;
+
+pub use advice::size;
+
 use serde::{Deserialize, Serialize};
 
 /// How many seconds the nodes keep.
@@ -106,6 +110,14 @@ pub struct RangeFigures {
     pub writes: u64,
     /// Reads a second, in the same way.
     pub reads: u64,
+    /// What an operator should know about it; empty if nothing.
+    pub trouble: String,
+    /// What to do about that.
+    pub remedy: String,
+    /// The trouble is that it serves no client.
+    pub stopped: bool,
+    /// The trouble is only that it takes more than its share of the writes.
+    pub hot: bool,
 }
 
 /// One lease.

@@ -11,7 +11,7 @@ pub use part::{Part, described, part};
 pub(super) use sampler::{Sampler, is_request_of_client, keep_copy};
 
 use super::checks::Need;
-use super::ranges::leaderless_ranges;
+use super::ranges::leader_of;
 use super::{Answer, ApiCall, json, older_versions};
 use crate::limits::{FIGURES_ANSWERS, FIGURES_BYTES, FIGURES_WAIT, JSON_BODY_BYTES};
 use crate::login::{Credentials, Logins};
@@ -21,6 +21,7 @@ use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
 use futures_util::future::{join, join_all};
 use raftwerk_channels::figures::{GroupSample, Sample, by_second, groups, seconds, total};
 use raftwerk_channels::past::End;
+use raftwerk_disk::limits::SNAPSHOT_BYTES;
 use raftwerk_net::client::Limits;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
@@ -87,6 +88,8 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
     samples.retain(|sample| sample.at < end);
     let mut samples = by_second(samples);
     figures.ranges = sampler.range_figures(&settings, &samples);
+    let view = sampler.node.machine.with(|node, _| node.view().clone());
+    figures.advise(&view, SNAPSHOT_BYTES);
     let samples = samples.split_off(&end.saturating_sub(wanted));
     figures.seconds = seconds(&samples, figures.nodes.iter().any(|node| node.older));
     Ok(json(StatusCode::OK, &figures))
@@ -220,17 +223,11 @@ impl Sampler {
             leader: self.groups.main.leader.borrow().leader.unwrap_or(0),
             ..measured(0)
         };
-        let silent = leaderless_ranges(&self.node);
-        let ranges = settings.ranges.ranges.iter().map(|range| {
-            let leader = self.node.peers.group(range.group).leader.borrow().leader;
-            RangeFigures {
-                name: range.name.clone(),
-                interval: (range.from.clone(), range.to.clone()),
-                leader: leader
-                    .filter(|_| !silent.contains(&range.name))
-                    .unwrap_or(0),
-                ..measured(range.group)
-            }
+        let ranges = settings.ranges.ranges.iter().map(|range| RangeFigures {
+            name: range.name.clone(),
+            interval: (range.from.clone(), range.to.clone()),
+            leader: leader_of(&self.node, range),
+            ..measured(range.group)
         });
         [main].into_iter().chain(ranges).collect()
     }

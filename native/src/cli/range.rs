@@ -1,5 +1,6 @@
 //! `range` and `drain`: the ranges of keys, and the nodes that hold them.
 
+mod list;
 mod recover;
 
 use super::ClientFlags;
@@ -9,6 +10,7 @@ use axum::http::Method;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use raftwerk_server::options::placement::{bounds, name};
+use raftwerk_wire::figures::RangeFigures;
 use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, REPLICAS, RangeChange, RangesView};
 use serde_json::json;
 use std::process::ExitCode;
@@ -19,7 +21,7 @@ const PATH: &str = "/v1/ranges";
 /// What `range` can do.
 #[derive(Debug, Subcommand)]
 pub enum What {
-    /// List the ranges with their nodes; + is arriving, - is leaving.
+    /// List the ranges with their nodes (+ is arriving, - is leaving), sizes and rates, and advise splits.
     List {
         #[command(flatten)]
         reach: ClientFlags,
@@ -66,9 +68,7 @@ pub struct DrainFlags {
 /// `range`.
 pub fn run(what: What) -> ExitCode {
     match what {
-        What::List { reach } => super::ask(&reach, Kind::Question, async |to| {
-            Ok(table(&look(to).await?))
-        }),
+        What::List { reach } => super::ask(&reach, Kind::Question, list::list),
         What::Add {
             name,
             bounds: (from, to),
@@ -130,7 +130,7 @@ fn change(reach: &ClientFlags, change: &RangeChange) -> ExitCode {
                 view = next;
             }
         }
-        Ok(table(&view))
+        Ok(table(&view, &[]))
     })
 }
 
@@ -171,9 +171,9 @@ fn is_done(view: &RangesView, change: &RangeChange) -> bool {
     }
 }
 
-fn table(view: &RangesView) -> Output {
+fn table(view: &RangesView, measured: &[RangeFigures]) -> Output {
     let ranges = &view.map.ranges;
-    let lines = ranges.iter().map(|range| line(view, range));
+    let lines = ranges.iter().map(|range| line(view, range, measured));
     let note = match ranges
         .iter()
         .filter(|range| range.replicas.len() < REPLICAS)
@@ -194,7 +194,7 @@ fn table(view: &RangesView) -> Output {
     }
 }
 
-fn line(view: &RangesView, range: &KeyRange) -> String {
+fn line(view: &RangesView, range: &KeyRange, measured: &[RangeFigures]) -> String {
     let nodes = range.replicas.iter().map(|replica| match replica.node {
         node if replica.arriving => format!("+{node}"),
         node if replica.leaving => format!("-{node}"),
@@ -211,8 +211,10 @@ fn line(view: &RangesView, range: &KeyRange) -> String {
         nodes.collect::<Vec<_>>().join(","),
         state.unwrap_or("no leader".into()),
     );
+    let figures = measured.iter().find(|figures| figures.name == range.name);
+    let load = figures.map(list::load).unwrap_or_default();
     format!(
-        "{}\t{}..{}\tnodes {nodes}\t{state}\n",
+        "{}\t{}..{}\tnodes {nodes}\t{state}{load}\n",
         range.name,
         range.from.escape_debug(),
         range.to.escape_debug()

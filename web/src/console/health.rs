@@ -2,10 +2,11 @@
 
 use crate::action::Action;
 use crate::panel::{coarse, span};
+use crate::ranges::with_names;
 use crate::units::{counted, grouped, nodes, size};
 use raftwerk_core::trace::Role;
 use raftwerk_sim::Intervention;
-use raftwerk_wire::figures::Figures;
+use raftwerk_wire::figures::{Figures, RangeFigures};
 use raftwerk_wire::view::{ClusterView, NodeCard, NodeCondition, NodeView};
 use yew::prelude::*;
 
@@ -278,17 +279,13 @@ fn of_figures(figures: &Figures) -> Vec<Finding> {
             remedy,
         ));
     }
-    for range in figures
-        .ranges
-        .iter()
-        .skip(1)
-        .filter(|range| range.leader == 0)
-    {
-        let what = format!("Range {} has no leader.", range.name);
+    // A hot range is not ill; the screen of ranges names it.
+    let is_ill = |range: &&RangeFigures| !range.trouble.is_empty() && !range.hot;
+    for range in figures.ranges.iter().filter(is_ill) {
         all.push(finding(
-            true,
-            what,
-            "Start the nodes that hold its replicas; Ranges shows them.",
+            range.stopped,
+            with_names(&range.trouble),
+            &range.remedy,
         ));
     }
     for node in &figures.nodes {
@@ -303,31 +300,6 @@ fn of_figures(figures: &Figures) -> Vec<Finding> {
             );
             all.push(finding(false, what, "Free some space on it."));
         }
-    }
-    let quota = figures
-        .nodes
-        .iter()
-        .map(|node| node.quota)
-        .filter(|quota| *quota > 0)
-        .min();
-    let largest = figures
-        .ranges
-        .iter()
-        .map(|range| range.bytes)
-        .max()
-        .unwrap_or(0);
-    if let Some(quota) = quota.filter(|quota| largest > quota / 10 * 9 && figures.alarms.is_empty())
-    {
-        let what = format!(
-            "The store has {} of its quota of {}.",
-            size(largest),
-            size(quota)
-        );
-        all.push(finding(
-            false,
-            what,
-            "Delete keys and run etcdctl compaction, or raise --quota-bytes.",
-        ));
     }
     let recent = || figures.seconds.iter().rev().take(RECENT);
     let failed: u64 = recent()
@@ -420,7 +392,6 @@ mod tests {
     use super::*;
     use NodeCondition::{Crashed, Unknown, Up};
     use raftwerk_core::trace::Pace;
-    use raftwerk_wire::figures::{NodeFigures, RangeFigures};
     use raftwerk_wire::view::PeerView;
 
     /// S1 has led last.
@@ -532,24 +503,25 @@ mod tests {
 
     #[test]
     fn measurements_count_too() {
-        let range = |name: &str, leader, bytes| RangeFigures {
-            name: name.to_string(),
-            leader,
-            bytes,
-            ..RangeFigures::default()
-        };
-        let mut figures = Figures {
-            ranges: vec![range("main", 1, 950)],
-            nodes: vec![NodeFigures::default()],
-            ..Figures::default()
-        };
         let view = cluster(&[Up, Up, Up]);
-        assert_eq!(first(&view, Some(&figures)), None);
-        figures.nodes[0].quota = 1_000;
-        let nearly = "The store has 950 B of its quota of 1000 B.".to_string();
-        assert_eq!(first(&view, Some(&figures)), Some((false, nearly)));
-        figures.ranges.push(range("users", 0, 0));
-        let leaderless = "Range users has no leader.".to_string();
-        assert_eq!(first(&view, Some(&figures)), Some((true, leaderless)));
+        for (stopped, hot, is_grave) in [
+            (true, false, Some(true)),
+            (false, false, Some(false)),
+            (false, true, None),
+        ] {
+            let range = RangeFigures {
+                trouble: "It lacks node 2.".to_string(),
+                remedy: "Start it.".to_string(),
+                stopped,
+                hot,
+                ..RangeFigures::default()
+            };
+            let figures = Figures {
+                ranges: vec![RangeFigures::default(), range],
+                ..Figures::default()
+            };
+            let expected = is_grave.map(|grave| (grave, "It lacks S2.".to_string()));
+            assert_eq!(first(&view, Some(&figures)), expected);
+        }
     }
 }

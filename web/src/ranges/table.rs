@@ -1,7 +1,7 @@
 //! Which node holds which range, and how much is in it. It says in words all that the ring shows.
 
 use super::ring::shortened;
-use super::{Board, Owner, Part, Portion, name_of};
+use super::{Board, Owner, Part, Portion, name_of, with_names};
 use crate::action::Action;
 use crate::stage::node::CROWN;
 use crate::units::{counted, size};
@@ -83,6 +83,9 @@ impl Board {
         if let Some(measured) = scene.figures.iter().find(|it| it.name == name_of(owner)) {
             facts.extend([counted(measured.keys, "key"), size(measured.bytes)]);
             facts.push(counted(measured.writes, "write") + "/s");
+            if !measured.trouble.is_empty() {
+                facts.push(with_names(&measured.trouble) + " " + &measured.remedy);
+            }
         } else if let Some(report) = report.filter(|_| self.portion == Portion::All) {
             facts.push(words.say(&counted(report.keys, "key")));
         }

@@ -132,8 +132,9 @@ impl Sampler {
         join3(take, send, self.keep_measuring()).await;
     }
 
-    /// The second that has just ended. `counters` has the revision and the reads of each group before it.
-    fn sample(&self, counters: &mut BTreeMap<u32, (u64, u64)>) -> Sample {
+    /// The second that has just ended. `counters` has the revision, the applied index and the reads of each
+    /// group before it.
+    fn sample(&self, counters: &mut BTreeMap<u32, [u64; 3]>) -> Sample {
         let (settings, before) = (self.node.settings(), std::mem::take(counters));
         let replicas = settings.ranges.ranges.iter().filter_map(|range| {
             let replica = self.node.peers.group(range.group).replica()?;
@@ -143,16 +144,22 @@ impl Sampler {
             .into_iter()
             .chain(replicas);
         let groups = all.map(|(group, metrics)| {
-            let (revision, reads) = (metrics.revision.get(), metrics.reads.get());
-            let reads = reads.saturating_sub(metrics.console_reads.get());
-            let (old_revision, old_reads) =
-                before.get(&group).map_or((revision, reads), |old| *old);
-            counters.insert(group, (revision, reads.max(old_reads)));
+            let (revision, applied) = (metrics.revision.get(), metrics.applied.get());
+            let reads = metrics
+                .reads
+                .get()
+                .saturating_sub(metrics.console_reads.get());
+            let [old_revision, old_applied, old_reads] = before
+                .get(&group)
+                .map_or([revision, applied, reads], |old| *old);
+            counters.insert(group, [revision, applied, reads.max(old_reads)]);
+            // After a restore or a recovery, one entry skips many revisions.
+            let entries = applied.saturating_sub(old_applied);
             GroupSample {
                 group,
                 keys: metrics.keys.get(),
                 bytes: metrics.bytes.get(),
-                writes: revision.saturating_sub(old_revision),
+                writes: revision.saturating_sub(old_revision).min(entries),
                 reads: reads.saturating_sub(old_reads),
             }
         });

@@ -3,6 +3,7 @@
 use crate::rig::{Fleet, PROGRAM, problem};
 use axum::http::Method;
 use raftwerk_disk::backup::Reader;
+use raftwerk_wire::figures::Figures;
 use raftwerk_wire::ranges::RangesView;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -57,6 +58,11 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
     });
     let write = fleet.send(survivor, Method::PUT, "/v1/kv/d", &[], "").await;
     assert!(problem(&write.unwrap()).detail.contains(remedy));
+    let figures = fleet
+        .send(survivor, Method::GET, "/v1/figures", &[], "")
+        .await;
+    let figures: Figures = serde_json::from_slice(&figures.unwrap().body).unwrap();
+    assert!(figures.ranges[1].stopped && figures.ranges[1].name == "low");
     fleet.write(survivor, "a");
 
     let folder = tempfile::tempdir().unwrap();

@@ -106,6 +106,31 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
 }
 
 #[tokio::test]
+async fn the_list_has_the_size_of_each_group_and_advises_a_split() {
+    let fleet = Fleet::start(1, &["--quota-bytes=100000"]);
+    fleet.run(1, "range add low b..f").unwrap();
+    fleet
+        .run(1, &format!("put c {}", "v".repeat(90_000)))
+        .unwrap();
+    let listed = crate::rig::until("the split is advised", || {
+        let output = fleet.command(1, "range list").output().unwrap();
+        let note = String::from_utf8(output.stderr).unwrap();
+        note.contains("raftwerk range split low")
+            .then_some(output.stdout)
+    });
+    let listed = String::from_utf8(listed).unwrap();
+    let lines = Vec::from_iter(listed.lines());
+    assert!(
+        lines[0].starts_with("low") && lines[0].contains(" KiB\twrites/s "),
+        "{listed}"
+    );
+    assert!(
+        lines[1].starts_with("main") && lines[1].contains("size 0 B"),
+        "{listed}"
+    );
+}
+
+#[tokio::test]
 async fn any_node_transfers_the_lead_of_a_range_and_placement_leaves_it_there() {
     let (fleet, view) = Fleet::partitioned().await;
     let (asked, low) = (outsider(&view, "low"), view.map.named("low").unwrap());

@@ -1,0 +1,59 @@
+//! `range list`: the table of the map, with the sizes, the rates and the advice of the figures.
+
+use super::{look, table};
+use crate::cli::endpoints::{Endpoints, read};
+use crate::cli::output::{Failure, Output};
+use axum::http::Method;
+use bytes::Bytes;
+use raftwerk_wire::figures::{Figures, NodeFigures, RangeFigures, size};
+use raftwerk_wire::ranges::{MAIN, RangesView};
+use serde_json::json;
+
+/// See the module.
+pub async fn list(to: &Endpoints) -> Result<Output, Failure> {
+    let view = look(to).await?;
+    // An older version has none, and the map is worth showing without them.
+    let answer = to.ask(Method::GET, "/v1/figures?seconds=0", Bytes::new());
+    let figures = answer.await.and_then(|(_, answer)| read(&answer));
+    let measured = measured(&view, figures.unwrap_or_default());
+    let mut output = table(&view, &measured);
+    if let Some(main) = measured.iter().find(|range| range.name == MAIN) {
+        let state = match main.leader {
+            0 => "no leader".to_string(),
+            node => format!("leader {node}"),
+        };
+        let (keys, load) = (main.keys, load(main));
+        let line = format!("{MAIN}\tall other keys\tall nodes\t{state}\tkeys {keys}{load}\n");
+        output.plain.extend(line.bytes());
+    }
+    // The table has the advice for ranges that are stopped.
+    let troubled = measured
+        .iter()
+        .filter(|range| !range.trouble.is_empty() && !range.stopped);
+    let advice = troubled.map(|range| format!("{} {}", range.trouble, range.remedy));
+    let notes = Vec::from_iter(output.note.into_iter().chain(advice));
+    output.note = (!notes.is_empty()).then(|| notes.join("\n"));
+    output.json["figures"] = json!(measured);
+    Ok(output)
+}
+
+/// The figures of the groups with a replica that has sent some. Those of the others would be zero.
+fn measured(
+    view: &RangesView,
+    Figures {
+        nodes, mut ranges, ..
+    }: Figures,
+) -> Vec<RangeFigures> {
+    let has_sent = |node: &&NodeFigures| !node.older && !node.version.is_empty();
+    ranges.retain(|figures| {
+        let (range, mut nodes) = (view.map.named(&figures.name), nodes.iter().filter(has_sent));
+        nodes.any(|node| range.is_none_or(|range| range.on(node.id).is_some()))
+    });
+    ranges
+}
+
+/// The last columns of a line.
+pub fn load(figures: &RangeFigures) -> String {
+    let (size, writes, reads) = (size(figures.bytes), figures.writes, figures.reads);
+    format!("\tsize {size}\twrites/s {writes}\treads/s {reads}")
+}
