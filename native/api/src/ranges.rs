@@ -64,9 +64,13 @@ pub fn check_removal(node: &LocalNode, wish: &ChangeRequest) -> Result<(), ApiEr
     if wish.force || node.settings().ranges.held_by(id).next().is_none() {
         return Ok(());
     }
-    let why = format!(
-        "node {id} holds replicas of ranges. Nothing was changed; run `raftwerk drain {id}` first"
-    );
+    // A range that has lost its majority cannot be drained.
+    let advice = node.machine.with(|node, _| {
+        let view = node.view();
+        view.map.held_by(id).find_map(|range| view.advice(range))
+    });
+    let remedy = advice.unwrap_or_else(|| format!("run `raftwerk drain {id}` first"));
+    let why = format!("node {id} holds replicas of ranges. Nothing was changed; {remedy}");
     Err(ApiError::new(ErrorKind::NotPossible, why))
 }
 

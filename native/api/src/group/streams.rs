@@ -48,7 +48,8 @@ impl Group {
             replicas.filter(|one| one.node == self.node.id || self.node.peers.state(one.node).0);
         let best =
             reachable.min_by_key(|one| (one.arriving, one.leaving, Some(one.node) != leader));
-        best.map(|one| one.node).ok_or_else(ApiError::no_leader)
+        let none = || self.with_advice(ApiError::no_leader());
+        best.map(|one| one.node).ok_or_else(none)
     }
 
     /// Lets a replica answer a `GET` whose answer is too long for memory.

@@ -50,6 +50,10 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
         .run(survivor, &format!("drain {}", lost[0]))
         .unwrap_err();
     assert!(refused.contains(remedy) && !refused.contains("has begun"));
+    crate::rig::until("a removal names the remedy", || {
+        let refused = fleet.run(survivor, &format!("member remove {}", lost[0]));
+        refused.unwrap_err().contains(remedy).then_some(())
+    });
     crate::rig::until("status names the remedy", || {
         let status = fleet.command(survivor, "status --check").output().unwrap();
         assert!(!status.status.success());
