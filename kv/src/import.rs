@@ -105,6 +105,12 @@ impl Store {
         self.staged().is_some()
     }
 
+    /// The id of that import.
+    pub fn unfinished_import(&self) -> Option<u64> {
+        let imports = self.imports.as_ref()?;
+        imports.staged.as_ref().map(|_| imports.id)
+    }
+
     /// Goes on at this revision, or above the present one if that is higher. No key changes at the
     /// new revision, and all before it count as compacted, so every watch from before ends. For a
     /// store whose clients may have seen revisions that it has lost.

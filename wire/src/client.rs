@@ -20,6 +20,8 @@ pub const HEADER_AGE: &str = "raftwerk-age-ms";
 pub const HEADER_CLUSTER: &str = "raftwerk-cluster";
 /// For backups: how many entries in the log of the node are not in it, although they may be committed.
 pub const HEADER_OMITTED: &str = "raftwerk-omitted-entries";
+/// The id of the restore that is not finished.
+pub const HEADER_RESTORE: &str = "raftwerk-restore";
 /// Session of an exactly-once request.
 pub const HEADER_SESSION: &str = "raftwerk-session";
 /// Sequence number inside the session, from 1.

@@ -277,7 +277,7 @@ const BACKUP: &[Parameter] = &[
 
 #[rustfmt::skip]
 const RESTORE: &[Parameter] = &[
-    ("do", "query", OneOf(&["begin", "add", "finish", "abort", "recover"]), "The step; it is required"),
+    ("do", "query", OneOf(&["begin", "add", "finish", "abort", "find", "recover"]), "The step; it is required"),
     ("id", "query", Positive, "A random number that all steps of one restore share"),
     ("keys", "query", Number, "For finish: the number of keys in all pieces"),
     ("revision", "query", Positive, "For finish: the lowest revision at which the store may go on"),

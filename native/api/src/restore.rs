@@ -19,6 +19,7 @@ use raftwerk_disk::backup::{Bad, Preamble, Reader};
 use raftwerk_kv::{Answer as Stored, Command, ImportStep, KeyValue};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Access, Caller};
+use raftwerk_wire::client::HEADER_RESTORE;
 use raftwerk_wire::problem::ErrorKind;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -35,6 +36,13 @@ pub async fn restore(
     if query.text("do")? == Some("recover") {
         ranges::recover(&groups, &map, &group).await?;
         return Ok(no_content(groups.node.id));
+    }
+    if query.text("do")? == Some("find") {
+        let mut response = no_content(groups.node.id);
+        if let Some(id) = groups.main.store(true).await?.unfinished_import() {
+            response.headers_mut().insert(HEADER_RESTORE, id.into());
+        }
+        return Ok(response);
     }
     let (step, preamble) = step(&query, &call.body)?;
     let id = match step {
@@ -99,7 +107,7 @@ fn step(query: &Query, body: &[u8]) -> Result<(ImportStep, Preamble), ApiError> 
         }
         Some("abort") => Ok((ImportStep::Abort, Preamble::default())),
         _ => {
-            let why = "do must be begin, add, finish, abort or recover. Nothing was done";
+            let why = "do must be begin, add, finish, abort, find or recover. Nothing was done";
             Err(ApiError::new(ErrorKind::BadParameter, why))
         }
     }

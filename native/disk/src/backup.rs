@@ -143,6 +143,18 @@ impl Head {
         let keys = self.ranges.iter().map(|range| range.keys);
         keys.fold(self.keys, u64::saturating_add)
     }
+
+    /// An id for a restore of this backup. Its upper half stands for the backup, so that a restore which
+    /// was interrupted can be told from that of another file. The lower half is that of `random`.
+    ///
+    /// # Panics
+    /// Never: a head can always be written.
+    #[must_use]
+    pub fn restore_id(&self, random: u64) -> u64 {
+        let hash = Sha256::digest(serde_json::to_vec(self).expect("texts and numbers"));
+        let backup = u32::from_le_bytes([hash[0], hash[1], hash[2], hash[3]]);
+        u64::from(backup) << 32 | u64::from(random as u32)
+    }
 }
 
 /// A range in the backup of a cluster.

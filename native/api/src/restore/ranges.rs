@@ -34,8 +34,8 @@ pub async fn prepare(groups: &Groups, map: &Ranges, saved: &[SavedRange]) -> Res
     }
     if !is_empty && main.is_importing() {
         let why = "an earlier restore was interrupted, and has left keys or other ranges. Nothing was \
-                   done. Restore to a new cluster; or run `raftwerk restore --abort`, after which this one \
-                   takes only keys and values";
+                   done. Complete it with its own backup, or restore to a new cluster; or run \
+                   `raftwerk restore --abort`, after which this one takes only keys and values";
         return Err(ApiError::new(ErrorKind::NotPossible, why));
     }
     if !is_empty {

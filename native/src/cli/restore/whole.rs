@@ -1,7 +1,8 @@
 //! Restores everything in a backup to a cluster without keys, by the steps of `POST /v1/restore`.
 //!
 //! Each step may be repeated, and the cluster shows nothing before the last one. A restore that is run
-//! again starts from the beginning, and discards what the earlier one has sent.
+//! again starts from the beginning, and discards what the earlier one has sent. Only if that has put the
+//! keys of some ranges in force, it repeats all steps under the earlier id, which those ranges skip.
 
 use crate::cli::backup::{BackupFile, Kind};
 use crate::cli::endpoints::{Endpoints, not_understood, read};
@@ -12,7 +13,7 @@ use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_disk::backup::{self, Bad, Head, Preamble, SavedRange, revision_after_loss};
 use raftwerk_disk::identity::new_id;
-use raftwerk_wire::client::{HEADER_REVISION, ListPage};
+use raftwerk_wire::client::{HEADER_RESTORE, HEADER_REVISION, ListPage};
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 
@@ -25,11 +26,6 @@ const PIECE_LEASES: usize = 8_192;
 /// What to do after an interruption.
 const AGAIN: &str =
     "To complete it, run the command again; to give it up, run `raftwerk restore --abort`";
-
-/// The same if only some groups may have put their keys in force, which no restore can take back.
-const ANEW: &str = "Run the command again. If only some ranges have got their keys, the cluster refuses \
-                    that: then start new nodes with empty directories and a new --cluster id, and \
-                    restore to those";
 
 /// A restore that has begun.
 pub struct Restore {
@@ -51,15 +47,22 @@ impl Restore {
         to: &Endpoints,
         file: &BackupFile,
     ) -> Result<Result<Restore, Obstacle>, Failure> {
-        let id = new_id().map_err(|why| Failure::new("runtime", why))?;
-        let to = to.repeating();
+        let random = new_id().map_err(|why| Failure::new("runtime", why))?;
+        let (to, head) = (to.repeating(), &file.preamble.head);
+        let id = head.restore_id(random);
         let mut restore = Restore { to, id };
-        let ranges = piece(file.preamble.head.ranges.clone(), Vec::new());
+        let ranges = piece(head.ranges.clone(), Vec::new());
         let Err(failure) = restore.step("begin", ranges).await else {
             return Ok(Ok(restore));
         };
         let why = match failure.answer {
             Some(ErrorKind::NotEmpty) => return Ok(Err(Obstacle::NotEmpty)),
+            Some(ErrorKind::NotPossible) => {
+                let earlier = unfinished(&restore.to).await?;
+                let own = earlier.filter(|id| *id == head.restore_id(*id));
+                restore.id = own.ok_or(failure)?;
+                return Ok(Ok(restore));
+            }
             Some(ErrorKind::NoSuchPath) if has_keys(&restore.to).await? => {
                 return Ok(Err(Obstacle::NotEmpty));
             }
@@ -97,8 +100,7 @@ impl Restore {
         let revision = finished.map_err(|failure| {
             let state = "It may be complete nevertheless: then the cluster has keys. The cluster \
                          may already ask for the users of the backup";
-            let remedy = if head.ranges.is_empty() { AGAIN } else { ANEW };
-            interrupted(failure, state, remedy)
+            interrupted(failure, state, AGAIN)
         })?;
         let users = file.users.as_ref().map_or(0, |access| access.users.len());
         let leases: usize = file.stores().map(|one| one.preamble.leases.len()).sum();
@@ -198,6 +200,15 @@ pub async fn abort(to: &Endpoints) -> Result<Output, Failure> {
     to.ask(Method::POST, path, Bytes::new()).await?;
     let line = "no restore is in progress any more".to_string();
     Ok(Output::line(json!({ "restoring": false }), line))
+}
+
+/// The id of the restore that was interrupted, if there is one.
+async fn unfinished(to: &Endpoints) -> Result<Option<u64>, Failure> {
+    let (_, answer) = to
+        .ask(Method::POST, "/v1/restore?do=find", Bytes::new())
+        .await?;
+    let id = answer.headers.get(HEADER_RESTORE);
+    Ok(id.and_then(|text| text.to_str().ok()?.parse().ok()))
 }
 
 async fn has_keys(to: &Endpoints) -> Result<bool, Failure> {

@@ -3,9 +3,10 @@
 use super::outsider;
 use crate::commands::tls::site::Site;
 use crate::rig::{Fleet, ask, problem};
-use axum::http::Method;
+use axum::http::{HeaderMap, Method};
 use raftwerk_disk::backup::{Preamble, Reader};
 use raftwerk_kv::KeyValue;
+use raftwerk_net::client::Limits;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -127,6 +128,45 @@ async fn one_restore_brings_back_ranges_keys_and_leases() {
     let said = new.run(1, &format!("restore {file} --overwrite")).unwrap();
     assert!(said.starts_with("wrote 2 of 6 keys"), "{said}");
     assert_eq!(new.run(1, "get lock --range low").unwrap(), "held");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_has_ended_in_only_one_range_is_completed_by_its_own_backup() {
+    let (old, new) = (Fleet::start(1, &[]), Fleet::start(1, &[]));
+    for line in ["range add low b..f", "range add high m..t"] {
+        old.run(1, line).unwrap();
+        new.run(1, line).unwrap();
+    }
+    let other = old.data(8).display().to_string();
+    for line in [&format!("backup {other}"), "put a 1", "put c 1", "put n 1"] {
+        old.run(1, line).unwrap();
+    }
+    let stores = old.backup(1);
+    let id = stores[0].0.head.restore_id(7);
+    let mut begin = Preamble::default();
+    begin.head.ranges = stores[0].0.head.ranges.clone();
+    let empty = Preamble::default().with_keys(&[]);
+    for (range, step, piece) in [
+        ("main", "begin", begin.with_keys(&[])),
+        ("low", "begin", Vec::new()),
+        ("low", "add", Preamble::default().with_keys(&stores[1].1)),
+        ("low", "finish&keys=1&revision=9", empty),
+    ] {
+        let url = format!("{}/v1/restore?id={id}&do={step}", new.url(1));
+        let mut named = HeaderMap::new();
+        named.insert("raftwerk-range", range.parse().unwrap());
+        let answer = new
+            .client
+            .request(Method::POST, &url, named, piece, Limits::default());
+        assert_eq!(answer.await.unwrap().status, 204, "{range} {step}");
+    }
+    let refused = new.run(1, &format!("restore {other}")).unwrap_err();
+    assert!(refused.contains("with its own backup"), "{refused}");
+    new.run(1, &format!("restore {}", old.data(9).display()))
+        .unwrap();
+    for (before, after) in stores.iter().zip(new.backup(1)) {
+        assert_eq!(before.1, after.1);
+    }
 }
 
 #[test]
