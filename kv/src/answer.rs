@@ -74,6 +74,12 @@ pub enum StoreError {
     NoSuchImport,
     /// An import cannot be finished, since it has another number of keys than expected.
     IncompleteImport,
+    /// The keys are being handed over, to this store or from it.
+    Sealed,
+    /// The keys were handed over to another store.
+    Moved,
+    /// This hand-over has not begun, or has ended.
+    NoSuchHandOver,
 }
 
 impl fmt::Display for StoreError {
@@ -96,6 +102,9 @@ impl fmt::Display for StoreError {
             Self::NotEmpty => write!(f, "the store has keys"),
             Self::NoSuchImport => write!(f, "the restore was aborted, or another one has begun"),
             Self::IncompleteImport => write!(f, "pieces of the backup are missing"),
+            Self::Sealed => write!(f, "the keys are being handed over to another range"),
+            Self::Moved => write!(f, "the keys were handed over to another range"),
+            Self::NoSuchHandOver => write!(f, "a group knows nothing of the hand-over"),
         }
     }
 }
@@ -181,12 +190,17 @@ pub enum Answer {
     /// This build cannot read the entry. Nothing was done, but another build may do something, so a
     /// server must stop here.
     Malformed,
-    /// The step of an import is done.
+    /// The step of an import is done, or the last one of a hand-over.
     Imported {
         /// The revision of the store afterwards.
         revision: u64,
         /// Whether this entry has replaced all keys and leases of the store.
         replaced: bool,
+    },
+    /// The step of a hand-over is done, and more follow.
+    Staged {
+        /// How many of its keys the store has.
+        keys: u64,
     },
 }
 

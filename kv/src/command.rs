@@ -6,12 +6,14 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::hand_over::HandOverStep;
 use crate::import::ImportStep;
 use crate::lease_note::LeaseNote;
 use crate::limits::{
     Limits, MAX_ALL_OPERATIONS, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES,
     MAX_OPERATIONS, MAX_TRANSACTION_BYTES,
 };
+use crate::range::{Keys, Range};
 use crate::transaction::{Operation, Transaction};
 
 /// Keys and values are bytes, shared rather than copied.
@@ -100,6 +102,13 @@ pub enum Command {
         id: u64,
         /// The step.
         step: ImportStep,
+    },
+    /// Take a step of a hand-over.
+    HandOver {
+        /// It is above the ids of all earlier hand-overs.
+        id: u64,
+        /// The step.
+        step: HandOverStep,
     },
 }
 
@@ -248,7 +257,8 @@ impl Command {
             | Self::Compact { .. }
             | Self::GrantLease { .. }
             | Self::RevokeLeases { .. }
-            | Self::Import { .. } => Ok(()),
+            | Self::Import { .. }
+            | Self::HandOver { .. } => Ok(()),
         }
     }
 
@@ -332,8 +342,40 @@ impl Request {
             // They contain secrets.
             Command::SetSettings { .. } => "change settings".to_owned(),
             Command::Import { .. } => "restore a backup".to_owned(),
+            Command::HandOver { .. } => "hand keys over".to_owned(),
         }
     }
+}
+
+/// The keys that a command may read or change by name.
+#[must_use]
+pub fn keys_of(command: &Command) -> Vec<Keys> {
+    match command {
+        Command::Put { key, .. } | Command::Delete { key } | Command::CompareAndSet { key, .. } => {
+            vec![Keys::One(key.clone())]
+        }
+        Command::Transaction(transaction) => keys_in(transaction),
+        Command::Import {
+            step: ImportStep::Add { items, .. },
+            ..
+        } => Vec::from_iter(items.iter().map(|item| Keys::One(item.key.clone()))),
+        _ => Vec::new(),
+    }
+}
+
+fn keys_in(transaction: &Transaction) -> Vec<Keys> {
+    let compared = transaction.compares.iter();
+    let mut all: Vec<Keys> = compared.map(|compare| compare.keys.clone()).collect();
+    for operation in transaction.success.iter().chain(&transaction.failure) {
+        match operation {
+            Operation::Range(Range { keys, .. }) | Operation::Delete { keys, .. } => {
+                all.push(keys.clone())
+            }
+            Operation::Put(put) => all.push(Keys::One(put.key.clone())),
+            Operation::Transaction(inner) => all.extend(keys_in(inner)),
+        }
+    }
+    all
 }
 
 /// The first operations of a transaction that succeeds, and how many more there are.

@@ -16,6 +16,7 @@
 //! request is executed. The checksums of records and frames detect only damage on a disk or a link.
 
 mod answer;
+mod hand_over;
 mod import;
 mod transaction;
 
@@ -26,11 +27,12 @@ use crate::command::{
 use crate::digest::Digest;
 use crate::limits::{Limits, MAX_LONG_VALUE_BYTES, MAX_SHORT_KEY_BYTES, MAX_VALUE_BYTES};
 pub(crate) use answer::{Form, read_answer, read_key_value, write_answer, write_key_value};
-pub(crate) use import::{read_piece, write_piece};
+pub(crate) use hand_over::{read_hand_overs, write_hand_overs};
+pub(crate) use import::{read_staged, write_piece};
 use import::{read_step, write_step};
 use transaction::{read_transaction, write_transaction};
 
-/// The newest version of the request format: imports, keys above [`MAX_SHORT_KEY_BYTES`], and
+/// The newest version of the request format: imports, hand-overs, keys above [`MAX_SHORT_KEY_BYTES`], and
 /// commands above [`Limits::USUAL`].
 pub const REQUEST_VERSION: u8 = 6;
 /// The version with settings, and values above [`MAX_VALUE_BYTES`].
@@ -57,7 +59,7 @@ impl Request {
     /// The same for an entry whose answer has this detail.
     pub fn encode_with(&self, detail: Detail) -> Vec<u8> {
         let version = match (&self.command, detail) {
-            (Command::Import { .. }, _) => REQUEST_VERSION,
+            (Command::Import { .. } | Command::HandOver { .. }, _) => REQUEST_VERSION,
             (command, _)
                 if command.longest_key() > MAX_SHORT_KEY_BYTES || !command.has_usual_size() =>
             {
@@ -275,6 +277,11 @@ fn write_command(out: &mut impl Sink, command: &Command) {
             out.number(*id);
             write_step(out, step);
         }
+        Command::HandOver { id, step } => {
+            out.byte(12);
+            out.number(*id);
+            hand_over::write_step(out, step);
+        }
     }
 }
 
@@ -343,6 +350,10 @@ fn read_command(from: &mut Reader, version: u8) -> Result<Command, DecodeError> 
         11 if version >= REQUEST_VERSION => Command::Import {
             id: from.number()?,
             step: read_step(from)?,
+        },
+        12 if version >= REQUEST_VERSION => Command::HandOver {
+            id: from.number()?,
+            step: hand_over::read_step(from)?,
         },
         found => {
             return Err(DecodeError::Choice {

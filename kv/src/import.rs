@@ -11,6 +11,7 @@
 use crate::answer::{Answer, KeyValue, StoreError};
 use crate::codec::Sink;
 use crate::digest::Digest;
+use crate::hand_over::HandOvers;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_FIRST_REVISION;
 use crate::store::{Past, Store};
@@ -50,9 +51,10 @@ pub(crate) struct Imports {
     /// The revision to which the store last skipped; 0 if it never has.
     pub origin: u64,
     pub staged: Option<Staged>,
+    pub hand_overs: HandOvers,
 }
 
-/// The keys and leases of an import that is not finished.
+/// The keys and leases of an import or a hand-over that is not finished.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Staged {
     pub keys: Table<KeyValue>,
@@ -60,7 +62,7 @@ pub(crate) struct Staged {
     /// The length of the keys and values.
     pub bytes: u64,
     /// The highest revision among the keys.
-    newest: u64,
+    pub newest: u64,
 }
 
 impl Staged {
@@ -89,13 +91,18 @@ impl Staged {
         }
         for item in items {
             if self.keys.get(&item.key).is_none() {
-                self.leases.hold(&item.key, 0, item.lease);
-                self.bytes += item.bytes();
-                self.newest = self.newest.max(item.mod_revision);
-                self.keys.insert(item);
+                self.insert(item);
             }
         }
         Ok(())
+    }
+
+    /// Adds a new key, whose lease is staged.
+    pub fn insert(&mut self, item: KeyValue) {
+        self.leases.hold(&item.key, 0, item.lease);
+        self.bytes += item.bytes();
+        self.newest = self.newest.max(item.mod_revision);
+        self.keys.insert(item);
     }
 }
 
@@ -146,13 +153,14 @@ impl Store {
     }
 
     pub(crate) fn import(&mut self, id: u64, step: ImportStep) -> Result<Answer, StoreError> {
+        let has_keys = self.keys.len() > 0 || self.handed().is_some();
         let imports = self.imports.get_or_insert_default();
         let mut replaced = false;
         match (step, &mut imports.staged) {
             (ImportStep::Abort, None) => {}
             (ImportStep::Abort, Some(_)) => (imports.id, imports.staged) = (0, None),
             (ImportStep::Begin, _) if imports.id == id => {}
-            (ImportStep::Begin, _) if self.keys.len() > 0 => return Err(StoreError::NotEmpty),
+            (ImportStep::Begin, _) if has_keys => return Err(StoreError::NotEmpty),
             (ImportStep::Begin, _) => {
                 (imports.id, imports.staged) = (id, Some(Staged::new()));
                 (self.leases, replaced) = (Leases::new(), true);

@@ -10,7 +10,8 @@
 //!
 //! Reading order: [`Command`] and [`Request`] (the content of an entry), [`Transaction`], [`Answer`]
 //! (the result), [`Range`] (reads), [`Store`] (the rules), [`Watch`] (changes), [`ImportStep`]
-//! (restoring), then the helpers: versions, leases, sessions, snapshot, table, codec, digest.
+//! (restoring), [`HandOverStep`] (moving keys to another store), then the helpers: versions, leases,
+//! sessions, snapshot, table, codec, digest.
 //!
 //! **The past.** A revision is one entry that changed something. Every version can be read, and every
 //! change watched, back to the compaction revision, which [`Command::Compact`] raises. This begins with
@@ -37,6 +38,7 @@ mod codec;
 mod command;
 mod digest;
 mod entry;
+mod hand_over;
 mod history;
 mod import;
 mod lease_note;
@@ -57,8 +59,9 @@ pub use codec::DecodeError;
 /// be false in a server.
 pub const SABOTAGE: bool = cfg!(feature = "sabotage");
 
-pub use command::{Command, CommandError, Detail, Expect, Payload, Request, SessionTag};
+pub use command::{Command, CommandError, Detail, Expect, Payload, Request, SessionTag, keys_of};
 pub use entry::{REQUEST_VERSION, SETTINGS_VERSION, TRANSACTION_VERSION};
+pub use hand_over::{HandOverStep, Piece};
 pub use history::{Change, Changes, Compacted};
 pub use import::ImportStep;
 pub use lease_note::LeaseNote;

@@ -122,6 +122,20 @@ impl Keys {
         (first < end).then(|| Keys::Between(first.clone(), end.clone()))
     }
 
+    /// The parts of the interval below and above another.
+    #[must_use]
+    pub fn without(&self, other: &Keys) -> Vec<Keys> {
+        let (first, above) = match other {
+            Keys::One(key) => (key, Some(Keys::all().after(Some(key)))),
+            Keys::Between(first, end) => (first, Some(Keys::From(end.clone()))),
+            Keys::From(first) => (first, None),
+        };
+        let mut parts = Vec::new();
+        parts.extend(self.overlap(&Keys::Between(Payload::default(), first.clone())));
+        parts.extend(above.and_then(|above| self.overlap(&above)));
+        parts
+    }
+
     /// Whether the interval contains a key.
     pub fn contains(&self, key: &[u8]) -> bool {
         !self.begins_after(key) && !self.ends_before(key)

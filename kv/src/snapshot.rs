@@ -11,7 +11,7 @@
 //! | 1       | keys, sessions, latest changes                           | `latest`   |
 //! | 2       | sessions, leases, state at the compaction, changes since | `versions` |
 //! | 3       | settings, then as 2, with positions and longer values    | `versions` |
-//! | 4       | the state of imports, then as 3, with higher limits      | `versions` |
+//! | 4       | imports and hand-overs, then as 3, with higher limits    | `versions` |
 //!
 //! All in ascending order, sessions with their kept answers. Guarantees: equal stores give equal
 //! bytes. Decoding accepts only bytes that are encoded to the same bytes again, checks that the parts
@@ -22,8 +22,11 @@ mod versions;
 
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::digest::Digest;
-use crate::entry::{Form, read_answer, read_piece, read_value, write_answer, write_piece};
-use crate::import::{Imports, Staged};
+use crate::entry::{
+    Form, read_answer, read_hand_overs, read_staged, read_value, write_answer, write_hand_overs,
+    write_piece,
+};
+use crate::import::Imports;
 use crate::limits::MAX_SESSIONS;
 use crate::session::{Session, SessionInfo, Sessions};
 use crate::store::{Past, Store};
@@ -170,20 +173,34 @@ impl Sink for Pieces<'_> {
 fn write_imports(out: &mut impl Sink, imports: &Imports) {
     out.number(imports.id);
     out.number(imports.origin);
-    out.flag(imports.staged.is_some());
+    let has_hand_overs = imports.hand_overs.id > 0;
+    out.byte(u8::from(imports.staged.is_some()) | u8::from(has_hand_overs) << 1);
     if let Some(staged) = &imports.staged {
         write_piece(out, &mut staged.leases.iter(), &mut staged.keys.iter());
+    }
+    if has_hand_overs {
+        write_hand_overs(out, &imports.hand_overs);
     }
 }
 
 fn read_imports(from: &mut Reader) -> Result<Imports, DecodeError> {
-    let (id, origin, mut staged) = (from.number()?, from.number()?, None);
-    if from.flag("import flag")? {
-        let (leases, items) = read_piece(from)?;
-        let added = staged.insert(Staged::new()).add(leases, items);
-        added.map_err(|_| DecodeError::Inconsistent("a key without its lease"))?;
+    let mut imports = Imports {
+        id: from.number()?,
+        origin: from.number()?,
+        ..Imports::default()
+    };
+    let found = from.byte()?;
+    if found > 3 {
+        let of = "import flag";
+        return Err(DecodeError::Choice { of, found });
     }
-    Ok(Imports { id, origin, staged })
+    if found & 1 != 0 {
+        imports.staged = Some(read_staged(from)?);
+    }
+    if found & 2 != 0 {
+        imports.hand_overs = read_hand_overs(from)?;
+    }
+    Ok(imports)
 }
 
 fn write_sessions(out: &mut impl Sink, sessions: &Sessions, form: Form) {

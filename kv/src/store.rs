@@ -250,13 +250,20 @@ impl Store {
         if self.is_importing() && waits_for_import(&request.command) {
             return Answer::Refused(StoreError::Importing);
         }
-        let Some(tag) = request.session else {
-            return self.execute(index, request.command).with(detail);
-        };
-        if let Some(recalled) = self.sessions.recall(index, tag) {
+        if let Some(recalled) = request
+            .session
+            .and_then(|tag| self.sessions.recall(index, tag))
+        {
             return recalled;
         }
+        // After the session, since the write may have been executed before its keys were sealed.
+        if let Err(refusal) = self.check_command(&request.command) {
+            return Answer::Refused(refusal);
+        }
         let answer = self.execute(index, request.command).with(detail);
+        let Some(tag) = request.session else {
+            return answer;
+        };
         self.sessions.remember(tag, &answer);
         if detail != Detail::Unbounded {
             self.sessions.forget_values(MAX_REMEMBERED_BYTES);
@@ -326,6 +333,9 @@ impl Store {
                 }
             }
             Command::Import { id, step } => self.import(id, step).unwrap_or_else(Answer::Refused),
+            Command::HandOver { id, step } => {
+                self.hand_over(id, step).unwrap_or_else(Answer::Refused)
+            }
         };
         self.end(batch);
         // A snapshot without settings has no place for them, and replicas must not differ.
@@ -436,16 +446,21 @@ impl Store {
     }
 
     fn grant(&mut self, index: u64, id: i64, seconds: u64) -> Result<Answer, StoreError> {
+        let is_staged = |id| self.handed().is_some_and(|it| it.leases.get(id).is_some());
+        let exists = |id| self.leases.get(id).is_some() || is_staged(id);
         let mut lease = id;
         if id == 0 {
             // An index is used only once, but a client may have chosen the same number. The origin
             // keeps clear of the leases that a restore has lost, which their clients still renew.
-            lease = i64::try_from(index.saturating_add(self.origin())).unwrap_or(i64::MAX);
-            while self.leases.get(lease).is_some() {
+            // A store that has received keys keeps clear of the ids of their former store, too.
+            let received = self.hand_overs().map_or(0, |state| state.received << 32);
+            let first = index.saturating_add(self.origin()).saturating_add(received);
+            lease = i64::try_from(first).unwrap_or(i64::MAX);
+            while exists(lease) {
                 lease = lease.checked_add(1).unwrap_or(1);
             }
         }
-        if self.leases.get(lease).is_some() {
+        if exists(lease) {
             return Err(StoreError::LeaseExists);
         }
         self.leases.insert(Lease { id: lease, seconds });

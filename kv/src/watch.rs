@@ -83,12 +83,21 @@ impl Watch {
         }
     }
 
+    /// Checks that a store still knows all changes that it has yet to read.
+    ///
+    /// # Errors
+    /// Some are compacted.
+    pub fn check(&self, store: &Store) -> Result<(), Compacted> {
+        store.can_watch(store.past_skip(&self.keys, self.after))
+    }
+
     /// Reads the next revision that has events; `None`: the store has no more. An update ends with
     /// the event with which it reaches `bytes`.
     ///
     /// # Errors
     /// The next revision is compacted.
     pub fn read(&mut self, store: &Store, bytes: usize) -> Result<Option<Update>, Compacted> {
+        self.skip_to(store.past_skip(&self.keys, self.after));
         let mut events = Vec::new();
         let (mut current, mut size) = (0, 0);
         for (revision, place, key) in store.changed_keys(self.after, self.offset)? {

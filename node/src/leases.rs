@@ -154,6 +154,8 @@ impl Deadlines {
             Answer::LeasesRevoked { .. } => self.revoke(command, store),
             Answer::UnknownSession => self.read_note(command, now),
             Answer::Imported { replaced: true, .. } => self.replace(store, now),
+            // A hand-over may have brought some.
+            Answer::Imported { .. } => self.grant_all(store, now),
             _ => {}
         }
     }
@@ -172,6 +174,10 @@ impl Deadlines {
     fn replace(&mut self, store: &Store, now: Time) {
         (self.ends, self.granted, self.renewed) = Default::default();
         self.leader.order.clear();
+        self.grant_all(store, now);
+    }
+
+    fn grant_all(&mut self, store: &Store, now: Time) {
         for lease in store.leases() {
             self.grant(lease.id, store, now);
         }

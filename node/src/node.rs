@@ -10,9 +10,11 @@
 //! | `view`     | the map, the health of the members, and the reports of leaders  |
 //! | `replicas` | which replicas it creates, starts and destroys                  |
 //! | `jobs`     | changes of the map: confirm it, decide, propose                 |
+//! | `hand_over`| the steps by which one group gives keys to another              |
 //! | `steering` | the steps of the ranges that it leads                           |
 //! | `leaving`  | how long a node that is stopped tries to leave                  |
 
+mod hand_over;
 mod io;
 mod jobs;
 mod leaving;

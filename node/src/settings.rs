@@ -5,8 +5,8 @@
 //! the settings: a new field needs a feature level.
 
 use crate::access::Access;
-use raftwerk_kv::{Command, Keys, Request, Store, TRANSACTION_VERSION};
-use raftwerk_wire::ranges::{RangeMap, keys_of};
+use raftwerk_kv::{Command, Keys, Request, Store, TRANSACTION_VERSION, keys_of};
+use raftwerk_wire::ranges::RangeMap;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

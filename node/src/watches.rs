@@ -81,8 +81,7 @@ impl<R: Clone> OpenWatches<R> {
     /// # Errors
     /// See [`WatchRefusal`].
     pub fn open(&mut self, watch: &Watch, store: &Store, reader: R) -> Result<u64, WatchRefusal> {
-        let known = store.can_watch(watch.progress());
-        known.map_err(WatchRefusal::Compacted)?;
+        watch.check(store).map_err(WatchRefusal::Compacted)?;
         if self.readers.len() >= self.limit {
             return Err(WatchRefusal::TooMany(self.limit));
         }

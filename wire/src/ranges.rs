@@ -1,14 +1,15 @@
 //! The partitioned store: which keys belong to which Raft group, and which nodes hold its replicas.
 //!
 //! Every node is a member of group 0, [`MAIN`], which has the map and all keys outside the ranges.
-//! The bounds of a range never change, so an old map can only be wrong in two ways. It may lack a
-//! range: then `main` refuses the request (`keys`). Or it may name replicas that are gone: their ids
-//! are never used again, so nobody answers for them.
+//! An old map can be wrong in three ways. It may lack a range: then `main` refuses the request (`keys`).
+//! It may have old bounds: then the store that has given the keys away refuses it (`hand_over`). Or it may
+//! name groups or replicas that are gone: their numbers are never used again, so nobody answers for them.
 //!
 //! The leader of `main` changes the map (`placement`, `scaling`), and the leader of each range follows
 //! it (`steps`). These are only the rules; `raftwerk_node::node` applies them.
 
 mod decision;
+mod hand_over;
 mod health;
 mod keys;
 mod placement;
@@ -20,8 +21,9 @@ mod steps;
 mod tests;
 
 pub use decision::{Action, Decision};
+pub use hand_over::{HandOver, Phase, Progress, SharedLeases};
 pub use health::{Health, HealthTracker};
-pub use keys::{DNS_PREFIX, keys_of};
+pub use keys::DNS_PREFIX;
 pub use requests::check_name;
 pub use steps::{LeaderReport, Step};
 
@@ -31,6 +33,8 @@ use serde::{Deserialize, Serialize};
 pub const MAIN: &str = "main";
 /// The most ranges of a server's cluster.
 pub const MAX_RANGES: usize = 64;
+/// The most ranges that it can have had in all, with those that are gone.
+pub const MAX_GROUPS: usize = 4_096;
 /// Replicas of a range, if there are enough nodes.
 pub const REPLICAS: usize = 3;
 /// Names the range of a request or an answer.
@@ -48,6 +52,18 @@ pub struct RangeMap {
     pub labels: Vec<NodeLabel>,
     /// The last changes with their reasons, a sentence each. The last one made this generation.
     pub decisions: Vec<String>,
+    /// The keys that one group is handing to another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hand_over: Option<Box<HandOver>>,
+    /// How many hand-overs have begun.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub hand_overs: u64,
+    /// From the first hand-over on: the highest number that a group has had.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub last_group: u32,
+    /// The leases that hand-overs have copied.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared_leases: Vec<SharedLeases>,
 }
 
 /// An interval of keys with a Raft group and a store of its own.
@@ -85,8 +101,8 @@ pub struct KeyRange {
     pub pinned: bool,
 }
 
-fn is_zero(number: &u64) -> bool {
-    *number == 0
+fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }
 
 /// One member of a range's group.
@@ -145,12 +161,12 @@ pub struct RangesView {
     pub reports: Vec<LeaderReport>,
 }
 
-/// Body of `POST /v1/ranges`. Each may be asked for twice.
+/// Body of `POST /v1/ranges`. Asking twice does no harm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
 pub enum RangeChange {
-    /// Makes a range of keys that do not exist yet.
+    /// Makes a range. If keys exist there, `main` begins to hand them over.
     Add {
         /// Up to 32 lower-case letters, digits and hyphens.
         name: String,
@@ -178,6 +194,31 @@ pub enum RangeChange {
         /// The node.
         node: u64,
     },
+    /// Begins to hand the upper part of a range to a new one.
+    Split {
+        /// The range, or `main`.
+        name: String,
+        /// The first key of the new range; without one, the key in the middle by size.
+        at: Option<String>,
+        /// Only for `main`: the first key after the new range; without one, that of the next range.
+        to: Option<String>,
+        /// The name of the new range.
+        new: String,
+    },
+    /// Begins to hand all keys of a range to its neighbour.
+    Merge {
+        /// The range that goes.
+        name: String,
+        /// The range that stays.
+        into: String,
+    },
+    /// Begins to hand all keys of a range back to `main`.
+    Remove {
+        /// The range.
+        name: String,
+    },
+    /// Begins to undo the hand-over in progress, unless it has changed the map.
+    Abort {},
 }
 
 impl RangeMap {
@@ -187,17 +228,21 @@ impl RangeMap {
         self.ranges.iter().find(|range| range.name == name)
     }
 
+    /// All groups but `main`: the ranges, and the spare one of a hand-over.
+    pub fn groups(&self) -> impl Iterator<Item = &KeyRange> {
+        let spare = self.hand_over.as_ref().and_then(|it| it.spare.as_ref());
+        self.ranges.iter().chain(spare)
+    }
+
     /// The range with this group.
     #[must_use]
     pub fn group(&self, group: u32) -> Option<&KeyRange> {
-        self.ranges.iter().find(|range| range.group == group)
+        self.groups().find(|range| range.group == group)
     }
 
     /// The ranges with a replica on this node.
     pub fn held_by(&self, node: u64) -> impl Iterator<Item = &KeyRange> {
-        self.ranges
-            .iter()
-            .filter(move |range| range.on(node).is_some())
+        self.groups().filter(move |range| range.on(node).is_some())
     }
 
     /// The label of a node, which may be blank.

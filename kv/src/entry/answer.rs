@@ -155,6 +155,10 @@ pub(crate) fn write_answer(out: &mut impl Sink, answer: &Answer, form: Form) {
             out.number(*revision);
             out.flag(*replaced);
         }
+        Answer::Staged { keys } => {
+            out.byte(15);
+            out.number(*keys);
+        }
     }
 }
 
@@ -175,6 +179,9 @@ fn write_error(out: &mut impl Sink, error: StoreError) {
         StoreError::NotEmpty => out.byte(6),
         StoreError::NoSuchImport => out.byte(7),
         StoreError::IncompleteImport => out.byte(8),
+        StoreError::Sealed => out.byte(9),
+        StoreError::Moved => out.byte(10),
+        StoreError::NoSuchHandOver => out.byte(11),
     }
 }
 
@@ -193,6 +200,9 @@ fn read_error(from: &mut Reader) -> Result<StoreError, DecodeError> {
         6 => StoreError::NotEmpty,
         7 => StoreError::NoSuchImport,
         8 => StoreError::IncompleteImport,
+        9 => StoreError::Sealed,
+        10 => StoreError::Moved,
+        11 => StoreError::NoSuchHandOver,
         found => return Err(DecodeError::Choice { of: "error", found }),
     })
 }
@@ -241,6 +251,9 @@ pub(crate) fn read_answer(from: &mut Reader, form: Form) -> Result<Answer, Decod
         14 if form != Form::First => Answer::Imported {
             revision: from.number()?,
             replaced: from.flag("import result")?,
+        },
+        15 if form != Form::First => Answer::Staged {
+            keys: from.number()?,
         },
         found => {
             return Err(DecodeError::Choice {

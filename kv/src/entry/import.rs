@@ -3,7 +3,7 @@
 use super::{Form, read_key_value, write_key_value};
 use crate::answer::KeyValue;
 use crate::codec::{DecodeError, Reader, Sink};
-use crate::import::ImportStep;
+use crate::import::{ImportStep, Staged};
 use crate::leases::Lease;
 
 pub(super) fn write_step(out: &mut impl Sink, step: &ImportStep) {
@@ -56,7 +56,14 @@ pub(crate) fn write_piece(
     out.flag(false);
 }
 
-pub(crate) fn read_piece(from: &mut Reader) -> Result<(Vec<Lease>, Vec<KeyValue>), DecodeError> {
+pub(crate) fn read_staged(from: &mut Reader) -> Result<Staged, DecodeError> {
+    let ((leases, items), mut staged) = (read_piece(from)?, Staged::new());
+    let added = staged.add(leases, items);
+    added.map_err(|_| DecodeError::Inconsistent("a key without its lease"))?;
+    Ok(staged)
+}
+
+pub(super) fn read_piece(from: &mut Reader) -> Result<(Vec<Lease>, Vec<KeyValue>), DecodeError> {
     let (mut leases, mut items): (Vec<Lease>, Vec<KeyValue>) = Default::default();
     while from.flag("lease flag")? {
         let (id, seconds) = (from.signed()?, from.number()?);

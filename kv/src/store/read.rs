@@ -145,7 +145,7 @@ impl Store {
     }
 
     /// The keys of an interval as they are now.
-    pub(super) fn items(&self, keys: &Keys) -> Rows<'_, KeyValue> {
+    pub(crate) fn items(&self, keys: &Keys) -> Rows<'_, KeyValue> {
         let first = self.keys.rank(|key| keys.begins_after(key));
         let end = self.keys.rank(|key| !keys.ends_before(key));
         self.keys.rows(first..end.max(first))

@@ -10,15 +10,18 @@ const KEY_RECORD_BYTES: u64 = 49;
 impl Store {
     /// The part of a snapshot that no compaction frees, about: the current and the staged keys.
     pub fn present_bytes(&self) -> u64 {
-        let staged = self.staged();
+        let staged = self.staged().or(self.handed());
         let keys = self.keys.len() + staged.map_or(0, |staged| staged.keys.len());
         self.bytes + staged.map_or(0, |staged| staged.bytes) + KEY_RECORD_BYTES * keys as u64
     }
 
     /// The length of all keys and values, with the past versions that can be read, and with what an
-    /// import has staged.
+    /// import or a hand-over has staged.
     pub fn bytes(&self) -> u64 {
-        let staged = self.staged().map_or(0, |staged| staged.bytes);
+        let staged = self
+            .staged()
+            .or(self.handed())
+            .map_or(0, |staged| staged.bytes);
         match &self.past {
             Past::Changes(_) => self.bytes,
             Past::Versions(versions) => self.bytes + versions.bytes() + staged,

@@ -6,6 +6,7 @@
 use super::{Past, Store};
 use crate::codec::DecodeError;
 use crate::command::{Command, Detail, Request};
+use crate::hand_over::HandOverStep;
 use crate::import::ImportStep;
 use crate::range::Keys;
 use crate::transaction::{Operation, Transaction};
@@ -47,6 +48,17 @@ impl Store {
                 step: ImportStep::Begin | ImportStep::Abort,
                 ..
             } => self.staged().map_or(0, |staged| staged.keys.len() as u64),
+            Command::HandOver { step, .. } => {
+                let staged = self.handed().map(|staged| staged.keys.len() as u64);
+                match (step, staged) {
+                    (HandOverStep::Seal { parts, .. }, None) => {
+                        self.keys_among(parts) as u64 + self.past_changes()
+                    }
+                    (HandOverStep::Keep { .. }, Some(staged)) => staged + self.past_changes(),
+                    (HandOverStep::Drop { .. }, Some(staged)) => staged,
+                    _ => 0,
+                }
+            }
             _ => 0,
         }
     }

@@ -4,6 +4,7 @@ mod encoding;
 mod etcd;
 mod forged;
 mod golden;
+mod hand_over;
 mod history;
 mod import;
 mod limits;

@@ -98,6 +98,12 @@ impl Source {
 /// `GET /v1/backup?read=&prefix=&uncommitted=`.
 pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    groups
+        .with_newest_map(&call, || routed(&groups, &call))
+        .await
+}
+
+async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
     let query = call.parameters()?;
     let path = own_path(&query, "a backup")?;
     let uncommitted = query.widens("uncommitted")?;
@@ -107,33 +113,36 @@ pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -
     }
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
     let is_of_cluster = prefix.is_empty() && !call.names_range() && path.is_some();
-    let has_ranges = !groups.node.settings().ranges.ranges.is_empty();
-    if is_of_cluster && has_ranges && accepts_leases_and_users(&call) {
-        return of_all_groups(&groups, &call).await;
+    let has_ranges = groups.node.settings().ranges.groups().next().is_some();
+    if is_of_cluster && has_ranges && accepts_leases_and_users(call) {
+        return of_all_groups(groups, call).await;
     }
-    let mut group = groups.route(&call, || vec![Keys::prefix(&prefix)]).await?;
+    let mut group = groups.route(call, || vec![Keys::prefix(&prefix)]).await?;
     // A replica that is arriving or leaving may be the only one left with an acknowledged write.
     if uncommitted && let Some(own) = groups.with_replica(group.number()) {
         group = own;
     }
     if !group.has_store() {
-        return group.proxy_stream(&call).await;
+        return group.proxy_stream(call).await;
     }
     let place = place()?;
     let what = Source::query(path.is_some());
     let found = group.read_checked(call.origin(), path, what).await?;
     let mut source = Source::of(found.result)?;
     group.check_map(call.origin(), || Some(Keys::prefix(&prefix)))?;
+    if !prefix.is_empty() {
+        group.check_store(call.origin(), &source.store, &Keys::prefix(&prefix))?;
+    }
     if uncommitted {
         source = source.with_uncommitted(group.range.is_none()).await?;
     }
     let omitted = source.unapplied.count();
     let mut copy = copy(&group, source, prefix).await?;
-    if !accepts_leases_and_users(&call) {
+    if !accepts_leases_and_users(call) {
         copy = copy.in_format_1();
     }
     let (length, revision) = (copy.length(), copy.store().revision());
-    let response = respond(&call, place, length, omitted, move |to| copy.write(to));
+    let response = respond(call, place, length, omitted, move |to| copy.write(to));
     Ok(stamped(response, group.node.id, found.term, revision))
 }
 
@@ -192,7 +201,17 @@ pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
 
 /// Prepares a backup of the keys with a prefix. Only one of all keys has the users.
 pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Result<Copy, ApiError> {
-    let Source { store, unapplied } = source;
+    let Source {
+        mut store,
+        unapplied,
+    } = source;
+    let (settings, number) = (group.node.settings(), group.number());
+    // Keys that are being handed over are saved with the group to which the map gives them.
+    let store = tokio::task::spawn_blocking(move || {
+        store.forget_hand_overs(|key| settings.ranges.group_of(key) == number);
+        store
+    });
+    let store = store.await.map_err(|_| ApiError::stopping())?;
     let suspect = match unapplied.last() {
         Some(_) => group.status().await?.suspect,
         None => None,

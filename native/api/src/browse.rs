@@ -83,7 +83,7 @@ async fn routed(
         keys: group.visible(call, keys()),
         listing: listing.clone(),
     };
-    let names = groups.parts(call, &keys(), path.is_some()).await?;
+    let names = groups.parts(call, &keys(), false).await?;
     if names.len() < 2 {
         let group = groups.route(call, || vec![keys()]).await?;
         let found = page(&group, call.origin(), asked(&group, call)).await?;
@@ -99,12 +99,18 @@ async fn routed(
         let found = page(&group, call.origin(), asked(&group, &call)).await?;
         Ok::<_, ApiError>((name, found.result))
     };
-    let mut parts = stream::iter(names).map(part).buffered(RANGES);
+    let mut parts = stream::iter(names.clone()).map(part).buffered(RANGES);
     let mut whole = BrowsePage::default();
     while let Some(part) = parts.next().await {
+        if part.is_err() {
+            groups.check_parts(call, &keys(), false, &names).await?;
+        }
         let (name, page) = part?;
         whole.join(name, page, listing.limit);
     }
+    groups
+        .check_parts(call, &keys(), path.is_some(), &names)
+        .await?;
     let part = room(bodies::json_bound(&whole.items)).await?;
     Ok(json_in(part, StatusCode::OK, &whole))
 }
@@ -132,8 +138,7 @@ pub async fn page(
         keys,
         listing,
     } = asked;
-    look(group, origin, path, || {
-        group.check_map(origin, || [keys.clone()])?;
+    look(group, origin, path, &keys, || {
         let (mut readable, mut restricted) = (vec![keys.clone()], false);
         group.node.authorize(origin.caller, |rights| {
             restricted = rights.keys(Right::Read, &keys).is_err();
@@ -201,8 +206,7 @@ pub async fn versions_of(
         limit,
         whole,
     } = asked;
-    look(group, origin, path, || {
-        group.check_map(origin, || [Keys::One(key.clone())])?;
+    look(group, origin, path, &Keys::One(key.clone()), || {
         let may_read = |rights: Rights| rights.key(Right::Read, &key);
         group.node.authorize(origin.caller, may_read)?;
         Ok(move |store: &Store| scan::versions(store, &key, from, limit, whole))
@@ -216,6 +220,7 @@ async fn look<T, W>(
     group: &Group,
     origin: Origin<'_>,
     path: Option<ReadPath>,
+    keys: &Keys,
     prepare: impl FnOnce() -> Result<W, ApiError>,
 ) -> Result<Served<T>, ApiError>
 where
@@ -224,6 +229,7 @@ where
 {
     let found = group.read(origin, path, Query::All).await?;
     let found = found.try_map(store_of)?;
+    group.check_store(origin, &found.result, keys)?;
     let work = prepare()?;
     let turn = timeout(QUEUE_WAIT, TURNS.acquire()).await.map_err(|_| {
         let why = "this node is busy with other searches; try again shortly, or ask another";

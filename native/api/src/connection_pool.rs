@@ -30,7 +30,8 @@ impl Connections {
     /// The connection for a forwarded request with this operation, or without a head.
     pub fn forwarder(&self, operation: Option<&Operation>) -> &Forwarder {
         use Operation::{
-            Backup, Browse, Change, KeepAlive, Lease, LeasesAfter, Range, Transfer, Versions, Write,
+            Backup, Browse, Change, KeepAlive, Lease, LeasesAfter, Middle, Range, Transfer,
+            Versions, Write,
         };
         match operation {
             None | Some(Write { paged: false } | KeepAlive(_) | Change(_) | Transfer(_)) => {
@@ -39,7 +40,9 @@ impl Connections {
             // Not behind the writes that it holds back.
             Some(Backup(..)) => &self.reads,
             Some(Write { paged: true }) => &self.paged_writes,
-            Some(Range { .. } | Lease(_) | LeasesAfter(_) | Browse(_) | Versions(_)) => &self.reads,
+            Some(
+                Range { .. } | Lease(_) | LeasesAfter(_) | Browse(_) | Versions(_) | Middle(_),
+            ) => &self.reads,
         }
     }
 

@@ -36,7 +36,7 @@ pub(super) use profile::{Profile, keep_member_list};
 
 use super::ApiOptions;
 use super::checks::Users;
-use super::group::{Group, Origin, Served, store_of};
+use super::group::{Group, Origin, Rerouting, Served, store_of};
 use super::groups::Groups;
 use crate::limits::LEADERLESS;
 use proto::etcdserverpb as pb;
@@ -45,7 +45,7 @@ use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_channels::watches::Watcher;
 use raftwerk_kv::{
     Answer, Command, Compacted, Detail, Keys, Limits, Range, RangeResult, Request, Store,
-    Transaction, Watch,
+    StoreError, Transaction, Watch, keys_of,
 };
 use raftwerk_net::budget::Part;
 use raftwerk_net::grpc::{Head, Messages, Responses, Status};
@@ -55,7 +55,8 @@ use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
 use raftwerk_node::forward::Patience;
 use raftwerk_node::watches::WatchRefusal;
-use raftwerk_wire::ranges::keys_of;
+use raftwerk_wire::access::AccessError;
+use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -207,9 +208,20 @@ impl Call {
             Command::Transaction(transaction) => memory::for_write(self, transaction).await?,
             _ => Part::default(),
         };
-        let request: raftwerk_core::Payload =
+        let entry: raftwerk_core::Payload =
             Request::from(command).encode_with(Detail::Revisions).into();
-        let applied = self.group.write(self.origin(), request).await;
+        let mut rerouting = Rerouting::default();
+        let applied = loop {
+            let applied = self.group.write(self.origin(), entry.clone()).await;
+            let is_sealed = applied
+                .as_ref()
+                .is_err_and(|why| why.kind() == ErrorKind::OldMap);
+            if !is_sealed || !rerouting.wait(&self.group).await {
+                break applied;
+            }
+            let keys = || Request::decode(&entry).map_or(Vec::new(), |it| keys_of(&it.command));
+            self.group.check_claims(keys)?;
+        };
         match applied.map_err(|error| self.status(error))?.answer {
             Answer::Refused(error) => Err(errors::refused(error)),
             answer => Ok((answer, part)),
@@ -223,9 +235,23 @@ impl Call {
         Ok(store)
     }
 
+    /// The same, if it has these keys. While they are being handed over, it waits for the outcome.
+    async fn store_with(&self, keys: &[Keys], fresh: bool) -> Result<Store, Status> {
+        let mut rerouting = Rerouting::default();
+        loop {
+            let store = self.store(fresh).await?;
+            match keys.iter().try_for_each(|keys| store.check_keys(keys)) {
+                Ok(()) => return Ok(store),
+                Err(StoreError::Sealed) if rerouting.wait(&self.group).await => {}
+                Err(_) if self.is_probe(&keys[0]) => return Err(AccessError::Denied.into()),
+                Err(why) => return Err(errors::refused(why)),
+            }
+        }
+    }
+
     /// The same, if the caller may read these keys in it.
     async fn store_for(&self, keys: &Keys, fresh: bool) -> Result<Store, Status> {
-        let store = self.store(fresh).await?;
+        let store = self.store_with(std::slice::from_ref(keys), fresh).await?;
         self.may_read(keys)?;
         self.check_range(keys)?;
         Ok(store)
@@ -249,12 +275,13 @@ impl Call {
         transaction
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
-        let store = self.store(fresh).await?;
+        let all = keys_of(&Command::Transaction(transaction.clone()));
+        let store = self.store_with(&all, fresh).await?;
         self.group.node.authorize(&self.caller, |rights| {
             rights.transaction(&transaction, &store)
         })?;
-        for keys in keys_of(&Command::Transaction(transaction.clone())) {
-            self.check_range(&keys)?;
+        for keys in &all {
+            self.check_range(keys)?;
         }
         let part = memory::for_transaction(&transaction, &store, false).await?;
         let (answer, part) = memory::apart(part, move || store.look(transaction)).await?;
@@ -270,6 +297,9 @@ impl Call {
         watch.keys.validate().map_err(errors::invalid)?;
         self.may_read(&watch.keys)?;
         self.check_range(&watch.keys)?;
+        if self.group.node.settings().ranges.hand_overs > 0 {
+            self.store_for(&watch.keys, false).await?;
+        }
         let found = self.read(false, Query::Watch { watch, from_now }).await?;
         let watcher = match found.result {
             QueryResult::Watcher(Ok(watcher)) => Ok(watcher),

@@ -5,6 +5,7 @@ use super::backup::pins::take_step;
 use super::forwarding::{self, ForwardedRequest, Head, Operation, Reply};
 use super::group::{Attempt, Failure, Group, Origin, Served, TimeLimits, store_of};
 use super::groups::Groups;
+use super::ranges::middle;
 use super::{browse, members, room};
 use crate::limits::{
     EXECUTED_WAIT, FORWARDED_BATCH, FORWARDED_QUEUE_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES,
@@ -17,7 +18,7 @@ use hyper_util::rt::TokioIo;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, KeyValue, Keys, OperationAnswer, Range, RangeResult, Request};
+use raftwerk_kv::{Answer, KeyValue, Keys, OperationAnswer, Range, RangeResult, Request, keys_of};
 use raftwerk_net::budget::ANSWERS;
 use raftwerk_net::limits::FORWARDED_REQUESTS;
 use raftwerk_net::problem::ApiError;
@@ -92,7 +93,9 @@ async fn execute(groups: &Groups, group: &Group, request: ForwardedRequest) -> A
             ..Reply::default()
         });
     }
-    decode(&request.command)?;
+    let decoded = decode(&request.command)?;
+    group.check_bounds(request.routed, || keys_of(&decoded.command))?;
+    drop(decoded);
     let command = request.command[..].into();
     drop(request);
     Ok(written(&group.propose(command, limits).await?)?)
@@ -142,6 +145,10 @@ async fn perform(
                 ..Reply::default()
             })
         }
+        Operation::Middle(keys) => {
+            check_root()?;
+            json(middle(group, origin, keys).await?).await
+        }
         Operation::Transfer(to) => {
             check_root()?;
             json(members::hand_over(group, origin, to).await?).await
@@ -181,6 +188,7 @@ async fn write(
     paged: bool,
 ) -> Result<Reply, ApiError> {
     let command = decode(request)?.command;
+    group.check_bounds(!origin.names_range, || keys_of(&command))?;
     let checked = group.check_command::<ApiError>(origin.caller, &command);
     checked.await?;
     let mut applied = group.write(origin, request.into()).await?;
@@ -211,7 +219,7 @@ async fn read(
     node.authorize(origin.caller, |rights| {
         rights.keys(Right::Read, &range.keys)
     })?;
-    group.check_map(origin, || Some(range.keys.clone()))?;
+    group.check_store(origin, &store, &range.keys)?;
     let found = if matches!(range.keys, Keys::One(_)) {
         store.read(&range)
     } else {

@@ -10,6 +10,7 @@
 //! | `origin`             | who asks, and who has answered                            |
 //! | `rights`, `keys`, `alarms` | what is checked on the way                          |
 //! | `retry`              | where an attempt is made, and when another one follows    |
+//! | `rerouting`          | how long a request waits for another map                  |
 //! | `local`, `refusal`   | an attempt at the replica on this node                    |
 //! | `remote`             | an attempt at another node                                |
 //! | `recovery`           | the errors of a range that is lost, or being recovered    |
@@ -24,6 +25,7 @@ mod reads;
 mod recovery;
 mod refusal;
 mod remote;
+mod rerouting;
 mod retry;
 mod rights;
 mod settings;
@@ -35,6 +37,7 @@ pub use local::ordered;
 pub use origin::{Origin, Served};
 pub use reads::store_of;
 pub use refusal::error;
+pub use rerouting::Rerouting;
 pub use retry::{Attempt, Failure, Kind, TimeLimits};
 pub use status::silent;
 
@@ -132,6 +135,16 @@ impl Group {
     /// Its number; that of `main` is 0.
     pub fn number(&self) -> u32 {
         self.range.as_ref().map_or(0, |range| range.number)
+    }
+
+    /// Whether it was made for these bounds of its range.
+    pub fn has_bounds_of(&self, range: &KeyRange) -> bool {
+        let (from, to) = match self.range.as_ref().map(|range| &range.keys) {
+            Some(Keys::Between(from, to)) => (from, &to[..]),
+            Some(Keys::From(from)) => (from, &[][..]),
+            _ => return false,
+        };
+        **from == *range.from.as_bytes() && to == range.to.as_bytes()
     }
 
     /// Whether it has an event loop on this node.

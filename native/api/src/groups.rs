@@ -1,26 +1,26 @@
 //! Finds the group of a request: the one that it names, or else the one that has its keys.
 //!
-//! A node whose map lacks a new range sends the request to `main`, which answers `old_map`. The node then
-//! catches up with the map, and routes once more.
+//! A node with an old map sends the request to a group that has given the keys away, and answers `old_map`.
+//! The node then catches up with the map, and routes once more.
 
-use super::group::Group;
+use super::group::{Group, Origin, Rerouting};
 use super::local_node::LocalNode;
 use crate::older_versions::or_relay;
 use crate::{Answer, ApiCall};
 use axum::http::{HeaderMap, HeaderValue};
-use raftwerk_kv::{Command, Keys, Operation, Transaction};
+use raftwerk_channels::inbox::Query;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Command, Keys, Operation, Transaction, keys_of};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::HEADER_SESSION;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, keys_of};
+use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, RangeMap};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// How often a request is routed while the map keeps changing.
-const ROUTINGS: usize = 8;
-
 /// A node has named the range, not the client. A client that names one gets its whole store, where it may
-/// have put keys outside the bounds; all others must not see those.
+/// have put keys outside the bounds; all others must not see those. Between nodes, its value is the
+/// generation of the map that was used.
 pub const HEADER_ROUTED: &str = "raftwerk-routed";
 
 /// Names the range that a node has found for a request.
@@ -53,6 +53,15 @@ impl ApiCall {
     /// Whether it names its range.
     pub fn names_range(&self) -> bool {
         self.headers.contains_key(HEADER_RANGE)
+    }
+
+    /// Whether a node has found a range for it, and has named that.
+    pub fn is_routed_to_range(&self) -> bool {
+        self.headers.contains_key(HEADER_ROUTED)
+            && self
+                .headers
+                .get(HEADER_RANGE)
+                .is_some_and(|name| name != MAIN)
     }
 
     /// The same request for the part that one range has.
@@ -93,6 +102,7 @@ impl Groups {
         let key = (range.group, replica.is_some());
         let mut all = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = all.get(&key)
+            && known.has_bounds_of(range)
             && replica
                 .as_ref()
                 .is_none_or(|own| own.id == known.local().id)
@@ -100,6 +110,8 @@ impl Groups {
             return Arc::clone(known);
         }
         let new = Arc::new(Group::of_range(&self.main, range, replica.as_deref()));
+        let settings = self.node.settings();
+        all.retain(|(group, _), _| !settings.ranges.is_retired(*group));
         all.insert(key, Arc::clone(&new));
         new
     }
@@ -167,14 +179,34 @@ impl Groups {
             call.headers.contains_key(HEADER_SESSION)
                 || matches!(command, Command::Transaction(all) if has_lease(all))
         };
-        match &group.range {
-            None if call.names_range() => group.check_claims(|| keys_of(command))?,
-            Some(range) if !call.names_range() && is_numbered() => {
-                return Err(wrong_range(&range.name));
-            }
-            _ => {}
+        let checked = match &group.range {
+            None if call.names_range() => group.check_claims(|| keys_of(command)),
+            Some(range) if !call.names_range() && is_numbered() => Err(wrong_range(&range.name)),
+            _ => Ok(()),
+        };
+        if checked.is_err() {
+            Box::pin(self.check_unanswered(call)).await?;
         }
-        Ok(group)
+        checked.map(|()| group)
+    }
+
+    /// A write with a session may have been executed in `main` before its keys left. Then its client must
+    /// not be told to make it again in their range.
+    async fn check_unanswered(&self, call: &ApiCall) -> Result<(), ApiError> {
+        let has_moved_keys = self.node.settings().ranges.hand_overs > 0;
+        let Some(tag) = crate::kv::session(&call.headers)?.filter(|_| has_moved_keys) else {
+            return Ok(());
+        };
+        let store = self.main.store(false).await?;
+        if store
+            .sessions()
+            .any(|it| it.id == tag.session && it.last_sequence == tag.sequence)
+        {
+            let why = "this write was already answered in main, before its keys were handed to a range. \
+                       Nothing was done now; read the keys to learn its outcome";
+            return Err(ApiError::new(ErrorKind::StaleSequence, why));
+        }
+        Ok(())
     }
 
     /// Answers a request with `handle`, in the group that `route` finds.
@@ -212,16 +244,54 @@ impl Groups {
         call: &ApiCall,
         attempt: impl Fn() -> F,
     ) -> Answer {
-        for _ in 0..ROUTINGS {
-            match attempt().await {
-                Err(error) if error.kind() == ErrorKind::OldMap && !call.forwarded() => {}
+        let mut rerouting = Rerouting::default();
+        loop {
+            let error = match attempt().await {
+                Err(error) if error.kind() == ErrorKind::OldMap && !call.forwarded() => error,
                 answer => return answer,
-            }
-            if Box::pin(self.main.refresh_settings(true)).await.is_err() {
-                break;
+            };
+            if !rerouting.wait(&self.main).await {
+                return Err(error);
             }
         }
-        Err(old_map())
+    }
+
+    /// Renews the copies that hand-overs have made of a lease.
+    pub async fn renew_copies(&self, group: &Group, lease: i64) -> Result<(), ApiError> {
+        let settings = self.node.settings();
+        let (map, number) = (&settings.ranges, group.number());
+        if number > 0 && map.ranges.iter().all(|range| range.group != number) {
+            // It has handed all its keys over since it made the renewal.
+            return Err(old_map());
+        }
+        for other in map.sharing(number, lease) {
+            let other = self.numbered(map, other);
+            let renewed = other.read(
+                Origin::NODE,
+                Some(ReadPath::Leader),
+                Query::KeepAlive(lease),
+            );
+            Box::pin(renewed).await?;
+        }
+        Ok(())
+    }
+
+    /// The group with this number, which the map has.
+    pub fn numbered(&self, map: &RangeMap, number: u32) -> Arc<Group> {
+        let range = map.group(number).map(|range| self.of_range(range, false));
+        range.unwrap_or_else(|| Arc::clone(&self.main))
+    }
+
+    /// Checks after a merged read that its `parts` still have all the keys.
+    pub async fn check_parts(
+        &self,
+        call: &ApiCall,
+        keys: &Keys,
+        fresh: bool,
+        parts: &[String],
+    ) -> Result<(), ApiError> {
+        let is_whole = self.parts(call, keys, fresh).await? == parts;
+        is_whole.then_some(()).ok_or_else(old_map)
     }
 
     /// The groups whose answers make that of a list or a watch; none if this node need not merge any.

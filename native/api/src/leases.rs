@@ -73,16 +73,17 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 
 /// Only the leader counts the time of leases.
 async fn ask_leader(groups: &Groups, call: &ApiCall, what: Query) -> Answer {
-    let handle = |group| read(group, call, what.clone());
+    let handle = |group| read(groups, group, call, what.clone());
     groups.serve_named(call, handle).await
 }
 
-async fn read(group: Arc<Group>, call: &ApiCall, what: Query) -> Answer {
+async fn read(groups: &Groups, group: Arc<Group>, call: &ApiCall, what: Query) -> Answer {
     let found = group.read_checked(call.origin(), Some(ReadPath::Leader), what);
     let found = found.await?;
     let response = match found.result {
         QueryResult::Kept(None) | QueryResult::Lease(None) => return Err(unknown()),
         QueryResult::Kept(Some(Lease { id: lease, seconds })) => {
+            groups.renew_copies(&group, lease).await?;
             json(StatusCode::OK, &LeaseTime { lease, seconds })
         }
         QueryResult::Leases(list) => json(StatusCode::OK, &list),

@@ -261,7 +261,7 @@ impl Api {
             election_max: options.election_max,
             etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), &options)),
             console: Arc::new(Console::new(&options)),
-            ranges: Arc::new(Ranges::new(&main)),
+            ranges: Arc::new(Ranges::new(&groups)),
             sampler: Arc::new(Sampler::new(
                 groups.clone(),
                 users.clone(),

@@ -345,7 +345,7 @@ const OPERATIONS: &[Operation] = &[
     ("delete", "/v1/cluster/members/{id}", "Remove a member", &[MEMBER, FORCE], None, 200, Some(Type("MemberList"))),
     ("post", "/v1/cluster/transfer", "Transfer leadership", &[LED], Some(Type("TransferTo")), 200, Some(Type("Transferred"))),
     ("get", "/v1/ranges", "Show the ranges, their leaders, and the last decisions", &[], None, 200, Some(Type("RangesView"))),
-    ("post", "/v1/ranges", "Add or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
+    ("post", "/v1/ranges", "Add, split, merge, remove or move a range, or drain a node", &[], Some(Type("RangeChange")), 200, Some(Type("RangesView"))),
     ("get", "/v1/past", "The last minutes of the cluster", PAST, None, 200, Some(Type("ClusterPast"))),
     ("get", "/v1/figures", "Curves, nodes, ranges, leases, watchers, users and alarms", FIGURES, None, 200, Some(Type("Figures"))),
     ("post", "/v1/chaos", "Inject a fault; needs --enable-chaos", &[EVERYWHERE], Some(Type("Chaos")), 204, None),

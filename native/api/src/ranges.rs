@@ -2,10 +2,12 @@
 
 mod confirmation;
 mod handle;
+mod middle;
 mod transfer;
 
 pub(crate) use confirmation::keep_map_confirmed;
 pub use handle::Ranges;
+pub(crate) use middle::middle;
 pub(crate) use transfer::successor;
 
 use super::local_node::LocalNode;
@@ -29,7 +31,7 @@ pub async fn list(State(ranges): State<Arc<Ranges>>) -> Answer {
 /// `POST /v1/ranges`.
 pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
-    let change = body::read(&call.body).map_err(|error| {
+    let mut change = body::read(&call.body).map_err(|error| {
         let like = r#"{"do":"add","name":"users","from":"u","to":"v"}"#;
         ApiError::new(
             ErrorKind::BadChange,
@@ -44,8 +46,20 @@ pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -
             "from is not the id of a node",
         ));
     }
+    if let RangeChange::Split {
+        name,
+        at: at @ None,
+        new,
+        ..
+    } = &mut change
+    {
+        *at = Some(middle::border(&ranges.groups, name, new).await?);
+    }
     ranges.change(change.clone()).await?;
     // The client may want to write to it next.
+    if matches!(change, RangeChange::Add { .. }) {
+        ranges.await_hand_over().await;
+    }
     if let RangeChange::Add { name, .. } = &change
         && let Some(range) = ranges.node.settings().ranges.named(name)
     {

@@ -114,7 +114,17 @@ pub(super) fn refused(error: StoreError) -> ApiError {
             );
             ApiError::new(ErrorKind::Restoring, why)
         }
+        StoreError::Sealed => {
+            let why = format!("{why}. Nothing was done; try again shortly");
+            ApiError::new(ErrorKind::OldMap, why)
+        }
+        StoreError::Moved => {
+            let why =
+                format!("{why}. Nothing was done; `raftwerk range list` shows which one to name");
+            ApiError::new(ErrorKind::WrongRange, why)
+        }
         StoreError::NoSuchKey
+        | StoreError::NoSuchHandOver
         | StoreError::NoSuchLease
         | StoreError::LeaseExists
         | StoreError::NoSuchImport

@@ -7,7 +7,7 @@ mod feed;
 mod merged;
 mod stream;
 
-use super::groups::Groups;
+use super::groups::{Groups, HEADER_ROUTED};
 use super::kv::{limit, own_path};
 use super::query::Query;
 use super::{Answer, ApiCall, stamped};
@@ -46,6 +46,16 @@ async fn routed(groups: &Arc<Groups>, call: &ApiCall, keys: &Keys, fresh: bool) 
     // Its id may come from a node that already knows of a range.
     let id = call.headers.get(HEADER_LAST_EVENT);
     if id.is_some_and(|id| id.as_bytes().contains(&b':')) {
+        groups.main.refresh_settings(true).await?;
+        groups.check_parts(call, keys, false, &[]).await?;
+        if groups.node.settings().ranges.hand_overs > 0 && !call.names_range() {
+            return Err(range_is_gone());
+        }
+    }
+    // By older bounds than those of the node that has routed it, the watch could lack keys.
+    let routed = call.headers.get(HEADER_ROUTED);
+    let routed = routed.and_then(|generation| generation.to_str().ok()?.parse().ok());
+    if routed > Some(groups.node.settings().ranges.generation) {
         groups.main.refresh_settings(true).await?;
     }
     Ok(match open(groups, call).await? {
@@ -160,6 +170,13 @@ fn refused(refusal: WatchRefusal) -> ApiError {
             ApiError::new(ErrorKind::Overloaded, why)
         }
     }
+}
+
+/// The error for a watch that is resumed in a range that has handed all its keys over.
+fn range_is_gone() -> ApiError {
+    let why = "a range of this watch is gone with its past, so the watch could miss changes. List the \
+               keys, and watch again";
+    ApiError::new(ErrorKind::Compacted, why)
 }
 
 fn compacted(error: Compacted) -> ApiError {

@@ -14,6 +14,7 @@ use answer::{AdminReply, ReadReply, StatusReply, ViewReply, WriteReply};
 use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Payload, ReadPath, Streamed};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::Report;
+use raftwerk_kv::Keys;
 use raftwerk_node::AdminRequest;
 use raftwerk_wire::frame::Frame;
 use std::collections::VecDeque;
@@ -136,6 +137,20 @@ pub enum Query {
     All,
     /// The same, and the entries that follow it in the log. Only for a stale read.
     AllWithLog,
+}
+
+impl Query {
+    /// The keys that it names.
+    #[must_use]
+    pub fn keys(&self) -> Option<Keys> {
+        match self {
+            Query::Get(key) => Some(Keys::One(key.clone())),
+            Query::List { prefix, .. } => Some(Keys::prefix(prefix)),
+            Query::Range(range) => Some(range.keys.clone()),
+            Query::Watch { watch, .. } => Some(watch.keys.clone()),
+            _ => None,
+        }
+    }
 }
 
 /// The queue has no room.

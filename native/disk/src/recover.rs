@@ -181,7 +181,12 @@ impl Survivor {
     pub fn create_cluster(mut self, cluster: ClusterId) -> Result<u64, String> {
         let node = NodeId(self.identity.node);
         let mut settings = Settings::of(&self.main.store);
-        if !self.ranges.is_empty() {
+        // The replicas may have stopped at different steps of a hand-over, so the map decides.
+        for (group, state) in self.replicas.iter_mut().chain([(&MAIN, &mut self.main)]) {
+            let owns = |key: &[u8]| settings.ranges.group_of(key) == *group;
+            state.store.forget_hand_overs(owns);
+        }
+        if !self.ranges.is_empty() || settings.ranges.hand_over.is_some() {
             settings.ranges.gather_on(node.0);
             self.main.set_settings(&settings)?;
         }

@@ -16,7 +16,7 @@ use raftwerk_core::Body;
 use raftwerk_node::admission::Refusal;
 use raftwerk_wire::entries::damaged;
 use raftwerk_wire::frame::{self, Chunk, Frame, Got, Incoming, PeerHello};
-use raftwerk_wire::ranges::{LeaderReport, MAX_RANGES};
+use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -200,7 +200,7 @@ fn read_frame(bytes: &[u8], theirs: &PeerHello) -> Result<PeerFrame, String> {
         Ok(Incoming::Hello(_)) => return Err("it sent a second greeting".to_string()),
         Err(error) => return Err(error.to_string()),
     };
-    if group as usize > MAX_RANGES {
+    if group as usize > MAX_GROUPS {
         return Err(format!(
             "it sent a message for group {group}, which does not exist"
         ));

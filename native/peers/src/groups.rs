@@ -11,14 +11,21 @@ use raftwerk_channels::observe::Observer;
 use raftwerk_core::NodeId;
 use raftwerk_disk::snapshots::ChunkQueue;
 use raftwerk_wire::frame;
-use raftwerk_wire::ranges::{LeaderReport, MAX_RANGES};
+use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::watch;
 
 /// What this node knows about all groups but `main`.
 pub(super) struct Groups {
-    all: Vec<Group>,
+    /// By number, each from its first use on.
+    all: Vec<OnceLock<Box<Group>>>,
+}
+
+impl Groups {
+    fn used(&self) -> impl Iterator<Item = &Group> {
+        self.all.iter().filter_map(|group| Some(&**group.get()?))
+    }
 }
 
 /// What this node knows about one.
@@ -55,7 +62,7 @@ pub struct LocalReplica {
 impl Default for Groups {
     fn default() -> Groups {
         Groups {
-            all: (0..MAX_RANGES).map(|_| Group::default()).collect(),
+            all: (0..MAX_GROUPS).map(|_| OnceLock::new()).collect(),
         }
     }
 }
@@ -96,12 +103,12 @@ impl Peers {
     /// # Panics
     /// If no range can have this number.
     pub fn group(&self, group: u32) -> &Group {
-        &self.groups.all[group as usize - 1]
+        self.groups.all[group as usize - 1].get_or_init(Box::default)
     }
 
     /// The replicas on this node.
     pub fn replicas(&self) -> impl Iterator<Item = Arc<LocalReplica>> {
-        self.groups.all.iter().filter_map(Group::replica)
+        self.groups.used().filter_map(Group::replica)
     }
 
     /// The node of a member of any group; 0 if it is not known.
@@ -148,7 +155,7 @@ impl Peers {
             peer: NodeId(node),
             up,
         });
-        for group in &self.groups.all {
+        for group in self.groups.used() {
             let state = group.state();
             if let (Some(own), Some(peer)) = (&state.replica, state.replicas.get(&node)) {
                 own.inbox.urgent(Urgent::Link {

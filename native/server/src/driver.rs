@@ -61,9 +61,8 @@ impl Driver {
             tokio::select! {
                 Some(ended) = self.tasks.join_next() => {
                     let Ok((job, result)) = ended else { return };
-                    let ending = *result.as_ref().unwrap_or(&Ending::Failed);
-                    machine.with(|node, now| node.ended(now, job, ending));
-                    failure = result.err();
+                    failure = result.as_ref().err().cloned();
+                    machine.with(|node, now| node.ended(now, job, result.unwrap_or(Ending::Failed)));
                 }
                 () = machine.due() => {}
                 () = sleep(Duration::from_micros(pause.0)) => {}

@@ -56,17 +56,16 @@ impl Replicas {
         loop {
             let settings = Arc::clone(&changes.borrow_and_update());
             machine.with(|node, _| node.set_map(&settings.ranges));
-            let ranges = &settings.ranges.ranges;
-            ranges.iter().for_each(|range| self.locate(range));
+            let map = &settings.ranges;
+            map.groups().for_each(|range| self.locate(range));
             while let Some((range, step)) = machine.with(|node, now| node.next_replica_step(now)) {
                 let done = self.carry_out(&range, step).await;
                 done.map_err(|why| of_range(&range, &why))?;
             }
-            for range in ranges {
+            for group in 1..map.next_group() {
                 // Also those that a crash has left behind.
-                if !machine.with(|node, _| node.holds(range.group)) {
-                    let removed = self.remove_snapshots(range.group).await;
-                    removed.map_err(|why| of_range(range, &why))?;
+                if !machine.with(|node, _| node.holds(group)) {
+                    self.remove_snapshots(group).await?;
                 }
             }
             tokio::select! {
@@ -124,7 +123,11 @@ impl Replicas {
         if !folder.exists() {
             return Ok(());
         }
-        let failed = |why| NodeError::Data(format!("cannot remove its snapshots: {why}"));
+        let failed = move |why| {
+            NodeError::Data(format!(
+                "cannot remove the snapshots of group {group}: {why}"
+            ))
+        };
         self.blocking(move |_| std::fs::remove_dir_all(folder).map_err(failed))
             .await
     }

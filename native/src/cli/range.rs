@@ -1,5 +1,6 @@
 //! `range` and `drain`: the ranges of keys, and the nodes that hold them.
 
+mod hand_over;
 mod list;
 mod recover;
 
@@ -9,6 +10,7 @@ use super::output::{Failure, Kind, Output};
 use axum::http::Method;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
+use hand_over::HandOverFlags;
 use raftwerk_server::options::placement::{bounds, name};
 use raftwerk_wire::figures::RangeFigures;
 use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, REPLICAS, RangeChange, RangesView};
@@ -26,7 +28,7 @@ pub enum What {
         #[command(flatten)]
         reach: ClientFlags,
     },
-    /// Give an interval in which no keys exist yet its own Raft group. This cannot be undone.
+    /// Give an interval its own Raft group. Keys that exist there move to it.
     Add {
         /// Its name.
         #[arg(value_parser = name)]
@@ -34,6 +36,39 @@ pub enum What {
         /// Its first key, and the first one after it; either may be left out.
         #[arg(value_name = "FROM..TO", value_parser = bounds)]
         bounds: (String, String),
+        #[command(flatten)]
+        flags: HandOverFlags,
+    },
+    /// Move the upper part of a range to a new one.
+    Split {
+        /// The range, or main.
+        name: String,
+        /// The first key of the new range [default: the one in the middle, by size].
+        at: Option<String>,
+        /// The name of the new range [default: NAME-2].
+        #[arg(long, value_name = "NAME", value_parser = name)]
+        new: Option<String>,
+        #[command(flatten)]
+        flags: HandOverFlags,
+    },
+    /// Move all keys of a range to its neighbour, and remove it.
+    Merge {
+        /// The range that goes.
+        name: String,
+        /// The range that stays.
+        into: String,
+        #[command(flatten)]
+        flags: HandOverFlags,
+    },
+    /// Move all keys of a range back to main, and remove it.
+    Remove {
+        /// The range.
+        name: String,
+        #[command(flatten)]
+        flags: HandOverFlags,
+    },
+    /// Undo an add, a split, a merge or a removal that is still copying its keys.
+    Abort {
         #[command(flatten)]
         reach: ClientFlags,
     },
@@ -72,8 +107,24 @@ pub fn run(what: What) -> ExitCode {
         What::Add {
             name,
             bounds: (from, to),
-            reach,
-        } => change(&reach, &RangeChange::Add { name, from, to }),
+            flags,
+        } => hand_over::run(&flags, |_| RangeChange::Add { name, from, to }),
+        What::Split {
+            name,
+            at,
+            new,
+            flags,
+        } => hand_over::run(&flags, |map| RangeChange::Split {
+            new: new.unwrap_or_else(|| hand_over::next_name(map, &name)),
+            name,
+            at,
+            to: None,
+        }),
+        What::Merge { name, into, flags } => {
+            hand_over::run(&flags, |_| RangeChange::Merge { name, into })
+        }
+        What::Remove { name, flags } => hand_over::run(&flags, |_| RangeChange::Remove { name }),
+        What::Abort { reach } => hand_over::abort(&reach),
         What::Move {
             name,
             from,
@@ -151,7 +202,7 @@ fn obstacle(view: &RangesView, change: &RangeChange) -> Option<String> {
     let moves = |range: &&KeyRange| match change {
         RangeChange::Move { name, .. } => range.name == *name,
         RangeChange::Drain { node } => range.on(*node).is_some(),
-        RangeChange::Add { .. } | RangeChange::Undrain { .. } => false,
+        _ => false,
     };
     let mut moved = view.map.ranges.iter().filter(moves);
     view.advice(moved.find(|range| view.has_lost_majority(range))?)
@@ -160,14 +211,11 @@ fn obstacle(view: &RangesView, change: &RangeChange) -> Option<String> {
 fn is_done(view: &RangesView, change: &RangeChange) -> bool {
     let map = &view.map;
     match change {
-        RangeChange::Add { name, .. } => map
-            .named(name)
-            .is_some_and(|range| view.report(range.group).is_some()),
         RangeChange::Move { name, from, .. } => map
             .named(name)
             .is_some_and(|range| range.on(*from).is_none()),
         RangeChange::Drain { node } => map.held_by(*node).next().is_none(),
-        RangeChange::Undrain { .. } => true,
+        _ => true,
     }
 }
 
@@ -186,7 +234,11 @@ fn table(view: &RangesView, measured: &[RangeFigures]) -> Output {
         )),
     };
     let advice = ranges.iter().filter_map(|range| view.advice(range));
-    let notes = Vec::from_iter(note.into_iter().chain(advice));
+    let notes = Vec::from_iter(
+        note.into_iter()
+            .chain(advice)
+            .chain(hand_over::describe(&view.map)),
+    );
     Output {
         json: json!(view),
         plain: lines.collect::<String>().into_bytes(),

@@ -3,6 +3,7 @@
 mod backup;
 mod browse;
 mod etcd;
+mod hand_over;
 mod moving;
 mod recovery;
 mod released;

@@ -162,9 +162,10 @@ impl Rights<'_> {
             Command::OpenSession | Command::CloseSession { .. } | Command::GrantLease { .. } => {
                 Ok(())
             }
-            Command::Compact { .. } | Command::SetSettings { .. } | Command::Import { .. } => {
-                self.root()
-            }
+            Command::Compact { .. }
+            | Command::SetSettings { .. }
+            | Command::Import { .. }
+            | Command::HandOver { .. } => self.root(),
         }
     }
 

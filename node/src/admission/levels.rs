@@ -9,7 +9,7 @@
 //! | 5     | request format 5: settings (users, alarms, members, ranges), values of 1.5 MiB      |
 //! | 6     | log format 3: all groups in one log (`raftwerk_disk::older_versions`);              |
 //! |       | request format 6: keys of 16 KiB, imports (restoring a whole backup), larger        |
-//! |       | values and transactions; the leader compacts the history                            |
+//! |       | values and transactions, hand-overs of keys; the leader compacts the history        |
 //!
 //! Each node sends its level when a connection is opened. The last known level of each peer is kept
 //! in the data directory, so that a leader also knows the levels of members that are down. Then:

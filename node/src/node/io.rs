@@ -1,6 +1,7 @@
 //! The options of a node, and what it asks of its driver.
 
 use raftwerk_core::Span;
+use raftwerk_kv::{Answer, Command, Piece};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap, Step};
 
@@ -15,6 +16,9 @@ pub struct Options {
     pub floor: Option<usize>,
     /// Ranges to add if they are missing, once this node leads `main`.
     pub ranges: Vec<RangeChange>,
+    /// An operator may add a range where keys exist, which `main` then hands over. Otherwise that is
+    /// refused.
+    pub adds_over_keys: bool,
     /// How long things take.
     pub timing: Timing,
     /// A rule that this node breaks.
@@ -102,10 +106,22 @@ pub enum Task {
     ChangeMembers(MemberChange),
     /// Transfer the leadership of `main` to this node.
     HandOver(u64),
+    /// Let this group execute a command; 0 is `main`. Ends with [`Ending::Answered`].
+    Write(u32, Command),
+    /// Call [`Store::piece`](raftwerk_kv::Store::piece) at a replica on this node. Ends with
+    /// [`Ending::Piece`].
+    ReadPiece {
+        /// Its group.
+        group: u32,
+        /// The hand-over.
+        id: u64,
+        /// How many keys to leave out.
+        from: u64,
+    },
 }
 
 /// How a task has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ending {
     /// It is done.
     Done,
@@ -115,6 +131,10 @@ pub enum Ending {
     KeysExist,
     /// It failed, or its outcome is unknown. The driver knows why.
     Failed,
+    /// The store has given this answer.
+    Answered(Answer),
+    /// These keys were read.
+    Piece(Piece),
 }
 
 /// Why a request was not carried out.

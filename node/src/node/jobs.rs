@@ -4,13 +4,13 @@
 //! A job that changes the map first has it confirmed, decides by the confirmed map, and proposes the
 //! next generation. If another change came between, it begins again.
 
+use super::hand_over::{Attempt, Next};
 use super::{Ending, JobId, Node, Output, Refusal, Task};
 use raftwerk_core::Time;
-use raftwerk_wire::ranges::{Action, Decision, NodeLabel, RangeChange};
+use raftwerk_wire::ranges::{Action, Decision, MAIN, NodeLabel, Phase, Progress, RangeChange};
 
-const KEYS_EXIST: &str = "keys exist in that interval, and a range begins empty: back them up, delete \
-                          them, add the range, and restore them. No range can be added while a backup \
-                          is being restored";
+const KEYS_EXIST: &str = "keys exist in that interval, or a backup is being restored; `raftwerk range add` \
+                          moves existing keys to the new range";
 
 #[derive(Clone)]
 pub(super) struct Job {
@@ -38,6 +38,10 @@ pub(super) enum Purpose {
     AddRange,
     /// As the leader of `main`: make the next decision.
     Decide(Deciding),
+    /// Carry out a phase of a hand-over of keys.
+    Keys(Attempt),
+    /// Record what that has achieved, if this hand-over is still in this phase.
+    Record((u64, Phase), Progress),
 }
 
 /// How far the leader of `main` is with a decision.
@@ -82,6 +86,16 @@ impl Node {
         if let Purpose::Decide(Deciding::ChangingMain(decision)) = job.purpose {
             return self.main_changed(now, decision, ending);
         }
+        if let Purpose::Keys(attempt) = &mut job.purpose {
+            return match self.after_task(attempt, ending) {
+                Next::Task(task) => self.ask(job, task),
+                Next::Record(progress) => {
+                    let purpose = Purpose::Record(attempt.position(), progress);
+                    self.begin(now, purpose, Task::Confirm);
+                }
+                Next::Nothing => {}
+            };
+        }
         let outcome = match (ending, job.proposed.take()) {
             (Ending::Done, Some(reason)) => Ok(Some(reason)),
             // A newer map has come since the look.
@@ -89,8 +103,11 @@ impl Node {
             (Ending::Done, None) => return self.go_on(now, job),
             (Ending::OldMap, _) if now < job.until => return self.ask(job, Task::Confirm),
             (Ending::OldMap, _) => Err(Refusal::OldMap),
+            (Ending::KeysExist, _) if self.take_keys(&mut job) => {
+                return self.ask(job, Task::Confirm);
+            }
             (Ending::KeysExist, _) => Err(Refusal::Impossible(KEYS_EXIST.to_string())),
-            (Ending::Failed, _) => Err(Refusal::Failed),
+            (Ending::Failed | Ending::Answered(_) | Ending::Piece(_), _) => Err(Refusal::Failed),
         };
         self.finish(now, job, outcome);
     }
@@ -121,6 +138,24 @@ impl Node {
         self.jobs.push(job);
     }
 
+    /// Turns an operator's new range into a hand-over from `main`. Returns whether the job was one.
+    fn take_keys(&self, job: &mut Job) -> bool {
+        match &job.purpose {
+            Purpose::Request(RangeChange::Add { name, from, to })
+                if self.options.adds_over_keys && self.view.map.named(name).is_none() =>
+            {
+                job.purpose = Purpose::Request(RangeChange::Split {
+                    name: MAIN.into(),
+                    at: Some(from.clone()),
+                    to: Some(to.clone()),
+                    new: name.clone(),
+                });
+                true
+            }
+            _ => false,
+        }
+    }
+
     fn is_deciding(&self) -> bool {
         self.has_job(|purpose| matches!(purpose, Purpose::Decide(_) | Purpose::AddRange))
     }
@@ -129,6 +164,7 @@ impl Node {
     fn round(&mut self, now: Time) {
         self.steer(now);
         self.ask_to_leave(now);
+        self.hand_over_keys(now);
         if self.relabel().is_some() && !self.has_job(|purpose| matches!(purpose, Purpose::Label)) {
             self.begin(now, Purpose::Label, Task::Confirm);
         }
@@ -149,6 +185,10 @@ impl Node {
 
     /// Continues a job after its look or its confirmation.
     fn go_on(&mut self, now: Time, mut job: Job) {
+        if self.view.map.hand_overs > 0 {
+            // A range that began at revision 1 could repeat the revisions and sessions of one that is gone.
+            self.take_keys(&mut job);
+        }
         let decided = match &mut job.purpose {
             Purpose::Round => return self.round(now),
             Purpose::Steer(generation, steps) => {
@@ -159,6 +199,12 @@ impl Node {
             }
             Purpose::Label => Ok(self.relabel()),
             Purpose::Leave => Ok(self.view.leave(self.options.id, self.floor_for_leaving())),
+            Purpose::Keys(_) => unreachable!("its tasks end in `after_task`"),
+            Purpose::Record(position, _) if !self.is_at(*position) => Ok(None),
+            Purpose::Record(_, progress) => Ok(self.view.map.record(progress.clone())),
+            Purpose::Request(RangeChange::Abort {}) if broken!(self.options.fault, AbortsLate) => {
+                Ok(self.view.map.record(Progress::Abort(String::new())))
+            }
             Purpose::Request(change) => self.view.request(change),
             Purpose::AddRange => self.view.request(&self.options.ranges[0]),
             Purpose::Decide(Deciding::Recording(decision)) => Ok(Some(decision.clone())),
@@ -209,6 +255,10 @@ impl Node {
                     return;
                 };
                 Output::RangeNotAdded(why)
+            }
+            (Purpose::Record(..), Ok(Some(reason))) => {
+                self.next_round = now;
+                Output::Info(reason)
             }
             (Purpose::Decide(_), Ok(Some(reason))) => Output::Info(reason),
             (Purpose::Leave, Ok(Some(_))) => {

@@ -39,6 +39,15 @@ enum Campaign {
 }
 
 impl Held {
+    fn destroy(&mut self) -> ReplicaStep {
+        let id = self.id;
+        *self = Held {
+            id,
+            ..Held::default()
+        };
+        ReplicaStep::Destroy(id)
+    }
+
     pub fn campaign_due(&self) -> Option<Time> {
         match self.campaign {
             Campaign::At(due) => Some(due),
@@ -56,15 +65,31 @@ impl Node {
                 held.campaign = Campaign::At(now + self.options.timing.round);
             }
         }
-        for range in &self.view.map.ranges {
-            let held = of_group(&mut self.held, range.group);
-            if let Some(step) = follow(range, held, &self.options) {
-                let range = range.clone();
-                self.stop_reporting(range.group);
-                return Some((range, step));
-            }
-        }
-        None
+        let (range, step) = self.retire().or_else(|| {
+            self.view.map.groups().find_map(|range| {
+                let held = of_group(&mut self.held, range.group);
+                follow(range, held, &self.options).map(|step| (range.clone(), step))
+            })
+        })?;
+        self.stop_reporting(range.group);
+        Some((range, step))
+    }
+
+    /// Destroys the replica of a range that is gone, of which the map knows only the number.
+    fn retire(&mut self) -> Option<(KeyRange, ReplicaStep)> {
+        let map = &self.view.map;
+        let is_gone = |group| {
+            map.is_retired(group)
+                || (broken!(self.options.fault, RetiresUnknown) && map.group(group).is_none())
+        };
+        let mut all = (1..).zip(&mut self.held);
+        let (group, held) = all.find(|(group, held)| held.is_live && is_gone(*group))?;
+        let range = KeyRange {
+            group,
+            name: format!("number {group}"),
+            ..KeyRange::default()
+        };
+        Some((range, held.destroy()))
     }
 
     /// Whether the log holds a replica of this range, be it running or not.
@@ -90,12 +115,7 @@ fn follow(range: &KeyRange, held: &mut Held, options: &Options) -> Option<Replic
         || (broken!(options.fault, DestroysLeaving) && own.is_some_and(|own| own.leaving))
         || (broken!(options.fault, DestroysUnknown) && range.node_of(held.id).is_none());
     if held.is_live && has_retired {
-        let id = held.id;
-        *held = Held {
-            id,
-            ..Held::default()
-        };
-        return Some(ReplicaStep::Destroy(id));
+        return Some(held.destroy());
     }
     let id = own?.id;
     if id > held.id {

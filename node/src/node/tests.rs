@@ -56,8 +56,8 @@ impl Rig {
             match task {
                 Task::Look | Task::Confirm => self.look(),
                 Task::Propose(map) if self.proposals == Ending::Done => self.map = map,
-                Task::Propose(_) => ending = self.proposals,
-                Task::ChangeMembers(_) | Task::HandOver(_) => self.seen.push(output),
+                Task::Propose(_) => ending = self.proposals.clone(),
+                _ => self.seen.push(output),
             }
             self.node.ended(self.now, job, ending);
         }

@@ -43,6 +43,10 @@ impl Node {
             // Looks from time to time say nothing about the time between them.
             self.health.clear();
         }
+        if map.hand_over.is_some() && map.hand_over != self.view.map.hand_over {
+            // Requests may be waiting for its next step.
+            self.next_round = Time(0);
+        }
         self.view.map = map.clone();
         self.knows_members = false;
     }

@@ -109,6 +109,16 @@ pub enum Fault {
     SnapshotKeepsSettings,
     /// A turn takes any number of commands, if each of them would fit alone.
     EndlessTurn,
+    /// A hand-over changes the map before its last piece is copied.
+    SwitchesEarly,
+    /// The target of a hand-over does not go on above the revision of the source.
+    KeepsOldRevision,
+    /// The source of a hand-over accepts its former keys again.
+    DropsFence,
+    /// A hand-over is aborted after it has changed the map.
+    AbortsLate,
+    /// A replica is destroyed if the map lacks its range, however old that map is.
+    RetiresUnknown,
 }
 
 /// Swaps the callers of the next two committed writes.

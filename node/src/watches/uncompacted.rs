@@ -5,7 +5,7 @@
 //! the leader compacts a revision that alone exceeds the bound of memory. The copies share their
 //! contents: together they hold at most the oldest one and what was written since.
 
-use raftwerk_kv::{Command, Request, Store};
+use raftwerk_kv::{Command, HandOverStep, REQUEST_VERSION, Request, Store};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -18,6 +18,9 @@ pub(super) const WATCH_GRACE_BYTES: u64 = 32 << 20;
 
 /// No compaction is longer, so most writes need not be decoded twice.
 const COMPACTION_BYTES: usize = 64;
+
+/// Nor is a step of a hand-over that compacts, and few other entries have its format.
+const HAND_OVER_BYTES: usize = 8 << 10;
 
 /// What an entry counts beside its length, for the tree nodes that it copies.
 const ENTRY_BYTES: u64 = 1 << 10;
@@ -44,11 +47,7 @@ struct StoreCopy {
 impl StoreCopies {
     /// Keeps the store if this entry is going to compact it.
     pub fn keep(&mut self, store: &Store, entry: &[u8], last_watch: u64) {
-        if entry.len() <= COMPACTION_BYTES
-            && let Ok(request) = Request::decode(entry)
-            && let Command::Compact { revision } = request.command
-            && (store.compacted_revision() + 1..=store.revision()).contains(&revision)
-        {
+        if compacts(store, entry) {
             self.copies.push_back(StoreCopy {
                 store: Arc::new(store.clone()),
                 written: self.written,
@@ -92,4 +91,21 @@ impl StoreCopies {
             .take_while(|store| store.applied() < published.applied())
             .find(|store| (store.compacted_revision()..store.revision()).contains(&after))
     }
+}
+
+fn compacts(store: &Store, entry: &[u8]) -> bool {
+    let longest = match Request::version_of(entry) {
+        REQUEST_VERSION => HAND_OVER_BYTES,
+        _ => COMPACTION_BYTES,
+    };
+    entry.len() <= longest
+        && Request::decode(entry).is_ok_and(|request| match request.command {
+            Command::Compact { revision } => {
+                (store.compacted_revision() + 1..=store.revision()).contains(&revision)
+            }
+            Command::HandOver { step, .. } => {
+                matches!(step, HandOverStep::Seal { .. } | HandOverStep::Keep { .. })
+            }
+            _ => false,
+        })
 }

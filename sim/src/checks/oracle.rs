@@ -167,7 +167,8 @@ impl Oracle {
             | Command::GrantLease { .. }
             | Command::RevokeLeases { .. }
             | Command::SetSettings { .. }
-            | Command::Import { .. } => {
+            | Command::Import { .. }
+            | Command::HandOver { .. } => {
                 panic!("no client of the simulator sends {command:?}")
             }
         }

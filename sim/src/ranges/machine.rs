@@ -60,6 +60,7 @@ impl Machine {
             zone: zone.unwrap_or_default(),
             floor: Some(FLOOR),
             ranges: Vec::new(),
+            adds_over_keys: false,
             timing: TIMING,
             #[cfg(feature = "sabotage")]
             fault: _setup.planted,

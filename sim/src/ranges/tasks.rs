@@ -87,6 +87,7 @@ impl Cluster {
                 Ok(wait)
             }
             Task::ChangeMembers(change) => self.change_members(node, &change).ok_or(Ending::Failed),
+            Task::Write(..) | Task::ReadPiece { .. } => Err(Ending::Failed),
             Task::HandOver(to) => {
                 let transfer = Intervention::Transfer { node, to: Some(to) };
                 let has_begun = self.groups[0].act(&transfer);

@@ -109,7 +109,7 @@ fn fields(event: &Event) -> String {
         Event::Freeze(node) => ('z', vec![*node]),
         Event::Start(node) => ('s', vec![*node]),
         Event::CutOff(nodes) => ('i', nodes.clone()),
-        Event::Change(RangeChange::Move { .. }) | Event::Load(_) => {
+        Event::Change(_) | Event::Load(_) => {
             unreachable!("the page has no control for it")
         }
     };

@@ -166,7 +166,7 @@ pub fn deed(event: &Event) -> String {
         Event::Crash(node) => ("Crash", node),
         Event::Freeze(node) => ("Freeze", node),
         Event::Start(node) => ("Start", node),
-        Event::Change(RangeChange::Move { .. }) | Event::Load(_) => {
+        Event::Change(_) | Event::Load(_) => {
             unreachable!("the page has no control for it")
         }
     };

@@ -1,6 +1,6 @@
 //! A change of the map or of the members of `main`, with its reason.
 
-use super::{KeyRange, NodeLabel, RangeMap, Replica};
+use super::{KeyRange, NodeLabel, Progress, RangeMap, Replica};
 use crate::client::MemberChange;
 
 /// How many reasons the map keeps.
@@ -50,6 +50,8 @@ pub enum Action {
     Members(MemberChange),
     /// The host transfers the leadership of `main` to this node.
     HandOver(u64),
+    /// Begins, continues or ends a hand-over of keys.
+    HandOverKeys(Progress),
 }
 
 impl Action {
@@ -72,9 +74,12 @@ impl RangeMap {
         }
         match decision.action {
             Action::Add(ref new) => {
-                let at = self.ranges.partition_point(|range| range.from < new.from);
-                self.ranges.insert(at, new.clone());
+                if self.hand_overs > 0 {
+                    self.last_group = self.last_group.max(new.group);
+                }
+                self.insert(new.clone());
             }
+            Action::HandOverKeys(ref progress) => self.advance(progress),
             Action::Move {
                 group,
                 from,
@@ -129,8 +134,13 @@ impl RangeMap {
         }
     }
 
+    pub(super) fn insert(&mut self, new: KeyRange) {
+        let at = self.ranges.partition_point(|range| range.from < new.from);
+        self.ranges.insert(at, new);
+    }
+
     fn range_mut(&mut self, group: u32) -> &mut KeyRange {
         let found = self.ranges.iter_mut().find(|range| range.group == group);
-        found.expect("a range is never removed")
+        found.expect("the decision was made for this map")
     }
 }

@@ -4,7 +4,7 @@
 //! a write came before a new range: [`RangeMap::claims`] and [`KeyRange::hides_keys_of`].
 
 use super::{KeyRange, MAIN, RangeMap};
-use raftwerk_kv::{Command, ImportStep, Keys, Operation, Range, Store, Transaction};
+use raftwerk_kv::{Keys, Range, Store};
 
 /// These keys always belong to `main`, so that every node can answer DNS from its memory.
 pub const DNS_PREFIX: &str = "/skydns/";
@@ -13,10 +13,7 @@ impl KeyRange {
     /// Its interval.
     #[must_use]
     pub fn keys(&self) -> Keys {
-        match self.to.as_bytes() {
-            [] => Keys::From(self.from.as_bytes().into()),
-            to => Keys::Between(self.from.as_bytes().into(), to.into()),
-        }
+        interval(&self.from, &self.to)
     }
 
     /// Whether the store of `main` has keys that this range would take over.
@@ -43,6 +40,12 @@ impl RangeMap {
         let range = self.ranges[..after].last()?;
         let inside = range.to.is_empty() || key < range.to.as_bytes();
         (inside && !key.starts_with(DNS_PREFIX.as_bytes())).then_some(range)
+    }
+
+    /// The group of a key; 0 is `main`.
+    #[must_use]
+    pub fn group_of(&self, key: &[u8]) -> u32 {
+        self.range_of(key).map_or(0, |range| range.group)
     }
 
     /// The names of the groups that have a part of these keys: `main` first, then in the order of keys.
@@ -91,37 +94,14 @@ impl RangeMap {
     }
 }
 
-fn dns() -> Keys {
+pub(super) fn dns() -> Keys {
     Keys::prefix(DNS_PREFIX.as_bytes())
 }
 
-/// The keys that a command may read or change by name.
-#[must_use]
-pub fn keys_of(command: &Command) -> Vec<Keys> {
-    match command {
-        Command::Put { key, .. } | Command::Delete { key } | Command::CompareAndSet { key, .. } => {
-            vec![Keys::One(key.clone())]
-        }
-        Command::Transaction(transaction) => keys_in(transaction),
-        Command::Import {
-            step: ImportStep::Add { items, .. },
-            ..
-        } => Vec::from_iter(items.iter().map(|item| Keys::One(item.key.clone()))),
-        _ => Vec::new(),
+/// The keys from `from` on and below `to`, unless that is empty.
+pub(super) fn interval(from: &str, to: &str) -> Keys {
+    match to.as_bytes() {
+        [] => Keys::From(from.as_bytes().into()),
+        to => Keys::Between(from.as_bytes().into(), to.into()),
     }
-}
-
-fn keys_in(transaction: &Transaction) -> Vec<Keys> {
-    let compared = transaction.compares.iter();
-    let mut all: Vec<Keys> = compared.map(|compare| compare.keys.clone()).collect();
-    for operation in transaction.success.iter().chain(&transaction.failure) {
-        match operation {
-            Operation::Range(Range { keys, .. }) | Operation::Delete { keys, .. } => {
-                all.push(keys.clone())
-            }
-            Operation::Put(put) => all.push(Keys::One(put.key.clone())),
-            Operation::Transaction(inner) => all.extend(keys_in(inner)),
-        }
-    }
-    all
 }

@@ -5,7 +5,7 @@
 //! The group begins in the middle of an import: it serves no client until a restore has given it keys, and
 //! a revision far above the old ones.
 
-use super::{Action, Decision, KeyRange, RangeMap, RangesView, Replica};
+use super::{Action, Decision, KeyRange, Phase, RangeMap, RangesView, Replica};
 use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members, NodeId};
 use raftwerk_kv::{Command, ImportStep, Request};
 
@@ -76,6 +76,7 @@ impl RangeMap {
         }
         self.generation += 1;
         self.labels.clear();
+        self.hand_over = None;
         self.decisions = vec![format!(
             "All ranges begin again on node {node}: the cluster was recovered."
         )];
@@ -143,6 +144,13 @@ impl RangesView {
                 range.name
             ),
         });
+        // The new group has nothing of what was sealed or copied so far.
+        if let Some(state) = &mut view.map.hand_over
+            && state.phase == Phase::Copying
+            && [state.source, state.target].contains(&range.group)
+        {
+            state.phase = Phase::Aborting;
+        }
         Ok(view.map)
     }
 }

@@ -2,8 +2,8 @@
 
 use super::placement::Placement;
 use super::{
-    Action, Decision, Health, KeyRange, MAIN, MAX_RANGES, NodeLabel, REPLICAS, RangeChange,
-    RangesView, Replica,
+    Action, Decision, Health, KeyRange, MAIN, MAX_GROUPS, MAX_RANGES, NodeLabel, REPLICAS,
+    RangeChange, RangesView, Replica,
 };
 use raftwerk_kv::MAX_SHORT_KEY_BYTES;
 
@@ -32,18 +32,35 @@ impl RangesView {
     /// # Errors
     /// Why it is not possible.
     pub fn request(&self, change: &RangeChange) -> Result<Option<Decision>, String> {
-        match change {
-            RangeChange::Add { name, .. }
-                if self.map.ranges.len() >= MAX_RANGES && self.map.named(name).is_none() =>
-            {
-                Err(format!(
-                    "there are {MAX_RANGES} ranges already, which is the limit"
-                ))
+        let decision = match change {
+            RangeChange::Add { name, from, to } => {
+                self.check_room(name)?;
+                self.add(name, from, to)
             }
-            RangeChange::Add { name, from, to } => self.add(name, from, to),
             RangeChange::Move { name, from, to } => self.move_replica(name, *from, *to),
             RangeChange::Drain { node } => self.drain(*node, true),
             RangeChange::Undrain { node } => self.drain(*node, false),
+            RangeChange::Split { name, at, to, new } => {
+                self.check_room(new)?;
+                let at = at.as_ref().ok_or("name the key at which to split")?;
+                self.split(name, at, to.as_deref(), new)
+            }
+            RangeChange::Merge { name, into } => self.merge(name, into),
+            RangeChange::Remove { name } => self.merge(name, MAIN),
+            RangeChange::Abort {} => self.abort(),
+        };
+        decision?.map_or(Ok(None), |decision| self.in_turn(decision))
+    }
+
+    fn check_room(&self, name: &str) -> Result<(), String> {
+        match self.map.named(name) {
+            None if self.map.ranges.len() >= MAX_RANGES => Err(format!(
+                "there are {MAX_RANGES} ranges already, which is the limit"
+            )),
+            None if self.map.next_group() as usize > MAX_GROUPS => Err(format!(
+                "the cluster has had {MAX_GROUPS} ranges, which is the limit; restore a backup to a new one"
+            )),
+            _ => Ok(()),
         }
     }
 
@@ -64,7 +81,7 @@ impl RangesView {
             _ => return Err(format!("the name {name} is taken; choose another")),
         }
         let mut range = KeyRange {
-            group: self.map.ranges.len() as u32 + 1,
+            group: self.map.next_group(),
             name: name.into(),
             from: from.into(),
             to: to.into(),

@@ -39,6 +39,56 @@ fn add(view: &mut RangesView, from: &str, to: &str) {
     );
 }
 
+#[test]
+fn a_hand_over_changes_bounds_once_and_no_group_is_used_again() {
+    let mut view = cluster(3);
+    let change = |json: &str| serde_json::from_str::<RangeChange>(json).unwrap();
+    let record = |view: &mut RangesView, progress| {
+        let decision = view.map.record(progress).unwrap();
+        view.map.apply(&decision);
+    };
+    let switch = Progress::Switch {
+        keys: 1,
+        revision: 9,
+        leases: Some((7, 8)),
+    };
+    let bounds = |view: &RangesView| {
+        let ranges = view.map.ranges.iter();
+        Vec::from_iter(ranges.map(|it| format!("{} {}..{}", it.group, it.from, it.to)))
+    };
+    add(&mut view, "b", "");
+    let split = change(r#"{"do":"split","name":"r0","at":"m","new":"top"}"#);
+    ask(&mut view, &split);
+    assert!(
+        view.request(&change(r#"{"do":"remove","name":"r0"}"#))
+            .is_err()
+    );
+    ask(&mut view, &RangeChange::Abort {});
+    record(&mut view, Progress::End);
+    assert!(view.map.is_retired(2) && bounds(&view) == ["1 b.."]);
+
+    ask(&mut view, &split);
+    record(&mut view, switch.clone());
+    assert!(view.request(&RangeChange::Abort {}).is_err());
+    record(&mut view, Progress::End);
+    assert_eq!(bounds(&view), ["1 b..m", "3 m.."]);
+    assert_eq!(
+        (view.map.sharing(1, 7), view.map.sharing(1, 9)),
+        (vec![3], vec![])
+    );
+
+    ask(
+        &mut view,
+        &change(r#"{"do":"merge","name":"r0","into":"top"}"#),
+    );
+    record(&mut view, switch);
+    assert!(!view.map.is_retired(1) && bounds(&view) == ["3 b.."]);
+    record(&mut view, Progress::End);
+    assert!(view.map.is_retired(1) && view.map.shared_leases.is_empty());
+    add(&mut view, "", "b");
+    assert_eq!(bounds(&view), ["4 ..b", "3 b.."]);
+}
+
 fn settle(view: &mut RangesView) {
     for _ in 0..1_000 {
         let report = |range: &KeyRange| LeaderReport {

@@ -58,13 +58,20 @@ struct Backup {
 impl Moment {
     /// Finds a moment, and has the copies prepared.
     pub async fn take(groups: &Groups) -> Result<Moment, ApiError> {
+        let settings = groups.node.settings();
+        let ranges = &settings.ranges.ranges;
+        // Meanwhile some keys are in two groups, and show in neither.
+        if settings.ranges.hand_over.is_some() {
+            let why = "keys are being handed over between ranges. Try again when that has ended, or save \
+                       each group with --range";
+            return Err(ApiError::new(ErrorKind::OldMap, why));
+        }
         let backup = Backup {
             id: new_id().map_err(|why| ApiError::new(ErrorKind::Internal, why))?,
             main: Arc::clone(&groups.main),
         };
         let (_keeping, dropped) = oneshot::channel();
         tokio::spawn(backup.clone().keep_until(dropped));
-        let ranges = groups.node.settings().ranges.ranges.clone();
         let mut all = vec![Arc::clone(&groups.main)];
         all.extend(ranges.iter().map(|range| groups.of_range(range, false)));
         let pins = backup.agree(&all).await?;
@@ -72,8 +79,14 @@ impl Moment {
         let mut heads = Vec::from_iter(all.iter().map(|group| head_of(group)));
         heads[0].ranges = ranges.iter().zip(&pins[1..]).map(saved).collect();
         groups.main.refresh_settings(true).await?;
-        let (listed, now) = (&heads[0].ranges, &groups.node.settings().ranges.ranges);
-        if listed.len() != now.len() || !listed.iter().zip(now).all(|(one, other)| one.is(other)) {
+        let (listed, now) = (&heads[0].ranges, &groups.node.settings().ranges);
+        if now.hand_overs != settings.ranges.hand_overs
+            || listed.len() != now.ranges.len()
+            || !listed
+                .iter()
+                .zip(&now.ranges)
+                .all(|(one, other)| one.is(other))
+        {
             return Err(old_map());
         }
         let lengths = pins.iter().zip(heads);

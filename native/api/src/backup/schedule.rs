@@ -171,7 +171,7 @@ async fn back_up(groups: &Groups, backups: Arc<Backups>, time: u64) -> Result<Pa
 /// A backup of the cluster, and the highest revision of its groups.
 async fn content(groups: &Groups) -> Result<(Content, u64), ApiError> {
     let store = groups.main.store(true).await?;
-    if groups.node.settings().ranges.ranges.is_empty() {
+    if groups.node.settings().ranges.groups().next().is_none() {
         let revision = store.revision();
         let copy = copy_with(head_of(&groups.main), store, Arc::default()).await?;
         return Ok((Box::new(move |to| copy.write(to)), revision));

@@ -44,6 +44,9 @@ pub fn refused(error: StoreError) -> Status {
         StoreError::Importing
         | StoreError::NotEmpty
         | StoreError::NoSuchImport
+        | StoreError::Sealed
+        | StoreError::Moved
+        | StoreError::NoSuchHandOver
         | StoreError::IncompleteImport => crate::txn::refused(error).into(),
     }
 }

@@ -81,6 +81,9 @@ async fn renew(
     if seconds.is_none() {
         // The store was read for this answer.
         call.check_again()?;
+    } else {
+        let copies = call.etcd.groups.renew_copies(&call.group, id).await;
+        copies.map_err(|error| failed(&call, error))?;
     }
     let (header, ttl) = (call.header(revision), seconds.unwrap_or(0).cast_signed());
     Ok(pb::LeaseKeepAliveResponse { header, id, ttl })

@@ -223,7 +223,7 @@ pub async fn move_leader(
             groups.named(&call.head.range, false).await?,
             request.target_id,
         );
-        let ranges = Ranges::new(&groups.main);
+        let ranges = Ranges::new(groups);
         ranges.transfer(&range, Origin::NODE, Some(to)).await?;
         return Ok(pb::MoveLeaderResponse::default());
     }

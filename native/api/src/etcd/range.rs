@@ -52,7 +52,7 @@ impl Call {
     }
 
     /// Whether it is the read of `etcdctl endpoint health`.
-    fn is_probe(&self, keys: &Keys) -> bool {
+    pub(super) fn is_probe(&self, keys: &Keys) -> bool {
         self.head.path.ends_with(b"KV/Range")
             && matches!(keys, Keys::One(key) if **key == *b"health")
     }

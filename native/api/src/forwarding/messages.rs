@@ -40,6 +40,9 @@ pub struct ForwardedRequest {
     /// The encoded request of the store, if the operation has one.
     #[prost(bytes = "bytes", tag = "8")]
     pub payload: Bytes,
+    /// For a write without a head: its keys have chosen the group, by the map of the sender.
+    #[prost(bool, tag = "9")]
+    pub routed: bool,
 }
 
 /// An [`Operation`], and what the other node needs in order to check it.
@@ -77,6 +80,8 @@ pub enum Operation {
     Transfer(Option<u64>),
     /// A step of the backup with this id, which has its own answer.
     Backup(u64, Step),
+    /// Finds the key in the middle of these, by size.
+    Middle(raftwerk_kv::Keys),
 }
 
 /// How a forwarded request has ended.

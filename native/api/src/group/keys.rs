@@ -5,10 +5,33 @@ use crate::groups::{HEADER_ROUTED, old_map, wrong_range};
 use crate::{Answer, ApiCall};
 use axum::body::Body;
 use axum::http::Response;
-use raftwerk_kv::Keys;
+use raftwerk_kv::{Keys, Store, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use std::sync::Arc;
+
+impl Origin<'_> {
+    /// The error for keys that a hand-over has taken from a store, for now or for good.
+    pub(super) fn lacks_keys(self, why: StoreError) -> ApiError {
+        match why {
+            StoreError::Moved if !self.names_range => old_map(),
+            _ => crate::txn::refused(why),
+        }
+    }
+
+    /// Checks a read of such keys. A client that names a range may list the keys that it still has.
+    pub(super) fn check_read(
+        self,
+        missing: Option<StoreError>,
+        keys: &Keys,
+    ) -> Result<(), ApiError> {
+        match missing {
+            Some(StoreError::Moved) if self.names_range && !matches!(keys, Keys::One(_)) => Ok(()),
+            Some(why) => Err(self.lacks_keys(why)),
+            None => Ok(()),
+        }
+    }
+}
 
 impl Group {
     /// Refuses keys of a range that a client has sent to `main` by name.
@@ -31,6 +54,29 @@ impl Group {
     ) -> Result<(), ApiError> {
         let routed = || keys().into_iter().filter(|_| !origin.names_range).collect();
         self.check_claims(routed).map_err(|_| old_map())
+    }
+
+    /// Checks that keys still belong to the store that was read. The map has to be at least as new.
+    pub fn check_store(&self, origin: Origin, store: &Store, keys: &Keys) -> Result<(), ApiError> {
+        self.check_map(origin, || Some(keys.clone()))?;
+        self.check_bounds(!origin.names_range, || vec![keys.clone()])?;
+        origin.check_read(store.check_keys(keys).err(), keys)
+    }
+
+    /// Checks keys that another node has `routed` to a recovered range. Its new store does not know which
+    /// keys the old one had handed over, and so would serve a node whose map is older than that.
+    pub fn check_bounds(
+        &self,
+        routed: bool,
+        keys: impl FnOnce() -> Vec<Keys>,
+    ) -> Result<(), ApiError> {
+        let Some(range) = self.range.as_ref().filter(|it| routed && it.was_recovered) else {
+            return Ok(());
+        };
+        let is_inside = keys()
+            .iter()
+            .all(|keys| keys.without(&range.keys).is_empty());
+        is_inside.then_some(()).ok_or_else(old_map)
     }
 
     /// The part of these keys that a request may see here.

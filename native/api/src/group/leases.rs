@@ -50,7 +50,7 @@ impl Group {
     async fn confirm_end(&self, lease: i64, (revision, seconds): LeaseTime) -> Attempt<LeaseTime> {
         if seconds.is_none() {
             let (path, limits) = (Some(ReadPath::Follower), TimeLimits::new(FORWARD, FORWARD));
-            let found = Box::pin(self.read_once(path, Query::All, limits)).await?;
+            let found = Box::pin(self.read_once(Origin::NODE, path, Query::All, limits)).await?;
             if store_of(found.result)?.lease(lease).is_some() {
                 return Err(Failure::new(Outcome::NotExecuted, ApiError::read_timeout()));
             }

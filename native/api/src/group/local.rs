@@ -2,7 +2,7 @@
 
 use super::refusal::error;
 use super::retry::{Attempt, Failure, Kind, TimeLimits};
-use super::{Group, Served, store_of};
+use super::{Group, Origin, Served, store_of};
 use crate::groups::old_map;
 use crate::limits::{COMMIT_PAUSE, HEALTH};
 use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome};
@@ -130,12 +130,13 @@ impl Group {
     /// An attempt of a read at this node's core.
     pub async fn read_once(
         &self,
+        origin: Origin<'_>,
         path: Option<ReadPath>,
         what: Query,
         limits: TimeLimits,
     ) -> Attempt<Served<QueryResult>> {
         let (kind, (reply, answer)) = (Kind::of_read(path), oneshot::channel());
-        let needs_leader = kind == Kind::LeaderRead;
+        let (needs_leader, keys) = (kind == Kind::LeaderRead, what.keys());
         let stopped = |error| {
             // The replica has left this node, and another one leads its range.
             if needs_leader && self.range.is_some() && self.local().inbox.is_closed() {
@@ -150,7 +151,11 @@ impl Group {
         let Ok(outcome) = timeout(limits.answer, answer).await else {
             return Err(Failure::new(Outcome::Unknown, ApiError::read_timeout()));
         };
-        match outcome.map_err(|_| stopped(ApiError::stopping()))? {
+        let outcome = outcome.map_err(|_| stopped(ApiError::stopping()))?;
+        if let (ReadOutcome::Served(found), Some(keys)) = (&outcome, &keys) {
+            origin.check_read(found.missing, keys)?;
+        }
+        match outcome {
             ReadOutcome::Served(found) if matches!(found.result, QueryResult::AllWithLog(None)) => {
                 let why = "this node is installing a snapshot; try again shortly";
                 Err(ApiError::new(ErrorKind::Starting, why).into())
@@ -191,7 +196,7 @@ impl Group {
         } else {
             Query::Lease
         };
-        let found = self.read_once(Some(ReadPath::Leader), query(lease), limits);
+        let found = self.read_once(Origin::NODE, Some(ReadPath::Leader), query(lease), limits);
         let found = found.await?;
         let seconds = match found.result {
             QueryResult::Kept(lease) => lease.map(|lease| lease.seconds),
@@ -203,7 +208,12 @@ impl Group {
 
     /// A copy of this node's store as it is. Unlike [`Group::store`], this never waits for a leader.
     pub async fn store_now(&self) -> Option<Store> {
-        let found = self.read_once(None, Query::All, TimeLimits::new(HEALTH, HEALTH));
+        let found = self.read_once(
+            Origin::NODE,
+            None,
+            Query::All,
+            TimeLimits::new(HEALTH, HEALTH),
+        );
         store_of(found.await.ok()?.result).ok()
     }
 

@@ -35,7 +35,7 @@ impl ApiCall {
         Origin {
             caller: &self.caller,
             forwarded: self.forwarded(),
-            names_range: self.names_range(),
+            names_range: self.names_range() && !self.is_routed_to_range(),
             // Routes without sessions refuse the header, and the others need the sequence number too.
             has_session: self.headers.contains_key(HEADER_SESSION),
             patience: Patience::Short,

@@ -37,9 +37,9 @@ impl Group {
                 Query::Range(range)
                     if range.revision > 0 && !matches!(range.keys, Keys::One(_)) =>
                 {
-                    Box::pin(self.read_past(path, range.clone(), limits)).await
+                    Box::pin(self.read_past(origin, path, range.clone(), limits)).await
                 }
-                _ => self.read_once(path, what.clone(), limits).await,
+                _ => self.read_once(origin, path, what.clone(), limits).await,
             }
         };
         let there = |node| Box::pin(self.read_at(node, origin, path, what.clone()));
@@ -78,7 +78,7 @@ impl Group {
                 Some(ReadPath::Follower),
                 TimeLimits::new(LEADERLESS, LEADERLESS),
             );
-            let _ = self.read_once(path, Query::All, limits).await;
+            let _ = self.read_once(Origin::NODE, path, Query::All, limits).await;
         }
     }
 
@@ -96,12 +96,14 @@ impl Group {
     /// the history, so the event loop only gives a copy of the store.
     async fn read_past(
         &self,
+        origin: Origin<'_>,
         path: Option<ReadPath>,
         range: Range,
         limits: TimeLimits,
     ) -> Attempt<Served<QueryResult>> {
-        let found = self.read_once(path, Query::All, limits).await?;
+        let found = self.read_once(origin, path, Query::All, limits).await?;
         let (store, served) = found.try_map(store_of)?.split();
+        self.check_store(origin, &store, &range.keys)?;
         let found = spawn_blocking(move || store.read(&range)).await;
         let found = found.map_err(|_| ApiError::stopping())?;
         Ok(served.with(QueryResult::Range(found)))

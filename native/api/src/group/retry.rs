@@ -1,6 +1,7 @@
 //! Drives the rule of `raftwerk_node::forward` in the task of a request.
 
 use super::{Group, Origin};
+use crate::groups::old_map;
 use crate::limits::{FORWARDED_QUEUE_WAIT, GRACE};
 use raftwerk_channels::leadership::{self, Leadership};
 use raftwerk_core::Time;
@@ -119,6 +120,10 @@ impl Group {
                         why = self.give_up(node, term, instant(until)) => Err(kind.unanswered(why)),
                     }
                 }
+                // Only a write with a session waits after an attempt that may have been executed.
+                Step::Wait { .. } if !origin.has_session && self.is_retired() => {
+                    return Err(old_map());
+                }
                 Step::Wait { until, term } => {
                     let mut news = self.leader.clone();
                     let _ = timeout_at(instant(until), leadership::after(&mut news, term)).await;
@@ -189,12 +194,20 @@ impl Group {
     }
 
     fn explain(&self, end: End<Box<ApiError>>) -> ApiError {
-        match end {
+        let error = match end {
             End::Failed(error) => *error,
             End::NoLeader => ApiError::no_leader(),
             End::NotLeader(leader) => {
                 ApiError::not_leader().leader(leader.and_then(|id| self.node.url(id)))
             }
+        };
+        if error.kind().status() == 503 && !error.kind().may_have_executed() && self.is_retired() {
+            return old_map();
         }
+        error
+    }
+
+    fn is_retired(&self) -> bool {
+        self.node.settings().ranges.is_retired(self.number())
     }
 }

@@ -66,13 +66,7 @@ impl Group {
         }
         check().await?;
         // The map is now at least as new as what was read.
-        self.check_map(origin, || match &what {
-            Query::Get(key) => Some(Keys::One(key.clone())),
-            Query::List { prefix, .. } => Some(Keys::prefix(prefix)),
-            Query::Range(range) => Some(range.keys.clone()),
-            Query::Watch { watch, .. } => Some(watch.keys.clone()),
-            _ => None,
-        })?;
+        self.check_map(origin, || what.keys())?;
         Ok(found)
     }
 }

@@ -36,6 +36,9 @@ impl Group {
         {
             address(&mut headers, &range.name);
         }
+        if let Some(routed) = headers.get_mut(HEADER_ROUTED) {
+            *routed = self.node.settings().ranges.generation.into();
+        }
         headers
     }
 

@@ -5,7 +5,7 @@ use super::{Group, Origin};
 use crate::forwarding::Operation;
 use bytes::Bytes;
 use raftwerk_core::{Payload, Refusal};
-use raftwerk_kv::{Answer, Command, Request};
+use raftwerk_kv::{Answer, Command, Request, StoreError};
 use raftwerk_net::budget::Part;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
@@ -35,7 +35,7 @@ impl Group {
         let _part = self.begin(origin, &request).await?;
         let here = |limits| self.propose(request.clone(), limits);
         let there = |leader| self.write_at(leader, origin, request.clone(), true);
-        self.retry(origin, Kind::Write, here, there).await
+        unless_moved(origin, self.retry(origin, Kind::Write, here, there).await?)
     }
 
     /// Executes a valid command of this node, and waits until this node has applied it, too.
@@ -65,7 +65,7 @@ impl Group {
                 Box::pin(self.write_at(leader, origin, request.clone(), false)).await
             }
         };
-        self.retry(origin, Kind::Write, here, there).await
+        unless_moved(origin, self.retry(origin, Kind::Write, here, there).await?)
     }
 
     /// Waits for the turn of a write. One that was forwarded has had it at the other node.
@@ -92,5 +92,14 @@ impl Group {
         let (operation, request) = (Operation::Write { paged }, Bytes::from_owner(request));
         let reply = self.perform_at(leader, origin, Kind::Write, &operation, request);
         self.applied_at(leader, reply.await?)
+    }
+}
+
+fn unless_moved(origin: Origin, applied: AppliedWrite) -> Result<AppliedWrite, ApiError> {
+    match applied.answer {
+        Answer::Refused(why @ (StoreError::Sealed | StoreError::Moved)) => {
+            Err(origin.lacks_keys(why))
+        }
+        _ => Ok(applied),
     }
 }

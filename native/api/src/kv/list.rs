@@ -59,9 +59,15 @@ pub async fn list(State(groups): State<Arc<Groups>>, request: Request<Body>) -> 
 
 async fn routed(groups: &Groups, call: &ApiCall, listing: &Listing) -> Answer {
     let keys = Keys::prefix(&listing.prefix);
-    match &groups.parts(call, &keys, listing.path.is_some()).await?[..] {
+    match &groups.parts(call, &keys, false).await?[..] {
         [one, other, ..] if listing.past.is_some() => Err(across(one, other)),
-        parts @ [_, _, ..] => merged::page(groups, call, listing, parts).await,
+        parts @ [_, _, ..] => {
+            let page = merged::page(groups, call, listing, parts).await;
+            groups
+                .check_parts(call, &keys, listing.path.is_some(), parts)
+                .await?;
+            page
+        }
         _ => {
             let group = groups.route(call, || vec![keys]).await?;
             group.with_range(or_relay(&group, call, || page(&group, call, listing)).await)

@@ -1,8 +1,11 @@
 //! The handle through which the routes reach the machine `Node`, and that machine the group `main`.
 
-use crate::group::Group;
+use crate::group::{Group, Origin};
+use crate::groups::{Groups, old_map};
+use crate::limits::{HAND_OVER_PIECE_BYTES, REQUEST};
 use crate::local_node::LocalNode;
 use crate::members::{change_members, transfer_to};
+use raftwerk_kv::{Answer, Command, HandOverStep, REQUEST_VERSION, Request, StoreError};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::node::{Ending, MemberState, Task};
 use raftwerk_node::settings::{Settings, hides_keys};
@@ -14,13 +17,15 @@ use std::sync::Arc;
 pub struct Ranges {
     pub(super) node: Arc<LocalNode>,
     main: Arc<Group>,
+    pub(super) groups: Arc<Groups>,
 }
 
 impl Ranges {
-    pub(crate) fn new(main: &Arc<Group>) -> Ranges {
+    pub(crate) fn new(groups: &Arc<Groups>) -> Ranges {
         Ranges {
-            node: Arc::clone(&main.node),
-            main: Arc::clone(main),
+            node: Arc::clone(&groups.node),
+            main: Arc::clone(&groups.main),
+            groups: Arc::clone(groups),
         }
     }
 
@@ -34,6 +39,13 @@ impl Ranges {
     pub(crate) async fn change(&self, change: RangeChange) -> Result<(), ApiError> {
         let shared = &self.node.machine;
         shared.ask(|node, now| node.request(now, change)).await
+    }
+
+    /// Gives a hand-over of few keys the time to end.
+    pub(crate) async fn await_hand_over(&self) {
+        let mut changes = self.node.local_settings.changes();
+        let ended = changes.wait_for(|settings| settings.ranges.hand_over.is_none());
+        let _ = tokio::time::timeout(REQUEST / 2, ended).await;
     }
 
     /// Whether the replicas of this node have caught up since its start.
@@ -59,8 +71,33 @@ impl Ranges {
             Task::Propose(map) => return self.propose(&map).await,
             Task::ChangeMembers(change) => _ = change_members(&self.main, change).await?,
             Task::HandOver(to) => _ = transfer_to(&self.main, to).await?,
+            Task::Write(group, command) => return self.write(group, command).await,
+            Task::ReadPiece { group, id, from } => {
+                let own = match group {
+                    0 => Some(Arc::clone(&self.main)),
+                    _ => self.groups.with_replica(group),
+                };
+                let store = own.ok_or_else(old_map)?.store(false).await?;
+                let piece = store.piece(id, from, HAND_OVER_PIECE_BYTES);
+                return piece.map(Ending::Piece).ok_or_else(old_map);
+            }
         }
         Ok(Ending::Done)
+    }
+
+    async fn write(&self, number: u32, command: Command) -> Result<Ending, ApiError> {
+        let group = self.groups.numbered(&self.node.settings().ranges, number);
+        if group.number() != number {
+            return Err(old_map());
+        }
+        let entry = Request::from(command).encode().into();
+        match group.submit(Origin::NODE, entry).await {
+            Ok(applied) => Ok(Ending::Answered(applied.answer)),
+            Err(error) if error.kind() == ErrorKind::Restoring => {
+                Ok(Ending::Answered(Answer::Refused(StoreError::Importing)))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     async fn look(&self) -> Result<(), ApiError> {
@@ -91,6 +128,12 @@ impl Ranges {
             && hides_keys(&known.ranges, next, &self.main.store(true).await?)
         {
             return Ok(Ending::KeysExist);
+        }
+        if next.hand_overs > 0 && self.main.store(false).await?.request_version() < REQUEST_VERSION
+        {
+            // This changes nothing but the feature level: an older member would misread the new map.
+            let step = HandOverStep::Drop { fence: false };
+            self.main.execute(Command::HandOver { id: 0, step }).await?;
         }
         let entered = self.main.change_settings(|settings: &mut Settings| {
             if !next.follows(&settings.ranges) {

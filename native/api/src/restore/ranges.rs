@@ -47,6 +47,7 @@ pub async fn prepare(groups: &Groups, map: &Ranges, saved: &[SavedRange]) -> Res
         abort_in(&groups.main).await?;
         for SavedRange { name, from, to, .. } in saved.iter().cloned() {
             map.change(RangeChange::Add { name, from, to }).await?;
+            map.await_hand_over().await;
         }
     }
     Ok(())

@@ -6,7 +6,7 @@
 
 use super::feed::{Feed, Item};
 use super::stream::{change, end};
-use super::{Opened, follows};
+use super::{Opened, follows, range_is_gone};
 use crate::groups::{Groups, across, old_map};
 use crate::limits::{REQUEST, RETRY_DELAY};
 use crate::{Answer, ApiCall};
@@ -75,7 +75,12 @@ pub async fn open(
     });
     let (resumed, follows) = (resumed.transpose()?, follows(&query)?);
     for name in resumed.iter().flat_map(Covered::keys) {
-        groups.named(name.as_bytes(), false).await?;
+        let found = groups.named(name.as_bytes(), false).await;
+        let may_be_gone = groups.node.settings().ranges.hand_overs > 0;
+        found.map_err(|why| match why.kind() {
+            ErrorKind::NoSuchRange if may_be_gone => range_is_gone(),
+            _ => why,
+        })?;
     }
     match (&resumed, &names[..]) {
         // Every group begins at revision 1; later ones have nothing in common.
@@ -156,9 +161,9 @@ impl Merged {
             .iter()
             .all(|name| self.covered.contains_key(*name));
         match update {
+            Some(Err(why)) => (end(&why), None),
             _ if !is_whole => (end(&old_map()), None),
             Some(Ok(update)) => (self.event(update), Some(self)),
-            Some(Err(why)) => (end(&why), None),
             None => (self.event(WatchUpdate::default()), None),
         }
     }
@@ -190,6 +195,7 @@ impl Part {
                 Ok(update) => return Ok(update.map(|update| (update, self))),
                 Err(why)
                     if why.kind().status() < 503
+                        || why.kind() == ErrorKind::OldMap
                         || failing.get_or_insert_with(Instant::now).elapsed() > REQUEST =>
                 {
                     return Err(why);

@@ -38,6 +38,8 @@ pub enum ReadOutcome {
 pub struct ReadResult {
     /// What the store holds.
     pub result: QueryResult,
+    /// A hand-over has taken some of these keys from the store, so the result lacks them.
+    pub missing: Option<StoreError>,
     /// Revision of the store.
     pub revision: u64,
     /// Term of the node.

@@ -92,9 +92,11 @@ impl EventLoop {
         match permit {
             Ok(permit) => {
                 self.metrics.reads.inc();
+                let store = self.replica.store();
                 ReadOutcome::Served(ReadResult {
+                    missing: what.keys().and_then(|keys| store.check_keys(&keys).err()),
                     result: self.look_up(what),
-                    revision: self.replica.store().revision(),
+                    revision: store.revision(),
                     term: self.replica.raft().view().term().0,
                     age_ms: permit.age.map(|age| age.0.div_ceil(1_000)),
                 })

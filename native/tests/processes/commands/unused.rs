@@ -7,14 +7,14 @@ use std::process::{Command, Output};
 
 /// Arguments for the commands that need some.
 #[rustfmt::skip]
-const ARGUMENTS: [(&str, &str); 28] = [
+const ARGUMENTS: [(&str, &str); 31] = [
     ("put", "k v"), ("get", "k"), ("del", "k"), ("txn", "{}"), ("watch", "k"), ("lock", "k"), ("elect", "k"),
     ("register", "web --port 80"), ("lease grant", "9"), ("lease keep", "1"), ("lease revoke", "1"),
     ("lease show", "1"), ("member add", "2 :1"), ("member promote", "1"), ("member demote", "1"),
     ("member remove", "1"), ("member replace", "1 2"), ("range add", "r a..b"), ("range move", "r 1 2"),
     ("drain", "1 --undo"), ("backup", "new"), ("record", "new"), ("restore", "old"), ("transfer", "1"),
     ("bench", "--requests 1 --clients 1"), ("access add-role", "r"), ("access permit", "r read k"),
-    ("range recover", "r"),
+    ("range recover", "r"), ("range split", "r"), ("range merge", "r s"), ("range remove", "r"),
 ];
 
 fn help(verb: &str) -> String {

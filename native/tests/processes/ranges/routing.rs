@@ -81,7 +81,6 @@ async fn any_node_writes_reads_and_lists_the_keys_of_all_ranges() {
         (&format!("{backup} --read stale"), "spans the ranges"),
         ("put b1 1 --range main", "are in range low"),
         ("get b1 --range none", "no range"),
-        ("range add early a..b", "keys exist"),
         ("range add wide c..g", "overlaps range low"),
         ("range add low u..v", "is taken"),
     ] {

@@ -60,7 +60,7 @@ impl Cleaner {
     }
 
     /// Repeats a command until it has an answer.
-    /// It checks no rights, which the user may have lost. `None`: the key is gone anyway.
+    /// It checks no rights, which the user may have lost. `None`: the key has left this group.
     async fn execute(&self, command: Command) -> Option<Answer> {
         let request: raftwerk_core::Payload = Request::from(command).encode().into();
         loop {
@@ -72,8 +72,13 @@ impl Cleaner {
             };
             match group.submit(Origin::NODE, request.clone()).await {
                 Ok(applied) => return Some(applied.answer),
-                // A range has taken the key, which it does only after the key is gone.
-                Err(error) if error.kind() == ErrorKind::OldMap => return None,
+                Err(_) if groups.node.settings().ranges.hand_over.is_some() => {
+                    sleep(RETRY_DELAY).await
+                }
+                // Another group has the key, if it still exists, and it ends there with its lease.
+                Err(error) if matches!(error.kind(), ErrorKind::OldMap | ErrorKind::WrongRange) => {
+                    return None;
+                }
                 Err(_) => sleep(RETRY_DELAY).await,
             }
         }

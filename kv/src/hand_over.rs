@@ -1,0 +1,337 @@
+//! A hand-over moves keys from one store to another, with their numbers and copies of their leases.
+//!
+//! Both stores stage the keys beside their others, and refuse them meanwhile. The source fills its stage
+//! from its own keys, and the target gets a copy in pieces. At the end one store keeps what it has staged,
+//! and the other drops it. The stores do not know each other: their host decides which does what.
+//!
+//! Keys leave and enter a store without events, so the store skips to a later revision, before which all
+//! counts as compacted. That ends the watches of these keys. Other watches go on.
+//!
+//! Guarantees: each step may be repeated. A step that arrives after the end of its hand-over changes
+//! nothing, since the ids rise.
+
+use crate::answer::{Answer, KeyValue, StoreError};
+use crate::command::{Command, keys_of};
+use crate::import::Staged;
+use crate::leases::{Lease, Leases};
+use crate::limits::MAX_FIRST_REVISION;
+use crate::range::Keys;
+use crate::store::Store;
+
+/// What a key counts in a piece beside its bytes and those of its value: its numbers, and its lease.
+const ITEM_BYTES: u64 = 72;
+
+/// One entry of a hand-over.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum HandOverStep {
+    /// As the source: stage these keys, and refuse them.
+    Seal {
+        /// Their intervals, in ascending order.
+        parts: Vec<Keys>,
+        /// The store is given up afterwards. It must have no other keys, and refuses all.
+        whole: bool,
+    },
+    /// As the target: refuse these keys, of which the store must have none.
+    Receive {
+        /// Their intervals, in ascending order.
+        parts: Vec<Keys>,
+    },
+    /// As the target: stage a [`Piece`].
+    Add {
+        /// Its leases.
+        leases: Vec<Lease>,
+        /// Its keys.
+        items: Vec<KeyValue>,
+        /// The leases of which the store may already have a copy. Any other lease with the same id is
+        /// another client's, and refuses the piece.
+        shared: Vec<i64>,
+    },
+    /// Put what is staged in force.
+    Keep {
+        /// The lowest revision that the store may have afterwards.
+        revision: u64,
+    },
+    /// Discard what is staged.
+    Drop {
+        /// Go on refusing the keys, until another hand-over brings them back.
+        fence: bool,
+    },
+}
+
+/// Some of the keys that a source has sealed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Piece {
+    /// Their leases, in ascending order.
+    pub leases: Vec<Lease>,
+    /// The keys, in ascending order; none after the last piece.
+    pub items: Vec<KeyValue>,
+    /// How many keys are sealed in all.
+    pub keys: u64,
+    /// A revision above all at which a client may have seen them.
+    pub revision: u64,
+    /// After the last piece: the lowest and the highest id among the leases of all pieces.
+    pub lease_ids: Option<(i64, i64)>,
+}
+
+/// What a store keeps about hand-overs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HandOvers {
+    /// The id of the newest one; 0: there was none.
+    pub id: u64,
+    /// The id of the last one that brought keys.
+    pub received: u64,
+    pub open: Option<Open>,
+    /// The intervals that were given away.
+    pub gone: Vec<Keys>,
+    pub skip: Skip,
+}
+
+/// A hand-over that has not ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Open {
+    pub is_target: bool,
+    pub parts: Vec<Keys>,
+    pub staged: Staged,
+}
+
+/// The revisions that a hand-over has left out last. Only its own keys differ between the two.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Skip {
+    pub from: u64,
+    pub to: u64,
+    pub parts: Vec<Keys>,
+}
+
+impl Store {
+    /// Checks that the store answers for these keys. It does that itself for each entry; whoever reads
+    /// has to call this.
+    ///
+    /// # Errors
+    /// [`StoreError::Sealed`] or [`StoreError::Moved`].
+    pub fn check_keys(&self, keys: &Keys) -> Result<(), StoreError> {
+        let Some(state) = self.hand_overs() else {
+            return Ok(());
+        };
+        match &state.open {
+            Some(open) if overlaps(&open.parts, keys) => Err(StoreError::Sealed),
+            _ if overlaps(&state.gone, keys) => Err(StoreError::Moved),
+            _ => Ok(()),
+        }
+    }
+
+    /// The sealed keys of a hand-over without the first `from`: at least one, and as many as fit into
+    /// `bytes`. `None`: this replica has not sealed them, yet or any more.
+    pub fn piece(&self, id: u64, from: u64, bytes: u64) -> Option<Piece> {
+        let state = self.hand_overs().filter(|state| state.id == id)?;
+        let staged = &state.open.as_ref()?.staged;
+        let mut piece = Piece {
+            keys: staged.keys.len() as u64,
+            revision: self.revision,
+            ..Piece::default()
+        };
+        let (mut leases, mut size) = (Leases::new(), 0);
+        let rest = from.min(piece.keys) as usize..staged.keys.len();
+        for item in staged.keys.rows(rest) {
+            size += item.bytes() + ITEM_BYTES;
+            if size > bytes && !piece.items.is_empty() {
+                break;
+            }
+            if let Some(lease) = staged.leases.get(item.lease) {
+                leases.insert(lease);
+            }
+            piece.items.push(item.clone());
+        }
+        piece.leases = leases.iter().collect();
+        if piece.items.is_empty() {
+            for Lease { id, .. } in staged.leases.iter() {
+                piece.lease_ids.get_or_insert((id, id)).1 = id;
+            }
+        }
+        Some(piece)
+    }
+
+    /// Forgets all hand-overs, outside the log: for a copy that becomes a backup or a new cluster. Staged
+    /// keys are kept if the group of the store `owns` them.
+    pub fn forget_hand_overs(&mut self, owns: impl FnOnce(&[u8]) -> bool) {
+        let Some(imports) = &mut self.imports else {
+            return;
+        };
+        if let Some(Open { staged, .. }) = std::mem::take(&mut imports.hand_overs).open
+            && staged.keys.first().is_some_and(|first| owns(&first.key))
+        {
+            self.skip_to(staged.newest + 1);
+            self.unstage(&staged);
+        }
+    }
+
+    pub(crate) fn hand_overs(&self) -> Option<&HandOvers> {
+        let state = &self.imports.as_ref()?.hand_overs;
+        (state.id > 0).then_some(state)
+    }
+
+    /// The keys that are being handed over.
+    pub(crate) fn handed(&self) -> Option<&Staged> {
+        Some(&self.hand_overs()?.open.as_ref()?.staged)
+    }
+
+    pub(crate) fn check_command(&self, command: &Command) -> Result<(), StoreError> {
+        match self.hand_overs() {
+            Some(state) if state.open.is_some() || !state.gone.is_empty() => keys_of(command)
+                .iter()
+                .try_for_each(|keys| self.check_keys(keys)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Where a watch that has read up to this revision goes on, if a hand-over of other keys came next.
+    pub(crate) fn past_skip(&self, keys: &Keys, after: u64) -> u64 {
+        match self.hand_overs().map(|state| &state.skip) {
+            Some(skip) if after >= skip.from && !overlaps(&skip.parts, keys) => after.max(skip.to),
+            _ => after,
+        }
+    }
+
+    pub(crate) fn hand_over(&mut self, id: u64, step: HandOverStep) -> Result<Answer, StoreError> {
+        let mut state = std::mem::take(&mut self.imports.get_or_insert_default().hand_overs);
+        let answer = self.take_step(&mut state, id, step);
+        self.imports.get_or_insert_default().hand_overs = state;
+        answer
+    }
+
+    fn take_step(
+        &mut self,
+        state: &mut HandOvers,
+        id: u64,
+        step: HandOverStep,
+    ) -> Result<Answer, StoreError> {
+        let is_new = id > state.id && state.open.is_none();
+        match (step, state.open.as_mut().filter(|_| id == state.id)) {
+            (HandOverStep::Keep { revision }, Some(open)) => {
+                let revision = revision.max(open.staged.newest + 1);
+                state.skip = self.skip_for(&open.parts, revision);
+                self.unstage(&open.staged);
+                if open.is_target {
+                    state.received = id;
+                    for part in &open.parts {
+                        let gone = state.gone.iter().flat_map(|gone| gone.without(part));
+                        state.gone = gone.collect();
+                    }
+                }
+                state.open = None;
+            }
+            (HandOverStep::Drop { fence }, Some(open)) => {
+                if fence {
+                    state.gone.append(&mut open.parts);
+                }
+                state.open = None;
+            }
+            // The step is repeated, or has overtaken the first one, which must now be refused.
+            (HandOverStep::Keep { .. } | HandOverStep::Drop { .. }, None) if is_new => {
+                state.id = id
+            }
+            (HandOverStep::Keep { .. } | HandOverStep::Drop { .. }, None) => {}
+            (HandOverStep::Seal { parts, whole }, None) if is_new => {
+                let open = self.seal(parts, whole)?;
+                state.skip = self.skip_for(&open.parts, 0);
+                (state.id, state.open) = (id, Some(open));
+            }
+            (HandOverStep::Receive { parts }, None) if is_new => {
+                self.check_start(self.keys_among(&parts) == 0)?;
+                let open = Open {
+                    is_target: true,
+                    parts,
+                    staged: Staged::new(),
+                };
+                (state.id, state.open) = (id, Some(open));
+            }
+            (HandOverStep::Seal { .. } | HandOverStep::Receive { .. }, Some(_)) => {}
+            (
+                HandOverStep::Add {
+                    leases,
+                    items,
+                    shared,
+                },
+                Some(open),
+            ) if open.is_target => {
+                let is_taken = |id| self.leases.get(id).is_some() && !shared.contains(&id);
+                if leases.iter().any(|lease| is_taken(lease.id)) {
+                    return Err(StoreError::LeaseExists);
+                }
+                open.staged.add(leases, items)?;
+            }
+            _ => return Err(StoreError::NoSuchHandOver),
+        }
+        Ok(match state.open.as_ref().filter(|_| id == state.id) {
+            Some(open) => Answer::Staged {
+                keys: open.staged.keys.len() as u64,
+            },
+            None => Answer::Imported {
+                revision: self.revision,
+                replaced: false,
+            },
+        })
+    }
+
+    fn check_start(&self, has_no_other_keys: bool) -> Result<(), StoreError> {
+        match self.revision {
+            _ if self.is_importing() => Err(StoreError::Importing),
+            _ if !has_no_other_keys => Err(StoreError::NotEmpty),
+            // No piece and no stage could hold its keys.
+            revision @ MAX_FIRST_REVISION.. => Err(StoreError::Future { revision }),
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) fn keys_among(&self, parts: &[Keys]) -> usize {
+        parts.iter().map(|part| self.items(part).len()).sum()
+    }
+
+    /// Moves keys to a stage. The caller has to skip, since the past does not show it.
+    fn seal(&mut self, parts: Vec<Keys>, whole: bool) -> Result<Open, StoreError> {
+        self.check_start(!whole || self.keys_among(&parts) == self.keys.len())?;
+        let mut staged = Staged::new();
+        for part in &parts {
+            let first = self.keys.rank(|key| part.begins_after(key));
+            for _ in 0..self.items(part).len() {
+                let item = self.keys.remove_at(first);
+                self.bytes -= item.bytes();
+                self.leases.hold(&item.key, item.lease, 0);
+                if let Some(lease) = self.leases.get(item.lease) {
+                    staged.leases.insert(lease);
+                }
+                staged.insert(item);
+            }
+        }
+        Ok(Open {
+            is_target: false,
+            parts: if whole { vec![Keys::all()] } else { parts },
+            staged,
+        })
+    }
+
+    fn unstage(&mut self, staged: &Staged) {
+        for lease in staged.leases.iter() {
+            self.leases.insert(lease);
+        }
+        for item in staged.keys.iter() {
+            self.leases.hold(&item.key, 0, item.lease);
+            self.keys.insert(item.clone());
+        }
+        self.bytes += staged.bytes;
+    }
+
+    fn skip_for(&mut self, parts: &[Keys], revision: u64) -> Skip {
+        let from = self.revision;
+        self.skip_to(revision);
+        Skip {
+            from,
+            to: self.revision,
+            parts: parts.to_vec(),
+        }
+    }
+}
+
+fn overlaps(parts: &[Keys], keys: &Keys) -> bool {
+    parts.iter().any(|part| part.overlap(keys).is_some())
+}

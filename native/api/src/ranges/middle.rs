@@ -1,0 +1,93 @@
+//! Finds the key at which a range is split if the operator names none.
+
+use crate::forwarding::Operation;
+use crate::group::{Group, Origin, Served, store_of};
+use crate::groups::Groups;
+use raftwerk_channels::inbox::Query;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{KeyValue, Keys, MAX_SHORT_KEY_BYTES, Range, Store};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{DNS_PREFIX, KeyRange, MAIN};
+
+/// The first key of the range `new`, which is split off `name`.
+pub async fn border(groups: &Groups, name: &str, new: &str) -> Result<String, ApiError> {
+    groups.main.refresh_settings(true).await?;
+    let (group, settings) = (
+        groups.named(name.as_bytes(), false).await?,
+        groups.node.settings(),
+    );
+    let (map, source) = (&settings.ranges, settings.ranges.named(name));
+    // A request that is repeated must find the same key.
+    let is_result = |made: &&KeyRange| {
+        made.name == new
+            && (name == MAIN
+                || map.named(new).is_none()
+                || source.is_some_and(|source| source.to == made.from))
+    };
+    if let Some(made) = map.groups().find(is_result) {
+        return Ok(made.from.clone());
+    }
+    let keys = source.map_or_else(Keys::all, KeyRange::keys);
+    let found = middle(&group, Origin::NODE, keys).await?.result;
+    found.ok_or_else(|| {
+        let why = format!(
+            "{name} has no middle: it has fewer than two keys, or they differ only in bytes that are not \
+             text. Nothing was changed; name the key at which to split"
+        );
+        ApiError::new(ErrorKind::NotPossible, why)
+    })
+}
+
+/// The bound that divides these keys of a group into halves of about equal size.
+pub async fn middle(
+    group: &Group,
+    origin: Origin<'_>,
+    keys: Keys,
+) -> Result<Served<Option<String>>, ApiError> {
+    if !group.has_store() {
+        return group.ask_elsewhere(origin, &Operation::Middle(keys)).await;
+    }
+    let found = group.read(origin, Some(ReadPath::Follower), Query::All);
+    let found = found.await?.try_map(store_of)?;
+    let done = tokio::task::spawn_blocking(move || found.map(|store| middle_of(&store, keys)));
+    done.await.map_err(|_| ApiError::stopping())
+}
+
+fn middle_of(store: &Store, keys: Keys) -> Option<String> {
+    let mut items = store.read(&Range::of(keys)).ok()?.items;
+    items.retain(|item| !item.key.starts_with(DNS_PREFIX.as_bytes()));
+    let size = |item: &KeyValue| item.key.len() + item.value.len();
+    let (all, mut below) = (items.iter().map(size).sum::<usize>(), 0);
+    let bounds = items.windows(2).filter_map(|pair| {
+        below += size(&pair[0]);
+        // Bounds are short texts, and keys need not be.
+        let key = &pair[1].key[..pair[1].key.len().min(MAX_SHORT_KEY_BYTES)];
+        let text = key.utf8_chunks().next()?.valid();
+        (*text.as_bytes() > *pair[0].key).then_some((all.abs_diff(2 * below), text))
+    });
+    bounds.min().map(|(_, text)| text.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_kv::{Command, Request};
+
+    #[test]
+    fn the_middle_goes_by_size_and_is_text() {
+        let middle = |items: &[(&[u8], usize)]| {
+            let mut store = Store::new();
+            for (index, (key, bytes)) in (1..).zip(items) {
+                let put = Request::from(Command::put(key, vec![0; *bytes]));
+                store.apply(index, 0, &put.encode());
+            }
+            middle_of(&store, Keys::all())
+        };
+        let found = middle(&[(b"a", 1), (b"b", 1), (b"c", 90), (b"d", 100)]);
+        assert_eq!(found.as_deref(), Some("d"));
+        assert_eq!(middle(&[(b"a", 1), (b"b\xff", 1)]).as_deref(), Some("b"));
+        assert_eq!(middle(&[(b"a\xfe", 1), (b"a\xff", 1)]), None);
+        assert_eq!(middle(&[(b"/skydns/a", 1), (b"b", 1)]), None);
+    }
+}

@@ -1,0 +1,227 @@
+//! The commands that hand keys from one group to another: what clients will notice, the progress, and
+//! the outcome.
+
+use super::{PATH, look, naming, table};
+use crate::cli::ClientFlags;
+use crate::cli::endpoints::{Endpoints, PAUSE, encode, read};
+use crate::cli::output::{Failure, Kind, Output, complain};
+use axum::http::Method;
+use bytes::Bytes;
+use clap::Args;
+use raftwerk_wire::client::ListPage;
+use raftwerk_wire::ranges::{MAIN, RangeChange, RangeMap, RangesView};
+use serde_json::json;
+use std::process::ExitCode;
+use tokio::time::{Instant, sleep};
+
+/// The flags of a command that may move keys.
+#[derive(Debug, Args)]
+pub struct HandOverFlags {
+    /// Only say what clients would notice.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    reach: ClientFlags,
+}
+
+/// Says what clients will notice, asks for the change that `wish` makes of the map, and follows it.
+pub fn run(flags: &HandOverFlags, wish: impl FnOnce(&RangeMap) -> RangeChange) -> ExitCode {
+    crate::cli::ask(&flags.reach, Kind::Change, async |to| {
+        let before = look(to).await?;
+        let change = wish(&before.map);
+        check(&before, &change)?;
+        let notice = notice(to, &change).await?;
+        if flags.dry_run {
+            let text = notice.unwrap_or_else(|| "No keys exist there, so none move.".to_string());
+            return Ok(Output::line(json!({ "notice": text }), text));
+        }
+        notice.inspect(|text| complain(text));
+        let view = follow(to, &before, &change).await?;
+        if is_done(&view.map, &change) {
+            return Ok(table(&view, &[]));
+        }
+        let mut reasons = view.map.decisions.iter();
+        let why = reasons.rfind(|reason| reason.contains("aborted"));
+        let why = why.map_or("The hand-over was aborted.", String::as_str);
+        Err(Failure::new(
+            "aborted",
+            format!("{why} The keys stay where they were"),
+        ))
+    })
+}
+
+/// `range abort`.
+pub fn abort(reach: &ClientFlags) -> ExitCode {
+    crate::cli::ask(reach, Kind::Change, async |to| {
+        let before = look(to).await?;
+        if before.map.hand_over.is_none() {
+            complain("no keys are being handed over");
+        }
+        let view = follow(to, &before, &RangeChange::Abort {}).await?;
+        Ok(table(&view, &[]))
+    })
+}
+
+/// The first free name for a part of a range.
+pub fn next_name(map: &RangeMap, name: &str) -> String {
+    let mut names = (2..).map(|number| format!("{name:.28}-{number}"));
+    names
+        .find(|new| map.named(new).is_none())
+        .unwrap_or_default()
+}
+
+/// The hand-over in progress, as a line for people.
+pub fn describe(map: &RangeMap) -> Option<String> {
+    let state = map.hand_over.as_ref()?;
+    let mut reasons = map.decisions.iter();
+    let last = reasons.rfind(|reason| reason.starts_with("The hand-over"));
+    let plain = || {
+        format!(
+            "The keys {}..{} are being handed over.",
+            state.from, state.to
+        )
+    };
+    Some(last.cloned().unwrap_or_else(plain))
+}
+
+/// Refuses what the server would take for a repeated request, and what could not end.
+fn check(view: &RangesView, change: &RangeChange) -> Result<(), Failure> {
+    let (names, new) = match change {
+        RangeChange::Split { name, new, .. } => (vec![name], Some(new)),
+        RangeChange::Merge { name, into } => (vec![name, into], None),
+        RangeChange::Remove { name } => (vec![name], None),
+        _ => return Ok(()),
+    };
+    let refuse = |kind, why: String| Err(Failure::new(kind, format!("{why}. Nothing was changed")));
+    if let Some(new) = new.filter(|new| view.map.named(new).is_some()) {
+        return refuse(
+            "not_possible",
+            format!("the name {new} is taken; choose another"),
+        );
+    }
+    for name in names.into_iter().filter(|name| *name != MAIN) {
+        let Some(range) = view.map.named(name) else {
+            return refuse("no_such_range", format!("there is no range {name}"));
+        };
+        if let Some(advice) = view.advice(range) {
+            return refuse("no_majority", advice);
+        }
+    }
+    Ok(())
+}
+
+/// What clients will notice; `None` if no keys move.
+async fn notice(to: &Endpoints, change: &RangeChange) -> Result<Option<String>, Failure> {
+    let (source, target, is_split) = match change {
+        RangeChange::Add {
+            name,
+            from,
+            to: end,
+        } if has_keys(to, from, end).await? => (MAIN, &**name, true),
+        RangeChange::Split { name, new, .. } => (&**name, &**new, true),
+        RangeChange::Merge { name, into } => (&**name, &**into, false),
+        RangeChange::Remove { name } => (&**name, MAIN, false),
+        _ => return Ok(None),
+    };
+    let rest = if is_split {
+        format!(
+            "- A transaction cannot cross the new border.\n\
+             - To use these keys with a session or a lease, a client has to name {target}. Leases that \
+             keys have now go on, and are renewed as before.\n\
+             - etcd's clients of {source} are refused these keys. They need a port for {target} \
+             (--etcd-range), or its header."
+        )
+    } else {
+        format!(
+            "- The name {source} and its sessions end. Clients that name it, and its ports of \
+             --etcd-range, have to use {target}.\n\
+             - Leases that have keys go on in {target}, and have to be renewed there."
+        )
+    };
+    Ok(Some(format!(
+        "Keys move from {source} to {target}. Clients will notice this:\n\
+         - Requests for these keys wait while they are copied, and fail if that takes over 5 seconds.\n\
+         - Watches of these keys end as compacted, and past revisions of both groups cannot be read.\n\
+         {rest}"
+    )))
+}
+
+/// Whether `main` has keys in an interval.
+async fn has_keys(to: &Endpoints, from: &str, end: &str) -> Result<bool, Failure> {
+    let main = naming(to, MAIN)?;
+    let first = encode(from.as_bytes());
+    // The key `from` itself does not come after it.
+    for query in [format!("prefix={first}"), format!("after={first}")] {
+        let path = format!("/v1/kv?limit=1&{query}");
+        let page: ListPage = read(&main.ask(Method::GET, &path, Bytes::new()).await?.1)?;
+        if page
+            .items
+            .iter()
+            .any(|item| end.is_empty() || *item.key < *end)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Asks for a change, and shows its progress until it has ended. The time limit begins again with each step.
+async fn follow(
+    to: &Endpoints,
+    before: &RangesView,
+    change: &RangeChange,
+) -> Result<RangesView, Failure> {
+    let body = json!(change).to_string().into();
+    let mut view: RangesView = match to.repeating().ask(Method::POST, PATH, body).await {
+        Ok((_, answer)) => read(&answer)?,
+        // A repeated request may have found its range gone.
+        Err(failure) => match look(to).await {
+            Ok(now) if is_done(&now.map, change) && !is_done(&before.map, change) => now,
+            _ => return Err(failure),
+        },
+    };
+    let (mut shown, mut progress) = (None, Instant::now());
+    while view.map.hand_over.is_some() || lacks_leader(&view, change) {
+        let line = describe(&view.map);
+        if line != shown {
+            line.as_deref().inspect(|line| complain(line));
+            (shown, progress) = (line, Instant::now());
+        }
+        if progress.elapsed() > to.patience() {
+            let mut advice = view.map.ranges.iter().filter_map(|it| view.advice(it));
+            let advice = advice.next().map(|why| format!(". The {why}"));
+            return Err(Failure::unknown(format!(
+                "this has begun, but has not ended yet. `raftwerk range list` shows how far it is, and \
+                 `raftwerk range abort` undoes it while keys are being copied{}",
+                advice.unwrap_or_default()
+            )));
+        }
+        sleep(PAUSE).await;
+        if let Ok(next) = look(to).await
+            && next.map.generation >= view.map.generation
+        {
+            view = next;
+        }
+    }
+    Ok(view)
+}
+
+/// The client may want to write to a new range next.
+fn lacks_leader(view: &RangesView, change: &RangeChange) -> bool {
+    let (RangeChange::Add { name, .. } | RangeChange::Split { new: name, .. }) = change else {
+        return false;
+    };
+    let range = view.map.named(name);
+    range.is_some_and(|range| view.report(range.group).is_none())
+}
+
+fn is_done(map: &RangeMap, change: &RangeChange) -> bool {
+    match change {
+        RangeChange::Add { name, from, to } => map
+            .named(name)
+            .is_some_and(|it| it.from == *from && it.to == *to),
+        RangeChange::Split { new, .. } => map.named(new).is_some(),
+        RangeChange::Merge { name, .. } | RangeChange::Remove { name } => map.named(name).is_none(),
+        _ => false,
+    }
+}

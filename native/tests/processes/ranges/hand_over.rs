@@ -1,0 +1,149 @@
+//! Ranges are split, merged and removed, with the keys that they have.
+
+use crate::load::{Writers, everything};
+use crate::rig::{Fleet, problem};
+use axum::http::Method;
+use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
+use raftwerk_wire::ranges::{Phase, RangesView};
+
+impl Fleet {
+    /// Begins a change, and returns without waiting for its end.
+    async fn begin(&self, node: u64, change: &str) -> RangesView {
+        let answer = self.send(node, Method::POST, "/v1/ranges", &[], change);
+        let answer = answer.await.unwrap();
+        serde_json::from_slice(&answer.body).unwrap_or_else(|_| panic!("{:?}", problem(&answer)))
+    }
+}
+
+/// The writers have the keys from `w1/` to `w3/`.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_write_is_lost_while_ranges_come_and_go_and_a_node_dies() {
+    let mut fleet = Fleet::start(4, &["--snapshot-entries=50"]);
+    fleet.leader_of(&fleet.ids()).await;
+    let writers = Writers::start(&fleet);
+    writers.go_on(60).await;
+    for line in ["range add one w..x", "range split one --new two"] {
+        fleet.run(1, line).unwrap();
+        writers.go_on(30).await;
+    }
+
+    let view = fleet.until(1, |view| view.reports.len() == 2).await;
+    let two = view.map.named("two").unwrap();
+    let source = two
+        .node_of(view.report(two.group).unwrap().replica)
+        .unwrap();
+    let other = source % 4 + 1;
+    fleet
+        .begin(other, r#"{"do":"merge","name":"two","into":"one"}"#)
+        .await;
+    fleet.kill(source);
+    let view = fleet
+        .until(other, |view| view.map.hand_over.is_none())
+        .await;
+    assert!(matches!(&view.map.ranges[..], [one] if one.from == "w" && one.to == "x"));
+    writers.go_on(30).await;
+
+    fleet.run(other, "range remove one").unwrap();
+    // It returns with replicas of two groups that are gone.
+    fleet.restart(source);
+    writers.go_on(30).await;
+    writers.finish(&fleet).await;
+    let snapshots = fleet.data(source).join("ranges");
+    crate::rig::until("the snapshots of the ranges are removed", || {
+        let left = std::fs::read_dir(&snapshots).map_or(0, Iterator::count);
+        (left == 0).then_some(())
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
+    let fleet = Fleet::start(1, &[]);
+    fleet.leader_of(&[1]).await;
+    let run = |line: &str| fleet.run(1, line).unwrap();
+    let refusal = |line: &str| fleet.run(1, line).unwrap_err();
+    let lease = run("lease grant 3600").trim().to_string();
+    for key in ["a", "m"] {
+        run(&format!("put {key} leased --lease {lease}"));
+    }
+    run("put /skydns/local/web {}");
+    let opened = fleet.send(1, Method::POST, "/v1/sessions", &[], "").await;
+    let opened: SessionOpened = serde_json::from_slice(&opened.unwrap().body).unwrap();
+    let session = [
+        (HEADER_SESSION, opened.session.to_string()),
+        (HEADER_SEQUENCE, "1".to_string()),
+    ];
+    let once = async || {
+        fleet
+            .send(1, Method::PUT, "/v1/kv/n", &session, "1")
+            .await
+            .unwrap()
+    };
+    assert_eq!(once().await.status, 200);
+    let before = everything(&fleet, 1).await;
+
+    assert!(run("range add all .. --dry-run").contains("Watches of these keys end"));
+    run("range add all ..");
+    run("range split all m");
+    assert_eq!(everything(&fleet, 1).await, before);
+    assert_eq!(problem(&once().await).kind, "stale_sequence");
+    assert!(refusal("put m 2 --range all").contains("handed over"));
+    assert!(refusal("watch m --from 2").contains("compacted"));
+    let etcd = fleet.send(
+        1,
+        Method::POST,
+        "/ranges/all/v3/kv/range",
+        &[],
+        r#"{"key":"bQ=="}"#,
+    );
+    assert!(String::from_utf8_lossy(&etcd.await.unwrap().body).contains("handed over"));
+
+    // A renewal in `main` reaches the copy of the copy.
+    let path = format!("/v1/leases/{lease}");
+    let named = [("raftwerk-range", "all-2".to_string())];
+    let seconds = async || {
+        let shown = fleet.send(1, Method::GET, &path, &named, "").await.unwrap();
+        serde_json::from_slice::<serde_json::Value>(&shown.body).unwrap()["seconds"]
+            .as_u64()
+            .unwrap()
+    };
+    crate::rig::wait_for("the copy runs down", async || seconds().await < 3599).await;
+    crate::rig::wait_for("the copy is renewed", async || {
+        fleet.send(1, Method::POST, &path, &[], "").await.unwrap();
+        seconds().await >= 3599
+    })
+    .await;
+
+    run("put b outside --range all-2");
+    assert!(refusal("range merge all-2 all").contains("keys outside its bounds"));
+    run("del b --range all-2");
+    run("range merge all all-2");
+    run("range remove all-2");
+    assert_eq!(everything(&fleet, 1).await, before);
+    run(&format!("lease revoke {lease}"));
+    assert_eq!(everything(&fleet, 1).await.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hand_over_that_cannot_go_on_is_aborted() {
+    let mut fleet = Fleet::start(5, &["--ranges=low=b..f"]);
+    let view = fleet.until(1, |view| view.reports.len() == 1).await;
+    fleet.run(1, "put c 1").unwrap();
+    let replicas = &view.map.ranges[0].replicas;
+    let (lost, node) = ([replicas[0].node, replicas[1].node], replicas[2].node);
+    lost.into_iter().for_each(|id| fleet.kill(id));
+    let left = Vec::from_iter(fleet.ids().into_iter().filter(|id| !lost.contains(id)));
+    fleet.leader_of(&left).await;
+
+    fleet.begin(node, r#"{"do":"remove","name":"low"}"#).await;
+    let view = fleet.begin(node, r#"{"do":"abort"}"#).await;
+    assert_eq!(view.map.hand_over.unwrap().phase, Phase::Aborting);
+    assert!(
+        fleet
+            .run(node, "range add high m..")
+            .unwrap_err()
+            .contains("being handed over")
+    );
+    lost.into_iter().for_each(|id| fleet.restart(id));
+    assert!(fleet.run(node, "range abort").unwrap().starts_with("low"));
+    assert_eq!(fleet.run(node, "get c").unwrap(), "1");
+}

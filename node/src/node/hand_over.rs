@@ -1,0 +1,195 @@
+//! Carries out the hand-over of keys that the map names (`raftwerk_wire::ranges::HandOver`).
+//!
+//! The leader of the source copies, since it has the keys. The leader of `main` does the rest, which must
+//! not depend on the source. Every step may be repeated, and the stores know how far they are. So a job that
+//! fails just ends, and the next round begins another, on whichever node leads then.
+
+use super::jobs::Purpose;
+use super::{Ending, Node, Task};
+use raftwerk_core::Time;
+use raftwerk_kv::{Answer, Command, HandOverStep, Piece, StoreError};
+use raftwerk_wire::ranges::{HandOver, Phase, Progress};
+
+/// After this many pieces the map says how far the copy is.
+const PIECES_PER_RECORD: u32 = 16;
+
+/// One attempt at a phase.
+#[derive(Clone)]
+pub(super) struct Attempt {
+    state: Box<HandOver>,
+    stage: Stage,
+    pieces: u32,
+}
+
+/// What it waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Confirming,
+    Receiving,
+    Sealing,
+    Copying,
+    Keeping,
+    Dropping,
+}
+
+/// What follows a task.
+pub(super) enum Next {
+    Task(Task),
+    Record(Progress),
+    Nothing,
+}
+
+impl Node {
+    /// Begins an attempt, if that is up to this node.
+    pub(super) fn hand_over_keys(&mut self, now: Time) {
+        let Some(state) = self.view.map.hand_over.clone() else {
+            return;
+        };
+        let drives = match (state.phase, state.source) {
+            (Phase::Copying, source @ 1..) => {
+                self.own_reports().iter().any(|it| it.group == source)
+            }
+            _ => self.view.leader == Some(self.options.id),
+        };
+        let is_busy = self.has_job(|it| matches!(it, Purpose::Keys(_) | Purpose::Record(..)));
+        if drives && !is_busy {
+            let attempt = Attempt {
+                state,
+                stage: Stage::Confirming,
+                pieces: 0,
+            };
+            self.begin(now, Purpose::Keys(attempt), Task::Confirm);
+        }
+    }
+
+    /// Whether the map still has this phase of this hand-over.
+    pub(super) fn is_at(&self, (id, phase): (u64, Phase)) -> bool {
+        let state = self.view.map.hand_over.as_ref();
+        state.is_some_and(|state| state.id == id && state.phase == phase)
+    }
+
+    pub(super) fn after_task(&self, attempt: &mut Attempt, ending: Ending) -> Next {
+        if !self.is_at(attempt.position()) {
+            return Next::Nothing;
+        }
+        let state = &attempt.state;
+        let (keeper, other) = match state.phase {
+            Phase::Switched => (state.target, state.source),
+            Phase::Copying | Phase::Aborting => (state.source, state.target),
+        };
+        let (stage, group, step) = match (attempt.stage, ending) {
+            // The target comes first, so that no request waits while it elects a leader.
+            (Stage::Confirming, Ending::Done) if state.phase == Phase::Copying => {
+                let parts = state.parts();
+                (Stage::Receiving, other, HandOverStep::Receive { parts })
+            }
+            (Stage::Receiving, Ending::Answered(Answer::Staged { keys })) => {
+                let (parts, whole) = (state.parts(), state.spare.is_none());
+                attempt.state.copied = keys;
+                (Stage::Sealing, keeper, HandOverStep::Seal { parts, whole })
+            }
+            (Stage::Sealing, Ending::Answered(Answer::Staged { .. })) => return attempt.read(),
+            (Stage::Copying, Ending::Answered(Answer::Staged { keys })) => {
+                (attempt.state.copied, attempt.pieces) = (keys, attempt.pieces + 1);
+                return attempt.read();
+            }
+            (Stage::Copying, Ending::Piece(piece)) => return self.copy(attempt, piece),
+            (stage, Ending::Answered(Answer::Refused(why))) if state.phase == Phase::Copying => {
+                return Next::Record(Progress::Abort(objection(stage, why)));
+            }
+            (Stage::Confirming, Ending::Done) => {
+                let revision = state.revision;
+                (Stage::Keeping, keeper, HandOverStep::Keep { revision })
+            }
+            (Stage::Keeping, Ending::Answered(Answer::Imported { .. }))
+                if !state.is_spare(other) =>
+            {
+                // `main` needs no fence: the map is in its own log, and guards it.
+                let fence = state.phase == Phase::Switched
+                    && other != 0
+                    && !broken!(self.options.fault, DropsFence);
+                (Stage::Dropping, other, HandOverStep::Drop { fence })
+            }
+            (Stage::Keeping | Stage::Dropping, Ending::Answered(Answer::Imported { .. })) => {
+                return Next::Record(Progress::End);
+            }
+            _ => return Next::Nothing,
+        };
+        attempt.stage = stage;
+        attempt.write(group, step)
+    }
+
+    fn copy(&self, attempt: &Attempt, piece: Piece) -> Next {
+        let Piece {
+            leases,
+            items,
+            keys,
+            revision,
+            lease_ids,
+        } = piece;
+        let HandOver {
+            source,
+            target,
+            copied,
+            ..
+        } = *attempt.state;
+        let is_last = copied + items.len() as u64 == keys;
+        if items.is_empty() || (broken!(self.options.fault, SwitchesEarly) && is_last) {
+            let forgets = broken!(self.options.fault, KeepsOldRevision);
+            return Next::Record(Progress::Switch {
+                keys,
+                revision: if forgets { 0 } else { revision },
+                leases: lease_ids,
+            });
+        }
+        if attempt.pieces == PIECES_PER_RECORD {
+            return Next::Record(Progress::Copied { copied, keys });
+        }
+        let ids = leases.iter().map(|lease| lease.id);
+        let shared = ids.filter(|id| self.view.map.sharing(source, *id).contains(&target));
+        let shared = shared.collect();
+        attempt.write(
+            target,
+            HandOverStep::Add {
+                leases,
+                items,
+                shared,
+            },
+        )
+    }
+}
+
+impl Attempt {
+    /// Its hand-over and its phase.
+    pub fn position(&self) -> (u64, Phase) {
+        (self.state.id, self.state.phase)
+    }
+
+    fn write(&self, group: u32, step: HandOverStep) -> Next {
+        let id = self.state.id;
+        Next::Task(Task::Write(group, Command::HandOver { id, step }))
+    }
+
+    /// The target has the first keys without a gap, so their number says where to go on.
+    fn read(&mut self) -> Next {
+        self.stage = Stage::Copying;
+        Next::Task(Task::ReadPiece {
+            group: self.state.source,
+            id: self.state.id,
+            from: self.state.copied,
+        })
+    }
+}
+
+/// Why a store has refused a step, and what to do.
+fn objection(stage: Stage, why: StoreError) -> String {
+    match why {
+        StoreError::NotEmpty if stage == Stage::Sealing => {
+            "the source has keys outside its bounds, which would be lost; delete them with --range"
+        }
+        StoreError::NotEmpty => "the target has keys of its own there; delete them with --range",
+        StoreError::LeaseExists => "each group has a lease of the same id; revoke one of the two",
+        other => return other.to_string(),
+    }
+    .to_string()
+}

@@ -1,0 +1,351 @@
+//! One group hands an interval of keys to another. Splitting, merging and removing a range are all this.
+//!
+//! | phase       | the interval belongs to | what the stores do (`raftwerk_kv::HandOverStep`)     |
+//! |-------------|-------------------------|------------------------------------------------------|
+//! | `Copying`   | the source              | both refuse the keys, and the target gets a copy     |
+//! | `Switched`  | the target              | the target keeps the keys, and the source drops them |
+//! | `Aborting`  | the source              | the source keeps them, and the target drops them     |
+//!
+//! Only `Copying` leads to another phase, so the one entry of `main` that ends it decides who has the keys.
+//! No step depends on where the replicas are, so they may move meanwhile.
+
+use super::keys::dns;
+use super::{Action, Decision, KeyRange, MAIN, RangeMap, RangesView};
+use raftwerk_kv::Keys;
+use serde::{Deserialize, Serialize};
+
+/// A hand-over in progress.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct HandOver {
+    /// Counts the hand-overs of the cluster, from 1.
+    pub id: u64,
+    /// The group that gives the keys; 0 is `main`.
+    pub source: u32,
+    /// The group that gets them.
+    pub target: u32,
+    /// The first key.
+    pub from: String,
+    /// The first key after them; empty if there is none.
+    pub to: String,
+    /// How far it is.
+    pub phase: Phase,
+    /// A range without an interval: a new target before the switch, or after it a source that has given
+    /// all of its own away. It is retired at the end.
+    pub spare: Option<KeyRange>,
+    /// How many keys there are; 0 until that is known.
+    pub keys: u64,
+    /// How many of them the target had lately.
+    pub copied: u64,
+    /// From the switch on: the lowest revision at which the target may go on.
+    pub revision: u64,
+}
+
+/// How far a hand-over is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Phase {
+    /// The keys are being copied. It can still be aborted.
+    #[default]
+    Copying,
+    /// The interval belongs to the target.
+    Switched,
+    /// The interval stays with the source.
+    Aborting,
+}
+
+/// Leases that were copied with their keys. A client knows only one group of its lease, so a renewal in
+/// one of these groups is made in all.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SharedLeases {
+    /// The groups that may have a copy.
+    pub groups: Vec<u32>,
+    /// The lowest id.
+    pub first: i64,
+    /// The highest id.
+    pub last: i64,
+}
+
+/// What the map records about a hand-over.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// It begins.
+    Begin(Box<HandOver>),
+    /// The target has some of the keys.
+    Copied {
+        /// How many it has.
+        copied: u64,
+        /// How many there are.
+        keys: u64,
+    },
+    /// The target has all keys, and gets the interval.
+    Switch {
+        /// How many they are.
+        keys: u64,
+        /// See [`HandOver::revision`].
+        revision: u64,
+        /// The lowest and the highest id of their leases.
+        leases: Option<(i64, i64)>,
+    },
+    /// It is aborted, for this reason.
+    Abort(String),
+    /// Both stores have done their part.
+    End,
+}
+
+impl HandOver {
+    /// The intervals of its keys: those of DNS never move.
+    #[must_use]
+    pub fn parts(&self) -> Vec<Keys> {
+        super::keys::interval(&self.from, &self.to).without(&dns())
+    }
+
+    /// Whether this group has no interval.
+    #[must_use]
+    pub fn is_spare(&self, group: u32) -> bool {
+        self.spare.as_ref().is_some_and(|it| it.group == group)
+    }
+}
+
+impl RangeMap {
+    /// The name of a group.
+    #[must_use]
+    pub fn name_of(&self, group: u32) -> &str {
+        self.group(group).map_or(MAIN, |range| &range.name)
+    }
+
+    /// Whether a group is gone for good. That the map lacks it is not enough: the map may be old.
+    #[must_use]
+    pub fn is_retired(&self, group: u32) -> bool {
+        (1..=self.last_group).contains(&group) && self.group(group).is_none()
+    }
+
+    /// The other groups that may have a copy of a lease of this one.
+    #[must_use]
+    pub fn sharing(&self, group: u32, lease: i64) -> Vec<u32> {
+        let mut others = Vec::new();
+        for shared in &self.shared_leases {
+            if (shared.first..=shared.last).contains(&lease) && shared.groups.contains(&group) {
+                for other in &shared.groups {
+                    if *other != group && !others.contains(other) {
+                        others.push(*other);
+                    }
+                }
+            }
+        }
+        others
+    }
+
+    /// The decision that records the progress of a hand-over; `None` if there is none.
+    #[must_use]
+    pub fn record(&self, progress: Progress) -> Option<Decision> {
+        let state = match &progress {
+            Progress::Begin(new) => new,
+            _ => self.hand_over.as_ref()?,
+        };
+        let what = match &progress {
+            Progress::Begin(_) => "begins: an operator asked for it".to_string(),
+            Progress::Copied { copied, keys } => format!("has copied {copied} of {keys} keys"),
+            Progress::Switch { keys, .. } => format!("changes the map: all {keys} keys are copied"),
+            Progress::Abort(why) => format!("is aborted: {why}"),
+            Progress::End => "has ended".to_string(),
+        };
+        let name = |group| match &state.spare {
+            Some(spare) if spare.group == group => &spare.name,
+            _ => self.name_of(group),
+        };
+        let (source, target) = (name(state.source), name(state.target));
+        let (from, to) = (&state.from, &state.to);
+        let reason = format!("The hand-over of {from}..{to} from {source} to {target} {what}.");
+        Action::HandOverKeys(progress).because(reason)
+    }
+
+    /// The number of the next new group. None is used again: a node with an old map would send it the
+    /// keys of another range.
+    #[must_use]
+    pub fn next_group(&self) -> u32 {
+        self.last_group.max(self.ranges.len() as u32) + 1
+    }
+
+    pub(super) fn advance(&mut self, progress: &Progress) {
+        let mut state = self.hand_over.take().unwrap_or_default();
+        match *progress {
+            Progress::Begin(ref new) => {
+                state = new.clone();
+                self.hand_overs = state.id;
+                self.last_group = state.target.max(self.next_group() - 1);
+            }
+            Progress::Copied { copied, keys } => (state.copied, state.keys) = (copied, keys),
+            Progress::Switch {
+                keys,
+                revision,
+                leases,
+            } => {
+                (state.phase, state.revision) = (Phase::Switched, revision);
+                (state.copied, state.keys) = (keys, keys);
+                self.switch(&mut state);
+                self.share(&state, leases);
+            }
+            Progress::Abort(_) => state.phase = Phase::Aborting,
+            Progress::End => return,
+        }
+        self.hand_over = Some(state);
+    }
+
+    fn switch(&mut self, state: &mut HandOver) {
+        let source = self.ranges.iter().position(|it| it.group == state.source);
+        if let Some(new) = state.spare.take() {
+            if let Some(at) = source {
+                self.ranges[at].to = state.from.clone();
+            }
+            return self.insert(new);
+        }
+        state.spare = source.map(|at| self.ranges.remove(at));
+        match self.ranges.iter_mut().find(|it| it.group == state.target) {
+            Some(below) if below.from < state.from => below.to = state.to.clone(),
+            Some(above) => above.from = state.from.clone(),
+            None => {}
+        }
+    }
+
+    /// The target may now have every lease that the source has shared before, too.
+    fn share(&mut self, state: &HandOver, leases: Option<(i64, i64)>) {
+        if let Some((first, last)) = leases {
+            let groups = vec![state.source];
+            self.shared_leases.push(SharedLeases {
+                groups,
+                first,
+                last,
+            });
+        }
+        for SharedLeases { groups, .. } in &mut self.shared_leases {
+            if groups.contains(&state.source) && !groups.contains(&state.target) {
+                groups.push(state.target);
+            }
+            groups.retain(|group| !state.is_spare(*group));
+        }
+        self.shared_leases.retain(|shared| shared.groups.len() > 1);
+    }
+}
+
+impl RangesView {
+    /// Gives the keys of a group from `at` on to a new range.
+    pub(super) fn split(
+        &self,
+        name: &str,
+        at: &str,
+        to: Option<&str>,
+        new: &str,
+    ) -> Result<Option<Decision>, String> {
+        if self.map.named(new).is_some_and(|made| made.from == at) {
+            return Ok(None);
+        }
+        let mut after = self.clone();
+        let (source, end) = match after.map.ranges.iter_mut().find(|it| it.name == name) {
+            Some(_) if to.is_some() => return Err("only a split of main takes an end".into()),
+            Some(range) if *range.from < *at && range.keys().contains(at.as_bytes()) => {
+                (range.group, std::mem::replace(&mut range.to, at.into()))
+            }
+            Some(KeyRange { from, to, .. }) => {
+                return Err(format!(
+                    "the key must lie inside {from}..{to}, after its first"
+                ));
+            }
+            None if name == MAIN => {
+                let next = self.map.ranges.iter().find(|range| *range.from > *at);
+                (0, to.or(next.map(|it| &*it.from)).unwrap_or("").into())
+            }
+            None => return Err(no_range(name)),
+        };
+        let Some(Action::Add(spare)) = after.add(new, at, &end)?.map(|it| it.action) else {
+            return Ok(None);
+        };
+        Ok(self.begin(HandOver {
+            source,
+            target: spare.group,
+            from: at.into(),
+            to: end,
+            spare: Some(spare),
+            ..HandOver::default()
+        }))
+    }
+
+    /// Gives all keys of a range to its neighbour, or to `main`.
+    pub(super) fn merge(&self, name: &str, into: &str) -> Result<Option<Decision>, String> {
+        let Some(range) = self.map.named(name) else {
+            return match self.map.hand_over.as_ref() {
+                Some(state) if state.source > 0 && self.map.name_of(state.source) == name => {
+                    Ok(None)
+                }
+                _ if name == MAIN => Err("main stays; a range can be merged into it".into()),
+                _ => Err(no_range(name)),
+            };
+        };
+        let touch = |one: &KeyRange, next: &KeyRange| !one.to.is_empty() && one.to == next.from;
+        let target = match self.map.named(into) {
+            Some(other) if touch(other, range) || touch(range, other) => other.group,
+            Some(_) => {
+                return Err(format!(
+                    "{name} must begin where {into} ends, or end where it begins"
+                ));
+            }
+            None if into == MAIN => 0,
+            None => return Err(no_range(into)),
+        };
+        Ok(self.begin(HandOver {
+            source: range.group,
+            target,
+            from: range.from.clone(),
+            to: range.to.clone(),
+            ..HandOver::default()
+        }))
+    }
+
+    pub(super) fn abort(&self) -> Result<Option<Decision>, String> {
+        match self.map.hand_over.as_ref().map(|state| state.phase) {
+            Some(Phase::Copying) => {
+                let why = "an operator asked for it".to_string();
+                Ok(self.map.record(Progress::Abort(why)))
+            }
+            Some(Phase::Switched) => {
+                Err("the map has already changed, so the hand-over can only be finished".into())
+            }
+            Some(Phase::Aborting) | None => Ok(None),
+        }
+    }
+
+    /// While keys are handed over, no other change of bounds may begin.
+    pub(super) fn in_turn(&self, decision: Decision) -> Result<Option<Decision>, String> {
+        let Some(state) = &self.map.hand_over else {
+            return Ok(Some(decision));
+        };
+        let (target, from, to) = match &decision.action {
+            Action::Add(new) => (&*new.name, &new.from, &new.to),
+            Action::HandOverKeys(Progress::Begin(next)) => match &next.spare {
+                Some(new) => (&*new.name, &next.from, &next.to),
+                None => (self.map.name_of(next.target), &next.from, &next.to),
+            },
+            _ => return Ok(Some(decision)),
+        };
+        let is_same =
+            (self.map.name_of(state.target), &state.from, &state.to) == (target, from, to);
+        if is_same && state.phase == Phase::Copying {
+            return Ok(None);
+        }
+        Err(format!(
+            "the keys {}..{} are being handed over; try again when that has ended",
+            state.from, state.to
+        ))
+    }
+
+    fn begin(&self, mut state: HandOver) -> Option<Decision> {
+        state.id = self.map.hand_overs + 1;
+        self.map.record(Progress::Begin(Box::new(state)))
+    }
+}
+
+fn no_range(name: &str) -> String {
+    format!("there is no range {name}")
+}
