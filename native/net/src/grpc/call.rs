@@ -7,11 +7,13 @@ use crate::http2::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ER
 use crate::http2::hpack;
 use crate::http2::streams::SharedStreams;
 use crate::limits::{
-    BODY_TIMEOUT, BUDGET_SMALL, GRPC_STALL, SLOW_BYTES, SLOW_TIME, SLOW_TIME_SHORT,
+    BODY_TIMEOUT, BUDGET_SMALL, GRPC_STALL, HTTP2_BUFFER_BYTES, SLOW_BYTES, SLOW_TIME,
+    SLOW_TIME_SHORT,
 };
 use bytes::{Buf, Bytes};
 use futures_util::{StreamExt, stream};
 use std::future::poll_fn;
+use tokio::task::yield_now;
 use tokio::time::{Instant, timeout};
 
 /// No dynamic table, `:status: 200`, and the content type.
@@ -124,7 +126,15 @@ async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
     let length = (message.length() as u64).to_be_bytes();
     let (mut prefix, is_small) = (&length[3..], message.length() <= BUDGET_SMALL);
     let is_counted = message.part.is_counted();
+    let mut since_pause = 0;
     for piece in message {
+        // The next piece is made on the thread of the event loop. Only a pause of this kind lets the
+        // runtime look at the other sockets; without one, it does so after dozens of turns.
+        if since_pause >= HTTP2_BUFFER_BYTES {
+            since_pause = 0;
+            yield_now().await;
+        }
+        since_pause += piece.len();
         let mut data = std::mem::take(&mut prefix).chain(piece);
         if is_small && !is_counted {
             poll_fn(|context| streams.lock().send(id, &mut data, context.waker())).await;
@@ -137,8 +147,6 @@ async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
 
 /// Sends a piece of a long message. Its client has less time if others wait for the memory.
 async fn send_long(streams: &SharedStreams, id: u32, mut data: impl Buf, is_counted: bool) -> bool {
-    // The next piece has to be made, on the thread of the event loop.
-    tokio::task::consume_budget().await;
     let mut progress = Instant::now();
     loop {
         let before = data.remaining();
