@@ -42,6 +42,7 @@ mod chosen;
 mod connection_pool;
 mod console;
 mod cors;
+mod decoding;
 pub mod dns;
 pub mod etcd;
 mod figures;

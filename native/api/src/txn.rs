@@ -10,6 +10,7 @@ use super::kv::{fitting, json_bound, limit, of_session};
 use super::query::bytes;
 use super::sessions::session_of;
 use super::{Answer, ApiCall, body, json_in, room, stamped};
+use crate::decoding;
 use crate::limits::{EXECUTED_WAIT, LIST_BYTES, LIST_DEFAULT, LIST_MAX, TXN_BYTES};
 use axum::body::Body;
 use axum::extract::State;
@@ -28,7 +29,9 @@ use tokio::time::timeout;
 /// `POST /v1/txn`.
 pub async fn txn(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, TXN_BYTES).await?;
-    let txn: Txn = body::object(&call.body).map_err(|error| {
+    let text = call.body.clone();
+    let txn = decoding::decode(text.len(), move || body::object::<Txn>(&text)).await;
+    let txn = txn.map_err(|_| ApiError::stopping())?.map_err(|error| {
         let like =
             r#"{"if":[{"key":"a","value":"1"}],"then":[{"do":"put","key":"a","value":"2"}]}"#;
         ApiError::new(

@@ -7,6 +7,7 @@ mod socket;
 use super::Call;
 use super::memory::apart;
 use super::methods::{self, METHODS};
+use crate::decoding;
 use crate::etcd::Etcd;
 use crate::limits::GATEWAY_BODY_BYTES;
 use crate::pieces::{self, gather};
@@ -165,40 +166,50 @@ fn requests(method: &MethodDescriptor, mut text: Bytes) -> Messages {
     if text.trim_ascii().is_empty() && !streams {
         text = Bytes::from_static(b"{}");
     }
-    let next = move || {
-        if text.trim_ascii_start().is_empty() {
-            // A watch would keep the memory of its body for ever.
-            text = Bytes::new();
-        }
-        let mut objects = serde_json::Deserializer::from_slice(&text).into_iter::<IgnoredAny>();
-        let length = objects
-            .next()?
-            .map_or(text.len(), |_| objects.byte_offset());
-        let object = text.split_to(length);
-        let mut json = serde_json::Deserializer::from_slice(&object);
-        // etcd ignores an unknown field but refuses an unknown name of an enum; the library has one
-        // switch for both. A comparison whose `result` is ignored would test something else.
-        let message = match DynamicMessage::deserialize(input.clone(), &mut json) {
-            Err(error) if error.to_string().starts_with("unrecognized field") => {
-                serde_json::from_slice(&object).and_then(|mut json| {
-                    drop_unknown_fields(&mut json, &input);
-                    DynamicMessage::deserialize(input.clone(), json)
-                })
+    let next = move |mut text: Bytes| {
+        let input = input.clone();
+        async move {
+            let length = text.len();
+            let first = move || Some((first_message(&mut text, input)?, text));
+            match decoding::decode(length, first).await {
+                Ok(first) => first
+                    .map(|(message, rest)| (message.map_err(|error| code.because(error)), rest)),
+                Err(error) => Some((Err(error.into()), Bytes::new())),
             }
-            message => message,
-        };
-        Some(
-            message
-                .map(|message| {
-                    Bytes::from_owner(Translated {
-                        message: message.encode_to_vec(),
-                        _json: object,
-                    })
-                })
-                .map_err(|error| code.because(error)),
-        )
+        }
     };
-    stream::iter(std::iter::from_fn(next)).boxed()
+    stream::unfold(text, next).fuse().boxed()
+}
+
+/// Takes the first object from a text, and returns it as a message of gRPC.
+fn first_message(text: &mut Bytes, input: MessageDescriptor) -> Option<serde_json::Result<Bytes>> {
+    let mut objects = serde_json::Deserializer::from_slice(text).into_iter::<IgnoredAny>();
+    let length = objects
+        .next()?
+        .map_or(text.len(), |_| objects.byte_offset());
+    let object = text.split_to(length);
+    if text.trim_ascii_start().is_empty() {
+        // A watch would keep the memory of its body for ever.
+        *text = Bytes::new();
+    }
+    let mut json = serde_json::Deserializer::from_slice(&object);
+    // etcd ignores an unknown field but refuses an unknown name of an enum; the library has one
+    // switch for both. A comparison whose `result` is ignored would test something else.
+    let message = match DynamicMessage::deserialize(input.clone(), &mut json) {
+        Err(error) if error.to_string().starts_with("unrecognized field") => {
+            serde_json::from_slice(&object).and_then(|mut json| {
+                drop_unknown_fields(&mut json, &input);
+                DynamicMessage::deserialize(input, json)
+            })
+        }
+        message => message,
+    };
+    Some(message.map(|message| {
+        Bytes::from_owner(Translated {
+            message: message.encode_to_vec(),
+            _json: object,
+        })
+    }))
 }
 
 /// A request keeps its JSON, and with that its part of the budget.

@@ -5,6 +5,7 @@ use super::errors::{BUSY, LEARNER, NO_LEADER, STOPPED, TOO_LARGE};
 use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
 use super::{Call, auth, cluster, kv, lease, list, lock, maintenance, range_stream, watch};
+use crate::decoding;
 use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
@@ -203,7 +204,11 @@ where
     let response = async move {
         // It keeps its part of the budget until it is executed.
         let request = only(requests).await?;
-        let decoded = decode(&call, request.clone())?;
+        let decoded = if call.head.path.ends_with(b"/Txn") {
+            Box::pin(decode_transaction(&call, request.clone())).await?
+        } else {
+            decode(&call, request.clone())?
+        };
         let response = handler(call, decoded).await?;
         drop(request);
         encode(response).await
@@ -306,7 +311,20 @@ async fn only(mut requests: Messages) -> Result<Bytes, Status> {
 }
 
 fn decode<Q: Message + Default>(call: &Call, request: Bytes) -> Result<Q, Status> {
-    if request.len() > call.etcd.limits.value_bytes {
+    decode_within(call.etcd.limits.value_bytes, request)
+}
+
+/// Only a transaction has lists, so only it can take long to decode.
+async fn decode_transaction<Q>(call: &Call, request: Bytes) -> Result<Q, Status>
+where
+    Q: Message + Default + 'static,
+{
+    let most = call.etcd.limits.value_bytes;
+    decoding::decode(request.len(), move || decode_within(most, request)).await?
+}
+
+fn decode_within<Q: Message + Default>(most: usize, request: Bytes) -> Result<Q, Status> {
+    if request.len() > most {
         return Err(TOO_LARGE);
     }
     Q::decode(request).map_err(|error| Code::InvalidArgument.because(error))
