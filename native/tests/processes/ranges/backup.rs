@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// The stores in a backup, that of `main` first.
-fn stores(file: &Path) -> Vec<(Preamble, Vec<KeyValue>)> {
+pub(super) fn stores(file: &Path) -> Vec<(Preamble, Vec<KeyValue>)> {
     let mut next = Some(Reader::open(std::fs::File::open(file).unwrap()).unwrap());
     let mut stores = Vec::new();
     while let Some(mut reader) = next {
@@ -207,6 +207,10 @@ fn backups_of_ranges_work_with_users_and_tls_and_at_an_interval() {
             (!stores[0].0.users.is_empty() && stores[1].1.len() == 1).then_some(())
         });
     }
+    for (id, line) in [(1, "range split users user/"), (2, "range remove users-2")] {
+        site.says(&format!("{line} {}", root(id)), "status: 0");
+    }
+    site.says(&format!("get user/1 --range main {}", root(1)), "Ada");
     let _new = site.node(
         3,
         "--listen https://@3 --tls-dir n1/tls --initial-cluster 3=@3",

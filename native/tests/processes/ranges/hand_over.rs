@@ -83,7 +83,13 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
 
     assert!(run("range add all .. --dry-run").contains("Watches of these keys end"));
     run("range add all ..");
-    run("range split all m");
+    let split = r#"{"do":"split","name":"all","at":"m","new":"all-2"}"#;
+    fleet.begin(1, split).await;
+    let file = fleet.data(9);
+    let backup = format!("backup {} --force", file.display());
+    crate::rig::until("a backup is taken", || fleet.run(1, &backup).ok());
+    let saved = super::backup::stores(&file);
+    assert!(saved.iter().map(|(_, keys)| keys.len()).eq([1, 1, 2]));
     assert_eq!(everything(&fleet, 1).await, before);
     assert_eq!(problem(&once().await).kind, "stale_sequence");
     assert!(refusal("put m 2 --range all").contains("handed over"));
@@ -125,7 +131,7 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hand_over_that_cannot_go_on_is_aborted() {
-    let mut fleet = Fleet::start(5, &["--ranges=low=b..f"]);
+    let mut fleet = Fleet::start(5, &["--ranges=low=b..f", "--autopilot-dead-ms=600000"]);
     let view = fleet.until(1, |view| view.reports.len() == 1).await;
     fleet.run(1, "put c 1").unwrap();
     let replicas = &view.map.ranges[0].replicas;
@@ -145,5 +151,21 @@ async fn a_hand_over_that_cannot_go_on_is_aborted() {
     );
     lost.into_iter().for_each(|id| fleet.restart(id));
     assert!(fleet.run(node, "range abort").unwrap().starts_with("low"));
-    assert_eq!(fleet.run(node, "get c").unwrap(), "1");
+    assert_eq!(fleet.run(node, "get c --read follower").unwrap(), "1");
+
+    // A recovery aborts it, too.
+    lost.into_iter().for_each(|id| fleet.kill(id));
+    fleet.leader_of(&left).await;
+    fleet.begin(node, r#"{"do":"remove","name":"low"}"#).await;
+    fleet
+        .until(node, |view| view.advice(&view.map.ranges[0]).is_some())
+        .await;
+    let folder = tempfile::tempdir().unwrap();
+    let recover = format!(
+        "range recover low --yes --save-to {}",
+        folder.path().display()
+    );
+    fleet.run(node, &recover).unwrap();
+    fleet.until(node, |view| view.map.hand_over.is_none()).await;
+    assert_eq!(fleet.run(node, "get c --range low").unwrap(), "1");
 }
