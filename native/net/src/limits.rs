@@ -42,6 +42,10 @@ pub const GRPC_STALL: Duration = Duration::from_secs(60);
 /// See [`SLOW_TIME`].
 pub const SLOW_BYTES: usize = 64 << 10;
 
+/// Bytes that Linux keeps for a connection beyond those that are on their way. Its default of 4 MiB
+/// would let a few hundred clients that do not read take the memory of all sockets, also those of peers.
+pub const UNSENT_BYTES: u32 = 128 << 10;
+
 /// A connection must send the head of a request within this time, also between requests.
 pub const REQUEST_HEAD: Duration = Duration::from_secs(60);
 

@@ -46,6 +46,8 @@ pub async fn patience() {
 impl Socket {
     /// An accepted connection in its permit.
     pub fn new(stream: TcpStream, permit: ConnectionPermit) -> Socket {
+        #[cfg(target_os = "linux")]
+        let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(crate::limits::UNSENT_BYTES);
         let (input, output) = stream.into_split();
         Socket {
             input: Input::new(input),
@@ -140,5 +142,34 @@ impl AsyncWrite for Socket {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.output).poll_shutdown(cx)
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use crate::listener::permits::Permits;
+    use crate::open_files::Shares;
+    use futures_util::FutureExt;
+    use tokio::io::AsyncWriteExt;
+    use tokio::net::{TcpListener, TcpSocket};
+
+    #[tokio::test]
+    async fn the_kernel_keeps_little_for_a_client_that_does_not_read() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = TcpSocket::new_v4().unwrap();
+        client.set_recv_buffer_size(4_096).unwrap();
+        let _client = client
+            .connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        let permit = Arc::new(Permits::new(Shares::of(1_024))).enter().await;
+        let mut socket = Socket::new(listener.accept().await.unwrap().0, permit);
+        let piece = vec![0; 1 << 16];
+        let mut taken = socket.write(&piece).await.unwrap();
+        while let Some(wrote) = socket.write(&piece).now_or_never() {
+            taken += wrote.unwrap();
+        }
+        assert!(taken < 512 << 10, "{taken} bytes");
     }
 }
