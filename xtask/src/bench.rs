@@ -9,6 +9,7 @@ mod cluster;
 mod live;
 mod rude;
 mod server;
+mod size;
 
 use std::fmt::Write as _;
 use std::fs;
@@ -59,8 +60,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Result<()> {
         "rude" => rude::run,
         "ranges" => server::ranges::run,
         "watched" => server::watched::run,
+        "size" => size::run,
         "page" => live::run,
-        _ => bail!("unknown benchmark; choose core, server, rude, ranges, watched or page"),
+        _ => bail!("unknown benchmark; choose core, server, rude, ranges, size, watched or page"),
     };
     let mut program = None;
     if let Some(at) = args.iter().position(|arg| arg == "--program") {

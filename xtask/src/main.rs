@@ -64,6 +64,7 @@ Build and test commands of Raftwerk
                                  server   the server beside etcd 3.5 or newer
                                  rude     a polite client beside rude ones, in etcd and in Raftwerk
                                  ranges   up to 64 ranges on three and five nodes
+                                 size     a node with ten million keys; needs 13 GiB of memory and of disk
                                  watched  the writes of a cluster that a page watches
                                  page     Live under load: the age of its picture, its idle time
   cargo xtask image [tag]      build a Docker image of the server, named `raftwerk` by default;

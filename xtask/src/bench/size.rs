@@ -1,0 +1,160 @@
+//! `cargo xtask bench size`: what a node costs with ten million keys, beside one with 100,000.
+
+mod nodes;
+
+use std::fmt::Write as _;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::Run;
+use crate::chart::grouped;
+use nodes::{Node, Nodes, PATIENCE};
+
+/// Time between two looks at a node.
+const LOOK: Duration = Duration::from_millis(100);
+
+/// Writes are counted for at least this long.
+const SHORTEST: Duration = Duration::from_secs(20);
+
+const MIB: f64 = (1 << 20) as f64;
+
+/// The cells of a column, each behind the name of its row.
+type Column = Vec<(&'static str, String)>;
+
+pub fn run(run: &Run) -> Result<()> {
+    let small = measure(run, 100_000)?;
+    let large = measure(run, if run.quick { 200_000 } else { 10_000_000 })?;
+    let (mut text, mut rows) = (String::from("\n\n"), json!({}));
+    for (at, ((name, small), (_, large))) in small.into_iter().zip(large).enumerate() {
+        writeln!(text, "| {name} | {small} | {large} |")?;
+        text.push_str(if at == 0 { "|---|---:|---:|\n" } else { "" });
+        rows[name] = json!([small, large]);
+    }
+    run.publish("## A large store", &text, json!({ "rows": rows }))
+}
+
+fn measure(run: &Run, keys: u64) -> Result<Column> {
+    let mut nodes = Nodes::start(run)?;
+    nodes.fill(keys)?;
+    let mut column = vec![("keys", grouped(keys))];
+    let steps: [fn(&mut Nodes, f64) -> Result<Column>; 3] = [overwrite, restart, catch_up];
+    for step in steps {
+        let cells = step(&mut nodes, keys as f64)?;
+        for (name, cell) in &cells {
+            eprintln!("{} keys: {name}: {cell}", grouped(keys));
+        }
+        column.extend(cells);
+    }
+    Ok(column)
+}
+
+fn whole(number: f64) -> String {
+    grouped(number.round() as u64)
+}
+
+fn ratio(one: f64, other: f64) -> String {
+    format!("{:.2}", one / other)
+}
+
+/// The counters of a node at the end of a snapshot.
+struct Mark {
+    at: Instant,
+    writes: f64,
+    disk_bytes: f64,
+}
+
+/// Looks at a node until it has finished a snapshot. Adds its resident memory at each look.
+fn next_snapshot(node: &Node, resident: &mut Vec<f64>) -> Result<Mark> {
+    let before = node.metric("snapshots_taken_total")?;
+    while node.metric("snapshots_taken_total")? == before {
+        resident.push(node.memory("VmRSS:")?);
+        sleep(LOOK);
+    }
+    Ok(Mark {
+        at: Instant::now(),
+        writes: node.metric("proposals_total")?,
+        disk_bytes: node.disk_bytes()?,
+    })
+}
+
+fn overwrite(nodes: &mut Nodes, keys: f64) -> Result<Column> {
+    let (load, node) = (nodes.load(None)?, &nodes.all[0]);
+    // From the end of one snapshot to the end of another, so that rare ones count fully.
+    let (first, mut samples) = (next_snapshot(node, &mut Vec::new())?, Vec::new());
+    let mut last = next_snapshot(node, &mut samples)?;
+    while last.at - first.at < SHORTEST {
+        last = next_snapshot(node, &mut samples)?;
+    }
+    // The log that the snapshot covers is freed afterwards.
+    sleep(Duration::from_secs(3));
+    let pause = load.longest_pause()?;
+    samples.sort_by(f64::total_cmp);
+    let (resident, peak) = (samples[samples.len() / 2], node.memory("VmHWM:")?);
+    let (writes, seconds) = (
+        last.writes - first.writes,
+        (last.at - first.at).as_secs_f64(),
+    );
+    let disk_bytes = last.disk_bytes - first.disk_bytes;
+    let history = node.metric("store_history_bytes")?;
+    Ok(vec![
+        ("writes a second", whole(writes / seconds)),
+        ("bytes to disk for each write", whole(disk_bytes / writes)),
+        ("longest pause, ms", pause.as_millis().to_string()),
+        ("resident memory, MiB", whole(resident / MIB)),
+        ("of which history, MiB", whole(history / MIB)),
+        ("resident bytes a key", whole(resident / keys)),
+        ("peak over resident", ratio(peak, resident)),
+    ])
+}
+
+fn restart(nodes: &mut Nodes, keys: f64) -> Result<Column> {
+    let node = &nodes.all[0];
+    let entries = node.metric("log_last_index")? - node.metric("snapshot_index")?;
+    let seconds = nodes.restart()?.as_secs_f64();
+    let node = &nodes.all[0];
+    let (resident, peak) = (node.memory("VmRSS:")?, node.memory("VmHWM:")?);
+    Ok(vec![
+        (
+            "restart: time to the first read, s",
+            format!("{seconds:.1}"),
+        ),
+        ("restart: entries after the snapshot", whole(entries)),
+        ("restart: resident bytes a key", whole(resident / keys)),
+        ("restart: peak over resident", ratio(peak, resident)),
+    ])
+}
+
+fn catch_up(nodes: &mut Nodes, _: f64) -> Result<Column> {
+    let (load, began) = (nodes.load(Some(5_000))?, Instant::now());
+    nodes.join()?;
+    let (old, new) = (&nodes.all[0], &nodes.all[1]);
+    let (term, resident) = (old.metric("term")?, old.memory("VmRSS:")?);
+    let mut committed = old.metric("commit_index")?;
+    // It has caught up when it has applied what was committed one look before.
+    while !new
+        .metric("applied_index")
+        .is_ok_and(|applied| applied >= committed)
+    {
+        ensure!(began.elapsed() < PATIENCE, "the new node does not catch up");
+        committed = old.metric("commit_index")?;
+        sleep(LOOK);
+    }
+    let (seconds, pause) = (began.elapsed().as_secs_f64(), load.longest_pause()?);
+    let loaded = ratio(new.memory("VmHWM:")?, new.memory("VmRSS:")?);
+    Ok(vec![
+        ("new node: time to catch up, s", format!("{seconds:.1}")),
+        (
+            "new node: longest pause meanwhile, ms",
+            pause.as_millis().to_string(),
+        ),
+        ("new node: elections", whole(old.metric("term")? - term)),
+        ("new node: its peak over resident", loaded),
+        (
+            "new node: the leader's peak over resident before",
+            ratio(old.memory("VmHWM:")?, resident),
+        ),
+    ])
+}

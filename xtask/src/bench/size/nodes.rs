@@ -1,0 +1,214 @@
+//! Nodes that are filled, loaded, restarted and joined, each with its default settings.
+
+use std::fs;
+use std::net::{SocketAddr, TcpListener};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::thread::{self, JoinHandle, sleep};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, ensure};
+
+use crate::bench::Run;
+use crate::bench::cluster::request;
+
+/// Longest wait for a node.
+pub const PATIENCE: Duration = Duration::from_secs(600);
+
+/// Clients that fill a store, and the keys in each of their transactions.
+const FILLERS: u64 = 8;
+const BATCH: u64 = 128;
+
+/// A process that is killed when this is dropped.
+struct Process(Child);
+
+impl Process {
+    fn start(command: &mut Command) -> Result<Process> {
+        let quiet = command.stdout(Stdio::null()).stderr(Stdio::null());
+        Ok(Process(quiet.spawn().context("cannot start raftwerk")?))
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+pub struct Node {
+    id: usize,
+    address: SocketAddr,
+    process: Process,
+}
+
+impl Node {
+    pub fn metric(&self, name: &str) -> Result<f64> {
+        let text = request(&self.address, "GET /metrics", "")?;
+        number_after(&text, &format!("raftwerk_{name}{{node=\"{}\"}}", self.id))
+    }
+
+    /// The bytes that the system reports under this name.
+    pub fn memory(&self, name: &str) -> Result<f64> {
+        Ok(1024.0 * self.reported("status", name)?)
+    }
+
+    /// The bytes that it has written to disk.
+    pub fn disk_bytes(&self) -> Result<f64> {
+        self.reported("io", "write_bytes:")
+    }
+
+    fn reported(&self, file: &str, name: &str) -> Result<f64> {
+        let path = format!("/proc/{}/{file}", self.process.0.id());
+        number_after(&fs::read_to_string(path)?, name)
+    }
+}
+
+fn number_after(text: &str, name: &str) -> Result<f64> {
+    let mut words = text.split_whitespace().skip_while(|word| *word != name);
+    Ok(words
+        .nth(1)
+        .with_context(|| format!("the node does not report {name}"))?
+        .parse()?)
+}
+
+/// A cluster, whose first node leads. Its data is removed when this is dropped.
+pub struct Nodes {
+    pub all: Vec<Node>,
+    program: PathBuf,
+    folder: PathBuf,
+}
+
+impl Nodes {
+    /// Starts a cluster of one.
+    pub fn start(run: &Run) -> Result<Nodes> {
+        let folder = run.workspace.target.join("bench-size");
+        let _ = fs::remove_dir_all(&folder);
+        let (all, program, address) = (Vec::new(), run.raftwerk()?, free_address()?);
+        let mut nodes = Nodes {
+            all,
+            program,
+            folder,
+        };
+        nodes.add(1, address, &format!("--initial-cluster 1=http://{address}"))?;
+        until_answered(&address, "PUT /v1/kv/probe", "")?;
+        Ok(nodes)
+    }
+
+    fn add(&mut self, id: usize, address: SocketAddr, flags: &str) -> Result<()> {
+        let flags = format!("node --cluster b --id {id} --listen {address} {flags} --data");
+        let mut command = Command::new(&self.program);
+        command
+            .args(flags.split_whitespace())
+            .arg(self.folder.join(id.to_string()));
+        let process = Process::start(&mut command)?;
+        self.all.push(Node {
+            id,
+            address,
+            process,
+        });
+        Ok(())
+    }
+
+    /// Starts one more node, which joins as a learner.
+    pub fn join(&mut self) -> Result<()> {
+        let flags = format!("--join http://{}", self.all[0].address);
+        self.add(self.all.len() + 1, free_address()?, &flags)
+    }
+
+    /// Kills the only node and starts it again. Returns the time until it answers a linearizable read.
+    pub fn restart(&mut self) -> Result<Duration> {
+        let address = self.all.remove(0).address;
+        let began = Instant::now();
+        self.add(1, address, "")?;
+        until_answered(&address, "GET /v1/kv/key/00000000000", "")?;
+        Ok(began.elapsed())
+    }
+
+    /// Writes this many keys of 15 bytes, with values of 256.
+    pub fn fill(&self, keys: u64) -> Result<()> {
+        let (address, value, began) = (self.all[0].address, "v".repeat(256), Instant::now());
+        let put = |key| format!(r#"{{"do":"put","key":"key/{key:011}","value":"{value}"}}"#);
+        let fill = |filler| {
+            for first in (filler * BATCH..keys).step_by((FILLERS * BATCH) as usize) {
+                let puts = Vec::from_iter((first..keys.min(first + BATCH)).map(put));
+                let body = format!(r#"{{"then":[{}]}}"#, puts.join(","));
+                until_answered(&address, "POST /v1/txn", &body)?;
+            }
+            anyhow::Ok(())
+        };
+        thread::scope(|scope| {
+            let fillers =
+                Vec::from_iter((0..FILLERS).map(|filler| scope.spawn(move || fill(filler))));
+            fillers
+                .into_iter()
+                .try_for_each(|one| one.join().map_err(|_| anyhow!("a client has panicked"))?)
+        })?;
+        eprintln!("{keys} keys are written after {:.0?}", began.elapsed());
+        Ok(())
+    }
+
+    /// Begins to overwrite 10,000 other keys, as fast as possible or at this rate.
+    pub fn load(&self, rate: Option<u32>) -> Result<Load> {
+        let address = self.all[0].address;
+        let mut bench = Command::new(&self.program);
+        bench.args(
+            format!("bench --api etcd --seconds 3600 --endpoint http://{address}").split(' '),
+        );
+        bench.args(rate.map(|rate| format!("--rate={rate}")));
+        let (going, ended) = mpsc::channel();
+        let probe = thread::spawn(move || {
+            let mut longest = Duration::ZERO;
+            while ended.recv_timeout(Duration::from_millis(5)) == Err(RecvTimeoutError::Timeout) {
+                let began = Instant::now();
+                request(&address, "PUT /v1/kv/probe", "")?;
+                longest = longest.max(began.elapsed());
+            }
+            Ok(longest)
+        });
+        let _bench = Process::start(&mut bench)?;
+        Ok(Load {
+            _bench,
+            going,
+            probe,
+        })
+    }
+}
+
+impl Drop for Nodes {
+    fn drop(&mut self) {
+        self.all.clear();
+        let _ = fs::remove_dir_all(&self.folder);
+    }
+}
+
+/// `raftwerk bench`, and one more client that writes every few milliseconds.
+pub struct Load {
+    _bench: Process,
+    going: Sender<()>,
+    probe: JoinHandle<Result<Duration>>,
+}
+
+impl Load {
+    /// Ends it. Returns the longest time that a write of that client has taken.
+    pub fn longest_pause(self) -> Result<Duration> {
+        drop(self.going);
+        self.probe
+            .join()
+            .map_err(|_| anyhow!("the probe has panicked"))?
+    }
+}
+
+fn free_address() -> Result<SocketAddr> {
+    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
+}
+
+/// Repeats a request until it succeeds.
+fn until_answered(address: &SocketAddr, line: &str, body: &str) -> Result<()> {
+    let began = Instant::now();
+    while let Err(error) = request(address, line, body) {
+        ensure!(began.elapsed() < PATIENCE, "{error}");
+        sleep(Duration::from_millis(20));
+    }
+    Ok(())
+}
