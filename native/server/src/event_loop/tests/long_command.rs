@@ -1,8 +1,9 @@
-//! A command that is executed beside the loop.
+//! Commands that are executed in a later turn, or beside the loop.
 
+use super::rig::Rig;
 use super::*;
 use crate::limits::KEYS_ON_THE_LOOP;
-use raftwerk_kv::{Command, Keys, Operation, Put, Transaction};
+use raftwerk_kv::{Command, Keys, Operation, Put, Range, Transaction};
 
 fn transaction(success: Vec<Operation>) -> Command {
     Command::Transaction(Transaction {
@@ -12,9 +13,8 @@ fn transaction(success: Vec<Operation>) -> Command {
     })
 }
 
-#[test]
-fn long_commands_and_the_writes_around_them_are_executed_once_and_in_order() {
-    let rig = start();
+/// Writes so many times 128 keys.
+fn fill(rig: &Rig, batches: u64) {
     let put = |key: u64| {
         Operation::Put(Put {
             key: key.to_be_bytes().into(),
@@ -23,12 +23,47 @@ fn long_commands_and_the_writes_around_them_are_executed_once_and_in_order() {
             previous: false,
         })
     };
-    let batches = KEYS_ON_THE_LOOP / 128 + 1;
     for batch in 0..batches {
         rig.write(transaction(
             (128 * batch..128 * (batch + 1)).map(put).collect(),
         ));
     }
+}
+
+/// Sends the commands together, and waits for their answers.
+fn execute<const N: usize>(rig: &Rig, commands: [Command; N]) -> [Answer; N] {
+    let answers = commands.map(|command| {
+        let command = raftwerk_kv::Request::from(command).encode().into();
+        let (reply, answer) = oneshot::channel();
+        rig.inbox
+            .request(Request::Write { command, reply })
+            .expect("room");
+        answer
+    });
+    answers.map(|answer| match answer.blocking_recv() {
+        Ok(WriteOutcome::Applied(write)) => write.answer,
+        other => panic!("{other:?}"),
+    })
+}
+
+#[test]
+fn commands_that_each_nearly_fill_a_turn_are_all_executed() {
+    let rig = start();
+    let batches = KEYS_ON_THE_LOOP / 128 - 1;
+    fill(&rig, batches);
+    let read = || transaction(vec![Operation::Range(Range::of(Keys::all()))]);
+    let [.., last] = execute(&rig, [read(), read(), read(), Command::put("x", "after")]);
+    let (revision, previous) = (batches + 2, None);
+    assert_eq!(last, Answer::Put { revision, previous });
+    rig.inbox.urgent(Urgent::Stop);
+    rig.end().expect("a clean end");
+}
+
+#[test]
+fn long_commands_and_the_writes_around_them_are_executed_once_and_in_order() {
+    let rig = start();
+    let batches = KEYS_ON_THE_LOOP / 128 + 1;
+    fill(&rig, batches);
     let (keys, previous, filled) = (Keys::all(), false, batches + 1);
     let commands = [
         Command::put("x", "before"),
@@ -38,18 +73,7 @@ fn long_commands_and_the_writes_around_them_are_executed_once_and_in_order() {
         },
         Command::put("x", "after"),
     ];
-    let answers = commands.map(|command| {
-        let command = raftwerk_kv::Request::from(command).encode().into();
-        let (reply, answer) = oneshot::channel();
-        rig.inbox
-            .request(Request::Write { command, reply })
-            .expect("room");
-        answer
-    });
-    let answers = answers.map(|answer| match answer.blocking_recv() {
-        Ok(WriteOutcome::Applied(write)) => write.answer,
-        other => panic!("{other:?}"),
-    });
+    let answers = execute(&rig, commands);
     let deleted = raftwerk_kv::OperationAnswer::Deleted {
         revision: filled + 2,
         count: 128 * batches + 1,
