@@ -3,11 +3,13 @@
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
+use raftwerk_net::budget::{Part, Reading};
 use raftwerk_net::grpc::Pieces;
 use raftwerk_net::limits::BUDGET_SMALL;
-use std::convert::Infallible;
+use std::io::ErrorKind::TimedOut;
 use std::iter::from_fn;
 use tokio::task::yield_now;
+use tokio::time::Instant;
 
 /// Joins short parts to pieces that are worth a write. Long ones are not copied.
 pub fn gather(parts: impl Iterator<Item = Bytes> + Send + 'static) -> Pieces {
@@ -24,10 +26,46 @@ pub fn gather(parts: impl Iterator<Item = Bytes> + Send + 'static) -> Pieces {
     }))
 }
 
-/// The body of an HTTP response. The event loop runs on the same thread, and gets a turn after each piece.
-pub fn body(pieces: Pieces) -> Body {
-    Body::from_stream(stream::iter(pieces).then(|piece| async move {
-        yield_now().await;
-        Ok::<_, Infallible>(piece)
+/// The body of an HTTP response that holds this memory.
+pub fn body(pieces: Pieces, part: Part) -> Body {
+    body_for(pieces, Reading::new(part, Instant::now()))
+}
+
+/// The event loop runs on the same thread, and gets a turn after each piece.
+fn body_for(pieces: Pieces, mut reading: Reading) -> Body {
+    Body::from_stream(stream::iter(pieces).then(move |piece| {
+        reading.advance(piece.len());
+        let is_overdue = reading.is_overdue();
+        async move {
+            yield_now().await;
+            if is_overdue {
+                Err(std::io::Error::from(TimedOut))
+            } else {
+                Ok(piece)
+            }
+        }
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use raftwerk_net::budget::Budget;
+    use raftwerk_net::limits::SLOW_TIME;
+    use std::pin::pin;
+
+    #[tokio::test]
+    async fn the_body_of_a_slow_reader_fails_when_another_waits_for_its_memory() {
+        let (budget, huge) = (Budget::new(8 << 20), 3 << 20);
+        let reading = Reading::new(budget.wait(huge).await, Instant::now() - 2 * SLOW_TIME);
+        let pieces = Box::new(std::iter::repeat(Bytes::from("piece")));
+        let mut body = body_for(pieces, reading).into_data_stream();
+        assert!(body.next().await.unwrap().is_ok());
+        let mut other = pin!(budget.wait(huge));
+        assert!(other.as_mut().now_or_never().is_none());
+        assert!(body.next().await.unwrap().is_err());
+        drop(body);
+        assert!(other.now_or_never().is_some());
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! Small parts do not count: the number of requests bounds them. Medium ones have a quarter of a budget
 //! to themselves, so that they never wait behind large ones. When memory is short, clients that read
-//! their answers slowly are disconnected (`listener::socket`).
+//! their answers slowly are disconnected (`listener::socket`), or lose the answer ([`Reading`]).
 //!
 //! So that nobody takes all, no part is larger than a quarter of its budget. What needs more gets that
 //! quarter, but only one at a time: a budget is exceeded by at most one body.
@@ -13,11 +13,13 @@
 
 use crate::limits::{
     ANSWERS_BYTES, BODIES_BYTES, BUDGET_MEDIUM, BUDGET_SMALL, EVENTS_BYTES, QUEUE_WAIT,
+    READING_BYTES, SLOW_TIME,
 };
 use axum::body::Bytes;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// Bytes of one permit: a semaphore counts to 2^32 only.
 const UNIT: usize = 1 << 10;
@@ -140,6 +142,43 @@ impl Part {
     }
 }
 
+/// A client that reads an answer. However steadily it does so, it must not keep memory from others for long.
+#[derive(Debug)]
+pub struct Reading {
+    part: Part,
+    began: Instant,
+    bytes: usize,
+}
+
+impl Reading {
+    /// For an answer with this part, whose first byte was ready at that time.
+    #[must_use]
+    pub fn new(part: Part, began: Instant) -> Reading {
+        Reading {
+            part,
+            began,
+            bytes: 0,
+        }
+    }
+
+    /// The client is offered so many more bytes.
+    pub fn advance(&mut self, bytes: usize) {
+        self.bytes += bytes;
+    }
+
+    /// Whether the client has had its time, and others may be waiting for this very memory.
+    #[must_use]
+    pub fn is_overdue(&self) -> bool {
+        let Some(permits) = &self.part.permits else {
+            return false;
+        };
+        let mut held = permits.excess.iter().chain([&permits.units]);
+        let earned = Duration::from_secs((self.bytes / READING_BYTES) as u64);
+        held.any(|permit| permit.semaphore().available_permits() == 0)
+            && self.began.elapsed() > SLOW_TIME + earned
+    }
+}
+
 struct BodyBytes<T> {
     bytes: T,
     _part: Part,
@@ -189,5 +228,19 @@ mod tests {
         assert!(second.as_mut().now_or_never().is_none());
         first.shrink(2 * MIB);
         assert!(second.now_or_never().is_some());
+    }
+
+    #[tokio::test]
+    async fn a_slow_reader_is_overdue_only_while_others_wait_for_its_memory() {
+        let budget = Budget::new(8 * MIB);
+        let long_ago = Instant::now() - 2 * SLOW_TIME;
+        let mut huge = Reading::new(budget.wait(100 * MIB).await, long_ago);
+        let other = Reading::new(budget.wait(MIB).await, long_ago);
+        assert!(!huge.is_overdue());
+        let mut next = pin!(budget.wait(3 * MIB));
+        assert!(next.as_mut().now_or_never().is_none());
+        assert!(huge.is_overdue() && !other.is_overdue());
+        huge.advance(400 * READING_BYTES);
+        assert!(!huge.is_overdue(), "it is a fast one");
     }
 }

@@ -39,6 +39,10 @@ pub const SLOW_TIME_SHORT: Duration = Duration::from_secs(1);
 /// an old copy of the store in memory.
 pub const GRPC_STALL: Duration = Duration::from_secs(60);
 
+/// While others wait for the memory of an answer, its client has [`SLOW_TIME`] to read it, and a second
+/// more for each so many bytes.
+pub const READING_BYTES: usize = 8 << 20;
+
 /// See [`SLOW_TIME`].
 pub const SLOW_BYTES: usize = 64 << 10;
 

@@ -280,7 +280,8 @@ async fn answer(
     let body = if message.length() <= BUDGET_SMALL {
         Body::from(text(message, &method))
     } else {
-        pieces::body(gather(Json::new(message, method.output())))
+        let part = message.part.clone();
+        pieces::body(gather(Json::new(message, method.output())), part)
     };
     (FORM, body).into_response()
 }

@@ -12,6 +12,7 @@ use axum::response::IntoResponse;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use raftwerk_kv::{KeyValue, Page, Payload};
+use raftwerk_net::budget::Part;
 use raftwerk_net::grpc::Pieces;
 use raftwerk_net::problem::ApiError;
 use serde::Serialize;
@@ -37,7 +38,7 @@ pub async fn respond(page: Page, is_copy: bool) -> Answer {
         ),
         (header::CONTENT_LENGTH, HeaderValue::from(length)),
     ];
-    Ok((headers, pieces::body(gather(parts))).into_response())
+    Ok((headers, pieces::body(gather(parts), Part::default())).into_response())
 }
 
 /// As much of a page as fits into an answer: its length, and its parts.

@@ -2,7 +2,7 @@
 
 use super::errors::BUSY;
 use super::{Code, Messages, Outgoing, Responses, Status, deadline};
-use crate::budget::{ANSWERS, BODIES};
+use crate::budget::{ANSWERS, BODIES, Reading};
 use crate::http2::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
 use crate::http2::hpack;
 use crate::http2::streams::SharedStreams;
@@ -126,6 +126,8 @@ async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
     let length = (message.length() as u64).to_be_bytes();
     let (mut prefix, is_small) = (&length[3..], message.length() <= BUDGET_SMALL);
     let is_counted = message.part.is_counted();
+    let mut reading =
+        (is_counted || !is_small).then(|| Reading::new(message.part.clone(), Instant::now()));
     let mut since_pause = 0;
     for piece in message {
         // The next piece is made on the thread of the event loop. Only a pause of this kind lets the
@@ -136,9 +138,11 @@ async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
         }
         since_pause += piece.len();
         let mut data = std::mem::take(&mut prefix).chain(piece);
-        if is_small && !is_counted {
+        let Some(reading) = &mut reading else {
             poll_fn(|context| streams.lock().send(id, &mut data, context.waker())).await;
-        } else if !Box::pin(send_long(streams, id, data, is_counted)).await {
+            continue;
+        };
+        if !Box::pin(send_long(streams, id, data, reading, is_counted)).await {
             return false;
         }
     }
@@ -146,9 +150,16 @@ async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
 }
 
 /// Sends a piece of a long message. Its client has less time if others wait for the memory.
-async fn send_long(streams: &SharedStreams, id: u32, mut data: impl Buf, is_counted: bool) -> bool {
+async fn send_long(
+    streams: &SharedStreams,
+    id: u32,
+    mut data: impl Buf,
+    reading: &mut Reading,
+    is_counted: bool,
+) -> bool {
+    reading.advance(data.remaining());
     let mut progress = Instant::now();
-    loop {
+    while !reading.is_overdue() {
         let before = data.remaining();
         let sent = poll_fn(|context| streams.lock().send(id, &mut data, context.waker()));
         if timeout(SLOW_TIME_SHORT, sent).await.is_ok() {
@@ -160,6 +171,7 @@ async fn send_long(streams: &SharedStreams, id: u32, mut data: impl Buf, is_coun
             return false;
         }
     }
+    false
 }
 
 fn escaped(text: &str) -> String {
