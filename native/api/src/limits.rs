@@ -134,6 +134,9 @@ pub(crate) const GATEWAY_BODY_BYTES: usize = 4 << 20;
 /// Longest frame that the gateway sends on a WebSocket, and longest message that it takes without a value.
 pub(crate) const GATEWAY_FRAME_BYTES: usize = 64 << 10;
 
+/// WebSockets that have the memory for a request with values at the same time; further ones wait.
+pub(crate) const GATEWAY_LONG_SOCKETS: usize = 3;
+
 /// A stream that asks for a leader ends after this time without one.
 pub(crate) const ETCD_LEADERLESS: Duration = Duration::from_secs(3);
 

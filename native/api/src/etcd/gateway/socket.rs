@@ -4,7 +4,7 @@
 //! are sent in fragments, for which axum's socket has no way, and only calls that end soon take long messages.
 
 use super::{Call, lines, requests};
-use crate::limits::{GATEWAY_FRAME_BYTES, HEALTH, PEER_READ_BYTES};
+use crate::limits::{GATEWAY_FRAME_BYTES, GATEWAY_LONG_SOCKETS, HEALTH, PEER_READ_BYTES};
 use crate::websocket::TRY_AGAIN;
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
@@ -14,7 +14,9 @@ use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
 use prost_reflect::MethodDescriptor;
 use raftwerk_net::budget::{BODIES, Part};
-use raftwerk_net::limits::BODY_TIMEOUT;
+use raftwerk_net::limits::{BODY_TIMEOUT, QUEUE_WAIT};
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
@@ -27,6 +29,17 @@ type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
 /// The methods whose request may be as long as a body.
 const WITH_VALUES: [&str; 3] = ["Put", "Txn", "Proclaim"];
+
+/// The length of a message is not known beforehand, so each of these counts as the longest body.
+static LONG_SOCKETS: Semaphore = Semaphore::const_new(GATEWAY_LONG_SOCKETS);
+
+/// Why a socket is closed.
+type End = (CloseCode, &'static str);
+
+const LATE: End = (
+    CloseCode::Policy,
+    "the request did not arrive in time. Nothing was done",
+);
 
 /// If the request opens a WebSocket: its response, and what becomes of its connection (RFC 6455, 4.2).
 pub fn accept(request: &mut Request<Body>) -> Option<(Response<Body>, OnUpgrade)> {
@@ -63,9 +76,14 @@ pub async fn serve(call: Call, method: MethodDescriptor, upgrade: OnUpgrade, bod
         return;
     };
     let is_long = WITH_VALUES.contains(&method.name());
-    let (most, part) = match is_long {
-        true => (body_bytes, BODIES.take(body_bytes).await),
-        false => (GATEWAY_FRAME_BYTES, Some(Part::default())),
+    let (mut connection, mut first) = (TokioIo::new(connection), Vec::new());
+    let memory = match is_long {
+        true => Some(admit(&mut connection, &mut first, body_bytes).await),
+        false => None,
+    };
+    let most = match memory {
+        Some(Ok(_)) => body_bytes,
+        _ => GATEWAY_FRAME_BYTES,
     };
     let config = WebSocketConfig::default()
         .read_buffer_size(PEER_READ_BYTES)
@@ -74,13 +92,10 @@ pub async fn serve(call: Call, method: MethodDescriptor, upgrade: OnUpgrade, bod
         .max_frame_size(Some(most))
         .max_message_size(Some(most));
     let mut socket =
-        Socket::from_raw_socket(TokioIo::new(connection), Role::Server, Some(config)).await;
-    let (code, reason) = match part {
-        Some(_) => converse(call, method, &mut socket, is_long).await,
-        None => (
-            TRY_AGAIN.into(),
-            "too many large requests are in progress. Nothing was done",
-        ),
+        Socket::from_partially_read(connection, first, Role::Server, Some(config)).await;
+    let (code, reason) = match &memory {
+        Some(Err(end)) => *end,
+        _ => converse(call, method, &mut socket, is_long).await,
     };
     let reason = reason.into();
     let hang_up = async {
@@ -90,13 +105,32 @@ pub async fn serve(call: Call, method: MethodDescriptor, upgrade: OnUpgrade, bod
     let _ = timeout(HEALTH, hang_up).await;
 }
 
+/// Waits for the `first` bytes of a request with values, and then for its memory.
+async fn admit(
+    connection: &mut (impl AsyncRead + Unpin),
+    first: &mut Vec<u8>,
+    body_bytes: usize,
+) -> Result<(SemaphorePermit<'static>, Part), End> {
+    let Ok(Ok(1..)) = timeout(BODY_TIMEOUT, connection.read_buf(first)).await else {
+        return Err(LATE);
+    };
+    let in_turn = async {
+        let turn = LONG_SOCKETS.acquire().await.expect("it is never closed");
+        (turn, BODIES.wait(body_bytes).await)
+    };
+    let busy = "too many large requests are in progress. Nothing was done";
+    timeout(QUEUE_WAIT, in_turn)
+        .await
+        .or(Err((TRY_AGAIN.into(), busy)))
+}
+
 /// Returns why the call has ended. If it `holds_memory`, its request has to come soon.
 async fn converse(
     call: Call,
     method: MethodDescriptor,
     socket: &mut Socket,
     holds_memory: bool,
-) -> (CloseCode, &'static str) {
+) -> End {
     let (mut sink, mut source) = socket.split();
     let (give, mut given) = tokio::sync::mpsc::channel(1);
     let texts = stream::poll_fn(move |context| given.poll_recv(context));
@@ -132,9 +166,7 @@ async fn converse(
         biased;
         end = read => end,
         () = write => (CloseCode::Normal, ""),
-        Err(_) = timeout(BODY_TIMEOUT, has_request.notified()), if holds_memory => {
-            (CloseCode::Policy, "the request did not arrive in time. Nothing was done")
-        }
+        Err(_) = timeout(BODY_TIMEOUT, has_request.notified()), if holds_memory => LATE,
     }
 }
 
@@ -150,4 +182,27 @@ async fn send(sink: &mut (impl Sink<Message> + Unpin), mut text: Bytes) -> bool 
         kind = Data::Continue;
     }
     true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::GATEWAY_BODY_BYTES;
+    use futures_util::FutureExt;
+
+    #[tokio::test]
+    async fn silent_sockets_take_no_memory_and_slow_ones_leave_most_to_others() {
+        let silent = async {
+            let (_client, mut connection) = tokio::io::duplex(1);
+            admit(&mut connection, &mut Vec::new(), GATEWAY_BODY_BYTES).await
+        };
+        let mut silent = Box::pin(silent);
+        assert!(silent.as_mut().now_or_never().is_none());
+        let slow = async || admit(&mut &b"x"[..], &mut Vec::new(), GATEWAY_BODY_BYTES).await;
+        let admitted: Vec<_> = (0..12)
+            .filter_map(|_| slow().now_or_never()?.ok())
+            .collect();
+        assert_eq!(admitted.len(), GATEWAY_LONG_SOCKETS);
+        assert!(BODIES.wait(GATEWAY_BODY_BYTES).now_or_never().is_some());
+    }
 }
