@@ -25,6 +25,7 @@ mod requests;
 mod responses;
 pub mod snapshot;
 mod watch;
+mod write_size;
 
 /// The messages of the etcd API.
 #[allow(clippy::all, dead_code, missing_docs, reason = "generated code")]

@@ -118,6 +118,12 @@ pub(crate) const ETCD_CALLS: usize = 65_536;
 /// A message up to this much above `--max-request-bytes` is read, so that it gets etcd's own error.
 pub(crate) const GRPC_EXCESS_BYTES: usize = 512 << 10;
 
+/// Keys that the reads of a transaction that writes may visit. Every member does so, and later writes wait.
+pub(crate) const WRITE_READ_KEYS: usize = 1 << 17;
+
+/// The same for its comparisons, which neither copy nor sort.
+pub(crate) const WRITE_COMPARED_KEYS: usize = 1 << 20;
+
 /// Keys that `RangeStream` reads from the store at a time.
 pub(crate) const RANGE_STREAM_KEYS: u64 = 10_000;
 

@@ -204,6 +204,64 @@ async fn a_response_of_a_watch_has_few_events_or_ends_with_one_long_revision() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_with_too_many_reads_or_too_long_a_response_is_refused_before_it_is_executed() {
+    use pb::request_op::Request::{RequestPut, RequestRange};
+    let rig = Rig::started(2).await;
+    let follower = Grpc::to(&rig, 3 - rig.leader().await);
+    let put = |key: String| {
+        let key = key.into();
+        RequestPut(pb::PutRequest {
+            key,
+            ..Default::default()
+        })
+    };
+    let list = |key: &'static str, range_end: &'static str| {
+        let (key, range_end) = (key.into(), range_end.into());
+        RequestRange(pb::RangeRequest {
+            key,
+            range_end,
+            ..Default::default()
+        })
+    };
+    let txn = async |all: Vec<pb::request_op::Request>| {
+        let success = all
+            .into_iter()
+            .map(Some)
+            .map(|request| pb::RequestOp { request });
+        let request = pb::TxnRequest {
+            success: success.collect(),
+            ..Default::default()
+        };
+        let mut responses = follower.begin("etcdserverpb.KV/Txn", request).await;
+        let ended = timeout(BOUND, responses.next()).await.unwrap();
+        ended.map(drop).map_err(|error| format!("{error:?}"))
+    };
+    for batch in 0..9 {
+        txn((0..128).map(|key| put(format!("a{batch}-{key}"))).collect())
+            .await
+            .unwrap();
+    }
+    for key in 0..3 {
+        follower.put(format!("b{key}"), 1_000_000).await;
+    }
+    // A read waits until the follower has applied all that.
+    txn(vec![list("c", "d")]).await.unwrap();
+    for (read, why) in [
+        (list("a", "b"), "would read 146304"),
+        (list("b", "c"), "the response would have"),
+    ] {
+        let mut all = vec![read; 128];
+        all[0] = put("refused".into());
+        let error = txn(all).await.unwrap_err();
+        assert!(error.contains(why), "{error}");
+    }
+    assert_eq!(rig.get(1, "refused").await.status, 404);
+    txn(vec![put("taken".into()), list("a", "b")])
+        .await
+        .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_websocket_has_short_frames_and_takes_long_messages_only_with_values() {
     let rig = Rig::started(1).await;
     let value = BASE64_STANDARD.encode(vec![7; 200_000]);

@@ -33,14 +33,16 @@ pub async fn encode(mut response: impl Encode) -> Result<Outgoing, Status> {
     if !part.is_counted() {
         part = ANSWERS.wait(memory).await;
     }
-    let (mut outgoing, mut part) = if memory <= BUDGET_MEDIUM {
-        (response.into_outgoing(), part)
+    // To free the keys of one that is too long takes time, too.
+    let make =
+        move || Some(response.into_outgoing()).filter(|it| i32::try_from(it.length()).is_ok());
+    let (outgoing, mut part) = if memory <= BUDGET_MEDIUM {
+        (make(), part)
     } else {
-        apart(part, move || response.into_outgoing()).await?
+        apart(part, make).await?
     };
-    if i32::try_from(outgoing.length()).is_err() {
-        return Err(Code::ResourceExhausted.says("the response is longer than 2 GiB; set a limit"));
-    }
+    let too_long = Code::ResourceExhausted.says("the response is longer than 2 GiB; set a limit");
+    let mut outgoing = outgoing.ok_or(too_long)?;
     // Its values are copies if they have come from the leader.
     part.shrink(memory + outgoing.length());
     outgoing.part = part;

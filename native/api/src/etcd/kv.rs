@@ -2,6 +2,7 @@
 
 use super::encode::{Counted, Shared};
 use super::errors::{COMPACTED, WRONG_ANSWER};
+use super::memory::apart_if_counted;
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, lease, requests, responses};
 use crate::etcd::errors::refused;
@@ -50,7 +51,8 @@ pub async fn delete(
 ) -> Result<Counted<Shared<pb::DeleteRangeResponse>>, Status> {
     let command = alone(requests::delete(&request)?);
     let (answer, part) = call.write_counted(command).await?;
-    let (header, Response::ResponseDeleteRange(deleted)) = only(&call, answer)? else {
+    let (response, part) = apart_if_counted(part, move || only(&call, answer)).await?;
+    let (header, Response::ResponseDeleteRange(deleted)) = response? else {
         return Err(WRONG_ANSWER);
     };
     let response = pb::DeleteRangeResponse { header, ..deleted };
@@ -69,7 +71,8 @@ pub async fn txn(
     // Comparisons alone have not asked for a stale answer.
     let fresh = may_be_stale.min() != Some(true);
     let (answer, part) = call.transact(transaction, fresh).await?;
-    Ok(Counted(Shared(txn_response(&call, answer)?), part))
+    let (response, part) = apart_if_counted(part, move || txn_response(&call, answer)).await?;
+    Ok(Counted(Shared(response?), part))
 }
 
 pub async fn compact(

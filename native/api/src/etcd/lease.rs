@@ -9,10 +9,12 @@ use crate::etcd::errors::refused;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use raftwerk_kv::{Answer, Command, Store, StoreError};
+use raftwerk_net::budget::Part;
 use raftwerk_net::grpc::Status;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Rights;
 use raftwerk_wire::access::Right;
+use tokio::task::spawn_blocking;
 
 /// The shortest lease in seconds, as in etcd: it outlasts an election.
 const SHORTEST: i64 = 2;
@@ -102,17 +104,38 @@ pub async fn time_to_live(
             .authorize(&call.caller, |rights| rights.lease(Right::Read, id, &store))?;
     }
     let lease = store.lease(id).zip(left);
-    let keys = || store.keys_of_lease(id).take_while(|_| request.keys);
-    let bytes = keys().map(|key| KEY_BYTES + key.len()).sum();
-    let part = memory::for_bytes(bytes).await?;
+    let (keys, part) = match request.keys {
+        true => keys_of(store.clone(), id).await?,
+        false => (Vec::new(), Part::default()),
+    };
     let response = pb::LeaseTimeToLiveResponse {
         header: call.header(store.revision()),
         id,
         ttl: lease.map_or(-1, |(_, left)| left.cast_signed()),
         granted_ttl: lease.map_or(0, |(lease, _)| lease.seconds.cast_signed()),
-        keys: keys().cloned().map(Bytes::from_owner).collect(),
+        keys,
     };
     Ok(Counted(response, part))
+}
+
+/// The keys of a lease, with their memory. There may be too many for the thread of the event loop.
+async fn keys_of(store: Store, id: i64) -> Result<(Vec<Bytes>, Part), Status> {
+    let counted = store.clone();
+    let bytes = move || {
+        counted
+            .keys_of_lease(id)
+            .map(|key| KEY_BYTES + key.len())
+            .sum()
+    };
+    let part = memory::for_bytes(spawn_blocking(bytes).await?).await?;
+    let keys = move || {
+        store
+            .keys_of_lease(id)
+            .cloned()
+            .map(Bytes::from_owner)
+            .collect()
+    };
+    memory::apart_if_counted(part, keys).await
 }
 
 pub async fn list(

@@ -1,8 +1,8 @@
 //! Waits for the memory of a response before its keys are read, by how many there can be.
 
-use super::Call;
 use super::errors::BUSY;
-use raftwerk_kv::{Keys, Operation, Range, Store, Transaction};
+use super::{Call, write_size};
+use raftwerk_kv::{Keys, MAX_OPERATIONS, Operation, Range, Store, Transaction};
 use raftwerk_net::budget::{ANSWERS, Part};
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_net::limits::ANSWERS_BYTES;
@@ -39,12 +39,35 @@ pub async fn for_transaction(
 pub async fn for_write(call: &Call, transaction: &Transaction) -> Result<Part, Status> {
     let is_copy = call.group.leader.borrow().leader != Some(call.group.node.id);
     let may_be_long = |range: &Range| is_copy || !matches!(range.keys, Keys::One(_));
-    if reads(transaction).iter().any(may_be_long)
-        && let Some(store) = Box::pin(call.group.store_now()).await
+    let reads = reads(transaction);
+    if reads.len() > MAX_OPERATIONS
+        || reads.iter().any(may_be_long)
+        || write_size::compares_intervals(transaction)
     {
-        return for_transaction(transaction, &store, is_copy).await;
+        return Box::pin(for_long_write(call, transaction, &reads, is_copy)).await;
     }
     Ok(Part::default())
+}
+
+async fn for_long_write(
+    call: &Call,
+    transaction: &Transaction,
+    reads: &[Range],
+    is_copy: bool,
+) -> Result<Part, Status> {
+    let Some(store) = call.group.store_now().await else {
+        return Ok(Part::default());
+    };
+    write_size::check_work(transaction, &store)?;
+    let part = for_bytes(bytes_of(reads, &store, is_copy)?).await?;
+    let most = write_size::longest_response(is_copy);
+    if !write_size::may_exceed(transaction, &store, most) {
+        return Ok(part);
+    }
+    let transaction = transaction.clone();
+    let check = move || write_size::check_response(&transaction, &store, most);
+    let (checked, part) = apart(part, check).await?;
+    checked.map(|()| part)
 }
 
 /// Runs work on another thread, which keeps its memory even if the call is cancelled.
@@ -55,16 +78,24 @@ pub async fn apart<T: Send + 'static>(
     Ok(spawn_blocking(move || (work(), part)).await?)
 }
 
+/// The same if the part is counted. Otherwise the work is short, and is done at once.
+pub async fn apart_if_counted<T: Send + 'static>(
+    part: Part,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<(T, Part), Status> {
+    match part.is_counted() {
+        true => apart(part, work).await,
+        false => Ok((work(), part)),
+    }
+}
+
 /// What a transaction may return, in either branch.
 fn reads(transaction: &Transaction) -> Vec<Range> {
     let mut all = Vec::new();
     for operation in transaction.success.iter().chain(&transaction.failure) {
         match operation {
-            Operation::Range(range) => all.push(range.clone()),
-            Operation::Put(put) if put.previous => all.push(Range::of(Keys::One(put.key.clone()))),
-            Operation::Delete { keys, previous } if *previous => all.push(Range::of(keys.clone())),
             Operation::Transaction(inner) => all.extend(reads(inner)),
-            Operation::Put(_) | Operation::Delete { .. } => {}
+            single => all.extend(write_size::returned_by(single)),
         }
     }
     all
@@ -117,5 +148,15 @@ mod tests {
         }
         assert!(bytes_of(&vec![all.clone(); 1_000], &store, true).is_ok());
         assert_eq!(bytes_of(&vec![all; 1_100], &store, false), Err(REPEATS));
+    }
+
+    #[tokio::test]
+    async fn only_a_short_response_is_made_on_the_thread_of_its_connection() {
+        let thread = || std::thread::current().id();
+        for (keys, is_here) in [(1, true), (100, false)] {
+            let part = for_bytes(keys * KEY_BYTES).await.unwrap();
+            let (there, _) = apart_if_counted(part, thread).await.unwrap();
+            assert_eq!(there == thread(), is_here);
+        }
     }
 }

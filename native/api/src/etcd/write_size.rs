@@ -1,0 +1,214 @@
+//! Refuses a write that would hold up all others, or whose response could not be delivered. Once it is in
+//! the log, it is too late for that, so it is measured at this node's store as that is now.
+
+use crate::limits::{FORWARDED_REPLY_BYTES, WRITE_COMPARED_KEYS, WRITE_READ_KEYS};
+use raftwerk_kv::{Keys, Limits, Operation, Range, Store, Transaction};
+use raftwerk_net::grpc::{Code, Status};
+
+/// What a key takes in a response beside its name and its value, at most.
+const NUMBERS_BYTES: usize = 64;
+
+/// No key takes more in a response.
+const LONGEST_KEY_BYTES: usize = Limits::HIGHEST.value_bytes + (64 << 10);
+
+/// Refuses a transaction that visits too many keys. Deletions do not count: they cannot be repeated.
+pub fn check_work(transaction: &Transaction, store: &Store) -> Result<(), Status> {
+    let read = longer_branch(transaction, &|operation| match operation {
+        Operation::Range(range) => keys_visited(range, store),
+        _ => 0,
+    });
+    let in_interval = |keys: &Keys| store.keys_read(&Range::of(keys.clone()));
+    let compared = compared(transaction, &in_interval);
+    let (verb, keys, most) = if read > WRITE_READ_KEYS {
+        ("read", read, WRITE_READ_KEYS)
+    } else if compared > WRITE_COMPARED_KEYS {
+        ("compare", compared, WRITE_COMPARED_KEYS)
+    } else {
+        return Ok(());
+    };
+    Err(Code::ResourceExhausted.because(format!(
+        "a transaction that writes may {verb} {most} keys, but this one would {verb} {keys}. \
+         Nothing was done; name fewer keys, or {verb} them in a request that does not write"
+    )))
+}
+
+/// Whether a comparison may visit more than one key.
+pub fn compares_intervals(transaction: &Transaction) -> bool {
+    compared(transaction, &|keys| {
+        usize::from(!matches!(keys, Keys::One(_)))
+    }) > 0
+}
+
+/// The bytes that a response can have. If `is_copy`, it comes from another node.
+pub fn longest_response(is_copy: bool) -> usize {
+    if is_copy {
+        FORWARDED_REPLY_BYTES / 2
+    } else {
+        i32::MAX as usize
+    }
+}
+
+/// Whether the response has enough keys to need [`check_response`]. This takes no walk over them.
+pub fn may_exceed(transaction: &Transaction, store: &Store, most: usize) -> bool {
+    let keys =
+        |operation: &Operation| returned_by(operation).map_or(0, |range| store.keys_read(&range));
+    longer_branch(transaction, &keys) >= most / LONGEST_KEY_BYTES
+}
+
+/// Refuses a transaction whose response would have `most` bytes or more. This reads all its keys.
+pub fn check_response(transaction: &Transaction, store: &Store, most: usize) -> Result<(), Status> {
+    let bytes = longer_branch(transaction, &|operation| {
+        let found = returned_by(operation).and_then(|range| store.read(&range).ok());
+        let items = found.iter().flat_map(|found| &found.items);
+        items
+            .map(|item| NUMBERS_BYTES + item.key.len() + item.value.len())
+            .sum()
+    });
+    if bytes < most {
+        return Ok(());
+    }
+    Err(Code::ResourceExhausted.because(format!(
+        "the response would have {bytes} bytes, but this node can return only {most} for a write. \
+         Nothing was done; name fewer keys, or do not ask for their values"
+    )))
+}
+
+/// The keys that an operation returns, unless it is a transaction.
+pub fn returned_by(operation: &Operation) -> Option<Range> {
+    match operation {
+        Operation::Range(range) => Some(range.clone()),
+        Operation::Put(put) if put.previous => Some(Range::of(Keys::One(put.key.clone()))),
+        Operation::Delete { keys, previous } if *previous => Some(Range::of(keys.clone())),
+        _ => None,
+    }
+}
+
+/// Only a read of current keys in their own order, without a filter, ends at its limit.
+fn keys_visited(range: &Range, store: &Store) -> usize {
+    let whole = Range::of(range.keys.clone());
+    let is_filtered = range.modified != whole.modified || range.created != whole.created;
+    if range.revision == 0 && !is_filtered {
+        return store.keys_read(range);
+    }
+    let revision = range.revision;
+    store.keys_read(&Range { revision, ..whole })
+}
+
+/// The sum over the operations of a branch, for the branch in which that is greater.
+fn longer_branch(transaction: &Transaction, size: &impl Fn(&Operation) -> usize) -> usize {
+    let size_of = |operation: &Operation| match operation {
+        Operation::Transaction(inner) => longer_branch(inner, size),
+        single => size(single),
+    };
+    let sum = |branch: &[Operation]| branch.iter().map(size_of).sum::<usize>();
+    sum(&transaction.success).max(sum(&transaction.failure))
+}
+
+/// The sum over all comparisons, at any depth.
+fn compared(transaction: &Transaction, size: &impl Fn(&Keys) -> usize) -> usize {
+    let operations = transaction.success.iter().chain(&transaction.failure);
+    let inside = operations.map(|operation| match operation {
+        Operation::Transaction(inner) => compared(inner, size),
+        _ => 0,
+    });
+    let own = transaction.compares.iter().map(|one| size(&one.keys));
+    own.chain(inside).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_kv::{Command, Compare, Order, Relation, Request, Target};
+
+    /// Has 1,024 keys, each with 100 bytes in name and value.
+    fn store() -> Store {
+        let mut store = Store::new();
+        for index in 1..=1_024 {
+            let put = Command::put(format!("{index:04}"), "v".repeat(96));
+            store.apply(index, 0, &Request::from(put).encode());
+        }
+        store
+    }
+
+    fn in_both_branches(operation: Operation, times: usize) -> Transaction {
+        Transaction {
+            compares: Vec::new(),
+            success: vec![operation.clone(); times],
+            failure: vec![operation; times],
+        }
+    }
+
+    #[test]
+    fn a_limit_spares_a_read_its_keys_only_without_order_filter_and_revision() {
+        let store = store();
+        let first = Range {
+            limit: 1,
+            ..Range::of(Keys::all())
+        };
+        let passes = |range: &Range, times| {
+            let inner = in_both_branches(Operation::Range(range.clone()), times);
+            check_work(&in_both_branches(Operation::Transaction(inner), 1), &store).is_ok()
+        };
+        assert!(passes(&first, 129));
+        for range in [
+            Range::of(Keys::all()),
+            Range {
+                order: Order::Value,
+                ..first.clone()
+            },
+            Range {
+                created: 5_000..=u64::MAX,
+                ..first.clone()
+            },
+            Range {
+                revision: store.revision(),
+                ..first.clone()
+            },
+        ] {
+            assert!(passes(&range, 128) && !passes(&range, 129), "{range:?}");
+        }
+    }
+
+    #[test]
+    fn comparisons_count_at_any_depth() {
+        let store = store();
+        let compare = Compare {
+            keys: Keys::all(),
+            relation: Relation::Greater,
+            target: Target::Version(0),
+        };
+        let inner = Transaction {
+            compares: vec![compare; 128],
+            ..Transaction::default()
+        };
+        let nested = |times| in_both_branches(Operation::Transaction(inner.clone()), times);
+        assert!(compares_intervals(&nested(1)) && !compares_intervals(&nested(0)));
+        assert!(check_work(&nested(4), &store).is_ok());
+        assert!(check_work(&nested(5), &store).is_err());
+    }
+
+    #[test]
+    fn a_response_is_measured_by_what_it_would_have() {
+        let (store, bytes) = (store(), 1_024 * (100 + NUMBERS_BYTES));
+        let delete = |previous| {
+            in_both_branches(
+                Operation::Delete {
+                    keys: Keys::all(),
+                    previous,
+                },
+                1,
+            )
+        };
+        assert!(may_exceed(&delete(true), &store, longest_response(true)));
+        assert!(!may_exceed(&delete(false), &store, longest_response(true)));
+        assert!(check_response(&delete(true), &store, bytes).is_err());
+        assert!(check_response(&delete(true), &store, bytes + 1).is_ok());
+        let last = Range {
+            limit: 1,
+            order: Order::ModRevision,
+            ..Range::of(Keys::all())
+        };
+        let last = in_both_branches(Operation::Range(last), 1);
+        assert!(check_response(&last, &store, 200).is_ok());
+    }
+}
