@@ -71,9 +71,9 @@ pub const GRACE: Duration = Duration::from_micros(forward::GRACE.0);
 /// and the rest of that is left to small ones.
 pub(crate) const WRITES_BYTES: usize = 12 << 20;
 
-/// A forwarded request waits this long for room in the inbox or the log. Then its sender, which would soon
-/// take it for lost, is told that nothing was done, and sends it again.
-pub(crate) const FORWARDED_QUEUE_WAIT: Duration = Duration::from_secs(3);
+/// A forwarded request waits this long for room in the inbox or the log. Then its sender is told that nothing
+/// was done, and sends it again. The rest of [`FORWARD`] is all that it has for being executed.
+pub(crate) const FORWARDED_QUEUE_WAIT: Duration = Duration::from_secs(1);
 
 /// Pause before a write is offered again to a core that has too many uncommitted ones.
 pub(crate) const COMMIT_PAUSE: Duration = Duration::from_millis(10);
