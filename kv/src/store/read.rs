@@ -125,7 +125,7 @@ impl Store {
     }
 
     /// A key as it was at a revision that is not compacted.
-    fn get_at(&self, key: &[u8], revision: u64) -> Option<KeyValue> {
+    pub(super) fn get_at(&self, key: &[u8], revision: u64) -> Option<KeyValue> {
         match (self.keys.get(key), &self.past) {
             (Some(item), _) if item.mod_revision <= revision => Some(item.clone()),
             (now, Past::Versions(versions)) => versions.get(key, now, revision),

@@ -36,9 +36,11 @@ impl Store {
         } else {
             usize::MAX
         };
-        let past = match &self.past {
-            Past::Versions(versions) if range.revision > 0 => Some(versions.bytes()),
-            _ => None,
+        let past = match (&range.keys, &self.past) {
+            _ if range.revision == 0 => None,
+            (Keys::One(key), _) => self.get_at(key, range.revision).map(|item| item.bytes()),
+            (_, Past::Versions(versions)) => Some(versions.bytes()),
+            (_, Past::Changes(_)) => None,
         };
         let present = self.items(&range.keys).take(most).map(|item| item.bytes());
         present.chain(past).map(|bytes| bytes as usize)
@@ -73,5 +75,10 @@ mod tests {
             let bytes: u64 = items.iter().map(|item| item.bytes()).sum();
             assert!(store.lengths_read(&range).sum::<usize>() as u64 >= bytes);
         }
+        let one = Range {
+            revision: 41,
+            ..Range::of(Keys::One([20].into()))
+        };
+        assert_eq!(store.lengths_read(&one).sum::<usize>(), 1 + 20);
     }
 }
