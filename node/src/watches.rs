@@ -142,7 +142,12 @@ impl<R: Clone> OpenWatches<R> {
         self.waiting.resume(id, watch);
         #[cfg(feature = "sabotage")]
         crate::replica::sabotage::misplace_watch(self.fault, watch, &self.store);
-        let older = self.uncompacted.find(id, watch.progress(), &self.store);
+        let older = self
+            .uncompacted
+            .find(id, watch, &self.store)
+            .filter(|copy| {
+                !broken!(self.fault, EndsOtherWatches) || copy.can_watch(watch.progress()).is_ok()
+            });
         Arc::clone(older.unwrap_or(&self.store))
     }
 

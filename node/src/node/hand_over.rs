@@ -84,7 +84,8 @@ impl Node {
                 (Stage::Receiving, other, HandOverStep::Receive { parts })
             }
             (Stage::Receiving, Ending::Answered(Answer::Staged { keys })) => {
-                let (parts, whole) = (state.parts(), state.spare.is_none());
+                let whole = state.spare.is_none() && !broken!(self.options.fault, DropsStrayKeys);
+                let parts = state.parts();
                 attempt.state.copied = keys;
                 (Stage::Sealing, keeper, HandOverStep::Seal { parts, whole })
             }
@@ -139,7 +140,7 @@ impl Node {
             return Next::Record(Progress::Switch {
                 keys,
                 revision: if forgets { 0 } else { revision },
-                leases: lease_ids,
+                leases: lease_ids.filter(|_| !broken!(self.options.fault, ForgetsLeaseCopies)),
             });
         }
         if attempt.pieces == PIECES_PER_RECORD {

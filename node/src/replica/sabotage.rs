@@ -5,7 +5,7 @@ use crate::request::{ReadPermit, Reply, Subject};
 use crate::waiting::Stage;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Index, Payload, Ticket, Time};
-use raftwerk_kv::{Change, Request, SessionTag, Store, Watch, Watchers};
+use raftwerk_kv::{Change, Request, SessionTag, Store, Watch, Watchers, keys_of};
 use std::collections::VecDeque;
 
 /// A broken rule. `lab/SABOTAGE.md` says which check notices each.
@@ -119,6 +119,16 @@ pub enum Fault {
     AbortsLate,
     /// A replica is destroyed if the map lacks its range, however old that map is.
     RetiresUnknown,
+    /// The map does not record which leases a hand-over has copied.
+    ForgetsLeaseCopies,
+    /// A range is merged although it has keys outside its bounds.
+    DropsStrayKeys,
+    /// A write that is repeated after its keys were sealed is refused, even if it was executed before.
+    SealBeforeSession,
+    /// A watch goes on although its keys were sealed.
+    WatchMissesSeal,
+    /// A slow watch of other keys does not find its way past a hand-over that a compaction has followed.
+    EndsOtherWatches,
 }
 
 /// Swaps the callers of the next two committed writes.
@@ -135,6 +145,9 @@ pub(crate) fn misplace_watch(fault: Option<Fault>, watch: &mut Watch, store: &St
     match fault {
         Some(Fault::ProgressOvertakes) => watch.skip_to(store.revision()),
         Some(Fault::SilentGap) => watch.skip_to(store.compacted_revision()),
+        Some(Fault::WatchMissesSeal) if store.check_keys(&watch.keys).is_err() => {
+            watch.skip_to(store.compacted_revision());
+        }
         // While all watches are quiet, the store is empty.
         Some(Fault::WatchMovesBack) if (2..watch.progress()).contains(&store.revision()) => {
             *watch = moved_to(watch, store.revision());
@@ -221,6 +234,10 @@ impl<C> Replica<C> {
         };
         match self.options.fault {
             Some(Fault::NoSessions) => true,
+            Some(Fault::SealBeforeSession) => {
+                let all = keys_of(&request.command);
+                all.iter().any(|keys| self.store.check_keys(keys).is_err())
+            }
             Some(Fault::StaleSequence) => request.session.is_some_and(is_older),
             _ => false,
         }

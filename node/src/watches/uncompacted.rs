@@ -5,7 +5,7 @@
 //! the leader compacts a revision that alone exceeds the bound of memory. The copies share their
 //! contents: together they hold at most the oldest one and what was written since.
 
-use raftwerk_kv::{Command, HandOverStep, REQUEST_VERSION, Request, Store};
+use raftwerk_kv::{Command, HandOverStep, REQUEST_VERSION, Request, Store, Watch};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -83,13 +83,13 @@ impl StoreCopies {
         self.copies.drain(..count).map(|copy| copy.store).collect()
     }
 
-    /// The copy in which a watch finds what follows a revision; none that is newer than `published`.
-    pub fn find(&self, watch: u64, after: u64, published: &Store) -> Option<&Arc<Store>> {
-        let allowed = self.copies.iter().filter(|copy| watch <= copy.last_watch);
+    /// The copy in which a watch finds its next revision; none that is newer than `published`.
+    pub fn find(&self, id: u64, watch: &Watch, published: &Store) -> Option<&Arc<Store>> {
+        let allowed = self.copies.iter().filter(|copy| id <= copy.last_watch);
         allowed
             .map(|copy| &copy.store)
             .take_while(|store| store.applied() < published.applied())
-            .find(|store| (store.compacted_revision()..store.revision()).contains(&after))
+            .find(|store| watch.progress() < store.revision() && watch.check(store).is_ok())
     }
 }
 
