@@ -6,7 +6,7 @@
 //! | file       | content                                                          |
 //! |------------|------------------------------------------------------------------|
 //! | `storm`    | a random phase, healing, and a service check; its judges         |
-//! | `ranges`   | a storm over a partitioned store, and its readers                |
+//! | `ranges`   | storms over a partitioned store: moves, and hand-overs of keys   |
 //! | `service`  | a storm with leases, locks, lists and watches                    |
 //! | `joining`  | a storm in which nodes found a cluster, join it and leave it     |
 //! | `real_log` | a storm over the server's log and snapshot files, in memory      |
@@ -34,5 +34,5 @@ mod service;
 mod storm;
 
 pub use courses::{COURSES, Course};
-pub use ranges::{Readers, range_storm};
+pub use ranges::{Readers, hand_over_storm, range_storm};
 pub use storm::{Effort, Judgement, Report, replay, storm, storm_in, storm_of};

@@ -1,10 +1,21 @@
 //! A storm over a partitioned store: ranges begin and move, and nodes come, go and fail, under load.
 //!
 //! In one seed of seven the replicas run as servers, and each range has leases, a lock and watches.
+//!
+//! | file         | content                                                         |
+//! |--------------|-----------------------------------------------------------------|
+//! | `readers`    | clients that read through any node, and their judge             |
+//! | `hand_overs` | another storm, in which ranges are also split and merged        |
+//! | `ledger`     | its judge: the history of each key across groups                |
+//! | `tenants`    | its clients with leases                                         |
 
+pub(crate) mod hand_overs;
+mod ledger;
 mod readers;
+mod tenants;
 
 use crate::service::on_ranges;
+pub use hand_overs::hand_over_storm;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_sim::{Purpose, Setup, Stream};
 use raftwerk_wire::client::ReadMode;
@@ -34,32 +45,50 @@ pub(crate) fn range_storm_with(
     let zones = [0, 0, 2, 3][draw.below(4) as usize];
     let mut setup = setup(seed, &mut draw);
     change(&mut setup);
-    let modes = &LINEARIZABLE[usize::from(!setup.switches.lease_reads)..];
-    let mut readers = Readers::new(seed, modes);
+    let mut readers = readers_for(&setup);
     let mut cluster = Cluster::new(setup, zones).with_more_ids();
     begin(&mut cluster)?;
     // A storm with few kinds of events goes deeper into each.
-    let weights = KINDS.map(|(weight, _)| weight * draw.below(3) as u32);
+    let kinds = KINDS.map(|(weight, kind)| (weight * draw.below(3) as u32, kind));
+    rage(&mut cluster, &mut draw, &kinds, |cluster| {
+        readers.tick(cluster)?;
+        on_ranges::begin(cluster);
+        Ok(())
+    })?;
+    on_ranges::rest(&mut cluster);
+    readers.finish(&mut cluster)?;
+    on_ranges::finish(&mut cluster)?;
+    Ok((cluster, readers))
+}
+
+/// The random phase: events of these kinds, with some ticks before each.
+fn rage(
+    cluster: &mut Cluster,
+    draw: &mut Stream,
+    kinds: &[(u32, Kind)],
+    mut tick: impl FnMut(&mut Cluster) -> Result<(), String>,
+) -> Result<(), String> {
+    let weights: Vec<u32> = kinds.iter().map(|(weight, _)| *weight).collect();
     for _ in 0..EVENTS[draw.below(EVENTS.len() as u64) as usize] {
         let longest = [4, 20, 20, 120][draw.below(4) as usize];
         for _ in 0..draw.below(longest) {
-            readers.tick(&mut cluster)?;
-            on_ranges::begin(&mut cluster);
+            tick(cluster)?;
         }
-        let (_, events) = KINDS[draw.weighted(&weights).unwrap_or(0)];
-        let mut dice = Dice {
-            draw: &mut draw,
-            cluster: &cluster,
-        };
+        let (_, events) = kinds[draw.weighted(&weights).unwrap_or(0)];
+        let mut dice = Dice { draw, cluster };
         for event in dice.repairs().into_iter().chain(events(&mut dice)) {
             // An event that is not possible now is skipped.
             let _ = cluster.act(event);
         }
     }
-    on_ranges::rest(&mut cluster);
-    readers.finish(&mut cluster)?;
-    on_ranges::finish(&mut cluster)?;
-    Ok((cluster, readers))
+    Ok(())
+}
+
+fn readers_for(setup: &Setup) -> Readers {
+    Readers::new(
+        setup.seed,
+        &LINEARIZABLE[usize::from(!setup.switches.lease_reads)..],
+    )
 }
 
 /// The first is refused unless leases are switched on.

@@ -15,6 +15,7 @@
 //! | `abandoned` | after healing: leases that nobody renews, while the leader changes      |
 //! | `cut_off`   | at last: no watch may stay open and silent at a node that is cut off    |
 //! | `on_ranges` | the same clients in the storm of ranges                                 |
+//! | `witness`   | the watchers in the storm of hand-overs                                 |
 //!
 //! These clients are not interventions, so a failing seed replays but has no link.
 
@@ -33,6 +34,7 @@ mod owners;
 mod tests;
 mod users;
 mod watchers;
+pub(crate) mod witness;
 mod writers;
 
 use crate::storm::{rage, settle};

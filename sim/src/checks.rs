@@ -39,6 +39,7 @@ pub(crate) use list::Check;
 pub(crate) use node::NodeSummary;
 pub use oracle::ModelChange;
 use oracle::Oracle;
+pub(crate) use oracle::is_turned_away;
 use raftwerk_core::{LogId, Members, NodeId, Output, Time};
 use raftwerk_wire::view::{CheckView, ViolationView};
 use silence::Silence;

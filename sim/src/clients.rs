@@ -13,7 +13,7 @@ use crate::setup::Setup;
 use crate::transact;
 use crate::workload::OperationSource;
 use raftwerk_core::{Payload, Refusal};
-use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag};
+use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag, StoreError};
 use raftwerk_wire::client::ReadMode;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -105,6 +105,8 @@ pub(crate) struct Client {
     pub unknown: u64,
     /// The index that the node had applied when it served the last read. Not part of the hash either.
     pub read_at: u64,
+    /// The last attempt that has ended found its key sealed by a hand-over. Nor is this part of the hash.
+    pub is_held: bool,
     session: Option<u64>,
     sequence: u64,
     attempt: u64,
@@ -124,6 +126,7 @@ impl Client {
             answered: 0,
             unknown: 0,
             read_at: 0,
+            is_held: false,
             session: None,
             sequence: 0,
             attempt: 0,
@@ -171,6 +174,7 @@ impl Client {
     ) -> NextRequest {
         assert!(self.current.is_none(), "a client does one thing at a time");
         let opening = command.is_some() && self.session.is_none();
+        self.is_held = false;
         self.current = Some(Operation {
             op,
             command,
@@ -198,7 +202,7 @@ impl Client {
         if current.asked {
             // The node may be down, or its answer lost: the client asks the next one.
             self.leader.take_if(|leader| *leader == current.node);
-            current.asked = false;
+            (current.asked, self.is_held) = (false, false);
             current.maybe |= !current.opening && current.payload.is_some();
             current.node = current.node % env.setup.nodes + 1;
         }
@@ -273,6 +277,11 @@ impl Client {
                     command: own.unwrap_or(&opening),
                     floor: current.floor,
                 });
+                if matches!(answer, Answer::Refused(StoreError::Sealed)) {
+                    // The key may come back, so the request is repeated in its session.
+                    self.is_held |= newest;
+                    return newest.then(|| self.pause(env, reply.node))?;
+                }
                 current.node = reply.node;
                 self.written(env, transact::plain(answer))
             }

@@ -7,6 +7,7 @@
 
 mod words;
 
+use crate::ranges::{STEP_KEY, step_in};
 use raftwerk_kv::{Command, Expect};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{LinkQuality, Timeouts};
@@ -220,7 +221,10 @@ impl Op {
     pub fn command(&self) -> Option<Command> {
         let bytes = |text: &str| text.as_bytes().into();
         match self {
-            Op::Put { key, value } => Some(Command::put(key, value)),
+            Op::Put { key, value } => {
+                let step = (key == STEP_KEY).then(|| step_in(value)).flatten();
+                Some(step.unwrap_or_else(|| Command::put(key, value)))
+            }
             Op::Delete { key } => Some(Command::delete(key)),
             Op::CompareAndSet { key, expect, value } => Some(Command::CompareAndSet {
                 key: bytes(key),

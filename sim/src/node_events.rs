@@ -87,6 +87,16 @@ impl<T> LabOnly<T> {
     pub fn peek(&self) -> Option<&T> {
         self.0.first()?.as_ref()
     }
+
+    /// The value, which is made if there is none. Only for code that the page does not run.
+    #[inline(always)]
+    pub fn or_default(&mut self) -> &mut T
+    where
+        T: Default,
+    {
+        let slot = self.0.first_mut().expect("this is a laboratory");
+        slot.get_or_insert_default()
+    }
 }
 
 /// The events that nobody has taken yet.

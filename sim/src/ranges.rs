@@ -10,9 +10,10 @@
 //! | `event`   | what a person can do to the cluster                      |
 //! | `machine` | one computer, with its `Node`                            |
 //! | `driver`  | the inputs and outputs of that `Node`                    |
-//! | `tasks`   | what it asks of `main`                                   |
+//! | `tasks`   | what it asks of `main` and of the ranges                 |
+//! | `steps`   | how the steps of hand-overs reach a store                |
 //! | `group`   | one world, whose replicas share the fate of machines     |
-//! | `maps`    | the maps that `main` has committed, and what it refuses  |
+//! | `maps`    | the maps and the keys that `main` has accepted           |
 //! | `callers` | operators and new machines, which ask `main`'s leader    |
 //! | `writers` | clients, which route by the map of any node              |
 //! | `checks`  | what must hold across groups                             |
@@ -26,27 +27,32 @@ mod group;
 mod machine;
 mod maps;
 mod start;
+mod steps;
 mod tasks;
 mod writers;
 
 pub use event::Event;
 pub use start::RANGES;
+pub(crate) use steps::{STEP_KEY, step_in};
 pub use writers::Receipt;
 
-use crate::{Intervention, MAX_NODES, Op, Purpose, Run, Setup, Stream, World};
+use crate::node_events::{LABORATORY, LabOnly};
+use crate::{Ending, Intervention, MAX_NODES, Op, Purpose, Run, Setup, Stream, World};
 use group::Group;
 use machine::Machine;
 use maps::Maps;
+use raftwerk_kv::{Answer, Piece, Store};
 use raftwerk_node::node::Route;
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
+use steps::LateStep;
 use writers::Writers;
 
 /// Machines exchange reports and act on them this often, microseconds.
 pub const TICK: u64 = 25_000;
 /// The cluster does not shrink below this many nodes.
 pub const FLOOR: usize = 3;
-/// The cluster uses the first clients of every group: for its writers, and to propose maps.
+/// The cluster uses the first clients of every group: for its writers, and for the tasks of nodes.
 pub const OWN_CLIENTS: u64 = writers::WRITERS as u64 + 1;
 
 /// Totals of a cluster so far.
@@ -54,12 +60,16 @@ pub const OWN_CLIENTS: u64 = writers::WRITERS as u64 + 1;
 pub struct Totals {
     /// Writes that were acknowledged.
     pub written: u64,
-    /// Writes that an old map sent to `main`, which refused them.
+    /// Writes that an old map sent to a group, which refused them.
     pub misrouted: u64,
     /// Moves that began.
     pub moves: u64,
     /// Changes of the members of `main` that began.
     pub scalings: u64,
+    /// Hand-overs that have changed the map.
+    pub switches: u64,
+    /// Hand-overs that were aborted.
+    pub aborts: u64,
 }
 
 /// Machines with their groups at one moment.
@@ -79,6 +89,11 @@ pub struct Cluster {
     /// What operators wait for.
     requests: Vec<RangeChange>,
     writers: Writers,
+    /// The keys of a storm of hand-overs; otherwise none.
+    keys: &'static [&'static str],
+    late_steps: LabOnly<Vec<LateStep>>,
+    /// The last piece that was read: its hand-over, and how many keys come before it.
+    piece: (u64, u64, Piece),
     luck: Stream,
     totals: Totals,
     refusal: Option<String>,
@@ -98,21 +113,49 @@ impl Cluster {
             zones,
             ids: MAX_NODES,
             now: 0,
-            machines: (1..=setup.nodes)
-                .map(|id| Machine::new(id, zones, &setup))
-                .collect(),
+            machines: Vec::new(),
             groups: vec![Group::new(&setup, 0, setup.nodes, 0)],
             maps: Maps::new(),
             requests: Vec::new(),
             writers: Writers::default(),
+            keys: &[],
+            late_steps: LabOnly::default(),
+            piece: Default::default(),
             luck: Stream::new(setup.seed, Purpose::Ranges, 0),
             totals: Totals::default(),
             refusal: None,
             violation: None,
             setup,
         };
-        cluster.plan_replicas();
+        (0..cluster.setup.nodes).for_each(|_| cluster.add_machine());
         cluster
+    }
+
+    /// Prepares a new cluster for a storm of hand-overs. Its load writes these keys, whichever group has
+    /// them; a range may be added over them; and some steps arrive late.
+    #[must_use]
+    pub fn with_hand_overs(mut self, keys: &'static [&'static str]) -> Cluster {
+        self.keys = keys;
+        self.machines.clear();
+        (0..self.setup.nodes).for_each(|_| self.add_machine());
+        self
+    }
+
+    /// The keys that [`with_hand_overs`](Self::with_hand_overs) was given.
+    #[must_use]
+    pub fn storm_keys(&self) -> &'static [&'static str] {
+        self.keys
+    }
+
+    fn storms_hand_overs(&self) -> bool {
+        LABORATORY && !self.keys.is_empty()
+    }
+
+    fn add_machine(&mut self) {
+        let (id, adds_over_keys) = (self.machines.len() as u64 + 1, self.storms_hand_overs());
+        let machine = Machine::new(id, self.zones, &self.setup, adds_over_keys);
+        self.machines.push(machine);
+        self.plan_replicas();
     }
 
     /// Gives each later range all ids that a world's sets of nodes have bits for. The page cannot show
@@ -132,7 +175,7 @@ impl Cluster {
         self.groups
             .iter_mut()
             .for_each(|group| group.run_until(self.now));
-        self.maps.follow(&self.groups[0].world);
+        self.maps.follow(&self.groups[0].world, &mut self.writers);
         self.plan_replicas();
         self.drive_machines();
         self.arrange_replicas();
@@ -192,6 +235,47 @@ impl Cluster {
         self.groups[group as usize].act(&Intervention::Ask { client, node, op })
     }
 
+    /// What the store has answered to the last write of a client.
+    fn answer(&self, group: u32, client: u64) -> Option<&Answer> {
+        match &self.world(group).last_operation(client)?.ending {
+            Ending::Written(Answer::Put { revision, .. }) if group == 0 => {
+                self.maps.answer(*revision)
+            }
+            Ending::Written(answer) => Some(answer),
+            _ => None,
+        }
+    }
+
+    /// The store of a group after an index: of `main` exactly, and of a range as far as
+    /// [`Store::check_keys`] goes. `None` if there is nothing to check yet.
+    #[must_use]
+    pub fn store_at(&self, group: u32, index: u64) -> Option<&Store> {
+        match group {
+            0 => self.main_stores().iter().rfind(|it| it.applied() <= index),
+            _ => self.world(group).checks.store_after_step(index),
+        }
+    }
+
+    /// The store of `main` after each entry that it has accepted. The stores in the world of `main` also
+    /// hold what it has refused.
+    #[must_use]
+    pub fn main_stores(&self) -> &[Store] {
+        self.maps.stores.peek().map_or(&[], Vec::as_slice)
+    }
+
+    /// The piece that the hand-over in progress has read last, and how many keys come before it.
+    #[must_use]
+    pub fn piece(&self) -> Option<(u64, &Piece)> {
+        let (id, from, piece) = &self.piece;
+        (self.map().hand_over.as_ref()?.id == *id).then_some((*from, piece))
+    }
+
+    /// The numbers of all groups that there have been.
+    #[must_use]
+    pub fn groups(&self) -> std::ops::Range<u32> {
+        0..self.groups.len() as u32
+    }
+
     /// The cluster as the last leader of `main` sees it or, while that one is down, another node.
     #[must_use]
     pub fn view(&self) -> &RangesView {
@@ -247,6 +331,8 @@ impl Cluster {
     pub fn totals(&self) -> Totals {
         Totals {
             moves: self.maps.moves,
+            switches: self.maps.switches,
+            aborts: self.maps.aborts,
             ..self.totals
         }
     }

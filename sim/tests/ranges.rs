@@ -49,6 +49,15 @@ fn move_to_4() -> Event {
     })
 }
 
+fn split() -> Event {
+    Event::Change(RangeChange::Split {
+        name: "r".into(),
+        at: None,
+        to: None,
+        new: "s".into(),
+    })
+}
+
 fn holders(cluster: &Cluster) -> Vec<u64> {
     cluster.map().ranges[0]
         .replicas
@@ -270,11 +279,25 @@ fn a_failed_transfer_is_not_repeated_before_its_target_has_answered() {
 }
 
 #[test]
+fn a_split_survives_a_power_cut_at_any_moment() {
+    let mut start = loaded();
+    start.after_rest(vec![split(), Event::Load(500_000)]);
+    until(&mut start, |it| it.map().hand_over.is_some());
+    while start.map().hand_over.is_some() {
+        let mut cluster = start.clone();
+        (1..=5).for_each(|node| act(&mut cluster, Event::Crash(node)));
+        cluster.finish().unwrap();
+        assert!(cluster.world(2).keys(99).contains(&"a7".to_string()));
+        ticks(&mut start, 3);
+    }
+}
+
+#[test]
 fn each_group_replays_as_a_run_of_its_own() {
     let mut cluster = loaded();
-    cluster.after_rest(vec![move_to_4(), Event::Join, Event::Crash(1)]);
+    cluster.after_rest(vec![split(), move_to_4(), Event::Join, Event::Crash(1)]);
     cluster.finish().unwrap();
-    for group in [0, 1] {
+    for group in [0, 1, 2] {
         assert_eq!(
             History::of_run(&cluster.run_of(group)).hash(),
             cluster.world(group).hash()

@@ -195,10 +195,10 @@ pub const STEPS: &[Step] = &[
     step(
         "storm",
         When::Full,
-        "200 seeds with ranges, 30 with leases, locks and watches, and 20 over the real log",
+        "200 seeds with ranges, 50 with hand-overs, 30 with leases, locks and watches, and 20 over the real log",
         |workspace| {
             cargo(workspace, &format!("{} --no-run", sabotage::tests()))?;
-            storm(workspace, "--seeds 200 --order 10")?;
+            storm(workspace, "--seeds 200 --order 10 --hand-overs 4")?;
             storm(workspace, "--course service --seeds 30 --order 10")?;
             storm(workspace, "--course real-log --seeds 20 --order 10")
         },

@@ -1,8 +1,8 @@
 //! Clients that read a partitioned store through any node, however old its map is, and their judge.
 //!
 //! Each world checks its own reads, but does not know whether it was the right one to ask. So an answer
-//! must also come from the group that had the key when the read began, and must be no older than any
-//! write or read of that key that had ended by then, in whichever group.
+//! must also come from the group that had the key when the read began, unless a hand-over has come between.
+//! And it must be no older than any write or read of that key that had ended by then, in whichever group.
 
 use raftwerk_kv::Keys;
 use raftwerk_sim::ranges::{Cluster, OWN_CLIENTS};
@@ -15,9 +15,6 @@ use std::collections::BTreeMap;
 /// Reads at once.
 const READERS: usize = 3;
 
-/// A value of a key: its group, and its revision there.
-type Version = (u32, u64);
-
 /// A read that waits for its answer.
 struct Read {
     key: String,
@@ -26,21 +23,23 @@ struct Read {
     group: u32,
     /// The range that had the key at the start.
     owner: Option<u32>,
-    /// What had been written and what had been read at the start.
-    floors: [Option<Version>; 2],
+    /// How many hand-overs had changed the map by then.
+    switches: u64,
+    /// The newest revision of the key that had been written or read by then.
+    floor: u64,
 }
 
 /// The reading clients of a cluster, whose setup must have [`Readers::CLIENTS`].
 pub struct Readers {
     /// Reads that were answered.
     pub answered: u64,
-    /// Reads that an old map sent to `main`, which refused them.
+    /// Reads that a group has refused, since it did not have the key in force.
     pub refused: u64,
     modes: &'static [ReadMode],
     draw: Stream,
     waiting: [Option<Read>; READERS],
-    /// The newest answer for each key.
-    seen: BTreeMap<String, Version>,
+    /// The revision of the newest answer for each key.
+    seen: BTreeMap<String, u64>,
 }
 
 impl Readers {
@@ -69,14 +68,21 @@ impl Readers {
             return Ok(());
         }
         let node = up[self.draw.below(up.len() as u64) as usize];
+        let key = self.random_key(cluster);
+        self.begin(cluster, node, key);
+        Ok(())
+    }
+
+    fn random_key(&mut self, cluster: &Cluster) -> String {
+        if let keys @ [_, ..] = cluster.storm_keys() {
+            return keys[self.draw.below(keys.len() as u64) as usize].to_string();
+        }
         // The newest range twice as often: it is the one that old maps lack.
         let newest = cluster.map().ranges.len() as u64;
         let group = self.draw.below(newest + 2).min(newest) as u32;
         let range = cluster.map().group(group);
         let first = range.map_or(DNS_PREFIX, |range| &range.from);
-        let key = format!("{first}{}", self.draw.below(8));
-        self.begin(cluster, node, key);
-        Ok(())
+        format!("{first}{}", self.draw.below(8))
     }
 
     /// Begins a read through a node, unless all readers are busy.
@@ -87,12 +93,13 @@ impl Readers {
         let route = cluster.route(node, &key);
         let (group, replica) = (route.group, route.own.unwrap_or(route.leader));
         let owner = cluster.map().range_of(key.as_bytes());
-        let written = cluster.receipt(&key).map(|it| (it.group, it.revision));
+        let written = cluster.receipt(&key).map_or(0, |it| it.revision);
         let read = Read {
             mode: self.modes[self.draw.below(self.modes.len() as u64) as usize],
             group,
             owner: owner.map(|range| range.group),
-            floors: [written, self.seen.get(&key).copied()],
+            switches: cluster.totals().switches,
+            floor: written.max(self.seen.get(&key).copied().unwrap_or(0)),
             key,
         };
         self.send(cluster, at, replica, read);
@@ -140,7 +147,7 @@ impl Readers {
     }
 
     /// Plays one tick, and judges the answers that have come.
-    fn listen(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+    pub(super) fn listen(&mut self, cluster: &mut Cluster) -> Result<(), String> {
         cluster.tick();
         if let Some(violation) = cluster.violation() {
             return Err(violation.to_string());
@@ -158,44 +165,50 @@ impl Readers {
         let Some(Ending::Read { item, .. }) = last.map(|last| &last.ending) else {
             return Ok(());
         };
-        // As in the server, `main` checks its map after the read: it is then as new as what was read.
-        if read.group == 0
-            && let map = cluster.map_at(world.read_at(client(at)))
-            && let Some(name) = map.claims(&[Keys::One(read.key.as_bytes().into())])
-            && let Some(range) = map.named(name)
-        {
+        // As in the server, the checks follow the read: map and store are then as new as what was read.
+        let (index, key) = (world.read_at(client(at)), read.key.as_bytes());
+        let (store, keys) = (cluster.store_at(read.group, index), Keys::One(key.into()));
+        let is_claimed = read.group == 0 && cluster.map_at(index).range_of(key).is_some();
+        if is_claimed || store.is_some_and(|store| store.check_keys(&keys).is_err()) {
             self.refused += 1;
-            let (group, replica) = (range.group, range.replicas[0].id);
+            let (group, replica) = match cluster.map().range_of(key) {
+                Some(range) => (range.group, range.replicas[0].id),
+                None => (0, cluster.world(0).newest_leader().unwrap_or(1)),
+            };
             self.send(cluster, at, replica, Read { group, ..read });
             return Ok(());
         }
-        let version = (read.group, item.as_ref().map_or(0, |it| it.mod_revision));
-        read.judge(version)?;
+        let item = match store {
+            Some(store) if read.group == 0 => store.get(key),
+            _ => item.as_ref(),
+        };
+        let revision = item.map_or(0, |item| item.mod_revision);
+        read.judge(cluster, revision)?;
         self.answered += 1;
-        if item.is_some() {
-            let seen = self.seen.entry(read.key).or_insert(version);
-            *seen = version.max(*seen);
-        }
+        let seen = self.seen.entry(read.key).or_default();
+        *seen = revision.max(*seen);
         Ok(())
     }
 }
 
 impl Read {
-    fn judge(&self, (group, revision): Version) -> Result<(), String> {
-        let (key, mode) = (&self.key, self.mode.name());
-        if let Some(owner) = self.owner.filter(|owner| *owner != group) {
+    fn judge(&self, cluster: &Cluster, revision: u64) -> Result<(), String> {
+        let Read {
+            key, group, floor, ..
+        } = self;
+        let (mode, has_stayed) = (self.mode.name(), cluster.totals().switches == self.switches);
+        if let Some(owner) = self.owner.filter(|owner| owner != group && has_stayed) {
             return Err(format!(
                 "a {mode} read is misrouted: group {group} answers for {key}, which is in group {owner}"
             ));
         }
-        let mut floors = self.floors.into_iter().flatten();
-        match floors.find(|floor| floor.0 != group || floor.1 > revision) {
-            Some((other, known)) => Err(format!(
-                "a {mode} read is stale: {key} has revision {revision} of group {group}, but had \
-                 revision {known} of group {other} before"
-            )),
-            None => Ok(()),
+        if revision < *floor {
+            return Err(format!(
+                "a {mode} read is stale: {key} has revision {revision} in group {group}, but had revision \
+                 {floor} before"
+            ));
         }
+        Ok(())
     }
 }
 

@@ -6,7 +6,7 @@
 //! event may be missing before it or arrive after it. Only how far a node has compacted is taken
 //! from its store.
 
-use raftwerk_kv::{Change, Event, KeyValue, Keys, Store, Update, Watch};
+use raftwerk_kv::{Change, Event, KeyValue, Keys, Payload, Store, Update, Watch};
 use raftwerk_sim::World;
 use std::collections::BTreeMap;
 
@@ -14,17 +14,19 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model {
     events: Vec<Event>,
-    /// The entry that made the last one.
-    index: u64,
+    /// The keys that have left or arrived in hand-overs, each behind its revision.
+    handed: Vec<(u64, Payload)>,
 }
 
 impl Model {
-    /// Adds the new changes. Those of one entry make one revision.
+    /// Adds the new changes.
     pub fn follow(&mut self, world: &World) {
-        while let Some(next) = world.model_change(self.events.len()) {
-            let last = self.events.last().map_or(1, |last| last.change.revision());
-            let revision = last + u64::from(next.index != self.index);
-            self.index = next.index;
+        while let Some(next) = world.model_change(self.events.len() + self.handed.len()) {
+            let revision = next.revision;
+            if let Some(item) = next.after.or(next.before).filter(|_| next.is_handed) {
+                self.handed.push((revision, item.key.clone()));
+                continue;
+            }
             let change = match next.after {
                 Some(item) => Change::Put(item.clone()),
                 None => Change::Deleted {
@@ -83,9 +85,24 @@ impl Position {
             .skip(self.received)
     }
 
+    /// No event shows that a key is handed over, so its watches must not get past that revision. One
+    /// may begin with it, as with the revision of any compaction.
+    fn may_reach(&self, model: &Model, until: u64) -> Result<(), String> {
+        let first = self.request.progress() + 1;
+        let mut passed = model
+            .handed
+            .iter()
+            .filter(|(at, _)| first < *at && *at <= until);
+        match passed.find(|(_, key)| self.request.keys.contains(key)) {
+            Some((at, _)) => Err(format!("misses the hand-over at revision {at}")),
+            None => Ok(()),
+        }
+    }
+
     /// The client gets events.
     pub fn update(&mut self, model: &Model, update: &Update, store: &Store) -> Result<(), String> {
         let (revision, events) = (update.revision, &update.events);
+        self.may_reach(model, revision)?;
         let mut right: Vec<Event> = self.missing(model, revision).cloned().collect();
         if !self.request.previous || revision <= store.oldest_revision() {
             right.iter_mut().for_each(|event| event.previous = None);
@@ -106,6 +123,7 @@ impl Position {
 
     /// The node has nothing more for the client up to a revision.
     pub fn progress(&mut self, model: &Model, revision: u64) -> Result<(), String> {
+        self.may_reach(model, revision)?;
         if let Some(event) = self.missing(model, revision).next() {
             return Err(format!("reaches revision {revision} without {event:?}"));
         }

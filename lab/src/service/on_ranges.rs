@@ -61,5 +61,6 @@ pub(super) fn clients(onlooker: &mut dyn Onlooker) -> &mut Clients {
 }
 
 pub(super) fn groups(cluster: &Cluster) -> impl Iterator<Item = u32> + use<> {
-    1..=cluster.map().ranges.len() as u32
+    let groups: Vec<u32> = cluster.map().ranges.iter().map(|it| it.group).collect();
+    groups.into_iter()
 }

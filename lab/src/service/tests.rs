@@ -69,6 +69,23 @@ fn leases_locks_and_watches_go_on_while_a_range_moves() {
     assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
 }
 
+#[test]
+fn watches_go_on_or_begin_again_while_keys_are_handed_over() {
+    let mut totals = [0; 3];
+    for seed in [1, 3, 5] {
+        let (mut cluster, _) = crate::hand_over_storm(seed).unwrap();
+        totals[0] += cluster.totals().switches;
+        for group in cluster.groups().skip(1) {
+            let counts = witness::witness_of(cluster.world_mut(group))
+                .watchers
+                .counts;
+            totals[1] += counts.events;
+            totals[2] += counts.compacted;
+        }
+    }
+    assert!(totals.iter().all(|total| *total >= 10), "{totals:?}");
+}
+
 /// Every batch of the store takes longer than clients wait at first.
 #[test]
 fn a_slow_store_grants_the_last_leases() {

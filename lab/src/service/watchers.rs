@@ -6,7 +6,7 @@
 use super::model::{Model, Position};
 use super::users::Users;
 use crate::linear::UNRECORDED;
-use raftwerk_kv::{Answer, Compacted, Keys, Request, Store, Watch};
+use raftwerk_kv::{Answer, Command, Compacted, HandOverStep, Keys, Request, Store, Watch};
 use raftwerk_node::watches::WatchRefusal;
 use raftwerk_sim::{HostState, NodeEvent, Purpose, Stream, World};
 use std::collections::BTreeMap;
@@ -41,6 +41,8 @@ pub(super) struct Watchers {
     clients: Vec<Client>,
     /// The nodes that have started.
     nodes: BTreeMap<u64, Node>,
+    /// The keys of each hand-over that has begun here.
+    hand_overs: BTreeMap<u64, Vec<Keys>>,
     draw: Stream,
     next_turn: u64,
 }
@@ -81,6 +83,7 @@ impl Watchers {
             counts: WatchCounts::default(),
             clients: (0..CLIENTS).map(client).collect(),
             nodes: BTreeMap::new(),
+            hand_overs: BTreeMap::new(),
             draw,
             next_turn: 0,
         }
@@ -104,9 +107,42 @@ impl Watchers {
                 let is_own = Request::decode(command).is_ok_and(|one| one.session.is_none());
                 self.counts.by_leaders += u64::from(is_own);
             }
+            NodeEvent::Applied(command, Answer::Staged { .. } | Answer::Imported { .. }) => {
+                self.observe_step(node, command);
+            }
             NodeEvent::KnowsLeader(knows) => state.knows_leader = *knows,
             NodeEvent::Applied(..) | NodeEvent::Replied(..) => {}
         }
+    }
+
+    /// Two steps of a hand-over compact a store. That may end only the watches of its keys.
+    fn observe_step(&mut self, node: u64, entry: &[u8]) -> Option<()> {
+        let Command::HandOver { id, step } = Request::decode(entry).ok()?.command else {
+            return None;
+        };
+        match &step {
+            HandOverStep::Seal { whole: true, .. } => self.hand_overs.insert(id, vec![Keys::all()]),
+            HandOverStep::Seal { parts, .. } | HandOverStep::Receive { parts } => {
+                self.hand_overs.insert(id, parts.clone())
+            }
+            _ => None,
+        };
+        let compacts = matches!(step, HandOverStep::Seal { .. } | HandOverStep::Keep { .. });
+        let parts = self.hand_overs.get(&id).filter(|_| compacts)?;
+        self.nodes.get_mut(&node)?.compactions += 1;
+        let open = self
+            .clients
+            .iter_mut()
+            .filter_map(|it| it.connection.as_mut());
+        for own in open.filter(|it| it.node == node) {
+            if parts
+                .iter()
+                .any(|part| part.overlap(&own.watch.keys).is_some())
+            {
+                own.safe_until = 0;
+            }
+        }
+        Some(())
     }
 
     pub fn knows_leader(&self, node: u64) -> bool {

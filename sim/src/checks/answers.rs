@@ -2,7 +2,7 @@
 //! real time.
 
 use super::oracle::ExpectedAnswer;
-use super::{Check, Checks};
+use super::{Check, Checks, is_turned_away};
 use raftwerk_core::LogId;
 use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag};
 use raftwerk_wire::view::show_bytes;
@@ -61,7 +61,7 @@ impl Checks {
             return;
         };
         let tag = request.session;
-        let (check, right) = match self.oracle.execute(index, request) {
+        let (check, right) = match self.oracle.execute(index, request, answer) {
             ExpectedAnswer::First(right) => {
                 if tag.is_some_and(|tag| self.failed.contains(&(tag.session, tag.sequence))) {
                     let detail =
@@ -91,6 +91,8 @@ impl Checks {
         }
         match write.tag {
             None => self.on_opened(&write),
+            // `execute` has checked that it was not executed before. A later copy may have been.
+            Some(_) if is_turned_away(write.answer) => {}
             Some(tag) => self.on_executed(&write, tag),
         }
         self.finish(index);
@@ -110,8 +112,11 @@ impl Checks {
 
     fn on_opened(&mut self, write: &WriteAnswer) {
         let index = write.id.index.0;
-        let right = Answer::SessionOpened { session: index };
-        if *write.answer != right || !self.oracle.is_open(index) || index <= write.floor {
+        let opened = match *write.answer {
+            Answer::SessionOpened { session } => self.oracle.opened_at(session),
+            _ => None,
+        };
+        if opened != Some(index) || index <= write.floor {
             let detail = format!(
                 "a client opened a session as {}, after index {}, and got the answer {:?}",
                 write.id, write.floor, write.answer

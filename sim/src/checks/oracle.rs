@@ -11,11 +11,13 @@
 //! Written independently of `raftwerk_kv` on purpose; only the types of requests and answers are
 //! shared. The past is kept, so that a read can be compared with the state it was served from.
 
+mod hand_over;
 mod laboratory;
 
+pub(crate) use hand_over::is_turned_away;
 pub use laboratory::ModelChange;
 
-use crate::node_events::LABORATORY;
+use crate::node_events::{LABORATORY, LabOnly};
 use crate::shared::SharedList;
 use raftwerk_kv::{
     Answer, Command, Compare, Expect, KeyValue, Keys, MAX_SESSIONS, Operation, OperationAnswer,
@@ -27,6 +29,9 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug)]
 struct Change {
     index: u64,
+    revision: u64,
+    /// The key has left or arrived in a hand-over.
+    is_handed: bool,
     /// Number of the previous change of the same key.
     before: Option<usize>,
     /// The new content of the key; `None` if it was deleted.
@@ -45,6 +50,8 @@ pub(super) struct ExecutedRequest {
 
 #[derive(Clone, Debug)]
 struct Session {
+    /// Index of the entry that opened it.
+    opened: u64,
     /// Index of its latest request.
     used: u64,
     newest: Option<ExecutedRequest>,
@@ -72,6 +79,9 @@ pub(super) struct Oracle {
     compacted: Option<u64>,
     /// The revision of the settings.
     settings: u64,
+    /// Index of the last step of a hand-over; 0 if there was none.
+    last_step: u64,
+    after_steps: LabOnly<Vec<Store>>,
 }
 
 impl Default for Oracle {
@@ -84,18 +94,25 @@ impl Default for Oracle {
             leases: Vec::new(),
             compacted: None,
             settings: 0,
+            last_step: 0,
+            after_steps: LabOnly::default(),
         }
     }
 }
 
 impl Oracle {
-    /// Executes the next command of the committed log.
-    pub fn execute(&mut self, index: u64, request: Request) -> ExpectedAnswer {
+    /// Executes the next command of the committed log. The answer that a store has `given` counts only
+    /// where it depends on a hand-over.
+    pub fn execute(&mut self, index: u64, request: Request, given: &Answer) -> ExpectedAnswer {
         if LABORATORY {
             self.begin_versions(&request.command);
         }
+        let is_refused = self.last_step > 0 && is_turned_away(given);
         let Some(tag) = request.session else {
-            return ExpectedAnswer::First(self.perform(index, &request.command));
+            return ExpectedAnswer::First(match is_refused {
+                true => given.clone(),
+                false => self.perform(index, &request.command, given),
+            });
         };
         let Some(session) = self.sessions.get_mut(&tag.session) else {
             return ExpectedAnswer::Again(Answer::UnknownSession);
@@ -109,9 +126,10 @@ impl Oracle {
             _ if last >= tag.sequence => {
                 return ExpectedAnswer::Again(Answer::StaleSequence { last });
             }
+            _ if is_refused => return ExpectedAnswer::Again(given.clone()),
             _ => {}
         }
-        let answer = self.perform(index, &request.command);
+        let answer = self.perform(index, &request.command, given);
         if let Some(session) = self.sessions.get_mut(&tag.session) {
             session.newest = Some(ExecutedRequest {
                 sequence: tag.sequence,
@@ -123,7 +141,7 @@ impl Oracle {
         ExpectedAnswer::First(answer)
     }
 
-    fn perform(&mut self, index: u64, command: &Command) -> Answer {
+    fn perform(&mut self, index: u64, command: &Command, given: &Answer) -> Answer {
         let next = self.revision + 1;
         match command {
             Command::Put { key, value } => {
@@ -153,7 +171,8 @@ impl Oracle {
                     current,
                 }
             }
-            Command::OpenSession => self.open(index),
+            Command::OpenSession => self.open(index, given),
+            Command::HandOver { .. } => given.clone(),
             Command::CloseSession { session } => match self.sessions.remove(session) {
                 Some(_) => Answer::SessionClosed,
                 None => Answer::UnknownSession,
@@ -167,8 +186,7 @@ impl Oracle {
             | Command::GrantLease { .. }
             | Command::RevokeLeases { .. }
             | Command::SetSettings { .. }
-            | Command::Import { .. }
-            | Command::HandOver { .. } => {
+            | Command::Import { .. } => {
                 panic!("no client of the simulator sends {command:?}")
             }
         }
@@ -252,16 +270,30 @@ impl Oracle {
         }
     }
 
-    fn open(&mut self, index: u64) -> Answer {
+    fn open(&mut self, index: u64, given: &Answer) -> Answer {
         if self.sessions.len() >= MAX_SESSIONS {
             let age = |(id, session): (&u64, &Session)| (session.used, *id);
             if let Some((_, oldest)) = self.sessions.iter().map(age).min() {
                 self.sessions.remove(&oldest);
             }
         }
-        let (used, newest) = (index, None);
-        self.sessions.insert(index, Session { used, newest });
-        Answer::SessionOpened { session: index }
+        // After a hand-over, a store may choose any id that is free.
+        let session = match *given {
+            Answer::SessionOpened { session } if self.last_step > 0 && !self.is_open(session) => {
+                session
+            }
+            _ => index,
+        };
+        let (opened, used, newest) = (index, index, None);
+        self.sessions.insert(
+            session,
+            Session {
+                opened,
+                used,
+                newest,
+            },
+        );
+        Answer::SessionOpened { session }
     }
 
     /// Sets or removes a key at this revision, which may be new; returns the previous content.
@@ -287,13 +319,19 @@ impl Oracle {
             version: previous.as_ref().map_or(0, |p| p.version) + 1,
             lease,
         });
+        self.record(index, key, item);
+        previous
+    }
+
+    fn record(&mut self, index: u64, key: &Payload, item: Option<KeyValue>) {
         let before = self.newest.insert(key.clone(), self.changes.len());
         self.changes.push(Change {
             index,
+            revision: self.revision,
+            is_handed: index == self.last_step,
             before,
             item,
         });
-        previous
     }
 
     fn item(&self, key: &[u8]) -> Option<&KeyValue> {
@@ -329,11 +367,14 @@ impl Oracle {
             .sessions()
             .map(|one| (one.id, one.last_sequence))
             .collect();
-        if let Some(id) = open.keys().find(|id| **id > index) {
+        if let Some(id) = open
+            .keys()
+            .find(|id| self.opened_at(**id).unwrap_or(**id) > index)
+        {
             return Some(format!("session {id} of later"));
         }
         // Sessions that are still open have a record of what they had executed, and when.
-        let then = self.sessions.range(..=index);
+        let then = self.sessions.iter().filter(|(_, it)| it.opened <= index);
         let mut wrong = then.filter(|(id, session)| {
             let found = open.get(id).copied();
             match &session.newest {
@@ -349,6 +390,11 @@ impl Oracle {
                 session.newest
             )
         })
+    }
+
+    /// The index at which a session was opened, if it still is open.
+    pub fn opened_at(&self, session: u64) -> Option<u64> {
+        Some(self.sessions.get(&session)?.opened)
     }
 
     /// Whether a session is open.
@@ -420,7 +466,7 @@ mod tests {
             for (at, request) in opening.chain(others).enumerate() {
                 let index = 2 * at as u64 + 1;
                 let expected = store.apply(index, 0, &request.encode());
-                let (ExpectedAnswer::First(answer) | ExpectedAnswer::Again(answer)) = oracle.execute(index, request);
+                let (ExpectedAnswer::First(answer) | ExpectedAnswer::Again(answer)) = oracle.execute(index, request, &Answer::Malformed);
                 prop_assert_eq!(answer, expected);
                 past.push((index, store.clone()));
             }

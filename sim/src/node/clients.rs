@@ -131,6 +131,9 @@ impl Host for CheckedHost<'_> {
         let (index, digest) = (store.applied(), store.digest());
         self.checks
             .on_apply(self.node, index, digest, command, answer);
+        if matches!(answer, Answer::Staged { .. } | Answer::Imported { .. }) {
+            self.checks.on_hand_over(store);
+        }
         let applied = || NodeEvent::Applied(command.into(), answer.clone());
         self.checks.node_events.add(self.node, store, applied);
     }

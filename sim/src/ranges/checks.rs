@@ -1,13 +1,15 @@
 //! What must hold across groups, beside the checks of each world.
 //!
 //! Always: an acknowledged write is in the group to which the newest map sends its readers, no voter is
-//! destroyed, and no range is steered by a map that has long been replaced (`driver`).
-//! At rest: every replica has every acknowledged write, and placement has reached its goals.
+//! destroyed before its range is retired, and no range is steered by a map that has long been replaced
+//! (`driver`). At rest: every hand-over has ended, every replica has every acknowledged write, those of
+//! retired ranges are destroyed, and placement has reached its goals.
 
-use super::group::Stage;
+use super::group::{Seat, Stage};
 use super::tasks::CLIENT;
 use super::writers::Receipt;
 use super::{Cluster, FLOOR, Machine};
+use raftwerk_kv::Store;
 use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
 
 impl Cluster {
@@ -20,6 +22,9 @@ impl Cluster {
                     found.check, found.detail
                 ));
             }
+            if self.map().is_retired(number) {
+                continue;
+            }
             let members = group.world.members();
             for id in members.voters.iter().chain(&members.outgoing) {
                 if group.seats[id.0 as usize - 1].stage == Stage::Destroyed {
@@ -28,10 +33,7 @@ impl Cluster {
             }
         }
         for Receipt { key, group, .. } in &self.writers.receipts {
-            let owner = self
-                .map()
-                .range_of(key.as_bytes())
-                .map_or(0, |range| range.group);
+            let owner = self.map().group_of(key.as_bytes());
             if owner != *group {
                 return Err(format!(
                     "{key} was written in group {group}, and is hidden by group {owner}"
@@ -59,6 +61,7 @@ impl Cluster {
             range.moving == 0 && report.is_some_and(|report| view.next_step(report).is_none())
         };
         self.requests.is_empty()
+            && view.map.hand_over.is_none()
             && self.world(0).is_idle(CLIENT)
             && view
                 .leader
@@ -84,9 +87,15 @@ impl Cluster {
             self.heal();
         }
         let is_calm = |it: &Cluster| {
-            it.writers.waiting.iter().all(Option::is_none) && it.is_at_rest() && it.has_all_writes()
+            it.writers.waiting.iter().all(Option::is_none)
+                && it.is_at_rest()
+                && it.has_all_writes()
+                && it.has_retired_all()
         };
-        self.wait("a write is lost, or placement does not end", &is_calm)?;
+        self.wait(
+            "a write is lost, or placement or a hand-over does not end",
+            &is_calm,
+        )?;
         for range in self.map().ranges.clone() {
             let before = self.totals.written;
             self.begin_write(range.replicas[0].node, format!("{}0", range.from));
@@ -120,19 +129,36 @@ impl Cluster {
         }
     }
 
+    /// Whether every node knows of all hand-overs, and has destroyed its replicas of retired ranges.
+    fn has_retired_all(&self) -> bool {
+        let map = self.map();
+        let knows = |(node, _)| {
+            let known = &self.view_of(node).map;
+            known.hand_overs == map.hand_overs && known.hand_over.is_none()
+        };
+        let is_gone = |seat: &Seat| {
+            matches!(seat.stage, Stage::Planned | Stage::Destroyed)
+                || self.machine(seat.node).is_gone
+        };
+        let retired = self.groups.iter().filter(|it| map.is_retired(it.number));
+        self.nodes().all(knows) && retired.flat_map(|it| &it.seats).all(is_gone)
+    }
+
     fn has_all_writes(&self) -> bool {
         self.writers.receipts.iter().all(|receipt| {
             let world = self.world(receipt.group);
-            let holders = match self.map().group(receipt.group) {
-                Some(range) => range.target(),
-                None => self.nodes().map(|(id, _)| id).collect(),
-            };
-            holders.into_iter().all(|id| {
-                let item = world
-                    .store(id)
-                    .and_then(|store| store.get(receipt.key.as_bytes()));
+            let has_it = |store: &Store| {
+                let item = store.get(receipt.key.as_bytes());
                 item.is_some_and(|item| item.mod_revision >= receipt.revision)
-            })
+            };
+            let Some(range) = self.map().group(receipt.group) else {
+                let (main, mut nodes) = (&self.maps.store, self.nodes());
+                let is_current = |own: &Store| own.applied() >= main.applied();
+                return has_it(main)
+                    && nodes.all(|(id, _)| world.store(id).is_some_and(is_current));
+            };
+            let mut holders = range.target().into_iter();
+            holders.all(|id| world.store(id).is_some_and(has_it))
         })
     }
 

@@ -16,6 +16,7 @@ impl Cluster {
         self.retire_machines();
         self.for_each_running(Cluster::follow_map);
         self.for_each_running(Cluster::end_tasks);
+        self.send_late_steps();
         self.ask_leaders();
         self.for_each_running(Cluster::advance);
     }
@@ -55,7 +56,7 @@ impl Cluster {
                 machine.log.push((range.group, Replica { id, destroyed }));
             }
         }
-        for range in &map.ranges {
+        for range in map.groups() {
             let (group, own) = (&self.groups[range.group as usize], range.on(machine.id));
             match own.and_then(|own| group.report(own.id, map.generation)) {
                 Some(report) => _ = machine.node.hear(now, machine.id, report),

@@ -53,15 +53,23 @@ impl Cluster {
     /// Why it is not possible; then nothing has changed.
     pub fn act(&mut self, event: Event) -> Result<(), &'static str> {
         match event {
-            Event::Change(change) => self.requests.push(change),
+            Event::Change(mut change) => {
+                if let RangeChange::Split {
+                    name,
+                    at: at @ None,
+                    ..
+                } = &mut change
+                {
+                    let why = "This range has too few keys to be split. Write some first.";
+                    *at = Some(self.middle(name).ok_or(why)?);
+                }
+                self.requests.push(change);
+            }
             Event::Join => {
-                let id = self.machines.len() as u64 + 1;
-                if id > MAX_NODES {
+                if self.machines.len() as u64 == MAX_NODES {
                     return Err("The simulator has no more ids for nodes. Start again.");
                 }
-                self.machines
-                    .push(Machine::new(id, self.zones, &self.setup));
-                self.plan_replicas();
+                self.add_machine();
             }
             Event::Stop(node) => {
                 let now = Time(self.now);
@@ -99,6 +107,16 @@ impl Cluster {
         self.setup.network.loss_per_million = 0;
         self.groups.iter_mut().for_each(super::Group::end_losses);
         self.arrange_replicas();
+    }
+
+    /// Where a range is split if the operator names no key: at its middle key or, if that is possible, at
+    /// the first letter of it.
+    fn middle(&self, name: &str) -> Option<String> {
+        let range = self.map().named(name)?;
+        let keys = self.world(range.group).keys(usize::MAX);
+        let key = keys.get(keys.len() / 2)?;
+        let border = key.get(..1).filter(|letter| **letter > *range.from);
+        Some(border.unwrap_or(key).to_string()).filter(|at| *at > range.from)
     }
 
     fn existing(&mut self, node: u64) -> Result<&mut Machine, &'static str> {

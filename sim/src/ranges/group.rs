@@ -160,7 +160,7 @@ impl Cluster {
             group.world.most_nodes = self.ids;
             self.groups.push(group);
         }
-        for range in &map.ranges {
+        for range in map.groups() {
             for replica in &range.replicas {
                 self.groups[range.group as usize].seat(replica.id, replica.node, Stage::Planned);
             }

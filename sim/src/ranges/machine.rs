@@ -53,14 +53,14 @@ pub(super) struct Machine {
 
 impl Machine {
     /// `zones`: how many there are; 0 if none are named.
-    pub fn new(id: u64, zones: u64, _setup: &Setup) -> Machine {
+    pub fn new(id: u64, zones: u64, _setup: &Setup, adds_over_keys: bool) -> Machine {
         let zone = id.checked_rem(zones).map(|zone| zone.to_string());
         let options = Options {
             id,
             zone: zone.unwrap_or_default(),
             floor: Some(FLOOR),
             ranges: Vec::new(),
-            adds_over_keys: false,
+            adds_over_keys,
             timing: TIMING,
             #[cfg(feature = "sabotage")]
             fault: _setup.planted,

@@ -1,15 +1,18 @@
-//! The maps that `main` has committed, and the writes that it has refused.
+//! The maps that `main` has committed, and its store.
 //!
 //! Which entries apply is decided by the server's own rule, `settings::admits`. Only the encoding
 //! differs: the server's entry holds the map as JSON, which the page has no room for, so here it is a
 //! put of the map's number. The world of `main` only puts entries in order. Their effect depends on
 //! nothing but that order, so it is computed once, and a node has the map of the index that it has
-//! applied.
+//! applied. The same goes for the store of `main`: its keys, and its part in hand-overs.
 
+use super::steps::{MAIN_STEP_KEY, step_in};
+use super::writers::Writers;
+use crate::node_events::{LABORATORY, LabOnly};
 use crate::{Op, World};
-use raftwerk_kv::{Command, Keys, Request, Store};
+use raftwerk_kv::{Answer, Command, Request, Store, StoreError, keys_of};
 use raftwerk_node::settings::{Effect, admits};
-use raftwerk_wire::ranges::RangeMap;
+use raftwerk_wire::ranges::{Phase, RangeMap};
 
 /// A write to this key proposes the map whose number is its value.
 pub(super) const MAP_KEY: &str = "#map";
@@ -22,12 +25,14 @@ pub(super) struct Maps {
     generations: Vec<(u64, usize)>,
     /// The keys that `main` has accepted.
     pub store: Store,
-    /// The revisions of the world whose writes were refused.
-    pub refused: Vec<u64>,
-    /// Moves that began.
+    /// The same after each entry.
+    pub stores: LabOnly<Vec<Store>>,
+    /// The answer to each change of the world that was applied; `None` for a map.
+    answers: Vec<Option<Answer>>,
+    /// Moves that began, and hand-overs that switched or were aborted.
     pub moves: u64,
-    /// How many changes of the world were applied.
-    applied: usize,
+    pub switches: u64,
+    pub aborts: u64,
 }
 
 impl Maps {
@@ -36,9 +41,11 @@ impl Maps {
             proposed: vec![(RangeMap::default(), Some(true))],
             generations: vec![(0, 0)],
             store: Store::new(),
-            refused: Vec::new(),
+            stores: LabOnly::new(|| Some(vec![Store::new()])),
+            answers: Vec::new(),
             moves: 0,
-            applied: 0,
+            switches: 0,
+            aborts: 0,
         }
     }
 
@@ -61,14 +68,17 @@ impl Maps {
         self.proposed[number].1
     }
 
+    /// The answer to the put that has this revision in the world.
+    pub fn answer(&self, revision: u64) -> Option<&Answer> {
+        // The world has only puts, and the first has revision 2.
+        self.answers[revision as usize - 2].as_ref()
+    }
+
     /// Applies what `main` has committed since the last call.
-    pub fn follow(&mut self, main: &World) {
-        while let Some(change) = main.model_change(self.applied) {
-            self.applied += 1;
-            let (index, Some(item)) = (change.index, change.after) else {
-                continue;
-            };
-            let map = self.at(index);
+    pub fn follow(&mut self, main: &World, writers: &mut Writers) {
+        while let Some(change) = main.model_change(self.answers.len()) {
+            let (index, item) = (change.index, change.after.expect("it is a put"));
+            let (map, value) = (self.at(index), String::from_utf8_lossy(&item.value));
             let admits = |effect: Effect| {
                 admits(
                     map,
@@ -79,21 +89,44 @@ impl Maps {
                 )
             };
             if *item.key == *MAP_KEY.as_bytes() {
-                let number = String::from_utf8_lossy(&item.value).parse().unwrap_or(0);
+                let number = value.parse().unwrap_or(0);
                 let next = &self.proposed[number].0;
                 let accepted = next.follows(map) && admits(Effect::Map(next));
-                let moving = |map: &RangeMap| map.ranges.iter().filter(|it| it.moving > 0).count();
                 if accepted {
-                    self.moves += u64::from(moving(next) > moving(map));
-                    self.generations.push((index, number));
+                    self.accept(index, number, writers);
                 }
                 self.proposed[number].1 = Some(accepted);
-            } else if admits(Effect::Keys(&[Keys::One(item.key.clone())])) {
-                let put = Command::put(&item.key, &item.value);
-                self.store.apply(index, 0, &Request::from(put).encode());
-            } else {
-                self.refused.push(item.mod_revision);
+                self.answers.push(None);
+                continue;
+            }
+            let step = step_in(&value).filter(|_| *item.key == *MAIN_STEP_KEY.as_bytes());
+            let command = step.unwrap_or_else(|| Command::put(&item.key, &item.value));
+            let mut answer = Answer::Refused(StoreError::Moved);
+            if admits(Effect::Keys(&keys_of(&command))) {
+                answer = self.store.apply(index, 0, &Request::from(command).encode());
+                if LABORATORY {
+                    self.stores.or_default().push(self.store.clone());
+                }
+            }
+            self.answers.push(Some(answer));
+        }
+    }
+
+    fn accept(&mut self, index: u64, number: usize, writers: &mut Writers) {
+        let (map, next) = (self.at(index), &self.proposed[number].0);
+        let moving = |map: &RangeMap| map.ranges.iter().filter(|it| it.moving > 0).count();
+        let begins_move = moving(next) > moving(map);
+        if let (Some(before), Some(state)) = (&map.hand_over, &next.hand_over) {
+            match state.phase {
+                phase if phase == before.phase => {}
+                Phase::Switched => {
+                    writers.follow(state.source, state.target, next);
+                    self.switches += 1;
+                }
+                _ => self.aborts += 1,
             }
         }
+        self.moves += u64::from(begins_move);
+        self.generations.push((index, number));
     }
 }

@@ -1,7 +1,7 @@
-//! The tasks of a `Node`, carried out in the world of `main`.
+//! The tasks of a `Node`, carried out in the worlds of the groups.
 
-use super::{Cluster, OWN_CLIENTS};
-use crate::Intervention;
+use super::{Cluster, OWN_CLIENTS, steps};
+use crate::{Intervention, Op};
 use raftwerk_core::{Members, NodeId, Time};
 use raftwerk_node::members::target;
 use raftwerk_node::node::{Ending, JobId, Task};
@@ -9,7 +9,7 @@ use raftwerk_node::settings::hides_keys;
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ranges::RangeMap;
 
-/// The client of `main` that proposes the maps of all nodes, one at a time.
+/// The client of each group that sends the maps and the steps of all nodes, one at a time.
 pub(super) const CLIENT: u64 = OWN_CLIENTS;
 /// The time limit of a confirmation, and that of the other tasks; microseconds.
 pub(super) const CONFIRM: u64 = 500_000;
@@ -32,6 +32,10 @@ enum Wait {
     Client(RangeMap),
     /// The map of this number is accepted or refused.
     Verdict(usize),
+    /// The client of a group is free to send this step.
+    Step(u32, Op),
+    /// It has an answer to that.
+    Answer(u32, Op),
     /// The core of the node has ended its change to these members.
     Members(Members),
     /// It has ended its transfer.
@@ -87,7 +91,17 @@ impl Cluster {
                 Ok(wait)
             }
             Task::ChangeMembers(change) => self.change_members(node, &change).ok_or(Ending::Failed),
-            Task::Write(..) | Task::ReadPiece { .. } => Err(Ending::Failed),
+            Task::Write(group, step) => {
+                let op = steps::carry(group, step);
+                if self.holds_up(group, &op) {
+                    return Err(Ending::Failed);
+                }
+                let mut wait = Wait::Step(group, op);
+                self.next_step(at, &mut wait).map_or(Ok(wait), Err)
+            }
+            Task::ReadPiece { group, id, from } => Err(self
+                .read_piece(at, group, id, from)
+                .unwrap_or(Ending::Failed)),
             Task::HandOver(to) => {
                 let transfer = Intervention::Transfer { node, to: Some(to) };
                 let has_begun = self.groups[0].act(&transfer);
@@ -117,6 +131,28 @@ impl Cluster {
                 true => Ending::Done,
                 false => Ending::OldMap,
             }),
+            Wait::Step(group, op) => {
+                let view = self.machines[at].view();
+                let reported = view.report(*group).map(|report| report.replica);
+                let first = view.map.group(*group).map(|range| range.replicas[0].id);
+                let replica = reported.or(first).unwrap_or(node);
+                if self.ask(*group, CLIENT, replica, op.clone()) {
+                    *wait = Wait::Answer(*group, op.clone());
+                }
+                None
+            }
+            Wait::Answer(group, op) => {
+                let world = self.world(*group);
+                if world
+                    .open_operation(CLIENT)
+                    .is_some_and(|(open, _)| open == op)
+                {
+                    return None;
+                }
+                let is_last = world.last_operation(CLIENT)?.op == *op;
+                let answer = self.answer(*group, CLIENT).filter(|_| is_last);
+                Some(answer.cloned().map_or(Ending::Failed, Ending::Answered))
+            }
             Wait::Members(wanted) => {
                 let has_ended = raft.change().is_none();
                 has_ended.then(|| done_if(main.members() == *wanted))
@@ -126,6 +162,19 @@ impl Cluster {
                 has_ended.then(|| done_if(raft.leader() != Some(NodeId(node))))
             }
         }
+    }
+
+    fn read_piece(&mut self, at: usize, group: u32, id: u64, from: u64) -> Option<Ending> {
+        let machine = &self.machines[at];
+        let store = match machine.view().map.group(group) {
+            Some(range) => self.world(group).store(range.on(machine.id)?.id)?,
+            None => &self.maps.store,
+        };
+        // One key at a time, so that a person can watch.
+        let bytes = u64::from(self.storms_hand_overs()) * self.setup.snapshots.chunk_bytes;
+        let piece = store.piece(id, from, bytes)?;
+        self.piece = (id, from, piece.clone());
+        Some(Ending::Piece(piece))
     }
 
     fn change_members(&mut self, node: u64, change: &MemberChange) -> Option<Wait> {

@@ -1,32 +1,57 @@
 //! Clients of the whole store. Each write is routed by the map of one node, however old that is.
+//!
+//! A write is repeated in its session for as long as its outcome is open. It goes to another group only
+//! when its own has refused it.
 
 use super::Cluster;
 use super::maps::MAP_KEY;
-use crate::{Ending, Op};
+use crate::Op;
 use raftwerk_kv::Answer;
-use raftwerk_wire::ranges::DNS_PREFIX;
+use raftwerk_wire::ranges::{DNS_PREFIX, RangeMap};
 
 /// Writes at once. Each has the client of its number in every group.
 pub(super) const WRITERS: usize = 3;
 
-/// The newest acknowledged write to a key in a group.
+/// The newest acknowledged write to a key.
 #[derive(Clone)]
 pub struct Receipt {
     /// The key.
     pub key: String,
-    /// The group.
+    /// The group that must have it: the one that was asked, or the one to which that has handed the key.
     pub group: u32,
-    /// The revision of the write in that group.
+    /// The revision of the write.
     pub revision: u64,
+}
+
+/// A write that has not ended.
+#[derive(Clone)]
+pub(super) struct Write {
+    /// The group that was asked.
+    group: u32,
+    value: String,
+    /// What it will leave, but for the revision.
+    receipt: Receipt,
 }
 
 #[derive(Clone, Default)]
 pub(super) struct Writers {
     /// In how many of a million ticks a random write begins.
     pub rate: u32,
-    /// The group for which each client waits.
-    pub waiting: [Option<u32>; WRITERS],
+    pub waiting: [Option<Write>; WRITERS],
     pub receipts: Vec<Receipt>,
+}
+
+impl Writers {
+    /// A hand-over has made this map.
+    pub fn follow(&mut self, source: u32, target: u32, map: &RangeMap) {
+        let open = self.waiting.iter_mut().flatten();
+        for Receipt { key, group, .. } in open.map(|it| &mut it.receipt).chain(&mut self.receipts) {
+            let owner = map.group_of(key.as_bytes());
+            if (*group, owner) == (source, target) {
+                *group = target;
+            }
+        }
+    }
 }
 
 impl Cluster {
@@ -43,61 +68,88 @@ impl Cluster {
         }
         if self.luck.chance(self.writers.rate) {
             let node = self.luck.within(1, self.machines.len() as u64);
-            let group = self.luck.below(self.groups.len() as u64) as u32;
-            let number = self.luck.below(8);
-            // Other keys of `main` would stand in the way of later ranges.
-            let first = self
-                .map()
-                .group(group)
-                .map_or(DNS_PREFIX, |range| &range.from);
+            let key = self.random_key();
             if self.machine(node).is_up() {
-                self.begin_write(node, format!("{first}{number}"));
+                self.begin_write(node, key);
             }
         }
     }
 
+    fn random_key(&mut self) -> String {
+        if self.storms_hand_overs() {
+            return self.keys[self.luck.below(self.keys.len() as u64) as usize].to_string();
+        }
+        let group = self.luck.below(self.groups.len() as u64) as u32;
+        let number = self.luck.below(8);
+        // Other keys of `main` would stand in the way of later ranges.
+        let first = self
+            .map()
+            .group(group)
+            .map_or(DNS_PREFIX, |range| &range.from);
+        format!("{first}{number}")
+    }
+
     pub(super) fn begin_write(&mut self, node: u64, key: String) -> Option<()> {
+        self.send_write(node, key, None)
+    }
+
+    /// Without a `value`, it is a new write.
+    fn send_write(&mut self, node: u64, key: String, value: Option<String>) -> Option<()> {
         let at = self
             .writers
             .waiting
             .iter()
             .position(Option::is_none)
             .filter(|_| key != MAP_KEY)?;
+        // A storm of hand-overs knows each write by its value.
+        let number = self.now / 1_000 + u64::from(self.storms_hand_overs()) * at as u64;
+        let value = value.unwrap_or_else(|| number.to_string());
         let route = self.route(node, &key);
-        let (group, node) = (route.group, route.leader);
-        let (client, value) = (at as u64 + 1, (self.now / 1_000).to_string());
-        let op = Op::Put { key, value };
-        let asked = self.ask(group, client, node, op);
-        asked.then(|| self.writers.waiting[at] = Some(group))
+        let (group, revision) = (route.group, 0);
+        let op = Op::Put {
+            key: key.clone(),
+            value: value.clone(),
+        };
+        let receipt = Receipt {
+            key,
+            group,
+            revision,
+        };
+        let asked = self.ask(group, at as u64 + 1, route.leader, op);
+        asked.then(|| {
+            self.writers.waiting[at] = Some(Write {
+                group,
+                value,
+                receipt,
+            })
+        })
     }
 
     fn end_write(&mut self, at: usize) -> Option<()> {
-        let (client, group) = (at as u64 + 1, self.writers.waiting[at]?);
+        let (client, group) = (at as u64 + 1, self.writers.waiting[at].as_ref()?.group);
         let world = &self.groups[group as usize].world;
-        self.writers.waiting[at].take_if(|_| world.is_idle(client))?;
-        let last = world.last_operation(client)?;
-        let Ending::Written(Answer::Put { revision, .. }) = last.ending else {
-            return None;
-        };
-        let key = last.op.key().to_string();
-        if group == 0 && self.maps.refused.contains(&revision) {
-            self.totals.misrouted += 1;
+        // A range that has given all its keys away stays sealed until it is retired.
+        let has_keys = || self.map().ranges.iter().any(|range| range.group == group);
+        let is_shut_out = world.is_held(client) && !has_keys();
+        let has_ended = world.is_idle(client) || is_shut_out;
+        let Write {
+            value, mut receipt, ..
+        } = self.writers.waiting[at].take_if(|_| has_ended)?;
+        if !is_shut_out && let Answer::Put { revision, .. } = *self.answer(group, client)? {
+            self.totals.written += 1;
+            receipt.revision = revision;
+            let mut receipts = self.writers.receipts.iter_mut();
+            match receipts.find(|old| old.group == receipt.group && old.key == receipt.key) {
+                Some(old) => old.revision = old.revision.max(revision),
+                None => self.writers.receipts.push(receipt),
+            }
+            return Some(());
+        }
+        self.totals.misrouted += 1;
+        if group == 0 {
             // The node that has refused it knows the range.
-            return self.begin_write(last.node, key);
+            return self.begin_write(world.last_operation(client)?.node, receipt.key);
         }
-        self.totals.written += 1;
-        let receipts = &mut self.writers.receipts;
-        match receipts
-            .iter_mut()
-            .find(|old| old.group == group && old.key == key)
-        {
-            Some(old) => old.revision = old.revision.max(revision),
-            None => receipts.push(Receipt {
-                key,
-                group,
-                revision,
-            }),
-        }
-        Some(())
+        self.send_write(self.world(0).newest_leader()?, receipt.key, Some(value))
     }
 }

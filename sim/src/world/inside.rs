@@ -135,6 +135,11 @@ impl World {
         self.client(client).map_or(0, |client| client.read_at)
     }
 
+    /// Whether a client repeats a write whose key is sealed by a hand-over.
+    pub(crate) fn is_held(&self, client: u64) -> bool {
+        self.client(client).is_some_and(|client| client.is_held)
+    }
+
     /// The operation that a client waits for, and when it began.
     #[must_use]
     pub fn open_operation(&self, client: u64) -> Option<(&Op, u64)> {

@@ -9,7 +9,8 @@
 //! link that opens it in the playground. Then it exits with status 1. It does the same if a
 //! linearizability check was cut off, because a run that was not judged has not passed. `--run`
 //! replays a run. With `--json` the last line is one object. Every seed also plays a cluster with
-//! ranges (`--ranges N`: only one seed in N); such a run is not shrunk.
+//! ranges (`--ranges N`: only one seed in N), and with `--hand-overs N` one seed in N plays another,
+//! whose ranges are split and merged. These runs are not shrunk.
 
 mod options;
 mod ranges;
@@ -142,9 +143,11 @@ fn main() -> ExitCode {
     let seconds = begun.elapsed().as_secs_f64();
     let lines = total.report(&options);
     lines.iter().for_each(|line| println!("{line}"));
-    let ranges = RangeTotal::play(&options);
-    ranges.print();
-    total.failures.extend(ranges.failures);
+    for kind in &ranges::KINDS {
+        let ranges = RangeTotal::play(&options, kind);
+        ranges.print(kind);
+        total.failures.extend(ranges.failures);
+    }
     println!("{}", total.sum(&options, seconds));
     ExitCode::from(u8::from(!lines.is_empty() || !total.failures.is_empty()))
 }

@@ -30,6 +30,9 @@ pub struct Options {
     /// One seed in N also plays a cluster with ranges; 0: none does
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub ranges: u64,
+    /// One seed in N also plays a cluster whose ranges are split and merged; 0: none does
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    pub hand_overs: u64,
     /// How many seeds to run at once
     #[arg(long, value_name = "N", default_value_t = cores(), value_parser = value_parser!(u64).range(1..))]
     pub threads: u64,

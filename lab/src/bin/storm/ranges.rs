@@ -1,12 +1,38 @@
-//! The cluster with ranges that each seed also plays.
+//! The clusters with ranges that a seed also plays.
 
 use crate::options::Options;
 use crate::smaller::command;
 use crate::summary::{Failure, REPORTED};
 use crate::{caught, each_seed};
-use raftwerk_lab::{Readers, range_storm};
+use raftwerk_lab::{Readers, hand_over_storm, range_storm};
 use raftwerk_sim::ranges::{Cluster, Totals};
 use std::time::Instant;
+
+type Played = Result<(Cluster, Readers), String>;
+
+/// A storm of a whole cluster.
+pub struct Kind {
+    name: &'static str,
+    /// What selects it, beside the seed.
+    flags: &'static str,
+    one_in: fn(&Options) -> u64,
+    play: fn(u64) -> Played,
+}
+
+pub const KINDS: [Kind; 2] = [
+    Kind {
+        name: "ranges",
+        flags: "",
+        one_in: |options| options.ranges,
+        play: range_storm,
+    },
+    Kind {
+        name: "hand-overs",
+        flags: " --ranges 0 --hand-overs 1",
+        one_in: |options| options.hand_overs,
+        play: hand_over_storm,
+    },
+];
 
 /// The results of all seeds.
 #[derive(Default)]
@@ -23,14 +49,15 @@ pub struct RangeTotal {
 
 impl RangeTotal {
     /// Plays them. A course has none.
-    pub fn play(options: &Options) -> RangeTotal {
-        if options.ranges == 0 || options.course.is_some() {
+    pub fn play(options: &Options, kind: &Kind) -> RangeTotal {
+        let one_in = (kind.one_in)(options);
+        if one_in == 0 || options.course.is_some() {
             return RangeTotal::default();
         }
         let begun = Instant::now();
         let play = |seed: u64| {
-            seed.is_multiple_of(options.ranges)
-                .then(|| caught(|| range_storm(seed)).flatten())
+            seed.is_multiple_of(one_in)
+                .then(|| caught(|| (kind.play)(seed)).flatten())
         };
         let mut sum = each_seed(options, play, |sum: &mut RangeTotal, seed, result| {
             result.into_iter().for_each(|result| sum.add(seed, result));
@@ -41,7 +68,7 @@ impl RangeTotal {
         sum
     }
 
-    fn add(&mut self, seed: u64, result: Result<(Cluster, Readers), String>) {
+    fn add(&mut self, seed: u64, result: Played) {
         self.clusters += 1;
         match result {
             Ok((cluster, readers)) => {
@@ -50,6 +77,8 @@ impl RangeTotal {
                 all.misrouted += one.misrouted;
                 all.moves += one.moves;
                 all.scalings += one.scalings;
+                all.switches += one.switches;
+                all.aborts += one.aborts;
                 self.reads += readers.answered;
                 self.refused_reads += readers.refused;
                 let ids = cluster.map().ranges.iter().map(|range| range.last_replica);
@@ -62,21 +91,24 @@ impl RangeTotal {
     }
 
     /// Prints the violations and the numbers.
-    pub fn print(&self) {
+    pub fn print(&self, Kind { name, flags, .. }: &Kind) {
         for Failure { seed, detail, .. } in self.failures.iter().take(REPORTED) {
-            println!("seed {seed}, with ranges: {detail}");
-            println!("  reproduce: {}", command(&format!("--seed {seed}")));
+            println!("seed {seed}, with {name}: {detail}");
+            println!("  reproduce: {}", command(&format!("--seed {seed}{flags}")));
         }
         let Totals {
             written,
             misrouted,
             moves,
             scalings,
+            switches,
+            aborts,
         } = self.totals;
         if self.clusters > 0 {
             println!(
-                "{} clusters with ranges in {:.1} s: {moves} moves, replica ids up to {}, {scalings} changes \
-                 of members, {written} writes, {} reads; refused for an old map: {misrouted} writes, {} reads",
+                "{} clusters with {name} in {:.1} s: {moves} moves, replica ids up to {}, {scalings} changes \
+                 of members, {switches} hand-overs and {aborts} aborted ones, {written} writes, {} reads; refused \
+                 for an old map: {misrouted} writes, {} reads",
                 self.clusters, self.seconds, self.last_replica, self.reads, self.refused_reads
             );
         }

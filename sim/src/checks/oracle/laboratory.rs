@@ -10,6 +10,10 @@ use raftwerk_kv::{Answer, Command, KeyValue, Operation, StoreError};
 pub struct ModelChange<'a> {
     /// The entry that made it.
     pub index: u64,
+    /// The revision of the store afterwards.
+    pub revision: u64,
+    /// The key has left or arrived in a hand-over, which is no event for watches.
+    pub is_handed: bool,
     /// The key before it; `None` if it did not exist.
     pub before: Option<&'a KeyValue>,
     /// The key after it; `None` if it was deleted.
@@ -23,6 +27,8 @@ impl Checks {
         let change = changes.get(number)?;
         Some(ModelChange {
             index: change.index,
+            revision: change.revision,
+            is_handed: change.is_handed,
             before: change.before.and_then(|at| changes.get(at)?.item.as_ref()),
             after: change.item.as_ref(),
         })
@@ -36,7 +42,8 @@ impl Oracle {
         | Command::Compact { .. }
         | Command::GrantLease { .. }
         | Command::RevokeLeases { .. }
-        | Command::SetSettings { .. } = command
+        | Command::SetSettings { .. }
+        | Command::HandOver { .. } = command
         {
             let oldest = if self.revision == 1 { 0 } else { self.revision };
             self.compacted.get_or_insert(oldest);

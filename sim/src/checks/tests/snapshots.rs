@@ -80,9 +80,9 @@ fn a_session_that_is_left_out_or_behind_is_seen() {
     let mut stores = vec![Store::new()];
     for (at, request) in requests.iter().enumerate() {
         let mut next = stores[at].clone();
-        next.apply(at as u64 + 1, 0, &request.encode());
+        let answer = next.apply(at as u64 + 1, 0, &request.encode());
         stores.push(next);
-        oracle.execute(at as u64 + 1, request.clone());
+        oracle.execute(at as u64 + 1, request.clone(), &answer);
     }
     for (index, store) in stores.iter().enumerate() {
         assert_eq!(oracle.differs_from(store, index as u64), None);

@@ -1,0 +1,181 @@
+//! Clients whose leases have keys all over a range, and so on both sides of a later border.
+//!
+//! A tenant knows one group of its lease. A renewal there is acknowledged once it is also made in every
+//! group that may have a copy, as in the server. The ledger holds the groups to that promise.
+
+use super::ledger::Ledger;
+use crate::service::witness::witness_of;
+use raftwerk_core::ReadPath;
+use raftwerk_kv::{Answer, Command, Operation, Put, Store, Transaction};
+use raftwerk_node::{Reply, Request, Subject, WriteOutcome};
+use raftwerk_sim::ranges::Cluster;
+use raftwerk_sim::{Purpose, Stream};
+
+const TENANTS: usize = 2;
+const SECONDS: u64 = 1;
+/// A call begins at the time of its world's last event, which may be this long before the cluster's time.
+const EARLIER: u64 = 100_000;
+/// How long a tenant waits for a reply.
+const PATIENCE: u64 = 300_000;
+
+#[derive(Clone)]
+enum Ask {
+    Grant,
+    Attach(String),
+    Renew,
+    /// In this group.
+    RenewCopy(u32),
+}
+
+#[derive(Default)]
+struct Tenant {
+    /// 0 if it has none.
+    lease: i64,
+    home: u32,
+    keys: Vec<String>,
+    /// What it asks for, last first; and when it began with that.
+    plan: Vec<Ask>,
+    sent: u64,
+    /// The number of the call that it waits for.
+    call: Option<u64>,
+    /// When it gives that up, or else goes on.
+    wake: u64,
+}
+
+/// All of them. They do nothing unless the replicas run as servers.
+pub(super) struct Tenants {
+    tenants: [Tenant; TENANTS],
+    /// Numbers calls and leases.
+    number: u64,
+    draw: Stream,
+}
+
+impl Tenants {
+    pub fn new(seed: u64) -> Tenants {
+        Tenants {
+            tenants: Default::default(),
+            number: 0,
+            draw: Stream::new(seed, Purpose::Ranges, 5),
+        }
+    }
+
+    /// Takes the replies that have come, and asks for what is due.
+    pub fn tick(&mut self, cluster: &mut Cluster, ledger: &mut Ledger) {
+        if !cluster.world(0).setup().as_server {
+            return;
+        }
+        for group in cluster.groups().skip(1) {
+            let replies = std::mem::take(&mut witness_of(cluster.world_mut(group)).replies);
+            for (call, reply, store) in replies {
+                let mut tenants = self.tenants.iter_mut();
+                if let Some(tenant) = tenants.find(|it| it.call == Some(call)) {
+                    tenant.hear(cluster, ledger, &reply, &store);
+                }
+            }
+        }
+        for tenant in &mut self.tenants {
+            if cluster.now() < tenant.wake {
+                continue;
+            }
+            self.number += 1;
+            if tenant.call.take().is_some() || tenant.plan.is_empty() {
+                tenant.choose(cluster, self.number, &mut self.draw);
+            }
+            tenant.ask(cluster, self.number);
+        }
+    }
+}
+
+impl Tenant {
+    fn choose(&mut self, cluster: &Cluster, number: u64, draw: &mut Stream) {
+        self.sent = cluster.now().saturating_sub(EARLIER);
+        if !self.is_at_home(cluster) {
+            self.home = self
+                .keys
+                .first()
+                .map_or(0, |key| cluster.map().group_of(key.as_bytes()));
+        }
+        self.plan = vec![Ask::Renew];
+        // No leader ends the leases in the simulator's store of `main`.
+        if self.lease != 0 && self.home != 0 && draw.below(32) > 0 {
+            return;
+        }
+        let all = cluster.storm_keys();
+        let key = |_| format!("{}/{number}", all[draw.below(all.len() as u64) as usize]);
+        (self.lease, self.keys) = (number.cast_signed(), (0..5).map(key).collect());
+        self.home = cluster.map().group_of(self.keys[0].as_bytes());
+        self.plan = self.keys.iter().cloned().map(Ask::Attach).collect();
+        self.plan.push(Ask::Grant);
+    }
+
+    fn is_at_home(&self, cluster: &Cluster) -> bool {
+        cluster.map().ranges.iter().any(|it| it.group == self.home)
+    }
+
+    fn ask(&mut self, cluster: &mut Cluster, number: u64) {
+        let is_elsewhere = |ask: &mut Ask| matches!(ask, Ask::Attach(key) if cluster.map().group_of(key.as_bytes()) != self.home);
+        while self.plan.pop_if(is_elsewhere).is_some() {}
+        let (lease, seconds) = (self.lease, SECONDS);
+        let renewal = Request::Read {
+            path: Some(ReadPath::Leader),
+            subject: Subject::Renewal(lease),
+        };
+        let (group, request) = match self.plan.last() {
+            Some(Ask::Grant) => (self.home, write(Command::GrantLease { lease, seconds })),
+            Some(Ask::Attach(key)) => (self.home, write(attach(key, number, lease))),
+            Some(Ask::Renew) => (self.home, renewal),
+            Some(Ask::RenewCopy(group)) => (*group, renewal),
+            None => return,
+        };
+        let now = cluster.now();
+        let world = cluster.world_mut(group);
+        let leader = world.newest_leader().filter(|_| group != 0);
+        if leader.is_some_and(|leader| world.call(leader, number, request)) {
+            (self.call, self.wake) = (Some(number), now + PATIENCE);
+        } else {
+            self.plan.clear();
+        }
+    }
+
+    fn hear(&mut self, cluster: &Cluster, ledger: &mut Ledger, reply: &Reply, store: &Store) {
+        (self.call, self.wake) = (None, 0);
+        match (self.plan.pop(), reply) {
+            (Some(Ask::Grant), Reply::Write(WriteOutcome::Applied(write))) => {
+                assert!(matches!(write.answer, Answer::LeaseGranted { .. }));
+            }
+            (Some(Ask::Attach(_)), _) => return,
+            (Some(Ask::Renew), Reply::Read(Ok(_))) if store.lease(self.lease).is_none() => {
+                return self.lease = 0;
+            }
+            (Some(Ask::Renew), Reply::Read(Ok(_))) if self.is_at_home(cluster) => {
+                let others = cluster.map().sharing(self.home, self.lease).into_iter();
+                self.plan = others.filter(|it| *it != 0).map(Ask::RenewCopy).collect();
+            }
+            (Some(Ask::RenewCopy(_)), Reply::Read(Ok(_))) => {}
+            _ => return self.plan.clear(),
+        }
+        if !matches!(self.plan.last(), Some(Ask::RenewCopy(_))) {
+            let until = self.sent + SECONDS * 1_000_000;
+            ledger.promised.insert(self.lease, until);
+        }
+        if self.plan.is_empty() {
+            self.wake = cluster.now() + PATIENCE / 2;
+        }
+    }
+}
+
+fn attach(key: &str, number: u64, lease: i64) -> Command {
+    let put = Put {
+        lease: Some(lease),
+        ..Put::new(key, number.to_string())
+    };
+    Command::Transaction(Transaction {
+        compares: Vec::new(),
+        success: vec![Operation::Put(put)],
+        failure: Vec::new(),
+    })
+}
+
+fn write(command: Command) -> Request {
+    Request::Write(raftwerk_kv::Request::from(command).encode().into())
+}

@@ -1,0 +1,52 @@
+//! Hand-overs of keys, in which the plain state machine follows the store.
+//!
+//! Whether the right keys have left or arrived cannot be judged within one group. So they are only noted
+//! here, as changes of their own kind, and the laboratory compares those of all groups.
+
+use super::Oracle;
+use crate::checks::Checks;
+use crate::node_events::LABORATORY;
+use raftwerk_kv::{Answer, Payload, Store, StoreError};
+
+/// Whether a request was refused because a hand-over has its keys. Its session forgets such an answer.
+pub(crate) fn is_turned_away(answer: &Answer) -> bool {
+    matches!(
+        answer,
+        Answer::Refused(StoreError::Sealed | StoreError::Moved)
+    )
+}
+
+impl Checks {
+    /// A node has taken a step of a hand-over, and has this store now.
+    pub fn on_hand_over(&mut self, store: &Store) {
+        if store.applied() > self.oracle.last_step {
+            self.oracle.follow(store);
+        }
+    }
+
+    /// The store after the last step of a hand-over up to an index.
+    pub fn store_after_step(&self, index: u64) -> Option<&Store> {
+        let stores = self.oracle.after_steps.peek()?;
+        stores.iter().rfind(|store| store.applied() <= index)
+    }
+}
+
+impl Oracle {
+    fn follow(&mut self, store: &Store) {
+        (self.last_step, self.revision) = (store.applied(), store.revision());
+        let mut keys: Vec<Payload> = self.newest.keys().cloned().collect();
+        for item in store.range(b"", None, usize::MAX).items {
+            keys.push(item.key);
+        }
+        for key in &keys {
+            if store.get(key) != self.item(key) {
+                self.record(self.last_step, key, store.get(key).cloned());
+            }
+        }
+        if LABORATORY {
+            self.leases = store.leases().map(|lease| lease.id).collect();
+            self.compacted = Some(store.oldest_revision());
+            self.after_steps.or_default().push(store.clone());
+        }
+    }
+}
