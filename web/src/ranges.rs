@@ -7,10 +7,12 @@
 //! |---|---|
 //! | `ring`, `trips` | the picture, and the writes that travel in it |
 //! | `table`, `lists` | the same in words, and the controls |
+//! | `hand_over` | splitting and merging: the controls, and the progress |
 //! | `moment`, `run`, `track`, `link` | the simulated cluster at one tick, over time, at a glance, in an address |
 //! | `remote`, `source` | the ranges of a live cluster, and what holds both |
 //! | `script`, `words` | the lessons, and sentences in the reader's language |
 
+mod hand_over;
 mod link;
 mod lists;
 mod moment;
@@ -55,6 +57,7 @@ const SIGNS: &[(&str, &str)] = &[
         "Dashed",
         "a replica that has no vote yet, or that is leaving",
     ),
+    ("Striped arc", "its keys are being handed to another range"),
     (
         "Violet pill",
         "a write on its way to its letter and to the leader, drawn slower than it is",

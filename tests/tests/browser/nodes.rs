@@ -124,6 +124,47 @@ async fn a_range_is_added_on_the_page_and_its_raft_is_one_click_away() -> Result
 }
 
 #[tokio::test]
+async fn a_live_range_is_split_merged_and_removed_on_the_page() -> Result<()> {
+    let (_nodes, ports) = cluster()?;
+    let browser = Browser::open(Viewport::PHONE).await?;
+    browser
+        .goto(&format!("http://127.0.0.1:{}/?mode=live&ranges", ports[0]))
+        .await?;
+    browser.find("[data-row='main'] .is-leader").await?;
+    let write = "Promise.all(['uma', 'una', 'ute'].map(key => fetch('v1/kv/' + key, {method: 'PUT', body: 'x'})))\
+        .then(() => window.written = true); document.getElementById('ranges-arm').click()";
+    browser.script(write).await?;
+    browser.wait_for("return !!window.written").await?;
+    browser.find("#range-add").await?;
+    let add = "const all = document.querySelectorAll('#ranges input'); \
+        ['users', 'u', 'v'].forEach((text, at) => all[at].value = text); \
+        document.getElementById('range-add').click()";
+    browser.script(add).await?;
+    for (ended, row, change) in [
+        ("from main to users", "users", "Split"),
+        ("from users to users-3", "users-3", "Merge"),
+        ("from users-3 to users", "users", "Remove"),
+    ] {
+        browser
+            .wait_for_text("#decisions", &format!("{ended} has ended"))
+            .await?;
+        let button = format!("document.querySelector('[data-row={row}] [data-do={change}]')");
+        browser
+            .script(&format!(
+                "{button}.scrollIntoView({{block: 'center'}}); {button}.click()"
+            ))
+            .await?;
+        browser
+            .screenshot(&artifact(&format!("live-{change}.png")))
+            .await?;
+    }
+    browser
+        .wait_for_text("#decisions", "from users to main has ended")
+        .await?;
+    browser.wait_for_text("[data-row='main']", "3 keys").await
+}
+
+#[tokio::test]
 async fn a_live_range_shows_its_writes_and_its_raft_names_its_nodes() -> Result<()> {
     let (_nodes, ports) = cluster()?;
     let browser = Browser::open(Viewport::DESK).await?;

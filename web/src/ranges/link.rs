@@ -1,6 +1,7 @@
 //! A run of the simulated cluster as one word in an address: how it began, what was done, and the
 //! moment shown. The word has the checksum of every other run.
 
+use super::hand_over::{merge, split, split_main};
 use super::moment::write;
 use super::run::{LONGEST, MOST_DEEDS};
 use super::script::{Lesson, lesson_named};
@@ -100,6 +101,16 @@ fn fields(event: &Event) -> String {
         Event::Change(RangeChange::Add { name, from, to }) => {
             return format!("a\t{name}\t{from}\t{to}");
         }
+        Event::Change(RangeChange::Split { name, at, to, new }) => {
+            let at = at.as_deref().unwrap_or_default();
+            return match to {
+                Some(to) => format!("k\t{new}\t{at}\t{to}"),
+                None => format!("p\t{name}\t{at}\t{new}"),
+            };
+        }
+        Event::Change(RangeChange::Merge { name, into }) => return format!("m\t{name}\t{into}"),
+        Event::Change(RangeChange::Remove { name }) => return format!("r\t{name}"),
+        Event::Change(RangeChange::Abort {}) => ('b', Vec::new()),
         Event::Write { key, .. } => return format!("w\t{key}"),
         Event::Change(RangeChange::Drain { node }) => ('d', vec![*node]),
         Event::Change(RangeChange::Undrain { node }) => ('u', vec![*node]),
@@ -109,7 +120,7 @@ fn fields(event: &Event) -> String {
         Event::Freeze(node) => ('z', vec![*node]),
         Event::Start(node) => ('s', vec![*node]),
         Event::CutOff(nodes) => ('i', nodes.clone()),
-        Event::Change(_) | Event::Load(_) => {
+        Event::Change(RangeChange::Move { .. }) | Event::Load(_) => {
             unreachable!("the page has no control for it")
         }
     };
@@ -122,6 +133,11 @@ fn event(text: &str) -> Option<Event> {
     let node = || number(fields.get(1)?);
     Some(match fields[..] {
         ["a", name, from, to] => Event::add(name, from, to),
+        ["k", new, from, to] => split_main(new, from, to),
+        ["p", name, at, new] => split(name, Some(at).filter(|at| !at.is_empty()), new),
+        ["m", name, into] => merge(name, into),
+        ["r", name] => Event::Change(RangeChange::Remove { name: name.into() }),
+        ["b"] => Event::Change(RangeChange::Abort {}),
         ["w", key] => write(key),
         ["d", _] => Event::Change(RangeChange::Drain { node: node()? }),
         ["u", _] => Event::Change(RangeChange::Undrain { node: node()? }),

@@ -19,6 +19,8 @@ const FIELDS: [(&str, &str); 3] = [
 ];
 /// The same for a write.
 const KEY: (&str, &str) = ("range-key", "Key");
+const WHAT_CLIENTS_NOTICE: &str = "When keys change their range, requests for them wait and their watches \
+    begin again. No transaction crosses a border, and etcd's clients need a port for each range.";
 
 impl Board {
     pub(super) fn actions(&self) -> Html {
@@ -51,6 +53,7 @@ impl Board {
                 { self.form(&[KEY], ("range-write", "Write"), || write(&typed(KEY.0))) }
             }
             if self.is_open { { self.form(&FIELDS, ("range-add", "Add range"), add) } }
+            if self.is_open && self.scene.is_live { <p class="soft">{ WHAT_CLIENTS_NOTICE }</p> }
         </> }
     }
 

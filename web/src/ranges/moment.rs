@@ -3,6 +3,7 @@
 
 use super::script::Lesson;
 use raftwerk_sim::ranges::{Cluster, Event};
+use raftwerk_wire::ranges::{Phase, RangeChange, RangeMap};
 use raftwerk_wire::view::NodeCondition;
 
 /// What the clients write, in turn: a word for most letters, far from the one before.
@@ -31,6 +32,25 @@ pub struct Write {
     pub done: Option<u64>,
     /// The revision of the last write to this key before it.
     pub before: Option<u64>,
+    /// It is a key that is handed over: the groups of its source and of its target.
+    pub handed: Option<(u32, u32)>,
+}
+
+/// Lets a key of the hand-over in a map set out, unless it is on its way.
+pub fn hand_over(writes: &mut Vec<Write>, map: &RangeMap, key: &str) {
+    if let Some(state) = map
+        .hand_over
+        .as_ref()
+        .filter(|it| it.phase == Phase::Copying)
+        && !writes.iter().any(|it| it.key == key && it.handed.is_some())
+    {
+        writes.push(Write {
+            key: key.to_string(),
+            done: Some(AT_LEADER),
+            handed: Some((state.source, state.target)),
+            ..Write::default()
+        });
+    }
 }
 
 /// How far a lesson is.
@@ -87,8 +107,7 @@ impl Moment {
             Event::Write { key, .. } => self.writes.push(Write {
                 before: self.cluster.receipt(&key).map(|receipt| receipt.revision),
                 key,
-                age: 0,
-                done: None,
+                ..Write::default()
             }),
             _ => {}
         }
@@ -99,7 +118,7 @@ impl Moment {
     pub fn step(&mut self, deed: Option<&Event>, lesson: Option<&Lesson>) {
         let progress = &mut self.progress;
         if let Some((deed, lesson)) = deed.zip(lesson).filter(|_| progress.aside.is_none()) {
-            let asked = lesson.deed(progress.scene);
+            let asked = lesson.deed(progress.scene, &self.cluster);
             if progress.done.is_none() && asked.as_ref() == Some(deed) {
                 progress.done = Some(self.tick);
             } else {
@@ -116,7 +135,14 @@ impl Moment {
         self.cluster.tick();
         self.tick += 1;
         self.follow_writes();
-        let is_over = |since| self.tick >= since + AT_LEADER + COPIED && self.cluster.is_at_rest();
+        let is_over = |since| match lesson.and_then(|it| it.deed(scene, &self.cluster)) {
+            // The next scene strikes in the middle of it.
+            Some(Event::Change(RangeChange::Split { .. })) => self
+                .writes
+                .iter()
+                .any(|it| it.handed.is_some() && it.age > 1),
+            _ => self.tick >= since + AT_LEADER + COPIED && self.cluster.is_at_rest(),
+        };
         if self.progress.aside.is_none() && self.progress.done.is_some_and(is_over) {
             self.progress = Progress {
                 scene: scene + 1,
@@ -148,12 +174,18 @@ impl Moment {
             }
             write.age < write.done.map_or(GIVEN_UP, |done| done + COPIED)
         });
+        if let Some(item) = cluster.piece().and_then(|(_, piece)| piece.items.first()) {
+            hand_over(
+                &mut self.writes,
+                cluster.map(),
+                &String::from_utf8_lossy(&item.key),
+            );
+        }
     }
 
     /// Equal moments have equal hashes.
     pub fn hash(&self) -> u64 {
-        let groups = 0..=self.cluster.map().ranges.len() as u32;
-        groups.fold(self.tick, |hash, group| {
+        self.cluster.groups().fold(self.tick, |hash, group| {
             hash.rotate_left(7) ^ self.cluster.world(group).hash()
         })
     }

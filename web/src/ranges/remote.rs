@@ -2,7 +2,7 @@
 //! ten minutes are kept, so that the timeline of Live also moves this screen.
 
 use super::Scene;
-use super::moment::{AT_LEADER, COPIED, Write};
+use super::moment::{AT_LEADER, COPIED, Write, hand_over};
 use crate::action::Action;
 use crate::console::figures;
 use crate::driver::real_now;
@@ -149,6 +149,9 @@ impl Answers {
                     ..Write::default()
                 });
             }
+        }
+        if let Some(state) = &view.map.hand_over {
+            hand_over(&mut self.writes, &view.map, &state.from);
         }
         if last.is_some_and(|(at, _)| at / SECOND == now / SECOND) {
             self.kept.pop_back();

@@ -130,7 +130,7 @@ fn letters(arcs: &[Arc]) -> Vec<Html> {
 
 impl Board {
     pub(super) fn ring(&self) -> Html {
-        let ranges = &self.scene.view.map.ranges;
+        let ranges = &self.scene.ranges_on_ring();
         let arcs = arcs(ranges);
         let mut parts: Vec<Html> = arcs.iter().map(|arc| self.owner(arc)).collect();
         parts.extend(letters(&arcs));
@@ -160,8 +160,12 @@ impl Board {
             room
         };
         let lit = self.is_written(arc.owner).then_some("written");
+        let pair = arc.owner.zip(self.scene.copying());
+        let handed = pair
+            .filter(|(range, state)| range.from == state.from)
+            .map(|_| "handed");
         html! {
-            <g class={classes!("owner", arc.owner.is_none().then_some("rest"), lit)}
+            <g class={classes!("owner", arc.owner.is_none().then_some("rest"), lit, handed)}
                 onclick={self.click(Action::Group(name.to_string()))}>
                 { arc.path(RING, "") }
                 <text transform={along(RING, (arc.from + arc.to) / 2.0)}>{ shortened(name, room) }</text>

@@ -3,6 +3,7 @@
 
 mod shown;
 
+use super::hand_over::split_main;
 use super::link::Link;
 use super::moment::Moment;
 use super::script::Lesson;
@@ -11,6 +12,7 @@ use crate::action::Action;
 use crate::driver::real_now;
 use crate::speed::{FASTEST, SLOWEST, rate};
 use raftwerk_sim::ranges::{Event, TICK};
+use raftwerk_wire::ranges::RangeChange;
 
 /// A run ends after five minutes, because a link plays all of it again (ticks).
 pub const LONGEST: u64 = 12_000;
@@ -157,10 +159,16 @@ impl Run {
     ///
     /// # Errors
     /// Why it is not possible; then nothing has changed.
-    pub fn act(&mut self, event: Event) -> Result<(), &'static str> {
+    pub fn act(&mut self, mut event: Event) -> Result<(), &'static str> {
         let tick = self.now.tick;
         if tick >= LONGEST || self.deeds.iter().filter(|deed| deed.0 < tick).count() >= MOST_DEEDS {
             return Err("This run is full. Go back in time, or start again.");
+        }
+        // A new range takes over the keys that exist. In links and lessons, `Add` makes an empty one.
+        if let Event::Change(RangeChange::Add { name, from, to }) = &event
+            && self.asked().as_ref() != Some(&event)
+        {
+            event = split_main(name, from, to);
         }
         self.now.clone().act(&event)?;
         self.forget_future();
@@ -225,7 +233,8 @@ impl Run {
     pub(super) fn asked(&self) -> Option<Event> {
         let progress = self.now.progress;
         let waits = progress.done.is_none() && progress.aside.is_none();
-        self.lesson()?.deed(progress.scene).filter(|_| waits)
+        let deed = self.lesson()?.deed(progress.scene, &self.now.cluster);
+        deed.filter(|_| waits)
     }
 
     /// Goes on with the lesson: does what it asks for, or lets that take its course.
@@ -293,6 +302,33 @@ mod tests {
         run.travel(&Action::Start);
         run.travel(&Action::End);
         assert_eq!(run.hash(), last);
+    }
+
+    #[test]
+    fn a_link_replays_splits_merges_and_aborts() {
+        let mut run = Run::new(None);
+        let remove = Event::Change(RangeChange::Remove {
+            name: "users".into(),
+        });
+        for event in [
+            super::super::hand_over::merge("items", "carts"),
+            super::super::hand_over::split("carts", None, "goods"),
+            remove,
+            Event::add("tools", "s", "w"),
+            Event::Change(RangeChange::Abort {}),
+        ] {
+            run.seek(run.now.tick + 200);
+            run.act(event).unwrap();
+        }
+        let ranges = run.now.cluster.map().ranges.iter();
+        assert!(
+            ranges
+                .map(|it| &it.name)
+                .eq(["carts", "goods", "orders", "tools"])
+        );
+        let (opened, same) = Run::open(&Link::read(&run.link().word()).unwrap());
+        assert!(same && opened.deeds == run.deeds);
+        run.now.cluster.finish().unwrap();
     }
 
     #[test]

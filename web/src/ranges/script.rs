@@ -1,8 +1,9 @@
 //! The lessons on partitioned stores and on scaling. Each scene says something and asks for a deed; the
 //! next begins when the cluster has come to rest. A test checks what the texts claim.
 
+use super::hand_over::split;
 use super::moment::write;
-use raftwerk_sim::ranges::Event;
+use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::ranges::RangeChange;
 
 /// A script with texts, each in English and German.
@@ -26,7 +27,7 @@ pub struct Scene {
     /// What is said.
     pub text: [&'static str; 2],
     /// The last scene has none.
-    deed: Option<fn() -> Event>,
+    deed: Option<fn(&Cluster) -> Event>,
 }
 
 impl PartialEq for Lesson {
@@ -37,9 +38,16 @@ impl PartialEq for Lesson {
 
 impl Lesson {
     /// What a scene asks for.
-    pub fn deed(&self, scene: usize) -> Option<Event> {
-        self.scenes[scene].deed.map(|deed| deed())
+    pub fn deed(&self, scene: usize, cluster: &Cluster) -> Option<Event> {
+        self.scenes[scene].deed.map(|deed| deed(cluster))
     }
+}
+
+/// Crashes the node that leads the first range.
+fn crash_first_leader(cluster: &Cluster) -> Event {
+    let leader = cluster.world(1).newest_leader().zip(cluster.map().group(1));
+    let node = leader.and_then(|(replica, range)| range.node_of(replica));
+    Event::Crash(node.unwrap_or(2))
 }
 
 /// The lesson about ranges that has this name.
@@ -63,7 +71,7 @@ pub static LESSONS: [Lesson; 2] = [
                     "Der Ring enthält alle Schlüssel, von a bis z. Bisher speichert eine Raft-Gruppe, main, \
                      sie alle. Schreibe einen Schlüssel und zähle, wie viele Knoten eine Kopie bekommen.",
                 ],
-                deed: Some(|| write("zebra")),
+                deed: Some(|_| write("zebra")),
             },
             Scene {
                 text: [
@@ -73,7 +81,7 @@ pub static LESSONS: [Lesson; 2] = [
                      nicht schneller. Gib also den Schlüsseln von a bis f eine eigene Raft-Gruppe: einen \
                      Bereich.",
                 ],
-                deed: Some(|| Event::add("carts", "a", "g")),
+                deed: Some(|_| Event::add("carts", "a", "g")),
             },
             Scene {
                 text: [
@@ -82,7 +90,7 @@ pub static LESSONS: [Lesson; 2] = [
                     "Der Bereich carts hat ein eigenes Log und einen eigenen Leader, auf nur drei der Knoten. \
                      Der erste Buchstabe eines Schlüssels entscheidet, wohin er geschrieben wird.",
                 ],
-                deed: Some(|| write("cup")),
+                deed: Some(|_| write("cup")),
             },
             Scene {
                 text: [
@@ -91,7 +99,7 @@ pub static LESSONS: [Lesson; 2] = [
                     "Der Schlüssel cup ging zum Leader von carts und zu zwei Followern. Die beiden anderen \
                      Knoten hatten nichts zu tun, also haben sie Platz für einen weiteren Bereich.",
                 ],
-                deed: Some(|| Event::add("orders", "m", "s")),
+                deed: Some(|_| Event::add("orders", "m", "s")),
             },
             Scene {
                 text: [
@@ -102,16 +110,37 @@ pub static LESSONS: [Lesson; 2] = [
                      Reihenfolge, also muss eine Transaktion in einem Bereich bleiben. Bereiche können auch \
                      umziehen. Leere S1: Seine Replikate ziehen auf andere Knoten.",
                 ],
-                deed: Some(|| Event::Change(RangeChange::Drain { node: 1 })),
+                deed: Some(|_| Event::Change(RangeChange::Drain { node: 1 })),
             },
             Scene {
                 text: [
                     "Each move was a change of members: a new replica caught up, then took the vote of the \
-                     old one. Remember: a partitioned store is many small Raft groups and a map. Choose a \
-                     range to see its Raft.",
+                     old one. A range that grows too large can be split. Give the keys from c on to a new \
+                     range, goods.",
                     "Jeder Umzug war ein Wechsel der Mitglieder: Ein neues Replikat holte auf und übernahm \
-                     dann die Stimme des alten. Merke: Ein partitionierter Speicher besteht aus vielen kleinen \
-                     Raft-Gruppen und einer Karte. Wähle einen Bereich, um sein Raft zu sehen.",
+                     dann die Stimme des alten. Einen Bereich, der zu groß wird, kann man teilen. Gib die \
+                     Schlüssel ab c einem neuen Bereich, goods.",
+                ],
+                deed: Some(|_| split("carts", Some("c"), "goods")),
+            },
+            Scene {
+                text: [
+                    "An entry in the log of carts has sealed these keys, so writes to them wait. Its leader \
+                     now copies them into the log of goods. Will a key be lost if that leader dies?",
+                    "Ein Eintrag im Log von carts hat diese Schlüssel versiegelt, also warten Änderungen an \
+                     ihnen. Sein Leader kopiert sie jetzt ins Log von goods. Geht ein Schlüssel verloren, \
+                     wenn dieser Leader ausfällt?",
+                ],
+                deed: Some(crash_first_leader),
+            },
+            Scene {
+                text: [
+                    "No. Each step is in a log, so the next leader went on from there. Only then did the map \
+                     change. Remember: a partitioned store is many small Raft groups and a map. Choose a \
+                     range to see its Raft.",
+                    "Nein. Jeder Schritt steht in einem Log, also machte der nächste Leader dort weiter. Erst \
+                     dann änderte sich die Karte. Merke: Ein partitionierter Speicher besteht aus vielen \
+                     kleinen Raft-Gruppen und einer Karte. Wähle einen Bereich, um sein Raft zu sehen.",
                 ],
                 deed: None,
             },
@@ -130,7 +159,7 @@ pub static LESSONS: [Lesson; 2] = [
                     "Drei Knoten und vier Bereiche mit je drei Replikaten: Jeder Knoten speichert alles. \
                      Bekommt ein vierter Knoten eine Stimme in main?",
                 ],
-                deed: Some(|| Event::Join),
+                deed: Some(|_| Event::Join),
             },
             Scene {
                 text: [
@@ -140,7 +169,7 @@ pub static LESSONS: [Lesson; 2] = [
                      Lernender. Aber Replikate sind zu ihm umgezogen, eins nach dem anderen. Und ein fünfter \
                      Knoten?",
                 ],
-                deed: Some(|| Event::Join),
+                deed: Some(|_| Event::Join),
             },
             Scene {
                 text: [
@@ -149,7 +178,7 @@ pub static LESSONS: [Lesson; 2] = [
                     "Beide neuen Knoten haben eine Stimme bekommen, und main übersteht zwei Ausfälle. Ein \
                      Bereich übersteht weiter nur einen. Ein Cluster kann auch schrumpfen: Lass S5 gehen.",
                 ],
-                deed: Some(|| Event::Stop(5)),
+                deed: Some(|_| Event::Stop(5)),
             },
             Scene {
                 text: [
@@ -158,7 +187,7 @@ pub static LESSONS: [Lesson; 2] = [
                     "S5 hat erst seine Stimme und seine Replikate abgegeben und wurde dann entfernt. Wieder \
                      haben drei Knoten eine Stimme. Und wenn ein Knoten ohne Warnung ausfällt?",
                 ],
-                deed: Some(|| Event::Crash(1)),
+                deed: Some(|_| Event::Crash(1)),
             },
             Scene {
                 text: [
@@ -194,6 +223,8 @@ mod tests {
                 [5, 5, 3, 1, 1],
                 [5, 5, 5, 2, 2],
                 [5, 5, 4, 2, 2],
+                [5, 5, 4, 3, 2],
+                [4, 3, 3, 3, 2],
             ],
             &[
                 [3, 3, 3, 4, 2],
@@ -212,6 +243,8 @@ mod tests {
                     let seen = facts(&run);
                     assert_eq!(seen[..4], claim[..4], "{} at {scene}", lesson.id);
                     assert!(seen[4] >= claim[4], "{} at {scene}", lesson.id);
+                    let is_splitting = (lesson.id, scene) == ("partitioned-store", 6);
+                    assert_eq!(run.scene().copying().is_some(), is_splitting);
                     for reason in &run.now.cluster.map().decisions {
                         assert!(german(reason).is_some(), "{reason}");
                     }

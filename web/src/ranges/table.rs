@@ -14,7 +14,7 @@ impl Board {
             let class = (!scene.answers(*node)).then_some("down");
             html! { <th scope="col" {class}>{ format!("S{node}") }</th> }
         };
-        let owners = scene.view.map.ranges.iter().map(Some).chain([None]);
+        let owners = scene.view.map.groups().map(Some).chain([None]);
         let sign = |part: Part| {
             html! { <span>{ replica(part, None) }{ words.pick(part.word()) }</span> }
         };
@@ -27,6 +27,7 @@ impl Board {
                     </tr></thead>
                     <tbody>{ for owners.map(|owner| self.row(owner)) }</tbody>
                 </table>
+                { for self.hand_over() }
                 <p class="signs-of-parts soft" aria-hidden="true">
                     { for [Part::Leads, Part::Follows, Part::Learns, Part::Leaves].map(sign) }</p>
             </div>
@@ -51,6 +52,7 @@ impl Board {
                 <th scope="row">
                     <button data-range={name.to_string()} {title}
                         onclick={self.click(Action::Group(name.to_string()))}>{ name }</button>
+                    { for owner.and_then(|range| self.changes_of(range)) }
                     <span class="soft">{ self.about(owner) }</span>
                 </th>
                 { for scene.nodes.iter().map(cell) }

@@ -44,14 +44,14 @@ impl Track {
         }
         let (cluster, map) = (&now.cluster, now.cluster.map());
         let elections = |group| cluster.world(group).counts().elections;
-        let elections: Vec<u64> = (1..=map.ranges.len() as u32).map(elections).collect();
+        let elections: Vec<u64> = cluster.groups().skip(1).map(elections).collect();
         let Some((_, generation, before)) = self.known.last().cloned() else {
             return self.known.push((now.tick, map.generation, elections));
         };
         if let Some(reason) = map.decisions.last().filter(|_| map.generation > generation) {
             self.mark(LandmarkKind::Commit, reason);
         }
-        for range in &map.ranges {
+        for range in map.groups() {
             let at = range.group as usize - 1;
             let leader = cluster.world(range.group).newest_leader();
             if let Some(node) = leader.and_then(|replica| range.node_of(replica))

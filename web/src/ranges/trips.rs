@@ -1,7 +1,7 @@
 //! Writes on their way: from the middle to their letter on the ring, from there to the leader of that
 //! range, and as copies to its followers. Where a write is follows from its age alone, so it also
 //! travels backwards. It waits at the ring while its range has no leader, and at the leader until it is
-//! acknowledged.
+//! acknowledged. A key that is handed over takes the same way, but sets out from the leader of its source.
 
 use super::moment::{AT_LEADER, AT_RING, COPIED, LEAVES_RING, Write};
 use super::ring::{Arc, RING, point, shortened};
@@ -13,13 +13,17 @@ type Point = (f64, f64);
 
 impl Board {
     fn owner_of(&self, write: &Write) -> Owner<'_> {
-        self.scene.view.map.range_of(write.key.as_bytes())
+        let map = &self.scene.view.map;
+        match write.handed {
+            Some((_, target)) => map.group(target),
+            None => map.range_of(write.key.as_bytes()),
+        }
     }
 
     /// Whether a write has just found this group.
     pub(super) fn is_written(&self, owner: Owner) -> bool {
         let mut writes = self.scene.writes.iter();
-        writes.any(|write| write.age >= AT_RING && self.owner_of(write) == owner)
+        writes.any(|write| write.age >= AT_RING && name_of(self.owner_of(write)) == name_of(owner))
     }
 
     pub(super) fn trips(&self, arcs: &[Arc]) -> Html {
@@ -41,8 +45,12 @@ impl Board {
         let turn = arcs.iter().rev().find_map(|arc| arc.turn_of(&write.key))?;
         let (ring, leader) = (point(RING - 28.0, turn), self.scene.leader(owner));
         let end = leader.and_then(|node| self.rim(node)).unwrap_or(ring);
+        let source = write
+            .handed
+            .map(|(source, _)| self.scene.view.map.group(source));
+        let start = source.and_then(|source| self.rim(self.scene.leader(source)?));
         let at = match write.age {
-            age @ ..LEAVES_RING => self.between((0.0, 0.0), ring, age, AT_RING),
+            age @ ..LEAVES_RING => self.between(start.unwrap_or_default(), ring, age, AT_RING),
             age => self.between(ring, end, age - LEAVES_RING, AT_LEADER - LEAVES_RING),
         };
         let copy = |(node, _): &(u64, _)| {
@@ -50,7 +58,7 @@ impl Board {
                 .part(owner, *node)
                 .filter(|_| self.scene.answers(*node))?;
             let to = self.rim(*node).filter(|_| leader != Some(*node))?;
-            let at = self.between(end, to, write.age - write.done?, COPIED - 1);
+            let at = self.between(end, to, write.age.checked_sub(write.done?)?, COPIED - 1);
             Some(html! { <circle key={*node} class="copy" r="6" style={moved(at)} /> })
         };
         // A live cluster reports that a range was written, not which key.
@@ -58,7 +66,7 @@ impl Board {
         let width = 10.0 * label.chars().count() as f64 + 16.0;
         let height = width.min(24.0);
         Some(html! {
-            <g key={write.key.clone()} class="trip" data-key={label.clone()}
+            <g key={write.key.clone()} class={classes!("trip", write.handed.map(|_| "handed"))} data-key={label.clone()}
                 data-to={name_of(owner).to_string()}>
                 <g>{ for self.scene.nodes.iter().filter_map(copy) }</g>
                 <g class={classes!("written-key", write.done.is_some_and(|done| write.age > done).then_some("arrived"))}

@@ -32,6 +32,27 @@ const GERMAN: &[(&str, &str)] = &[
         "its new members are committed",
         "die neuen Mitglieder sind festgeschrieben",
     ),
+    (
+        "The hand-over of * from * to * begins",
+        "Die Übergabe von * aus * an * beginnt",
+    ),
+    (
+        "The hand-over of * from * to * has copied * of * keys",
+        "Die Übergabe von * aus * an * hat * von * Schlüsseln kopiert",
+    ),
+    (
+        "The hand-over of * from * to * changes the map",
+        "Die Übergabe von * aus * an * ändert die Karte",
+    ),
+    (
+        "The hand-over of * from * to * is aborted",
+        "Die Übergabe von * aus * an * wird abgebrochen",
+    ),
+    (
+        "The hand-over of * from * to * has ended",
+        "Die Übergabe von * aus * an * ist beendet",
+    ),
+    ("all * keys are copied", "alle * Schlüssel sind kopiert"),
     ("* is gone", "* ist fort"),
     ("it has more than * replicas", "er hat mehr als * Replikate"),
     (
@@ -92,6 +113,10 @@ const GERMAN: &[(&str, &str)] = &[
     ("* becomes a voter", "* bekommt eine Stimme"),
     ("* leads *", "* führt *"),
     ("Add the range *", "Lege den Bereich * an"),
+    ("Split *", "Teile *"),
+    ("Merge * into *", "Vereine * mit *"),
+    ("Give * back to main", "Gib * an main zurück"),
+    ("Abort the hand-over", "Brich die Übergabe ab"),
     ("Write the key *", "Schreibe den Schlüssel *"),
     ("Add a node", "Füge einen Knoten hinzu"),
     ("Drain *", "Leere *"),
@@ -153,7 +178,22 @@ fn filled(text: &str, pattern: &str, german: &str) -> Option<String> {
 /// A deed as a request, in English.
 pub fn deed(event: &Event) -> String {
     let (verb, node) = match event {
-        Event::Change(RangeChange::Add { name, .. }) => return format!("Add the range {name}"),
+        Event::Change(
+            RangeChange::Add { name, .. }
+            | RangeChange::Split {
+                new: name,
+                to: Some(_),
+                ..
+            },
+        ) => {
+            return format!("Add the range {name}");
+        }
+        Event::Change(RangeChange::Split { name, .. }) => return format!("Split {name}"),
+        Event::Change(RangeChange::Merge { name, into }) => {
+            return format!("Merge {name} into {into}");
+        }
+        Event::Change(RangeChange::Remove { name }) => return format!("Give {name} back to main"),
+        Event::Change(RangeChange::Abort {}) => return "Abort the hand-over".to_string(),
         Event::Write { key, .. } => return format!("Write the key {key}"),
         Event::Join => return "Add a node".to_string(),
         Event::CutOff(nodes) => match nodes.last() {
@@ -166,7 +206,7 @@ pub fn deed(event: &Event) -> String {
         Event::Crash(node) => ("Crash", node),
         Event::Freeze(node) => ("Freeze", node),
         Event::Start(node) => ("Start", node),
-        Event::Change(_) | Event::Load(_) => {
+        Event::Change(RangeChange::Move { .. }) | Event::Load(_) => {
             unreachable!("the page has no control for it")
         }
     };

@@ -141,6 +141,37 @@ async fn a_write_travels_to_its_letter_and_on_to_the_leader_of_its_range() -> Re
 }
 
 #[tokio::test]
+async fn a_click_splits_a_range_whose_keys_travel_and_another_merges_it() -> Result<()> {
+    let (mut browser, _server) = stopped().await?;
+    for key in ["kiwi", "kale", "lime", "lime"] {
+        set(&browser, "range-key", key).await?;
+        browser.click("#range-write").await?;
+        let arrived = format!("document.querySelector('[data-key={key}] .copy')");
+        press_until(&browser, ".", &arrived).await?;
+    }
+    browser.click("[data-row=items] [data-do=Split]").await?;
+    let travels = "document.querySelector('.trip.handed[data-key=lime][data-to=items-2]')";
+    press_until(&browser, ".", travels).await?;
+    browser.wait_for_text(".owner.handed", "items-2").await?;
+    browser.find("#hand-over [data-do=Abort]").await?;
+    browser
+        .screenshot(&artifact("playground-split.png"))
+        .await?;
+    press_until(&browser, "]", "!document.querySelector('#hand-over')").await?;
+    browser.click("[data-row=items-2] [data-do=Merge]").await?;
+    press_until(
+        &browser,
+        "]",
+        "!document.querySelector('[data-row=items-2]')",
+    )
+    .await?;
+    browser
+        .wait_for_text("[data-row=items]", "g \u{2264} key < m")
+        .await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
 async fn speed_help_present_and_embed_are_those_of_the_playground() -> Result<()> {
     let (mut browser, server) = stopped().await?;
     browser.press("=").await?;
@@ -173,7 +204,7 @@ async fn the_raft_of_a_range_names_the_nodes_that_hold_it() -> Result<()> {
     press_until(
         &browser,
         "PageDown",
-        "document.querySelector('[data-standing=over]')",
+        "document.querySelector('#lesson-do')?.textContent.includes('Split carts')",
     )
     .await?;
     let held = "return [...document.querySelectorAll('[data-row=orders] td:has(svg)')]\
@@ -242,6 +273,27 @@ async fn its_lesson_asks_for_deeds_and_is_german_on_its_whole_screen() -> Result
     browser.click("#workbench").await?;
     browser.find("#decisions").await?;
     browser.find("#lesson").await?;
+    browser.must_be_quiet().await
+}
+
+#[tokio::test]
+async fn its_lesson_crashes_a_leader_in_the_middle_of_a_split() -> Result<()> {
+    let (mut browser, _server) = loaded(Viewport::PHONE, "?lesson=partitioned-store").await?;
+    browser.find(".figure #lesson").await?;
+    let asks = "document.querySelector('#lesson-do')?.textContent.includes('Crash S')";
+    press_until(&browser, "PageDown", asks).await?;
+    browser.wait_for_text(".owner.handed", "goods").await?;
+    browser.screenshot(&artifact("lesson-split.png")).await?;
+    press_until(
+        &browser,
+        "PageDown",
+        "document.querySelector('[data-standing=over]')",
+    )
+    .await?;
+    browser.find("[data-row=goods] .is-leader").await?;
+    browser
+        .wait_for("return !document.querySelector('#hand-over')")
+        .await?;
     browser.must_be_quiet().await
 }
 

@@ -25,8 +25,13 @@ impl Run {
 
     pub fn scene(&self) -> Scene {
         let cluster = &self.now.cluster;
+        let mut view = cluster.view().clone();
+        // The map records the progress only now and then.
+        if let Some((state, (copied, piece))) = view.map.hand_over.as_mut().zip(cluster.piece()) {
+            (state.copied, state.keys) = (copied, piece.keys);
+        }
         Scene {
-            view: Rc::new(cluster.view().clone()),
+            view: Rc::new(view),
             nodes: cluster.nodes().collect(),
             cut_off: self.now.cut_off.clone(),
             writes: self.now.writes.clone(),
@@ -121,7 +126,7 @@ impl Run {
     /// The run of a group up to now, and the nodes of its replicas.
     pub fn group(&self, name: &str) -> (Recording, Replicas) {
         let cluster = &self.now.cluster;
-        let Some(range) = cluster.map().named(name) else {
+        let Some(range) = cluster.map().groups().find(|it| it.name == name) else {
             return (cluster.run_of(0).into(), Replicas::default());
         };
         // The map has forgotten the replicas that have moved away; earlier maps have not.
