@@ -165,6 +165,34 @@ impl Store {
         }
     }
 
+    /// The id of the newest hand-over that it knows; 0: there was none.
+    pub fn last_hand_over(&self) -> u64 {
+        self.hand_overs().map_or(0, |state| state.id)
+    }
+
+    /// Whether it is the target of a hand-over, and has neither kept nor dropped the keys.
+    pub fn is_receiving(&self) -> bool {
+        let open = self.hand_overs().and_then(|state| state.open.as_ref());
+        open.is_some_and(|open| open.is_target)
+    }
+
+    /// Takes all pieces of the source at once, outside the log: for a target that becomes a new cluster.
+    pub fn receive_all(&mut self, source: &Store) {
+        if self.last_hand_over() == source.last_hand_over()
+            && let (Some(imports), Some(staged)) = (&mut self.imports, source.handed())
+            && let Some(open) = &mut imports.hand_overs.open
+        {
+            open.staged = staged.clone();
+        }
+    }
+
+    /// The keys of a lease that are being handed over. It may take a walk over all of those.
+    pub fn staged_keys_of_lease(&self, id: i64) -> impl Iterator<Item = &KeyValue> {
+        let staged = self.handed().filter(|it| it.leases.get(id).is_some());
+        let items = staged.into_iter().flat_map(|staged| staged.keys.iter());
+        items.filter(move |item| item.lease == id)
+    }
+
     pub(crate) fn hand_overs(&self) -> Option<&HandOvers> {
         let state = &self.imports.as_ref()?.hand_overs;
         (state.id > 0).then_some(state)

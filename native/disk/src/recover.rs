@@ -12,6 +12,7 @@
 //! The same goes for each range that has a replica in the directory, or in another one that is left.
 
 mod group;
+mod hand_over;
 pub mod switch;
 #[cfg(test)]
 mod tests;
@@ -21,8 +22,9 @@ use crate::older_versions;
 use crate::wal::inspect::{Ending, LogContent, ReadOnly, inspect_log};
 use crate::wal::{DirFiles, MAIN, Sizes, Wal};
 use raftwerk_core::{ClusterId, Index, Members, NodeId};
+use raftwerk_kv::Store;
 use raftwerk_node::settings::Settings;
-use raftwerk_wire::ranges::KeyRange;
+use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use raftwerk_wire::record::{self, Opening, Replica};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -148,7 +150,10 @@ impl Survivor {
 
     /// Keeps those replicas that have keys to give, and are ahead of the ones that it has.
     fn choose(&mut self, mut replicas: BTreeMap<u32, GroupState>) {
-        for range in &self.ranges {
+        // A range that has just been merged away may have the only complete copy of its keys.
+        let state = self.map().hand_over;
+        let source = state.and_then(|it| it.spare.filter(|spare| spare.group == it.source));
+        for range in self.ranges.iter().chain(&source) {
             let best = self.replicas.get(&range.group).map(GroupState::rank);
             if let Some(state) = replicas.remove(&range.group)
                 && state.replica > range.lost
@@ -170,7 +175,17 @@ impl Survivor {
             let own = state.iter().flat_map(|state| &state.lost);
             lost.extend(own.map(|what| format!("range {}: {what}", range.name)));
         }
+        lost.extend(hand_over::lost(&self.map(), &self.stores()));
         lost
+    }
+
+    fn map(&self) -> RangeMap {
+        Settings::of(&self.main.store).ranges
+    }
+
+    fn stores(&self) -> BTreeMap<u32, &Store> {
+        let states = self.replicas.iter().chain([(&MAIN, &self.main)]);
+        states.map(|(group, it)| (*group, &it.store)).collect()
     }
 
     /// Makes this node the only member of a new cluster. The old files are kept as
@@ -182,7 +197,11 @@ impl Survivor {
         let node = NodeId(self.identity.node);
         let mut settings = Settings::of(&self.main.store);
         // The replicas may have stopped at different steps of a hand-over, so the map decides.
+        let source = hand_over::complete_source(&settings.ranges, &self.stores()).cloned();
         for (group, state) in self.replicas.iter_mut().chain([(&MAIN, &mut self.main)]) {
+            if let Some(source) = source.as_ref().filter(|_| state.store.is_receiving()) {
+                state.store.receive_all(source);
+            }
             let owns = |key: &[u8]| settings.ranges.group_of(key) == *group;
             state.store.forget_hand_overs(owns);
         }

@@ -16,7 +16,7 @@ use hyper::http::Method;
 use raftwerk_disk::backup::Head;
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
-use raftwerk_wire::ranges::{KeyRange, RangesView};
+use raftwerk_wire::ranges::{HandOver, KeyRange, Phase, RangesView};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -46,7 +46,7 @@ pub struct RecoverFlags {
     /// The folder in which the data of the survivors is saved.
     #[arg(long, value_name = "DIR", default_value = ".")]
     save_to: PathBuf,
-    /// Continue even if a survivor has lost acknowledged writes, or cannot be saved.
+    /// Continue even if a survivor has lost acknowledged writes, cannot be saved, or may lack keys that were handed over.
     #[arg(long)]
     accept_loss: bool,
     /// Do not ask for confirmation; needed without a terminal.
@@ -87,6 +87,7 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     }
     let to = naming(to, name)?;
     let saved = save_all(&to, &survivors, flags).await?;
+    let has_survived = given.is_none();
     let file = match given {
         Some(file) => file,
         None => best(&saved, flags)?,
@@ -96,6 +97,14 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     } else {
         store_of(&file, name)?
     };
+    if let Some(state) = &view.map.hand_over
+        && !view.awaits_keys(range)
+    {
+        let survived = has_survived.then_some(store.preamble.head.keys);
+        if let Some(loss) = loss_of_hand_over(state, range, survived) {
+            accept(&loss, flags)?;
+        }
+    }
     let again = match flags.empty {
         true => format!("`raftwerk range recover {name} --empty`"),
         false => format!("`raftwerk range recover {name} --from {}`", file.name),
@@ -224,6 +233,22 @@ fn best(saved: &[(Head, PathBuf)], flags: &RecoverFlags) -> Result<BackupFile, F
     BackupFile::open(file)
 }
 
+/// The source of a hand-over drops its keys as soon as the new group of the target works. That is safe
+/// only if the `survived` keys are all of them, which their number shows if the range had no others.
+fn loss_of_hand_over(state: &HandOver, range: &KeyRange, survived: Option<u64>) -> Option<String> {
+    let is_new = (&range.from, &range.to) == (&state.from, &state.to);
+    let certain = survived.filter(|_| is_new).unwrap_or(0);
+    let HandOver { from, to, keys, .. } = state;
+    (state.phase == Phase::Switched && state.target == range.group && certain < *keys).then(|| {
+        format!(
+            "range {} may lack some of the {keys} keys in {from}..{to} that were just handed over to it, \
+             and their source will drop its copy. To keep them, start one of the lost nodes, or stop \
+             the cluster and use `raftwerk recover` with --ranges-from",
+            range.name
+        )
+    })
+}
+
 /// Goes on after a loss only with `--accept-loss`.
 fn accept(loss: &str, flags: &RecoverFlags) -> Result<(), Failure> {
     if !flags.accept_loss {
@@ -258,4 +283,34 @@ fn store_of<'a>(file: &'a BackupFile, name: &str) -> Result<&'a BackupFile, Fail
 
 fn refused(why: String) -> Failure {
     Failure::new("not_possible", format!("{why}. Nothing was changed"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_target_that_may_lack_keys_of_a_hand_over_is_a_loss() {
+        let is_loss = |phase, group, from: &str, survived| {
+            let state = HandOver {
+                target: 2,
+                from: "m".into(),
+                keys: 5,
+                phase,
+                ..HandOver::default()
+            };
+            let range = KeyRange {
+                group,
+                from: from.into(),
+                ..KeyRange::default()
+            };
+            loss_of_hand_over(&state, &range, survived).is_some()
+        };
+        assert!(is_loss(Phase::Switched, 2, "m", Some(4)));
+        assert!(is_loss(Phase::Switched, 2, "m", None));
+        assert!(is_loss(Phase::Switched, 2, "a", Some(9)));
+        assert!(!is_loss(Phase::Switched, 2, "m", Some(5)));
+        assert!(!is_loss(Phase::Switched, 1, "a", None));
+        assert!(!is_loss(Phase::Copying, 2, "m", None));
+    }
 }
