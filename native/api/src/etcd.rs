@@ -202,8 +202,9 @@ impl Call {
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
         self.group.check_claims(|| keys_of(&command))?;
-        self.group
-            .check_command::<Status>(&self.caller, &command)
+        self.etcd
+            .groups
+            .check_with_copies::<Status>(&self.group, &self.caller, &command)
             .await?;
         let part = match &command {
             Command::Transaction(transaction) => memory::for_write(self, transaction).await?,

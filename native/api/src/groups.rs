@@ -9,9 +9,12 @@ use crate::older_versions::or_relay;
 use crate::{Answer, ApiCall};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::inbox::Query;
+use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, Operation, Transaction, keys_of};
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::access::Caller;
+use raftwerk_wire::access::{AccessError, Right};
 use raftwerk_wire::client::HEADER_SESSION;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, RangeMap};
@@ -177,7 +180,7 @@ impl Groups {
         let group = self.route(call, || keys_of(command)).await?;
         let is_numbered = || {
             call.headers.contains_key(HEADER_SESSION)
-                || matches!(command, Command::Transaction(all) if has_lease(all))
+                || matches!(command, Command::Transaction(all) if !leases_of(all).is_empty())
         };
         let checked = match &group.range {
             None if call.names_range() => group.check_claims(|| keys_of(command)),
@@ -256,8 +259,48 @@ impl Groups {
         }
     }
 
-    /// Renews the copies that hand-overs have made of a lease.
-    pub async fn renew_copies(&self, group: &Group, lease: i64) -> Result<(), ApiError> {
+    /// Checks a write that may end a lease, or give it a key. A lease belongs to those who may write its
+    /// keys, and hand-overs may have taken these to other groups.
+    pub async fn check_with_copies<E: From<ApiError> + From<AccessError>>(
+        &self,
+        group: &Group,
+        caller: &Caller,
+        command: &Command,
+    ) -> Result<(), E> {
+        group.check_command::<E>(caller, command).await?;
+        let mut leases = match command {
+            Command::RevokeLeases { leases } => leases.clone(),
+            Command::Transaction(transaction) => leases_of(transaction),
+            _ => return Ok(()),
+        };
+        if self.node.authorize(caller, |rights| rights.root()).is_ok() {
+            return Ok(());
+        }
+        leases.sort_unstable();
+        leases.dedup();
+        let settings = self.node.settings();
+        for lease in leases {
+            for other in settings.ranges.sharing(group.number(), lease) {
+                let other = self.numbered(&settings.ranges, other);
+                let copy = other.read(Origin::NODE, Some(ReadPath::Leader), Query::Lease(lease));
+                if let QueryResult::Lease(Some(copy)) = Box::pin(copy).await?.result {
+                    self.node.authorize(caller, |rights| {
+                        let mut items = copy.items.iter();
+                        items.try_for_each(|item| rights.key(Right::Write, &item.key))
+                    })?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Renews the copies that hand-overs have made of a lease, if the caller may.
+    pub async fn renew_copies(
+        &self,
+        group: &Group,
+        caller: &Caller,
+        lease: i64,
+    ) -> Result<(), ApiError> {
         let settings = self.node.settings();
         let (map, number) = (&settings.ranges, group.number());
         if number > 0 && map.ranges.iter().all(|range| range.group != number) {
@@ -266,8 +309,11 @@ impl Groups {
         }
         for other in map.sharing(number, lease) {
             let other = self.numbered(map, other);
-            let renewed = other.read(
-                Origin::NODE,
+            let renewed = other.read_checked(
+                Origin {
+                    caller,
+                    ..Origin::NODE
+                },
                 Some(ReadPath::Leader),
                 Query::KeepAlive(lease),
             );
@@ -330,11 +376,15 @@ pub fn wrong_range(range: &str) -> ApiError {
     ApiError::new(ErrorKind::WrongRange, why)
 }
 
-fn has_lease(transaction: &Transaction) -> bool {
-    let mut all = transaction.success.iter().chain(&transaction.failure);
-    all.any(|operation| match operation {
-        Operation::Put(put) => put.lease.is_some_and(|lease| lease != 0),
-        Operation::Transaction(inner) => has_lease(inner),
-        Operation::Range(_) | Operation::Delete { .. } => false,
-    })
+/// The leases under which a transaction may put keys.
+fn leases_of(transaction: &Transaction) -> Vec<i64> {
+    let mut leases = Vec::new();
+    for operation in transaction.success.iter().chain(&transaction.failure) {
+        match operation {
+            Operation::Put(put) => leases.extend(put.lease.filter(|lease| *lease != 0)),
+            Operation::Transaction(inner) => leases.extend(leases_of(inner)),
+            Operation::Range(_) | Operation::Delete { .. } => {}
+        }
+    }
+    leases
 }

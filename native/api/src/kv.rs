@@ -133,11 +133,17 @@ pub async fn delete(State(groups): State<Arc<Groups>>, request: Request<Body>) -
 async fn change(groups: &Groups, call: ApiCall, command: Command, prev: bool) -> Answer {
     command.validate().map_err(|error| limit(&error))?;
     let route = || groups.route_write(&call, &command);
-    let handle = |group| write(group, &call, command.clone(), prev);
+    let handle = |group| write(groups, group, &call, command.clone(), prev);
     groups.serve(&call, route, handle).await
 }
 
-async fn write(group: Arc<Group>, call: &ApiCall, command: Command, prev: bool) -> Answer {
+async fn write(
+    groups: &Groups,
+    group: Arc<Group>,
+    call: &ApiCall,
+    command: Command,
+    prev: bool,
+) -> Answer {
     // Whether a comparison that succeeds removes a key.
     let removed = match &command {
         Command::CompareAndSet {
@@ -147,8 +153,8 @@ async fn write(group: Arc<Group>, call: &ApiCall, command: Command, prev: bool) 
         } => Some(!matches!(expect, Expect::Revision(0) | Expect::Absent)),
         _ => None,
     };
-    group
-        .check_command::<ApiError>(&call.caller, &command)
+    groups
+        .check_with_copies::<ApiError>(&group, &call.caller, &command)
         .await?;
     if prev {
         let key = checked_key(call)?;

@@ -83,7 +83,7 @@ async fn read(groups: &Groups, group: Arc<Group>, call: &ApiCall, what: Query) -
     let response = match found.result {
         QueryResult::Kept(None) | QueryResult::Lease(None) => return Err(unknown()),
         QueryResult::Kept(Some(Lease { id: lease, seconds })) => {
-            groups.renew_copies(&group, lease).await?;
+            groups.renew_copies(&group, &call.caller, lease).await?;
             json(StatusCode::OK, &LeaseTime { lease, seconds })
         }
         QueryResult::Leases(list) => json(StatusCode::OK, &list),
@@ -109,15 +109,15 @@ async fn read(groups: &Groups, group: Arc<Group>, call: &ApiCall, what: Query) -
 pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     groups
-        .serve_named(&call, |group| revoke_in(group, &call))
+        .serve_named(&call, |group| revoke_in(&groups, group, &call))
         .await
 }
 
-async fn revoke_in(group: Arc<Group>, call: &ApiCall) -> Answer {
+async fn revoke_in(groups: &Groups, group: Arc<Group>, call: &ApiCall) -> Answer {
     let leases = vec![id(call)?];
     let command = Command::RevokeLeases { leases };
-    group
-        .check_command::<ApiError>(&call.caller, &command)
+    groups
+        .check_with_copies::<ApiError>(&group, &call.caller, &command)
         .await?;
     let command = raftwerk_kv::Request::from(command).encode();
     let applied = group.write(call.origin(), command.into()).await?;

@@ -42,13 +42,13 @@ pub async fn txn(State(groups): State<Arc<Groups>>, request: Request<Body>) -> A
     let command = Command::Transaction(transaction(txn)?);
     command.validate().map_err(|error| limit(&error))?;
     let route = || groups.route_write(&call, &command);
-    let handle = |group| execute(group, &call, command.clone());
+    let handle = |group| execute(&groups, group, &call, command.clone());
     groups.serve(&call, route, handle).await
 }
 
-async fn execute(group: Arc<Group>, call: &ApiCall, command: Command) -> Answer {
-    group
-        .check_command::<ApiError>(&call.caller, &command)
+async fn execute(groups: &Groups, group: Arc<Group>, call: &ApiCall, command: Command) -> Answer {
+    groups
+        .check_with_copies::<ApiError>(&group, &call.caller, &command)
         .await?;
     let session = session_of(&group.node, call)?;
     let keys = match &command {

@@ -149,6 +149,13 @@ impl Rights<'_> {
             .try_for_each(|key| self.key(right, key))
     }
 
+    /// Checks the right to end a lease, or to give it another key. Keys that are being handed over count.
+    fn change_lease(&self, lease: i64, store: &Store) -> Checked {
+        self.lease(Right::Write, lease, store)?;
+        let mut staged = store.staged_keys_of_lease(lease);
+        staged.try_for_each(|item| self.key(Right::Write, &item.key))
+    }
+
     /// Checks everything that a command may do. Whoever passes on the previous value of a plain put
     /// or delete has to check that, too.
     pub fn command(&self, command: &Command, store: &Store) -> Checked {
@@ -158,7 +165,7 @@ impl Rights<'_> {
             Command::Transaction(transaction) => self.transaction(transaction, store),
             Command::RevokeLeases { leases } => leases
                 .iter()
-                .try_for_each(|id| self.lease(Right::Write, *id, store)),
+                .try_for_each(|id| self.change_lease(*id, store)),
             Command::OpenSession | Command::CloseSession { .. } | Command::GrantLease { .. } => {
                 Ok(())
             }
@@ -186,7 +193,7 @@ impl Rights<'_> {
             Operation::Range(range) => self.keys(Right::Read, &range.keys),
             Operation::Put(put) => {
                 self.key(writing(put.previous), &put.key)?;
-                self.lease(Right::Write, put.lease.unwrap_or(0), store)
+                self.change_lease(put.lease.unwrap_or(0), store)
             }
             Operation::Delete { keys, previous } => self.keys(writing(*previous), keys),
             Operation::Transaction(inner) => self.transaction(inner, store),
@@ -198,6 +205,34 @@ impl Rights<'_> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn the_sealed_keys_of_a_lease_still_guard_it() {
+        use raftwerk_kv::{HandOverStep, Put, Request};
+        let (lease, parts, whole) = (7, vec![Keys::all()], false);
+        let put = Put {
+            lease: Some(lease),
+            ..Put::new("k", "v")
+        };
+        let step = HandOverStep::Seal { parts, whole };
+        let mut store = Store::new();
+        for (index, command) in (1..).zip([
+            Command::GrantLease { lease, seconds: 9 },
+            Command::Transaction(Transaction {
+                compares: Vec::new(),
+                success: vec![Operation::Put(put)],
+                failure: Vec::new(),
+            }),
+            Command::HandOver { id: 1, step },
+        ]) {
+            store.apply(index, 0, &Request::from(command).encode());
+        }
+        assert_eq!(store.keys_of_lease(lease).count(), 0);
+        let leases = vec![lease];
+        let revoke = Command::RevokeLeases { leases };
+        assert!(Rights::Only(Vec::new()).command(&revoke, &store).is_err());
+        assert!(Rights::All.command(&revoke, &store).is_ok());
+    }
 
     proptest! {
         #[test]

@@ -84,7 +84,11 @@ async fn renew(
         // The store was read for this answer.
         call.check_again()?;
     } else {
-        let copies = call.etcd.groups.renew_copies(&call.group, id).await;
+        let copies = call
+            .etcd
+            .groups
+            .renew_copies(&call.group, &call.caller, id)
+            .await;
         copies.map_err(|error| failed(&call, error))?;
     }
     let (header, ttl) = (call.header(revision), seconds.unwrap_or(0).cast_signed());

@@ -2,6 +2,7 @@
 
 use crate::commands::{code, command, run, said};
 use crate::rig::Fleet;
+use axum::http::Method;
 
 fn as_root(fleet: &Fleet, line: &str) -> String {
     let line = format!("{line} --user root:a:b --timeout 60");
@@ -44,6 +45,41 @@ fn a_user_may_do_what_its_role_permits() {
     assert_eq!(code(&run(&fleet, &["access", "disable"])), 1);
     as_root(&fleet, "access disable");
     said(&fleet, &["put", "t", ""]);
+}
+
+#[tokio::test]
+async fn a_lease_is_guarded_by_its_keys_in_other_groups() {
+    let fleet = Fleet::start(1, &[]);
+    let run = |line: &str| said(&fleet, &Vec::from_iter(line.split(' ')));
+    let [own, other] = ["s/9", "t"].map(|key| {
+        let lease = run("lease grant 3600").trim().to_string();
+        run(&format!("put {key} v --lease {lease}"));
+        lease
+    });
+    run("range add moved s/5..");
+    for change in [
+        "add-user root pw",
+        "grant root root",
+        "add-user ada pw",
+        "add-role shop",
+        "permit shop readwrite s/ --prefix",
+        "grant ada shop",
+        "enable",
+    ] {
+        run(&format!("access {change} --timeout 60"));
+    }
+    let ada = [("authorization", "Basic YWRhOnB3".to_string())];
+    for (method, path, success) in [
+        (Method::POST, "/v1/leases/", 200),
+        (Method::PUT, "/v1/kv/s/1?lease=", 200),
+        (Method::DELETE, "/v1/leases/", 204),
+    ] {
+        for (lease, status) in [(&other, 403), (&own, success)] {
+            let path = format!("{path}{lease}");
+            let answer = fleet.send(1, method.clone(), &path, &ada, "").await;
+            assert_eq!(answer.unwrap().status, status, "{method} {path}");
+        }
+    }
 }
 
 #[tokio::test]
