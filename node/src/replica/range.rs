@@ -18,6 +18,10 @@ impl<C> Replica<C> {
             return;
         }
         let (settings, id) = (settings(), self.raft.view().id().0);
+        // It was merged away, but this may be a replica from before a recovery, which was never sealed.
+        if settings.ranges.is_retired(self.options.group) {
+            return;
+        }
         let range = settings.ranges.group(self.options.group);
         // It runs until its node gets round to destroying it.
         let has_retired = range.is_some_and(|range| range.has_retired(id));

@@ -309,6 +309,12 @@ fn a_range_serves_and_listens_only_while_a_confirmed_map_has_its_replica() {
     rig.now = until;
     assert_paused(&mut rig);
 
+    let mut merged = Settings::default();
+    merged.ranges.last_group = 1;
+    let until = rig.now + Span::millis(1);
+    rig.replica.confirm_map(until, || Arc::new(merged));
+    assert_paused(&mut rig);
+
     let mut recovered = Settings::default();
     recovered.ranges.ranges = vec![raftwerk_wire::ranges::KeyRange {
         group: 1,
