@@ -185,7 +185,9 @@ pub fn snapshot(
         let found = call.read(fresh, backup::Source::query(fresh)).await?;
         let source = backup::Source::of(found.result)?;
         call.check_again()?;
-        call.check_range(&raftwerk_kv::Keys::all())?;
+        if call.head.range.is_empty() {
+            call.check_range(&raftwerk_kv::Keys::all())?;
+        }
         let copy = backup::copy(&call.group, source, Arc::default()).await?;
         let snapshot = spawn_blocking(move || Snapshot::of(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();

@@ -40,8 +40,9 @@ impl Call {
     }
 
     /// A client that has not chosen a store would take the silence of `main` for the absence of these keys.
+    /// So would one that has chosen `main`, once keys have been handed over.
     pub(super) fn check_range(&self, keys: &Keys) -> Result<(), Status> {
-        if !self.head.range.is_empty() {
+        if !self.head.range.is_empty() && self.group.node.settings().ranges.hand_overs == 0 {
             return Ok(());
         }
         match self.group.check_claims(|| vec![keys.clone()]) {

@@ -46,14 +46,22 @@ impl Group {
             .map_or(Ok(()), |range| Err(wrong_range(range)))
     }
 
-    /// Checks that keys that were routed to `main` still belong there.
+    /// Checks that keys that were routed to `main` still belong there. Its map is also its fence: a client
+    /// that names it must not take a key that was handed over for absent.
     pub fn check_map<K: IntoIterator<Item = Keys>>(
         &self,
         origin: Origin,
         keys: impl FnOnce() -> K,
     ) -> Result<(), ApiError> {
-        let routed = || keys().into_iter().filter(|_| !origin.names_range).collect();
-        self.check_claims(routed).map_err(|_| old_map())
+        if !origin.names_range {
+            let routed = || keys().into_iter().collect();
+            return self.check_claims(routed).map_err(|_| old_map());
+        }
+        if self.node.settings().ranges.hand_overs == 0 {
+            return Ok(());
+        }
+        let is_single = |keys: &Keys| matches!(keys, Keys::One(_));
+        self.check_claims(|| keys().into_iter().filter(is_single).collect())
     }
 
     /// Checks that keys still belong to the store that was read. The map has to be at least as new.

@@ -93,15 +93,13 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
     assert_eq!(everything(&fleet, 1).await, before);
     assert_eq!(problem(&once().await).kind, "stale_sequence");
     assert!(refusal("put m 2 --range all").contains("handed over"));
+    assert!(refusal("get m --range main").contains("are in range all-2"));
     assert!(refusal("watch m --from 2").contains("compacted"));
-    let etcd = fleet.send(
-        1,
-        Method::POST,
-        "/ranges/all/v3/kv/range",
-        &[],
-        r#"{"key":"bQ=="}"#,
-    );
-    assert!(String::from_utf8_lossy(&etcd.await.unwrap().body).contains("handed over"));
+    for (range, why) in [("all", "handed over"), ("main", "are in range all-2")] {
+        let path = format!("/ranges/{range}/v3/kv/range");
+        let etcd = fleet.send(1, Method::POST, &path, &[], r#"{"key":"bQ=="}"#);
+        assert!(String::from_utf8_lossy(&etcd.await.unwrap().body).contains(why));
+    }
 
     // A renewal in `main` reaches the copy of the copy.
     let path = format!("/v1/leases/{lease}");
@@ -168,4 +166,24 @@ async fn a_hand_over_that_cannot_go_on_is_aborted() {
     fleet.run(node, &recover).unwrap();
     fleet.until(node, |view| view.map.hand_over.is_none()).await;
     assert_eq!(fleet.run(node, "get c --range low").unwrap(), "1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_waiter_whose_key_is_handed_over_leaves_the_queue() {
+    let fleet = Fleet::start(1, &[]);
+    fleet.leader_of(&[1]).await;
+    let lock = async || {
+        let lease = fleet.run(1, "lease grant 3600").unwrap();
+        let body = format!(r#"{{"name":"bQ==","lease":{}}}"#, lease.trim());
+        let answer = fleet.send(1, Method::POST, "/v3/lock/lock", &[], &body);
+        answer.await.is_ok_and(|answer| answer.status == 200)
+    };
+    let has_keys = async |count| everything(&fleet, 1).await.len() == count;
+    assert!(lock().await);
+    let split = async {
+        crate::rig::wait_for("the second one waits", async || has_keys(2).await).await;
+        fleet.run(1, "range add all ..").unwrap();
+    };
+    assert!(!tokio::join!(lock(), split).0);
+    crate::rig::wait_for("its key is removed", async || has_keys(1).await).await;
 }

@@ -4,7 +4,7 @@ use crate::etcd::Call;
 use crate::group::Origin;
 use crate::groups::Groups;
 use crate::limits::RETRY_DELAY;
-use raftwerk_kv::{Answer, Command, Request};
+use raftwerk_kv::{Answer, Command, Request, keys_of};
 use raftwerk_net::shutdown::{ShutdownPhase, reached};
 use raftwerk_node::locks::{Cleanup, Waiter, revision_of};
 use raftwerk_wire::problem::ErrorKind;
@@ -55,18 +55,29 @@ impl Drop for Guard {
 
 impl Cleaner {
     async fn run(&self, cleanup: Cleanup) -> Option<Answer> {
-        revision_of(&self.execute(cleanup.removal).await?)?;
-        self.execute(cleanup.revocation?).await
+        let mut number = self.number;
+        let removed = loop {
+            if let Some(answer) = self.execute(number, cleanup.removal.clone()).await {
+                break answer;
+            }
+            // The key was handed over. Its client may go on renewing its lease, so it would block the queue.
+            sleep(RETRY_DELAY).await;
+            let settings = self.groups.node.settings();
+            let range = settings.ranges.route(&keys_of(&cleanup.removal)).ok()?;
+            number = range.map_or(0, |range| range.group);
+        };
+        revision_of(&removed)?;
+        self.execute(self.number, cleanup.revocation?).await
     }
 
     /// Repeats a command until it has an answer.
     /// It checks no rights, which the user may have lost. `None`: the key has left this group.
-    async fn execute(&self, command: Command) -> Option<Answer> {
+    async fn execute(&self, number: u32, command: Command) -> Option<Answer> {
         let request: raftwerk_core::Payload = Request::from(command).encode().into();
         loop {
             // The replica that served the call may have left this node.
             let groups = &self.groups;
-            let group = match self.number {
+            let group = match number {
                 0 => Arc::clone(&groups.main),
                 number => groups.of_range(groups.node.settings().ranges.group(number)?, false),
             };
@@ -75,7 +86,6 @@ impl Cleaner {
                 Err(_) if groups.node.settings().ranges.hand_over.is_some() => {
                     sleep(RETRY_DELAY).await
                 }
-                // Another group has the key, if it still exists, and it ends there with its lease.
                 Err(error) if matches!(error.kind(), ErrorKind::OldMap | ErrorKind::WrongRange) => {
                     return None;
                 }
