@@ -4,8 +4,8 @@ use super::Samples;
 use raftwerk_api::etcd::snapshot::Snapshot;
 use raftwerk_disk::backup::{Copy, Head, Preamble};
 use raftwerk_kv::{
-    Command, Compare, Expect, ImportStep, Keys, Operation, Order, Put, Range, Relation, Request,
-    Store, Target, Transaction,
+    Command, Compare, Expect, HandOverStep, ImportStep, Keys, Operation, Order, Put, Range,
+    Relation, Request, Store, Target, Transaction,
 };
 
 /// Every request.
@@ -52,11 +52,24 @@ pub fn requests() -> Samples {
             Request::raised(&plain(Command::delete("key")), 4).expect("it is older"),
         ),
         ("import", plain(import(piece()))),
+        ("seal", plain(seal())),
     ]
 }
 
 fn import(step: ImportStep) -> Command {
     Command::Import { id: 9, step }
+}
+
+fn seal() -> Command {
+    let (parts, whole) = (vec![Keys::prefix(b"a")], false);
+    let step = HandOverStep::Seal { parts, whole };
+    Command::HandOver { id: 3, step }
+}
+
+fn sealed() -> Store {
+    let mut store = versions(Store::new());
+    store.apply(store.applied() + 1, 0, &Request::from(seal()).encode());
+    store
 }
 
 fn piece() -> ImportStep {
@@ -145,6 +158,7 @@ pub fn stores() -> Samples {
             "imported",
             imported([ImportStep::Begin, piece(), finish]).encode(),
         ),
+        ("sealed", sealed().encode()),
         ("empty", empty),
         ("full", store.encode()),
         ("versions", versions(Store::new()).encode()),
