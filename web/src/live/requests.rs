@@ -295,7 +295,7 @@ pub fn words(reply: &Reply) -> String {
 }
 
 fn problem(reply: &Reply) -> Problem {
-    serde_json::from_str(&reply.body).unwrap_or_default()
+    raftwerk_wire::json::from_str(&reply.body).unwrap_or_default()
 }
 
 /// A value that was read: all of it, unless it is enormous.
