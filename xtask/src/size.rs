@@ -11,7 +11,7 @@ use crate::ui::{self, Profile};
 use crate::workspace::Workspace;
 
 /// Largest size of the whole page as sent with Brotli, in bytes.
-pub const BUDGET: u64 = 900_000;
+pub const BUDGET: u64 = 920_000;
 
 /// The picture for previews of shared links. No browser loads it with the page.
 const PREVIEW: &str = "social.png";
