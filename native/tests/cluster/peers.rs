@@ -128,7 +128,7 @@ async fn who_greeted_and_speaks_nonsense_is_hung_up_on() {
     for (what, why) in [
         (Ws::binary(damaged), "damaged"),
         (Ws::binary(good(3, 0)), "from node 3"),
-        (Ws::binary(good(2, 65)), "group 65"),
+        (Ws::binary(good(2, 4_097)), "group 4097"),
         (Ws::binary(hello().encode()), "second greeting"),
         (Ws::text("hello"), "sent text"),
     ] {
