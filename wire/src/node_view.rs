@@ -144,7 +144,7 @@ fn log(view: View<'_>, shown: usize) -> LogView {
     } else {
         Vec::new()
     };
-    let entries: Vec<EntryView> = tail.iter().map(EntryView::from).collect();
+    let entries: Vec<EntryView> = tail.iter().map(EntryView::briefly).collect();
     let last = view.last();
     let first_shown = entries
         .first()

@@ -10,6 +10,8 @@ pub const SHOWN_KEYS: usize = 32;
 pub const SHOWN_ENTRIES: usize = 64;
 /// How many characters of a key or value are shown.
 pub const SHOWN_CHARS: usize = 48;
+/// The longest command that the view of a node describes.
+const DESCRIBED_BYTES: usize = 32 << 10;
 
 /// The log, or a window of its end.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -90,6 +92,23 @@ fn described(members: &Members) -> String {
     named.map(list).collect::<Vec<String>>().join(", ")
 }
 
+impl EntryView {
+    /// Like [`From`], but a long command is only given its size. A node draws its last entries many
+    /// times a second, on its event loop, which must not decode megabytes for that.
+    #[must_use]
+    pub fn briefly(entry: &Entry) -> EntryView {
+        match &entry.body {
+            EntryBody::Command(bytes) if bytes.len() > DESCRIBED_BYTES => EntryView {
+                index: entry.id.index.0,
+                term: entry.id.term.0,
+                kind: "command".to_string(),
+                text: format!("a command of {} KiB", bytes.len() >> 10),
+            },
+            _ => EntryView::from(entry),
+        }
+    }
+}
+
 impl From<&Entry> for EntryView {
     fn from(entry: &Entry) -> EntryView {
         let (kind, text) = match &entry.body {
@@ -108,5 +127,27 @@ impl From<&Entry> for EntryView {
             kind: kind.to_string(),
             text,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_core::LogId;
+    use raftwerk_kv::Command;
+
+    #[test]
+    fn a_long_command_is_not_decoded_for_the_view_of_a_node() {
+        let entry = |bytes: usize| {
+            let request = Request::from(Command::put("k", "v".repeat(bytes)));
+            Entry {
+                id: LogId::new(1, 2),
+                body: EntryBody::Command(request.encode().into()),
+            }
+        };
+        let short = entry(100);
+        assert_eq!(EntryView::briefly(&short), EntryView::from(&short));
+        let long = EntryView::briefly(&entry(64 << 10));
+        assert_eq!((long.index, &*long.text), (2, "a command of 64 KiB"));
     }
 }
