@@ -270,12 +270,18 @@ fn printed(workspace: &Workspace, words: &[&str]) -> Option<String> {
 
 fn has_word(text: &str, wanted: &str) -> bool {
     let mut words = text.split_whitespace();
-    words.any(|word| word.trim_start_matches('v') == wanted)
+    words.any(|word| word.trim_start_matches('v').trim_end_matches(',') == wanted)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_version_is_found_before_a_comma_but_not_inside_another() {
+        assert!(has_word("Vault v2.0.1, built 2025-12-26", "2.0.1"));
+        assert!(!has_word("Vault v2.0.10, built 2025-12-26", "2.0.1"));
+    }
 
     #[test]
     fn one_command_brings_all_packages() {
