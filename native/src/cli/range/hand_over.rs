@@ -12,7 +12,7 @@ use raftwerk_wire::client::ListPage;
 use raftwerk_wire::ranges::{MAIN, RangeChange, RangeMap, RangesView};
 use serde_json::json;
 use std::process::ExitCode;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The flags of a command that may move keys.
 #[derive(Debug, Args)]
@@ -38,7 +38,9 @@ pub fn run(flags: &HandOverFlags, wish: impl FnOnce(&RangeMap) -> RangeChange) -
         notice.inspect(|text| complain(text));
         let view = follow(to, &before, &change).await?;
         if is_done(&view.map, &change) {
-            return Ok(table(&view, &[]));
+            let fresh = timeout(to.patience(), with_new_keys(to, &change)).await;
+            let fresh = fresh.ok().and_then(Result::ok);
+            return Ok(table(&fresh.unwrap_or(view), &[]));
         }
         let mut reasons = view.map.decisions.iter();
         let why = reasons.rfind(|reason| reason.contains("aborted"));
@@ -205,6 +207,28 @@ async fn follow(
         }
     }
     Ok(view)
+}
+
+/// A view that counts the keys which the target has got. Its leader reports only now and then, and an
+/// older report would look as if they were lost.
+async fn with_new_keys(to: &Endpoints, change: &RangeChange) -> Result<RangesView, Failure> {
+    let (RangeChange::Add { name, .. }
+    | RangeChange::Split { new: name, .. }
+    | RangeChange::Merge { into: name, .. }) = change
+    else {
+        return look(to).await;
+    };
+    let target = naming(to, name)?;
+    let first = target.ask(Method::GET, "/v1/kv?limit=1", Bytes::new());
+    let page: ListPage = read(&first.await?.1)?;
+    loop {
+        let view = look(to).await?;
+        let report = view.map.named(name).and_then(|it| view.report(it.group));
+        if report.is_none_or(|report| report.revision >= page.revision) {
+            return Ok(view);
+        }
+        sleep(PAUSE).await;
+    }
 }
 
 /// The client may want to write to a new range next.

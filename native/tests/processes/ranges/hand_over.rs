@@ -82,7 +82,7 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
     let before = everything(&fleet, 1).await;
 
     assert!(run("range add all .. --dry-run").contains("Watches of these keys end"));
-    run("range add all ..");
+    assert!(run("range add all ..").ends_with("keys 3\n"));
     let split = r#"{"do":"split","name":"all","at":"m","new":"all-2"}"#;
     fleet.begin(1, split).await;
     let file = fleet.data(9);
