@@ -177,7 +177,7 @@ async fn take(answer: &mut ResponseStream, to: &mut impl Write) -> Result<u64, F
     Ok(taken)
 }
 
-fn begin(target: &Path, force: bool) -> Result<Partial, Failure> {
+pub fn begin(target: &Path, force: bool) -> Result<Partial, Failure> {
     let place = target.display();
     if target.exists() && !target.is_file() {
         let why =

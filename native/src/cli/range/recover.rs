@@ -5,7 +5,7 @@
 
 use super::{look, naming};
 use crate::cli::ClientFlags;
-use crate::cli::backup::{BackupFile, Kind, accepting_all, save};
+use crate::cli::backup::{BackupFile, Kind, accepting_all, begin, save};
 use crate::cli::endpoints::{Endpoints, read};
 use crate::cli::output::{Failure, Output, complain};
 use crate::cli::recover::confirm;
@@ -190,6 +190,12 @@ async fn save_all(
     for (node, url) in survivors {
         let file = format!("{}-node{node}-{}.backup", flags.name, time.as_millis());
         let file = flags.save_to.join(file);
+        // This is no fault of the survivor, so --accept-loss must not give up its keys.
+        if let Err(Failure { detail, .. }) = begin(&file, false) {
+            return Err(refused(format!(
+                "{detail}. Name a folder for the data of the survivors with --save-to"
+            )));
+        }
         match save_one(&to.only(url, to.patience()), *node, &file).await {
             Ok(head) => {
                 let (keys, place) = (head.keys, file.display());

@@ -72,6 +72,8 @@ async fn a_range_comes_back_from_its_survivor_and_lost_nodes_have_no_say() {
     let folder = tempfile::tempdir().unwrap();
     let line = format!("range recover low --save-to {}", folder.path().display());
     assert!(fleet.run(survivor, &line).unwrap_err().contains("--yes"));
+    let nowhere = fleet.run(survivor, &format!("{line}/missing --yes --accept-loss"));
+    assert!(nowhere.unwrap_err().contains("with --save-to"));
     fleet.run(survivor, &format!("{line} --yes")).unwrap();
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
     assert_eq!(fleet.run(survivor, "get c").unwrap(), "kept");
