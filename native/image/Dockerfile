@@ -6,6 +6,8 @@ COPY raftwerk /raftwerk
 COPY --chown=65532:65532 data /data
 USER 65532:65532
 VOLUME /data
+# There is no other folder to write to, and `restore -` needs a temporary file.
+ENV TMPDIR=/data
 EXPOSE 7878
 # The loop of the node answers, and it has not stopped for good.
 HEALTHCHECK --interval=5s --timeout=12s --start-period=10s \
