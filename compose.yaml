@@ -7,7 +7,7 @@ name: raftwerk
 
 services:
   node:
-    image: raftwerk
+    image: ${RAFTWERK_IMAGE:-raftwerk}
     # It is built here; a registry may have another image of this name.
     pull_policy: never
     command:
@@ -17,8 +17,10 @@ services:
       - --join=node:7878
       - --expect=3
       - --leave
-      - --ranges=a-f=a..g,g-m=g..n,n-s=n..t,t-z=t..
       - --autopilot-stable-ms=2000
+    environment:
+      # Set it to nothing for a cluster of one group.
+      RAFTWERK_RANGES: ${RAFTWERK_RANGES-a-f=a..g,g-m=g..n,n-s=n..t,t-z=t..}
     deploy:
       replicas: 3
     restart: unless-stopped

@@ -24,16 +24,39 @@ pub fn run(workspace: &Workspace, tag: &str) -> Result<()> {
         "there is no `docker` here: install it (Debian: docker.io), or copy the program that \
          `cargo xtask image --program` builds"
     );
-    let program = program(workspace)?;
-    let context = context(workspace, &program)?;
+    build(workspace, &program(workspace)?, tag)?;
+    println!("image `{tag}`: docker run --rm {tag} --help");
+    Ok(())
+}
+
+/// Builds an image of a program. One that is not static gets its shared libraries from this machine.
+pub fn build(workspace: &Workspace, program: &Path, tag: &str) -> Result<()> {
+    // Each image has a folder of its own, since two steps may run at a time.
+    let context = workspace.target.join("xtask/images").join(tag);
+    fill(workspace, &context, program)?;
+    let mut recipe = fs::read_to_string(context.join("Dockerfile"))?;
+    for (number, library) in libraries(workspace, program).iter().enumerate() {
+        fs::copy(library, context.join(format!("library-{number}")))?;
+        recipe += &format!("COPY library-{number} {library}\n");
+    }
+    fs::write(context.join("Dockerfile"), recipe)?;
     must(
         workspace
             .command("docker")
             .args(["build", "--tag", tag])
             .arg(&context),
-    )?;
-    println!("image `{tag}`: docker run --rm {tag} --help");
-    Ok(())
+    )
+}
+
+/// The paths of the shared libraries of a program, and of its loader.
+fn libraries(workspace: &Workspace, program: &Path) -> Vec<String> {
+    let listed = workspace.command("ldd").arg(program).output();
+    let listed = listed.map(|output| output.stdout).unwrap_or_default();
+    let listed = String::from_utf8_lossy(&listed);
+    let paths = listed
+        .split_whitespace()
+        .filter(|word| word.starts_with('/'));
+    paths.map(str::to_string).collect()
 }
 
 /// Builds the static program with the embedded page; returns its path.
@@ -63,7 +86,8 @@ pub fn check(workspace: &Workspace) -> Result<Outcome> {
     let strict = workspace.target.join("xtask/strict");
     fs::copy(&program, &strict)?;
     set_mode(&strict, 0o750)?;
-    let context = context(workspace, &strict)?;
+    let context = workspace.target.join("xtask/image");
+    fill(workspace, &context, &strict)?;
     must(
         workspace
             .command("chroot")
@@ -84,11 +108,10 @@ fn target() -> Result<String> {
     Ok(format!("{arch}-unknown-linux-musl"))
 }
 
-/// The folder that Docker sees: Dockerfile, program, and the folder that becomes `/data`. The image
+/// Fills the folder that Docker sees: Dockerfile, program, and the folder that becomes `/data`. The image
 /// keeps file modes, so they are set here and do not depend on the umask. (`COPY --chmod` would do
 /// the same but needs BuildKit, which not every Docker has.)
-fn context(workspace: &Workspace, program: &Path) -> Result<PathBuf> {
-    let context = workspace.target.join("xtask/image");
+fn fill(workspace: &Workspace, context: &Path, program: &Path) -> Result<()> {
     fs::create_dir_all(context.join("data"))?;
     let recipe = workspace.root.join("native/image/Dockerfile");
     for (from, name) in [(recipe.as_path(), "Dockerfile"), (program, "raftwerk")] {
@@ -98,7 +121,7 @@ fn context(workspace: &Workspace, program: &Path) -> Result<PathBuf> {
     for (name, mode) in [(".", 0o755), ("raftwerk", 0o755), ("data", 0o700)] {
         set_mode(&context.join(name), mode)?;
     }
-    Ok(context)
+    Ok(())
 }
 
 #[cfg(unix)]

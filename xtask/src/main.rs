@@ -7,6 +7,7 @@ mod bench;
 mod bundle;
 mod changes;
 mod chart;
+mod compose;
 mod deb;
 mod figures;
 mod files;
@@ -69,6 +70,9 @@ Build and test commands of Raftwerk
                                  page     Live under load: the age of its picture, its idle time
   cargo xtask image [tag]      build a Docker image of the server, named `raftwerk` by default;
                                --program builds only the static program that goes into it
+  cargo xtask compose [--program FILE]
+                               split, grow, back up, break, recover and merge a cluster in Docker
+                               Compose while a client writes; --program names a server that is built
   cargo xtask package          build target/package/raftwerk-VERSION-ARCH-linux.tar.gz, a server
                                that runs on every Linux
   cargo xtask deb [program]    build a Debian package in target/package, of that server or this program
@@ -121,6 +125,11 @@ fn run(args: &[String]) -> Result<()> {
             }
             [tag] if !tag.starts_with('-') => image::run(&workspace, tag),
             _ => bail!("`cargo xtask image` takes one tag or --program"),
+        },
+        "compose" => match rest {
+            [] => compose::run(&workspace, None),
+            [flag, file] if flag == "--program" => compose::run(&workspace, Some(file.as_ref())),
+            _ => bail!("`cargo xtask compose` takes at most --program FILE"),
         },
         "package" => {
             only(rest, &[])?;

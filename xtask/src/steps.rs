@@ -18,7 +18,7 @@ use anyhow::Result;
 
 use crate::setup::{self, Need};
 use crate::workspace::{Workspace, must};
-use crate::{image, installed, sabotage, size, tidy};
+use crate::{compose, image, installed, sabotage, size, tidy};
 
 /// When a step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -272,9 +272,9 @@ pub const STEPS: &[Step] = &[
     step(
         "storm-real",
         When::Soak,
-        "five real nodes under faults for an hour, each answer checked by its revision",
+        "five real nodes under faults for an hour, as one group and then with ranges that come and go",
         |workspace| {
-            let line = format!("test {SERVER} --test processes storm::one_history");
+            let line = format!("test {SERVER} --test processes storm::five_nodes");
             let mut tests = workspace.cargo();
             tests.args(line.split(' ')).env("RAFTWERK_SECONDS", "3600");
             passed(must(&mut tests))
@@ -343,6 +343,13 @@ pub const STEPS: &[Step] = &[
         When::Soak,
         "the program of the Docker image needs no other file",
         image::check,
+    )
+    .needing(&[&[setup::MUSL]]),
+    step(
+        "compose",
+        When::Soak,
+        "a cluster in Docker Compose is split, backed up, recovered and merged while a client writes",
+        compose::check,
     )
     .needing(&[&[setup::MUSL]]),
     step(

@@ -1,6 +1,6 @@
 //! Real processes whose keys are partitioned into ranges.
 
-mod backup;
+pub mod backup;
 mod browse;
 mod etcd;
 mod hand_over;

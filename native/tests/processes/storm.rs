@@ -1,14 +1,17 @@
-//! Five real nodes under faults, while clients write, read and watch over HTTP and gRPC. Every answer is
-//! then checked by its revision. This covers what the simulator leaves out: sockets, threads and files.
+//! Five real nodes under faults. This covers what the simulator leaves out: sockets, threads and files.
+//!
+//! First they are one group. Clients write, read and watch over HTTP and gRPC, and every answer is then
+//! checked by its revision. In the second half, `ranges`, the same cluster is partitioned.
 //!
 //! `RAFTWERK_SEED` repeats the faults and the clients' choices of a run, but not its timing.
-//! `RAFTWERK_SECONDS` is how long new rounds of faults begin.
+//! `RAFTWERK_SECONDS` is how long new faults begin, half of it for each half.
 
 mod check;
 mod client;
 mod faults;
 mod grpc;
 mod http;
+mod ranges;
 mod torn;
 mod watch;
 
@@ -29,7 +32,8 @@ const CLIENTS: usize = 5;
 /// Each kind of answer must have come this often over each API.
 const ENOUGH: usize = 5;
 /// Nodes are killed while they take a snapshot, receive one, and trim their logs.
-const FLAGS: [&str; 4] = [
+const FLAGS: [&str; 5] = [
+    "--autopilot-stable-ms=500",
     "--snapshot-entries=60",
     "--snapshot-keep=10",
     "--lease-reads",
@@ -42,15 +46,21 @@ fn setting(name: &str) -> Option<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_history_explains_every_answer_of_five_nodes_under_faults() {
+async fn five_nodes_keep_their_promises_under_faults() {
     let seed = setting("RAFTWERK_SEED").unwrap_or_else(|| RandomState::new().hash_one(0));
-    let length = Duration::from_secs(setting("RAFTWERK_SECONDS").unwrap_or(15));
+    let half = Duration::from_secs(setting("RAFTWERK_SECONDS").unwrap_or(24)) / 2;
     println!("RAFTWERK_SEED={seed}");
     let mut random = Rng::new(seed);
     let mut fleet = Fleet::start(5, &[&TIMING[..], &FLAGS].concat());
     fleet.leader_of(&fleet.ids()).await;
+    one_group(&mut fleet, &mut random, half).await;
+    ranges::run(&mut fleet, &mut random, half).await;
+}
+
+/// One history must explain every answer.
+async fn one_group(fleet: &mut Fleet, random: &mut Rng, length: Duration) {
     let shared = Arc::new(Shared::default());
-    shared.use_nodes(&fleet);
+    shared.use_nodes(fleet);
     let watchers = Api::BOTH.map(|api| Watcher::start(&shared, api, random.bits()));
     let clients = Vec::from_iter(Api::BOTH.repeat(CLIENTS).into_iter().map(|api| {
         let client = Client::new(&shared, api, random.bits());
@@ -59,7 +69,9 @@ async fn one_history_explains_every_answer_of_five_nodes_under_faults() {
 
     let start = Instant::now();
     while start.elapsed() < length {
-        faults::round(&mut fleet, &shared, &mut random).await;
+        for fault in faults::shuffled(random) {
+            faults::inflict(fleet, &shared, random, fault).await;
+        }
     }
 
     shared.stop.store(true, SeqCst);
@@ -69,10 +81,10 @@ async fn one_history_explains_every_answer_of_five_nodes_under_faults() {
     }
     assert_enough(&operations);
     let mut operations = Vec::from_iter(operations.into_iter().map(|(_, one)| one));
-    operations.extend(read_everything(&fleet, &shared).await);
+    operations.extend(read_everything(fleet, &shared).await);
 
     // A write whose outcome is unknown may still follow, so the watches need not be equally long.
-    let revision = digests(&fleet).await[0].1;
+    let revision = digests(fleet).await[0].1;
     let mut histories = Vec::new();
     for watcher in watchers {
         histories.push(watcher.finish(revision).await);
@@ -83,7 +95,7 @@ async fn one_history_explains_every_answer_of_five_nodes_under_faults() {
     for history in &histories {
         check::check(history, &operations).unwrap_or_else(|why| panic!("{why}"));
     }
-    let digests = digests(&fleet).await;
+    let digests = digests(fleet).await;
     assert!(digests.iter().all(|one| *one == digests[0]), "{digests:?}");
     println!("{} requests, {revision} revisions", operations.len());
 }

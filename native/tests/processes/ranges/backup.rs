@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// The stores in a backup, that of `main` first.
-pub(super) fn stores(file: &Path) -> Vec<(Preamble, Vec<KeyValue>)> {
+pub fn stores(file: &Path) -> Vec<(Preamble, Vec<KeyValue>)> {
     let mut next = Some(Reader::open(std::fs::File::open(file).unwrap()).unwrap());
     let mut stores = Vec::new();
     while let Some(mut reader) = next {

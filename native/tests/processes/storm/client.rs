@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 pub const KEYS: u64 = 6;
 /// A client gives up after this time. It outlasts an election, so a paused leader wakes up with requests
 /// that it must not answer any more.
-const PATIENCE: Duration = Duration::from_secs(2);
+pub const PATIENCE: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Api {
@@ -33,9 +33,21 @@ pub struct Shared {
     value: AtomicU64,
     acknowledged: AtomicU64,
     pub stop: AtomicBool,
+    pub has_ranges: bool,
 }
 
 impl Shared {
+    pub fn with_ranges() -> Shared {
+        Shared {
+            has_ranges: true,
+            ..Shared::default()
+        }
+    }
+
+    pub fn acknowledge(&self) {
+        self.acknowledged.fetch_add(1, SeqCst);
+    }
+
     pub fn use_nodes(&self, fleet: &Fleet) {
         *self.urls.lock().unwrap() = fleet.ids().iter().map(|id| fleet.url(*id)).collect();
     }
@@ -171,7 +183,7 @@ impl Client {
         let known = &mut self.revisions[key as usize];
         match answer {
             Answer::Changed(revision) => {
-                self.shared.acknowledged.fetch_add(1, SeqCst);
+                self.shared.acknowledge();
                 *known = if action == Action::Delete {
                     0
                 } else {

@@ -16,7 +16,7 @@ const WRITES: u64 = 25;
 
 /// A fault, and how many nodes it hits.
 #[derive(Clone, Copy, Debug)]
-enum Fault {
+pub enum Fault {
     Kill(usize),
     Pause(usize),
     Partition(usize),
@@ -45,27 +45,30 @@ const ROUND: [(Fault, bool); 13] = [
     (Fault::Replace, true),
 ];
 
-fn shuffle<T>(items: &mut [T], random: &mut Rng) {
+pub fn shuffle<T>(items: &mut [T], random: &mut Rng) {
     for last in 1..items.len() {
         items.swap(last, random.below(last as u64 + 1) as usize);
     }
 }
 
 /// Each fault once, in a random order.
-pub async fn round(fleet: &mut Fleet, shared: &Shared, random: &mut Rng) {
-    let mut faults = ROUND;
+pub fn shuffled(random: &mut Rng) -> Vec<(Fault, bool)> {
+    let mut faults = ROUND.to_vec();
     shuffle(&mut faults, random);
-    for (fault, hits_leader) in faults {
-        let mut nodes = fleet.ids();
-        let leader = fleet.leader_of(&nodes).await;
-        shuffle(&mut nodes, random);
-        nodes.sort_by_key(|id| (*id == leader) != hits_leader);
-        println!("{fault:?} from the front of {nodes:?}; node {leader} leads");
-        strike(fleet, shared, random, fault, &nodes).await;
-        shared.go_on(WRITES).await;
-        for id in fleet.ids() {
-            fleet.process(id).must_run().unwrap();
-        }
+    faults
+}
+
+/// One fault of a round, at random nodes.
+pub async fn inflict(fleet: &mut Fleet, shared: &Shared, random: &mut Rng, which: (Fault, bool)) {
+    let ((fault, hits_leader), mut nodes) = (which, fleet.ids());
+    let leader = fleet.leader_of(&nodes).await;
+    shuffle(&mut nodes, random);
+    nodes.sort_by_key(|id| (*id == leader) != hits_leader);
+    println!("{fault:?} from the front of {nodes:?}; node {leader} leads");
+    strike(fleet, shared, random, fault, &nodes).await;
+    shared.go_on(WRITES).await;
+    for id in fleet.ids() {
+        fleet.process(id).must_run().unwrap();
     }
     fleet.leader_of(&fleet.ids()).await;
 }
@@ -133,7 +136,11 @@ async fn replace(fleet: &mut Fleet, shared: &Shared, random: &mut Rng, nodes: &[
     voters.push(new);
     // An attempt whose outcome is unknown makes the next one fail, so only the members count.
     let change = json!({"do": "replace", "id": old, "by": new});
+    let drain = json!({"do": "drain", "node": old});
     let is_replaced = async || {
+        if shared.has_ranges {
+            post(fleet, asked, "ranges", &drain).await;
+        }
         post(fleet, asked, "cluster/members", &change).await;
         let list = members(fleet, asked).await.unwrap_or_default();
         of_kind(&list, "voter") == voters && list.members.len() == voters.len()
