@@ -193,6 +193,8 @@ impl Part {
         loop {
             match self.read().await {
                 Ok(update) => return Ok(update.map(|update| (update, self))),
+                // The client has not named it: this node has, by a map that is old now.
+                Err(why) if why.kind() == ErrorKind::NoSuchRange => return Err(old_map()),
                 Err(why)
                     if why.kind().status() < 503
                         || why.kind() == ErrorKind::OldMap
