@@ -37,7 +37,8 @@ pub struct Host {
 /// See the module.
 pub struct Replicas {
     host: Arc<Host>,
-    event_loops: BTreeMap<u32, JoinHandle<()>>,
+    /// Each with the name of its range, which the map forgets when that is merged away.
+    event_loops: BTreeMap<u32, (String, JoinHandle<()>)>,
 }
 
 impl Replicas {
@@ -95,16 +96,18 @@ impl Replicas {
             ReplicaStep::Start(id) => {
                 // The machine may have a newer map than the one that is being followed.
                 self.locate(range);
-                let range = range.clone();
+                let (name, range) = (range.name.clone(), range.clone());
                 let started = self.blocking(move |host| host.start(&range, id)).await?;
-                self.event_loops.insert(group, started);
+                self.event_loops.insert(group, (name, started));
             }
             ReplicaStep::Destroy(id) => {
+                let running = self.event_loops.get(&group).map(|(name, _)| name);
+                let name = running.unwrap_or(&range.name).clone();
                 self.stop(group).await;
                 let destroyed = true;
                 self.set_replica(group, Replica { id, destroyed }, Vec::new())
                     .await?;
-                info!("has given up its replica of range {}", range.name);
+                info!("has given up its replica of range {name}");
             }
         }
         Ok(())
@@ -154,7 +157,7 @@ impl Replicas {
         if let Some(replica) = self.host.peers.group(group).set_replica(None) {
             replica.inbox.urgent(Urgent::Stop);
         }
-        if let Some(event_loop) = self.event_loops.remove(&group) {
+        if let Some((_, event_loop)) = self.event_loops.remove(&group) {
             let _ = event_loop.await;
         }
         self.host.peers.end_streams(group);
