@@ -57,6 +57,12 @@ pub enum HandOverStep {
         /// Go on refusing the keys, until another hand-over brings them back.
         fence: bool,
     },
+    /// While a store imports the keys of a group that was lost: take over what that knew. The hand-overs up
+    /// to this one count as ended.
+    Recover {
+        /// The intervals that it had given away.
+        gone: Vec<Keys>,
+    },
 }
 
 /// Some of the keys that a source has sealed.
@@ -165,9 +171,42 @@ impl Store {
         }
     }
 
+    /// Does what [`HandOverStep::Recover`] does, outside the log: for a store that becomes a new cluster. If
+    /// it has missed a hand-over, it gives up its old copy of those keys.
+    pub fn recover_hand_overs(&mut self, id: u64, gone: Vec<Keys>) {
+        if id > 0 {
+            self.discard(&gone);
+            let state = &mut self.imports.get_or_insert_default().hand_overs;
+            (state.id, state.gone) = (id, gone);
+        }
+    }
+
+    /// Makes up for a [`HandOverStep::Seal`] that it has missed, outside the log.
+    pub fn seal_late(&mut self, id: u64, parts: Vec<Keys>) {
+        self.skip_to(0);
+        let open = Open {
+            is_target: false,
+            staged: self.stage(&parts),
+            parts,
+        };
+        let state = &mut self.imports.get_or_insert_default().hand_overs;
+        (state.id, state.open) = (id, Some(open));
+    }
+
+    /// Removes keys outside the log.
+    pub fn discard(&mut self, parts: &[Keys]) {
+        self.skip_to(0);
+        self.stage(parts);
+    }
+
     /// The id of the newest hand-over that it knows; 0: there was none.
     pub fn last_hand_over(&self) -> u64 {
         self.hand_overs().map_or(0, |state| state.id)
+    }
+
+    /// The hand-overs up to this one have ended, as far as this store took part in them.
+    pub fn ended_hand_over(&self) -> u64 {
+        self.last_hand_over() - u64::from(self.handed().is_some())
     }
 
     /// Whether it is the target of a hand-over, and has neither kept nor dropped the keys.
@@ -176,14 +215,22 @@ impl Store {
         open.is_some_and(|open| open.is_target)
     }
 
-    /// Takes all pieces of the source at once, outside the log: for a target that becomes a new cluster.
+    /// Takes those sealed keys of the source that it lacks, outside the log: for a target that becomes a new
+    /// cluster.
     pub fn receive_all(&mut self, source: &Store) {
-        if self.last_hand_over() == source.last_hand_over()
-            && let (Some(imports), Some(staged)) = (&mut self.imports, source.handed())
-            && let Some(open) = &mut imports.hand_overs.open
-        {
-            open.staged = staged.clone();
+        let Some(sealed) = source.handed() else {
+            return;
+        };
+        let mut staged = Staged::new();
+        for lease in sealed.leases.iter() {
+            staged.leases.insert(lease);
         }
+        let items = sealed.keys.iter();
+        for item in items.filter(|item| self.get(&item.key).is_none()) {
+            staged.insert(item.clone());
+        }
+        self.skip_to(source.revision);
+        self.unstage(&staged);
     }
 
     /// The keys of a lease that are being handed over. It may take a walk over all of those.
@@ -274,6 +321,11 @@ impl Store {
                 (state.id, state.open) = (id, Some(open));
             }
             (HandOverStep::Seal { .. } | HandOverStep::Receive { .. }, Some(_)) => {}
+            (HandOverStep::Recover { gone }, _) => {
+                if self.is_importing() && id >= state.id.max(1) {
+                    (state.id, state.gone) = (id, gone);
+                }
+            }
             (
                 HandOverStep::Add {
                     leases,
@@ -315,11 +367,19 @@ impl Store {
         parts.iter().map(|part| self.items(part).len()).sum()
     }
 
-    /// Moves keys to a stage. The caller has to skip, since the past does not show it.
     fn seal(&mut self, parts: Vec<Keys>, whole: bool) -> Result<Open, StoreError> {
         self.check_start(!whole || self.keys_among(&parts) == self.keys.len())?;
+        Ok(Open {
+            is_target: false,
+            staged: self.stage(&parts),
+            parts: if whole { vec![Keys::all()] } else { parts },
+        })
+    }
+
+    /// Moves keys to a stage. The caller has to skip, since the past does not show it.
+    fn stage(&mut self, parts: &[Keys]) -> Staged {
         let mut staged = Staged::new();
-        for part in &parts {
+        for part in parts {
             let first = self.keys.rank(|key| part.begins_after(key));
             for _ in 0..self.items(part).len() {
                 let item = self.keys.remove_at(first);
@@ -331,11 +391,7 @@ impl Store {
                 staged.insert(item);
             }
         }
-        Ok(Open {
-            is_target: false,
-            parts: if whole { vec![Keys::all()] } else { parts },
-            staged,
-        })
+        staged
     }
 
     fn unstage(&mut self, staged: &Staged) {

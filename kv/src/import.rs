@@ -14,6 +14,7 @@ use crate::digest::Digest;
 use crate::hand_over::HandOvers;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_FIRST_REVISION;
+use crate::range::Keys;
 use crate::store::{Past, Store};
 use crate::table::Table;
 use crate::versions::Versions;
@@ -153,6 +154,12 @@ impl Store {
     }
 
     pub(crate) fn import(&mut self, id: u64, step: ImportStep) -> Result<Answer, StoreError> {
+        // An old backup may have keys that were handed over since. No request could reach them here.
+        if let ImportStep::Add { items, .. } = &step {
+            for item in items {
+                self.check_keys(&Keys::One(item.key.clone()))?;
+            }
+        }
         let has_keys = self.keys.len() > 0 || self.handed().is_some();
         let imports = self.imports.get_or_insert_default();
         let mut replaced = false;

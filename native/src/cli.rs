@@ -117,7 +117,7 @@ enum Verb {
     Register(register::RegisterFlags),
     /// Show the leader, and the status of every member.
     Status {
-        /// Exit with status 1 unless there is a leader and every member is healthy.
+        /// Exit with status 1 unless there is a leader, every member is healthy and every range works.
         #[arg(long)]
         check: bool,
         #[command(flatten)]

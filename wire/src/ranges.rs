@@ -9,6 +9,7 @@
 //! it (`steps`). These are only the rules; `raftwerk_node::node` applies them.
 
 mod decision;
+mod gathering;
 mod hand_over;
 mod health;
 mod keys;
@@ -21,9 +22,10 @@ mod steps;
 mod tests;
 
 pub use decision::{Action, Decision};
+pub use gathering::{Donor, Gathering, without};
 pub use hand_over::{HandOver, Phase, Progress, SharedLeases};
 pub use health::{Health, HealthTracker};
-pub use keys::DNS_PREFIX;
+pub use keys::{DNS_PREFIX, range_keys};
 pub use requests::check_name;
 pub use steps::{LeaderReport, Step};
 
@@ -78,6 +80,12 @@ pub struct KeyRange {
     pub from: String,
     /// The first key after it; empty if there is none.
     pub to: String,
+    /// The highest end that it had before a split. Its store refuses the keys from `to` up to there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_to: Option<String>,
+    /// The last hand-over that gave it keys and has ended; 0: there was none.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub received: u64,
     /// In the order of their ids.
     pub replicas: Vec<Replica>,
     /// The replicas with ids above `lost` and up to this one were its first voters.

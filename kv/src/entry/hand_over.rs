@@ -35,6 +35,10 @@ pub(super) fn write_step(out: &mut impl Sink, step: &HandOverStep) {
             out.byte(4);
             out.flag(*fence);
         }
+        HandOverStep::Recover { gone } => {
+            out.byte(5);
+            write_parts(out, gone);
+        }
     }
 }
 
@@ -63,6 +67,9 @@ pub(super) fn read_step(from: &mut Reader) -> Result<HandOverStep, DecodeError> 
         },
         4 => HandOverStep::Drop {
             fence: from.flag("fence flag")?,
+        },
+        5 => HandOverStep::Recover {
+            gone: read_parts(from)?,
         },
         found => return Err(DecodeError::Choice { of: "step", found }),
     })

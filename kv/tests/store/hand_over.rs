@@ -183,3 +183,27 @@ fn watches_of_the_interval_end_and_others_go_on() {
         assert_eq!(read(b"b").unwrap().unwrap().revision, log.store.revision());
     }
 }
+
+#[test]
+fn a_recovered_store_gets_its_fence_back_and_no_late_step_seals_it() {
+    let import = |log: &mut Log, step| log.submit(Command::Import { id: 1, step });
+    let add = |key: &[u8]| ImportStep::Add {
+        leases: Vec::new(),
+        items: source().store.range(key, None, 1).items,
+    };
+    let mut log = Log::default();
+    import(&mut log, ImportStep::Begin);
+    log.step(3, &HandOverStep::Recover { gone: parts() })
+        .unwrap();
+    let moved = Answer::Refused(StoreError::Moved);
+    assert_eq!(import(&mut log, add(b"m2")), moved);
+    import(&mut log, add(b"z"));
+    let (keys, revision) = (1, 99);
+    import(&mut log, ImportStep::Finish { keys, revision });
+
+    let gone = Vec::new();
+    log.step(4, &HandOverStep::Recover { gone }).unwrap();
+    assert_eq!((log.put("m2", ""), log.store.keys()), (moved, 1));
+    assert_eq!(log.step(3, &seal()), Err(StoreError::NoSuchHandOver));
+    assert_eq!(log.store.ended_hand_over(), 3);
+}

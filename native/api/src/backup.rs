@@ -56,6 +56,8 @@ static PERMITS: Semaphore = Semaphore::const_new(BACKUPS);
 pub(super) struct Source {
     store: Store,
     unapplied: Unapplied,
+    /// If it is saved as the source of the hand-over in progress: whether it has sealed the keys.
+    is_sealed: Option<bool>,
 }
 
 impl Source {
@@ -75,7 +77,11 @@ impl Source {
             QueryResult::AllWithLog(Some((store, unapplied))) => (*store, unapplied),
             _ => return Err(ApiError::wrong_result()),
         };
-        Ok(Source { store, unapplied })
+        Ok(Source {
+            store,
+            unapplied,
+            is_sealed: None,
+        })
     }
 
     /// Applies the rest of the log to this copy of the store.
@@ -107,8 +113,9 @@ async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
     let query = call.parameters()?;
     let path = own_path(&query, "a backup")?;
     let uncommitted = query.widens("uncommitted")?;
-    if uncommitted && path.is_some() {
-        let why = "uncommitted needs read=stale: every other backup has all acknowledged writes";
+    let hand_over = query.number("hand_over")?;
+    if (uncommitted || hand_over.is_some()) && path.is_some() {
+        let why = "uncommitted and hand_over need read=stale: every other backup has all acknowledged writes";
         return Err(ApiError::new(ErrorKind::BadParameter, why));
     }
     let prefix: Payload = query.bytes("prefix").unwrap_or_default().into();
@@ -117,7 +124,10 @@ async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
     if is_of_cluster && has_ranges && accepts_leases_and_users(call) {
         return of_all_groups(groups, call).await;
     }
-    let mut group = groups.route(call, || vec![Keys::prefix(&prefix)]).await?;
+    let mut group = match hand_over {
+        Some(id) => source_of(groups, id)?,
+        None => groups.route(call, || vec![Keys::prefix(&prefix)]).await?,
+    };
     // A replica that is arriving or leaving may be the only one left with an acknowledged write.
     if uncommitted && let Some(own) = groups.with_replica(group.number()) {
         group = own;
@@ -129,11 +139,16 @@ async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
     let what = Source::query(path.is_some());
     let found = group.read_checked(call.origin(), path, what).await?;
     let mut source = Source::of(found.result)?;
-    group.check_map(call.origin(), || Some(Keys::prefix(&prefix)))?;
+    match hand_over {
+        // Only a seal that is applied counts: one in the log may never have been committed.
+        Some(id) => source.is_sealed = Some(source.store.piece(id, 0, 0).is_some()),
+        None => group.check_map(call.origin(), || Some(Keys::prefix(&prefix)))?,
+    }
     if !prefix.is_empty() {
         group.check_store(call.origin(), &source.store, &Keys::prefix(&prefix))?;
     }
-    if uncommitted {
+    // The rest of the log could only drop the sealed keys.
+    if uncommitted && source.is_sealed != Some(true) {
         source = source.with_uncommitted(group.range.is_none()).await?;
     }
     let omitted = source.unapplied.count();
@@ -144,6 +159,21 @@ async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
     let (length, revision) = (copy.length(), copy.store().revision());
     let response = respond(call, place, length, omitted, move |to| copy.write(to));
     Ok(stamped(response, group.node.id, found.term, revision))
+}
+
+/// This node's replica of the source of a hand-over. After a merge, no name leads to it.
+fn source_of(groups: &Groups, id: u64) -> Result<Arc<Group>, ApiError> {
+    let settings = groups.node.settings();
+    let state = settings.ranges.hand_over.as_ref().filter(|it| it.id == id);
+    let own = state.and_then(|state| match state.source {
+        0 => Some(Arc::clone(&groups.main)),
+        source => groups.with_replica(source),
+    });
+    own.ok_or_else(|| {
+        let why =
+            format!("hand-over {id} is not in progress, or its source has no replica on this node");
+        ApiError::new(ErrorKind::NotPossible, why)
+    })
 }
 
 /// The backup of a cluster with ranges. The term and the revision in its headers are those of `main`.
@@ -202,28 +232,48 @@ pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
 /// Prepares a backup of the keys with a prefix. Only one of all keys has the users.
 pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Result<Copy, ApiError> {
     let Source {
-        mut store,
+        store,
         unapplied,
+        is_sealed,
     } = source;
     let (settings, number) = (group.node.settings(), group.number());
-    // Keys that are being handed over are saved with the group to which the map gives them.
-    let store = tokio::task::spawn_blocking(move || {
-        store.forget_hand_overs(|key| settings.ranges.group_of(key) == number);
-        store
-    });
-    let store = store.await.map_err(|_| ApiError::stopping())?;
+    let map = &settings.ranges;
+    let holds = match (is_sealed, map.group(number)) {
+        (Some(is_sealed), _) => {
+            let state = map.hand_over.as_ref().filter(|_| is_sealed);
+            state.map(|state| (state.from.clone(), state.to.clone()))
+        }
+        (None, Some(range)) => map.complete_in(range, store.ended_hand_over()),
+        (None, None) => None,
+    };
+    let holds = map.groups().next().map(|_| Vec::from_iter(holds));
+    let owns = move |key: &[u8]| is_sealed.is_some() || settings.ranges.group_of(key) == number;
+    let store = with_own_keys(store, owns).await?;
     let suspect = match unapplied.last() {
         Some(_) => group.status().await?.suspect,
         None => None,
     };
     let head = Head {
         suspect,
+        holds,
         omitted_entries: unapplied.count(),
         last_term: unapplied.last().map(|last| last.term.0),
         last_index: unapplied.last().map(|last| last.index.0),
         ..head_of(group)
     };
     copy_with(head, store, prefix).await
+}
+
+/// Keys that are being handed over are saved with the group that `owns` them.
+async fn with_own_keys(
+    mut store: Store,
+    owns: impl FnOnce(&[u8]) -> bool + Send + 'static,
+) -> Result<Store, ApiError> {
+    let store = tokio::task::spawn_blocking(move || {
+        store.forget_hand_overs(owns);
+        store
+    });
+    store.await.map_err(|_| ApiError::stopping())
 }
 
 /// What the head of every backup of a group says.

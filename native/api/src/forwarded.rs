@@ -18,7 +18,7 @@ use hyper_util::rt::TokioIo;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, KeyValue, Keys, OperationAnswer, Range, RangeResult, Request, keys_of};
+use raftwerk_kv::{Answer, KeyValue, Keys, OperationAnswer, Range, RangeResult, Request};
 use raftwerk_net::budget::ANSWERS;
 use raftwerk_net::limits::FORWARDED_REQUESTS;
 use raftwerk_net::problem::ApiError;
@@ -93,9 +93,7 @@ async fn execute(groups: &Groups, group: &Group, request: ForwardedRequest) -> A
             ..Reply::default()
         });
     }
-    let decoded = decode(&request.command)?;
-    group.check_bounds(request.routed, || keys_of(&decoded.command))?;
-    drop(decoded);
+    decode(&request.command)?;
     let command = request.command[..].into();
     drop(request);
     Ok(written(&group.propose(command, limits).await?)?)
@@ -188,7 +186,6 @@ async fn write(
     paged: bool,
 ) -> Result<Reply, ApiError> {
     let command = decode(request)?.command;
-    group.check_bounds(!origin.names_range, || keys_of(&command))?;
     let checked = group.check_command::<ApiError>(origin.caller, &command);
     checked.await?;
     let mut applied = group.write(origin, request.into()).await?;

@@ -254,7 +254,7 @@ impl Groups {
                 answer => return answer,
             };
             if !rerouting.wait(&self.main).await {
-                return Err(error);
+                return Err(self.main.with_advice_on_hand_over(error));
             }
         }
     }

@@ -273,6 +273,8 @@ const BACKUP: &[Parameter] = &[
     ("prefix", "query", Text, "Only keys with this prefix"),
     ("uncommitted", "query", Flag, "With read=stale: include the entries that the node does not \
                                     know to be committed"),
+    ("hand_over", "query", Positive, "With read=stale: this node's replica of the source of this \
+                                      hand-over, with the keys that it has sealed"),
 ];
 
 #[rustfmt::skip]

@@ -100,7 +100,7 @@ pub fn leaderless_ranges(node: &LocalNode) -> Vec<String> {
 pub fn range_advice(node: &LocalNode) -> Vec<String> {
     node.machine.with(|node, now| {
         node.reports(now);
-        let (view, ranges) = (node.view(), node.view().map.ranges.iter());
+        let (view, ranges) = (node.view(), node.view().map.groups());
         ranges.filter_map(|range| view.advice(range)).collect()
     })
 }

@@ -54,6 +54,7 @@ pub async fn restore(
     let mut origin = call.origin();
     match (&group.range, step) {
         (None, ImportStep::Begin) => ranges::prepare(&groups, &map, &preamble.head.ranges).await?,
+        (Some(_), ImportStep::Begin) => ranges::restore_fence(&groups, &group).await?,
         (None, ImportStep::Finish { .. }) => {
             if let Some(users) = users_of(&preamble).map_err(bad_piece)? {
                 adopt_users(&group, &call.caller, users, &entry).await?;

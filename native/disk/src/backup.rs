@@ -131,6 +131,10 @@ pub struct Head {
     /// The range whose store this is; empty for `main`, and in the files of older versions.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub range: String,
+    /// For one group of a cluster with ranges: the bounds of ranges within which it lacks no key that was
+    /// handed over. A recovery takes no other keys for granted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub holds: Option<Vec<(String, String)>>,
     /// The ranges whose stores follow.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ranges: Vec<SavedRange>,

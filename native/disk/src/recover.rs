@@ -150,10 +150,8 @@ impl Survivor {
 
     /// Keeps those replicas that have keys to give, and are ahead of the ones that it has.
     fn choose(&mut self, mut replicas: BTreeMap<u32, GroupState>) {
-        // A range that has just been merged away may have the only complete copy of its keys.
-        let state = self.map().hand_over;
-        let source = state.and_then(|it| it.spare.filter(|spare| spare.group == it.source));
-        for range in self.ranges.iter().chain(&source) {
+        // A range without an interval may have the only complete copy of the keys of a hand-over.
+        for range in self.map().groups() {
             let best = self.replicas.get(&range.group).map(GroupState::rank);
             if let Some(state) = replicas.remove(&range.group)
                 && state.replica > range.lost
@@ -179,6 +177,12 @@ impl Survivor {
         lost
     }
 
+    /// The range that has no replica here, and for which the source of a hand-over keeps its keys.
+    #[must_use]
+    pub fn awaited_target(&self) -> Option<u32> {
+        hand_over::awaited_target(&self.map(), &self.stores())
+    }
+
     fn map(&self) -> RangeMap {
         Settings::of(&self.main.store).ranges
     }
@@ -196,16 +200,11 @@ impl Survivor {
     pub fn create_cluster(mut self, cluster: ClusterId) -> Result<u64, String> {
         let node = NodeId(self.identity.node);
         let mut settings = Settings::of(&self.main.store);
-        // The replicas may have stopped at different steps of a hand-over, so the map decides.
-        let source = hand_over::complete_source(&settings.ranges, &self.stores()).cloned();
-        for (group, state) in self.replicas.iter_mut().chain([(&MAIN, &mut self.main)]) {
-            if let Some(source) = source.as_ref().filter(|_| state.store.is_receiving()) {
-                state.store.receive_all(source);
-            }
-            let owns = |key: &[u8]| settings.ranges.group_of(key) == *group;
-            state.store.forget_hand_overs(owns);
-        }
-        if !self.ranges.is_empty() || settings.ranges.hand_over.is_some() {
+        let has_ranges = settings.ranges.groups().next().is_some();
+        let states = self.replicas.iter_mut().chain([(&MAIN, &mut self.main)]);
+        let stores = states.map(|(group, it)| (*group, &mut it.store)).collect();
+        hand_over::settle(&mut settings.ranges, stores);
+        if has_ranges {
             settings.ranges.gather_on(node.0);
             self.main.set_settings(&settings)?;
         }
@@ -230,7 +229,7 @@ impl Survivor {
             let first = self.main.found(&new, cluster, MAIN, node);
             let mut writes = vec![(MAIN, first.map_err(|error| failed(&error))?)];
             // A range without a replica begins as one that is recovered from a backup.
-            for range in &settings.ranges.ranges {
+            for range in settings.ranges.groups() {
                 let Some(state) = self.replicas.get_mut(&range.group) else {
                     continue;
                 };

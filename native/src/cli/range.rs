@@ -233,7 +233,7 @@ fn table(view: &RangesView, measured: &[RangeFigures]) -> Output {
             "ranges with fewer than {REPLICAS} replicas: {few}; add nodes"
         )),
     };
-    let advice = ranges.iter().filter_map(|range| view.advice(range));
+    let advice = view.map.groups().filter_map(|range| view.advice(range));
     let notes = Vec::from_iter(
         note.into_iter()
             .chain(advice)

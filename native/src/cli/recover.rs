@@ -188,6 +188,12 @@ fn report(found: &Survivor) -> String {
                 state.store.revision(),
                 state.last
             ),
+            None if found.awaited_target() == Some(range.group) => format!(
+                "Range {name} has no replica here, but the keys that were being handed over to it are \
+                 kept. Name the directory of a node that holds it with --ranges-from. Otherwise it gets \
+                 them when you run `raftwerk range recover {name}` in the new cluster, with --from FILE \
+                 for its other keys, or with --empty."
+            ),
             None => format!(
                 "Range {name} has no data here. Name the directory of a node that holds it with \
                  --ranges-from. Otherwise it serves no client until you run `raftwerk range recover \

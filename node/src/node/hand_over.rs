@@ -73,10 +73,7 @@ impl Node {
             return Next::Nothing;
         }
         let state = &attempt.state;
-        let (keeper, other) = match state.phase {
-            Phase::Switched => (state.target, state.source),
-            Phase::Copying | Phase::Aborting => (state.source, state.target),
-        };
+        let (keeper, other) = state.owner_and_other();
         let (stage, group, step) = match (attempt.stage, ending) {
             // The target comes first, so that no request waits while it elects a leader.
             (Stage::Confirming, Ending::Done) if state.phase == Phase::Copying => {
@@ -101,6 +98,12 @@ impl Node {
             (Stage::Confirming, Ending::Done) => {
                 let revision = state.revision;
                 (Stage::Keeping, keeper, HandOverStep::Keep { revision })
+            }
+            // The target was recovered, and its operator needs the sealed keys until it has its own.
+            (Stage::Keeping, Ending::Answered(Answer::Imported { revision: 1, .. }))
+                if state.phase == Phase::Switched =>
+            {
+                return Next::Nothing;
             }
             (Stage::Keeping, Ending::Answered(Answer::Imported { .. }))
                 if !state.is_spare(other) =>

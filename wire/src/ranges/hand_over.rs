@@ -9,8 +9,7 @@
 //! Only `Copying` leads to another phase, so the one entry of `main` that ends it decides who has the keys.
 //! No step depends on where the replicas are, so they may move meanwhile.
 
-use super::keys::dns;
-use super::{Action, Decision, KeyRange, MAIN, RangeMap, RangesView};
+use super::{Action, Decision, KeyRange, MAIN, RangeMap, RangesView, range_keys};
 use raftwerk_kv::Keys;
 use serde::{Deserialize, Serialize};
 
@@ -99,7 +98,16 @@ impl HandOver {
     /// The intervals of its keys: those of DNS never move.
     #[must_use]
     pub fn parts(&self) -> Vec<Keys> {
-        super::keys::interval(&self.from, &self.to).without(&dns())
+        range_keys(&self.from, &self.to)
+    }
+
+    /// The group to which the interval belongs, and then the other one.
+    #[must_use]
+    pub fn owner_and_other(&self) -> (u32, u32) {
+        match self.phase {
+            Phase::Switched => (self.target, self.source),
+            Phase::Copying | Phase::Aborting => (self.source, self.target),
+        }
     }
 
     /// Whether this group has no interval.
@@ -189,7 +197,13 @@ impl RangeMap {
                 self.share(&state, leases);
             }
             Progress::Abort(_) => state.phase = Phase::Aborting,
-            Progress::End => return,
+            Progress::End => {
+                let target = self.ranges.iter_mut().find(|it| it.group == state.target);
+                if let Some(target) = target.filter(|_| state.phase == Phase::Switched) {
+                    target.received = state.id;
+                }
+                return;
+            }
         }
         self.hand_over = Some(state);
     }
@@ -198,7 +212,11 @@ impl RangeMap {
         let source = self.ranges.iter().position(|it| it.group == state.source);
         if let Some(new) = state.spare.take() {
             if let Some(at) = source {
-                self.ranges[at].to = state.from.clone();
+                let source = &mut self.ranges[at];
+                if source.fence().is_empty() {
+                    source.former_to = Some(state.to.clone());
+                }
+                source.to = state.from.clone();
             }
             return self.insert(new);
         }

@@ -16,6 +16,16 @@ impl KeyRange {
         interval(&self.from, &self.to)
     }
 
+    /// The keys that it has handed over, and not got back. It gives away only its upper end, and gets only
+    /// what its neighbours had, so they lie in one interval.
+    #[must_use]
+    pub fn fence(&self) -> Vec<Keys> {
+        match &self.former_to {
+            Some(end) if !self.to.is_empty() => range_keys(&self.to, end),
+            _ => Vec::new(),
+        }
+    }
+
     /// Whether the store of `main` has keys that this range would take over.
     #[must_use]
     pub fn hides_keys_of(&self, main: &Store) -> bool {
@@ -94,12 +104,18 @@ impl RangeMap {
     }
 }
 
-pub(super) fn dns() -> Keys {
+/// The keys of a range with these bounds: those of DNS never belong to one.
+#[must_use]
+pub fn range_keys(from: &str, to: &str) -> Vec<Keys> {
+    interval(from, to).without(&dns())
+}
+
+fn dns() -> Keys {
     Keys::prefix(DNS_PREFIX.as_bytes())
 }
 
 /// The keys from `from` on and below `to`, unless that is empty.
-pub(super) fn interval(from: &str, to: &str) -> Keys {
+fn interval(from: &str, to: &str) -> Keys {
     match to.as_bytes() {
         [] => Keys::From(from.as_bytes().into()),
         to => Keys::Between(from.as_bytes().into(), to.into()),

@@ -7,7 +7,7 @@
 
 use super::{Action, Decision, KeyRange, Phase, RangeMap, RangesView, Replica};
 use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members, NodeId};
-use raftwerk_kv::{Command, ImportStep, Request};
+use raftwerk_kv::{Command, HandOverStep, ImportStep, Request};
 
 /// Each recovery leaves out this many terms. Nodes believe the leader with the highest term that they
 /// have heard of, which must not be one of the old group.
@@ -69,14 +69,22 @@ impl KeyRange {
 }
 
 impl RangeMap {
+    /// What a recovered range has to apply before it gets its keys; `None` if there is nothing.
+    #[must_use]
+    pub fn after_recovery(&self, range: &KeyRange) -> Option<Command> {
+        let (id, gone) = (self.hand_overs, range.fence());
+        let step = HandOverStep::Recover { gone };
+        (range.recoveries > 0 && id > 0).then_some(Command::HandOver { id, step })
+    }
+
     /// Gives every range a new group on the only node of a recovered cluster.
     pub fn gather_on(&mut self, node: u64) {
-        for range in &mut self.ranges {
+        let spare = self.hand_over.as_mut().and_then(|it| it.spare.as_mut());
+        for range in self.ranges.iter_mut().chain(spare) {
             *range = range.founded_again(&[node]);
         }
         self.generation += 1;
         self.labels.clear();
-        self.hand_over = None;
         self.decisions = vec![format!(
             "All ranges begin again on node {node}: the cluster was recovered."
         )];
@@ -115,21 +123,54 @@ impl RangesView {
         if self.leader.is_none() || !self.has_lost_majority(range) {
             return None;
         }
+        let remedy = match (self.map.hand_over.as_ref(), self.awaited_target(range)) {
+            (Some(state), _) if state.is_spare(range.group) => match state.phase {
+                Phase::Copying => "`raftwerk range abort`".to_string(),
+                // The hand-over ends without it.
+                Phase::Switched | Phase::Aborting => return None,
+            },
+            (_, Some(target)) => format!("`raftwerk range recover {name}` when {target} works"),
+            _ => format!("`raftwerk range recover {name}`"),
+        };
         let nodes = range.replicas.iter().map(|replica| replica.node);
         let silent = nodes.filter(|node| !self.health(*node).is_alive());
         let silent = Vec::from_iter(silent.map(|node| format!("node {node}")));
         Some(format!(
             "range {name} has lost its majority: there is no answer from {}. Start what is stopped; \
-             if it is gone for good, run `raftwerk range recover {name}`",
+             if it is gone for good, run {remedy}",
             silent.join(" and ")
         ))
+    }
+
+    /// The advice for a group of the hand-over in progress, if one of them cannot work.
+    #[must_use]
+    pub fn obstacle_to_hand_over(&self) -> Option<String> {
+        let state = self.map.hand_over.as_ref()?;
+        let mut groups = [state.target, state.source].into_iter();
+        groups.find_map(|group| self.advice(self.map.group(group)?))
+    }
+
+    /// The target of this range's hand-over, if that may still need its sealed keys.
+    fn awaited_target(&self, source: &KeyRange) -> Option<&str> {
+        let state = self.map.hand_over.as_ref()?;
+        let target = self.map.group(state.target)?;
+        let is_source = state.phase == Phase::Switched && state.source == source.group;
+        let lacks_keys = self.report(target.group).is_none() || self.awaits_keys(target);
+        (is_source && lacks_keys).then_some(&target.name)
     }
 
     /// The next map, in which a range has a new group on nodes that answer.
     ///
     /// # Errors
-    /// There are no such nodes.
+    /// There are no such nodes, or its survivors are still needed.
     pub fn recover(&self, range: &KeyRange) -> Result<RangeMap, String> {
+        if let Some(target) = self.awaited_target(range) {
+            return Err(format!(
+                "range {} may have the only copy of the keys that it is handing over to {target}. First \
+                 start the nodes of {target}, or run `raftwerk range recover {target}`",
+                range.name
+            ));
+        }
         let mut view = self.clone();
         view.map.ranges.retain(|other| other.group != range.group);
         let added = view.add(&range.name, &range.from, &range.to)?;

@@ -1,5 +1,7 @@
 //! The rules alone, with groups that follow the map at once. The simulator plays them with real groups.
 
+mod recovery;
+
 use super::*;
 use proptest::collection::vec;
 use proptest::prelude::*;

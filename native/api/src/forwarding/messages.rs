@@ -40,9 +40,6 @@ pub struct ForwardedRequest {
     /// The encoded request of the store, if the operation has one.
     #[prost(bytes = "bytes", tag = "8")]
     pub payload: Bytes,
-    /// For a write without a head: its keys have chosen the group, by the map of the sender.
-    #[prost(bool, tag = "9")]
-    pub routed: bool,
 }
 
 /// An [`Operation`], and what the other node needs in order to check it.

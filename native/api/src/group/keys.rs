@@ -67,24 +67,7 @@ impl Group {
     /// Checks that keys still belong to the store that was read. The map has to be at least as new.
     pub fn check_store(&self, origin: Origin, store: &Store, keys: &Keys) -> Result<(), ApiError> {
         self.check_map(origin, || Some(keys.clone()))?;
-        self.check_bounds(!origin.names_range, || vec![keys.clone()])?;
         origin.check_read(store.check_keys(keys).err(), keys)
-    }
-
-    /// Checks keys that another node has `routed` to a recovered range. Its new store does not know which
-    /// keys the old one had handed over, and so would serve a node whose map is older than that.
-    pub fn check_bounds(
-        &self,
-        routed: bool,
-        keys: impl FnOnce() -> Vec<Keys>,
-    ) -> Result<(), ApiError> {
-        let Some(range) = self.range.as_ref().filter(|it| routed && it.was_recovered) else {
-            return Ok(());
-        };
-        let is_inside = keys()
-            .iter()
-            .all(|keys| keys.without(&range.keys).is_empty());
-        is_inside.then_some(()).ok_or_else(old_map)
     }
 
     /// The part of these keys that a request may see here.

@@ -25,15 +25,16 @@ impl Group {
         if self.range.is_none() || error.kind().status() < 500 {
             return error;
         }
-        let mut problem = error.problem().clone();
-        match self.advice() {
-            // Another node may have added it.
-            Some(advice) if !problem.detail.contains(&advice) => {
-                problem.detail = format!("{}. The {advice}", problem.detail);
-                ApiError::from_problem(problem)
-            }
-            _ => error,
-        }
+        with(error, self.advice())
+    }
+
+    /// The same for a request that has waited in vain for a hand-over, if one of its groups cannot work.
+    pub fn with_advice_on_hand_over(&self, error: ApiError) -> ApiError {
+        let advice = self.node.machine.with(|node, now| {
+            node.reports(now);
+            node.view().obstacle_to_hand_over()
+        });
+        with(error, advice)
     }
 
     fn advice(&self) -> Option<String> {
@@ -51,5 +52,17 @@ impl Group {
             let range = view.map.group(self.number())?;
             view.has_lost_majority(range).then(|| view.advice(range))?
         })
+    }
+}
+
+fn with(error: ApiError, advice: Option<String>) -> ApiError {
+    let mut problem = error.problem().clone();
+    match advice {
+        // Another node may have added it.
+        Some(advice) if !problem.detail.contains(&advice) => {
+            problem.detail = format!("{}. The {advice}", problem.detail);
+            ApiError::from_problem(problem)
+        }
+        _ => error,
     }
 }

@@ -35,7 +35,6 @@ impl Group {
         let request = ForwardedRequest {
             command: Bytes::from_owner(command),
             anonymous: origin.caller.is_anonymous(),
-            routed: !origin.names_range,
             ..ForwardedRequest::default()
         };
         self.applied_at(leader, self.send(leader, Kind::Write, None, request).await?)

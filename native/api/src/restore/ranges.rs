@@ -53,6 +53,18 @@ pub async fn prepare(groups: &Groups, map: &Ranges, saved: &[SavedRange]) -> Res
     Ok(())
 }
 
+/// Tells a recovered range what its old group knew about hand-overs. Its bounds cannot change until it has its
+/// keys.
+pub async fn restore_fence(groups: &Groups, group: &Group) -> Result<(), ApiError> {
+    groups.main.refresh_settings(true).await?;
+    let map = &groups.node.settings().ranges;
+    let range = map.group(group.number()).ok_or_else(old_map)?;
+    match map.after_recovery(range) {
+        Some(command) => group.execute(command).await.map(drop),
+        None => Ok(()),
+    }
+}
+
 /// Ends the imports of these ranges, each with its number of keys and at its revision.
 pub async fn finish(groups: &Groups, id: u64, ranges: &[SavedRange]) -> Result<(), ApiError> {
     let finished = ranges.iter().map(|range| async move {

@@ -7,11 +7,13 @@ use crate::cli::output::Failure;
 use crate::cli::progress::Progress;
 use raftwerk_api::etcd::snapshot::to_backup;
 use raftwerk_api::users_of;
-use raftwerk_disk::backup::{Bad, Preamble, Reader, bolt};
+use raftwerk_disk::backup::{Bad, Preamble, Reader, Writer, bolt};
 use raftwerk_disk::identity::new_id;
+use raftwerk_kv::{KeyValue, Keys, Payload};
 use raftwerk_node::access::Access;
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
-use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Seek, SeekFrom, Take, Write};
+use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Seek, SeekFrom, Take};
 use std::ops::Range;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
@@ -64,13 +66,32 @@ impl BackupFile {
         checked.map_err(|why| Failure::new("backup", format!("{name}: {why}")))
     }
 
-    /// A backup without keys.
-    pub fn empty() -> Result<BackupFile, Failure> {
-        let made = temporary().map_err(Bad::from).and_then(|mut file| {
-            file.write_all(&Preamble::default().with_keys(&[]))?;
-            check("the empty backup".to_string(), file)
-        });
-        made.map_err(|why| Failure::new("backup", why.to_string()))
+    /// A store with this head and these leases, which has the keys that each part has in its interval. They
+    /// come in ascending order, and a key that is not above those before it is left out. The leases of the
+    /// keys are added.
+    pub fn of_parts(
+        name: String,
+        mut preamble: Preamble,
+        parts: &[(Keys, &BackupFile)],
+    ) -> Result<BackupFile, Bad> {
+        let mut leases = BTreeMap::from_iter(preamble.leases.iter().map(|it| (it.id, *it)));
+        preamble.head.keys = 0;
+        for_each_key(parts, |item, store| {
+            preamble.head.keys += 1;
+            let all = &store.preamble.leases;
+            if let Ok(at) = all.binary_search_by_key(&item.lease, |lease| lease.id) {
+                leases.entry(item.lease).or_insert(all[at]);
+            }
+            Ok(())
+        })?;
+        preamble.leases = leases.into_values().collect();
+        let file = temporary()?;
+        let mut writer = Writer::begin(BufWriter::new(&file), &preamble)?;
+        for_each_key(parts, |item, _| {
+            writer.push(item).map_err(in_temporary_folder)
+        })?;
+        drop(writer.finish().map_err(in_temporary_folder)?);
+        check(name, file)
     }
 
     /// This store, and those of its ranges.
@@ -108,6 +129,23 @@ impl BackupFile {
         file.seek(SeekFrom::Start(self.span.start))?;
         Reader::open(BufReader::new(file.take(self.span.end - self.span.start)))
     }
+}
+
+fn for_each_key(
+    parts: &[(Keys, &BackupFile)],
+    mut take: impl FnMut(&KeyValue, &BackupFile) -> io::Result<()>,
+) -> Result<(), Bad> {
+    let mut last = Payload::default();
+    for (keys, store) in parts {
+        let mut reader = store.read()?;
+        while let Some(item) = reader.next_key()? {
+            if item.key > last && keys.contains(&item.key) {
+                take(&item, store)?;
+                last = item.key;
+            }
+        }
+    }
+    Ok(())
 }
 
 fn seekable(path: &Path) -> Result<File, Bad> {

@@ -191,13 +191,12 @@ async fn follow(
             (shown, progress) = (line, Instant::now());
         }
         if progress.elapsed() > to.patience() {
-            let mut advice = view.map.ranges.iter().filter_map(|it| view.advice(it));
-            let advice = advice.next().map(|why| format!(". The {why}"));
-            return Err(Failure::unknown(format!(
-                "this has begun, but has not ended yet. `raftwerk range list` shows how far it is, and \
-                 `raftwerk range abort` undoes it while keys are being copied{}",
-                advice.unwrap_or_default()
-            )));
+            return Err(Failure::unknown(match view.obstacle_to_hand_over() {
+                Some(why) => format!("this cannot end, since {why}"),
+                None => "this has begun, but has not ended yet. `raftwerk range list` shows how far it is, \
+                         and `raftwerk range abort` undoes it while keys are being copied"
+                    .to_string(),
+            }));
         }
         sleep(PAUSE).await;
         if let Ok(next) = look(to).await

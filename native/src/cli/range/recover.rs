@@ -3,9 +3,11 @@
 //! Guarantees: the new group replaces the surviving replicas, so their data is first saved to a file. If the
 //! command ends early, it is run again with that file.
 
+mod stores;
+
 use super::{look, naming};
 use crate::cli::ClientFlags;
-use crate::cli::backup::{BackupFile, Kind, accepting_all, begin, save};
+use crate::cli::backup::{BackupFile, accepting_all, begin, save};
 use crate::cli::endpoints::{Endpoints, read};
 use crate::cli::output::{Failure, Output, complain};
 use crate::cli::recover::confirm;
@@ -14,11 +16,13 @@ use bytes::Bytes;
 use clap::Args;
 use hyper::http::Method;
 use raftwerk_disk::backup::Head;
+use raftwerk_kv::Keys;
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
-use raftwerk_wire::ranges::{HandOver, KeyRange, Phase, RangesView};
-use std::path::{Path, PathBuf};
+use raftwerk_wire::ranges::{HandOver, KeyRange, RangesView};
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
+use stores::{Stores, is_sealed};
 
 pub const HELP: &str = "\
 Only for nodes that are gone for good: a range comes back by itself when they are started again. The
@@ -26,7 +30,10 @@ other ranges keep working meanwhile.
 
 Each surviving replica is first saved to a file. Without --from, the range gets all that the best one has.
 Writes that reached only the lost nodes are gone. The range gets new replicas on nodes that answer. Its
-revisions go on far above the old ones, and clients that watch it have to list their keys again.";
+revisions go on far above the old ones, and clients that watch it have to list their keys again.
+
+The range gets the keys within its present bounds, also from a backup of the cluster that is older than a
+split or a merge. Keys that are being handed over to it come from their source.";
 
 /// A lost node that gives no answer within this time is silent for this command, too.
 const PROBE: Duration = Duration::from_secs(2);
@@ -37,16 +44,16 @@ pub struct RecoverFlags {
     /// The range.
     #[arg(value_parser = name)]
     name: String,
-    /// Take the keys from this backup of the cluster or of the range, instead of what has survived.
+    /// Take the keys from this backup of the cluster or of the range, instead of its survivors.
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,
-    /// Give the keys up, and let the range begin without any.
+    /// Give the keys up, except those that are being handed over to the range.
     #[arg(long, conflicts_with = "from")]
     empty: bool,
     /// The folder in which the data of the survivors is saved.
     #[arg(long, value_name = "DIR", default_value = ".")]
     save_to: PathBuf,
-    /// Continue even if a survivor has lost acknowledged writes, cannot be saved, or may lack keys that were handed over.
+    /// Continue even if a survivor has lost acknowledged writes or cannot be saved, or if keys that were handed over may be missing.
     #[arg(long)]
     accept_loss: bool,
     /// Do not ask for confirmation; needed without a terminal.
@@ -59,25 +66,19 @@ pub struct RecoverFlags {
 /// `range recover NAME`.
 pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Failure> {
     let name = &flags.name;
-    let given = match &flags.from {
-        Some(path) => Some(BackupFile::open(path)?),
-        None => flags.empty.then(BackupFile::empty).transpose()?,
-    };
+    let given = flags.from.as_deref().map(BackupFile::open).transpose()?;
     let view = look(to).await?;
-    let range = view.map.named(name);
-    let range = range.ok_or_else(|| refused(format!("there is no range {name}")))?;
+    let range = range_of(&view, name)?;
     let survivors = survivors(to, &view, range).await?;
+    let chosen = match &given {
+        Some(file) => Some(stores_in(file, range)?),
+        None => flags
+            .empty
+            .then(|| Stores::none(range, view.map.complete_in(range, range.received))),
+    };
     let source = match &given {
-        Some(_) if flags.empty => "nothing: all its keys are given up".to_string(),
-        Some(file) => {
-            let store = store_of(file, name)?;
-            store.warnings().for_each(|warning| complain(&warning));
-            if store.preamble.head.range.is_empty() {
-                complain("warning: this file does not name its range, and may be of another one");
-            }
-            let keys = store.preamble.head.keys;
-            format!("the {keys} keys in {}; later writes are lost", file.name)
-        }
+        Some(file) => format!("its keys in {}; later writes are lost", file.name),
+        None if flags.empty => "nothing: its keys are given up".to_string(),
         None if survivors.is_empty() => return Err(no_survivor(name)),
         None => "what has survived; writes that reached only the lost nodes are gone".to_string(),
     };
@@ -85,53 +86,80 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
     if !flags.yes {
         confirm("Are its lost nodes gone for good?")?;
     }
-    let to = naming(to, name)?;
-    let saved = save_all(&to, &survivors, flags).await?;
-    let has_survived = given.is_none();
-    let file = match given {
-        Some(file) => file,
-        None => best(&saved, flags)?,
+    let saved = save_all(&naming(to, name)?, &survivors, flags).await?;
+    let survived = chosen
+        .is_none()
+        .then(|| best(&saved, flags))
+        .transpose()?
+        .flatten();
+    let mut stores = match (chosen, &survived) {
+        (Some(stores), _) => stores,
+        (None, file) => stores_in(file.as_ref().ok_or_else(|| no_survivor(name))?, range)?,
     };
-    let store = if flags.empty {
-        &file
-    } else {
-        store_of(&file, name)?
-    };
-    if let Some(state) = &view.map.hand_over
-        && !view.awaits_keys(range)
+    let sealed;
+    if let Some(state) = view.map.arriving_at(range.group)
+        && stores.lacks(state)
+        && let Some(file) = save_source(to, &view, state, flags).await?
     {
-        let survived = has_survived.then_some(store.preamble.head.keys);
-        if let Some(loss) = loss_of_hand_over(state, range, survived) {
-            accept(&loss, flags)?;
-        }
+        sealed = file;
+        stores.add_source(state, &sealed);
     }
-    let again = match flags.empty {
-        true => format!("`raftwerk range recover {name} --empty`"),
-        false => format!("`raftwerk range recover {name} --from {}`", file.name),
-    };
+    let (store, missing) = stores.gather()?;
+    if !missing.is_empty() {
+        accept(&lacking(name, &missing, given.as_ref()), flags)?;
+    }
+    let file = given.as_ref().or(survived.as_ref()).map(|file| &*file.name);
+    let mut output = replace(to, range, &store, file).await?;
+    output.json["file"] = file.into();
+    Ok(output)
+}
+
+/// Gives the range a new group, and restores this store there. `file` is the one to name in another attempt.
+async fn replace(
+    to: &Endpoints,
+    range: &KeyRange,
+    store: &BackupFile,
+    file: Option<&str>,
+) -> Result<Output, Failure> {
+    let (name, named) = (&range.name, naming(to, &range.name)?.repeating());
+    let keys = file.map_or("--empty".to_string(), |file| format!("--from {file}"));
     let interrupted = |failure: Failure| {
         let why = failure.detail.lines().next().unwrap_or_default();
         Failure::unknown(format!(
-            "{why}\nThe recovery was interrupted. To complete it, run {again}"
+            "{why}\nThe recovery was interrupted. To complete it, run `raftwerk range recover {name} {keys}`"
         ))
     };
-    let replaced = to.repeating();
-    match replaced
+    let (url, _) = match named
         .ask(Method::POST, "/v1/restore?do=recover", Bytes::new())
         .await
     {
         Err(failure) if failure.answer.is_some_and(|kind| kind.status() < 500) => {
             return Err(failure);
         }
-        answer => drop(answer.map_err(interrupted)?),
+        answer => answer.map_err(interrupted)?,
+    };
+    // Only from now on can no hand-over change the bounds for which the keys were chosen.
+    let now = look(&to.only(url, to.patience()))
+        .await
+        .map_err(interrupted)?;
+    if now.map.named(name).map(KeyRange::keys) != Some(range.keys()) {
+        let why = "a hand-over has changed the bounds of the range meanwhile";
+        return Err(interrupted(Failure::new("old_map", why)));
     }
-    let Ok(restore) = Restore::begin(&to, store).await.map_err(interrupted)? else {
+    let Ok(restore) = Restore::begin(&named, store).await.map_err(interrupted)? else {
         let why = format!("range {name} has got keys from somebody else meanwhile, and keeps them");
         return Err(Failure::new("not_empty", why));
     };
-    let mut output = restore.complete(store, false).await.map_err(interrupted)?;
-    output.json["file"] = file.name.clone().into();
-    Ok(output)
+    restore.complete(store, false).await.map_err(interrupted)
+}
+
+/// The range with this name. One that has no interval is never recovered.
+fn range_of<'a>(view: &'a RangesView, name: &str) -> Result<&'a KeyRange, Failure> {
+    view.map.named(name).ok_or_else(|| {
+        let spare = view.map.groups().find(|range| range.name == name);
+        let advice = spare.and_then(|spare| view.advice(spare));
+        refused(advice.unwrap_or_else(|| format!("there is no range {name}")))
+    })
 }
 
 /// The nodes that have a replica from before the loss, with their URLs.
@@ -155,7 +183,8 @@ async fn survivors(
             "main has no leader; if it has lost its majority for good, use `raftwerk recover`";
         return Err(refused(why.to_string()));
     }
-    let cluster: Status = read(&to.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)?;
+    view.recover(range).map_err(refused)?;
+    let cluster = status(to).await?;
     let mut survivors = Vec::new();
     for member in cluster.members {
         let (node, url) = (member.id, member.url.trim_end_matches('/'));
@@ -185,23 +214,11 @@ async fn save_all(
     survivors: &[(u64, String)],
     flags: &RecoverFlags,
 ) -> Result<Vec<(Head, PathBuf)>, Failure> {
-    let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let mut saved = Vec::new();
     for (node, url) in survivors {
-        let file = format!("{}-node{node}-{}.backup", flags.name, time.as_millis());
-        let file = flags.save_to.join(file);
-        // This is no fault of the survivor, so --accept-loss must not give up its keys.
-        if let Err(Failure { detail, .. }) = begin(&file, false) {
-            return Err(refused(format!(
-                "{detail}. Name a folder for the data of the survivors with --save-to"
-            )));
-        }
-        match save_one(&to.only(url, to.patience()), *node, &file).await {
-            Ok(head) => {
-                let (keys, place) = (head.keys, file.display());
-                complain(&format!("Saved {keys} keys of node {node} to {place}."));
-                saved.push((head, file));
-            }
+        let file = file_for(&flags.name, *node, flags)?;
+        match save_one(&to.only(url, to.patience()), *node, "", file).await {
+            Ok(one) => saved.push(one),
             Err(why) => {
                 let loss = format!("the replica on node {node} cannot be saved: {why}");
                 accept(&loss, flags)?;
@@ -211,21 +228,79 @@ async fn save_all(
     Ok(saved)
 }
 
-async fn save_one(at: &Endpoints, node: u64, file: &Path) -> Result<Head, String> {
-    let path = "/v1/backup?read=stale&uncommitted=true";
-    let saved = save(&accepting_all(at), path, file, false).await;
+/// Saves a replica of the source of a hand-over: one that has sealed the keys, or else the best one.
+async fn save_source(
+    to: &Endpoints,
+    view: &RangesView,
+    state: &HandOver,
+    flags: &RecoverFlags,
+) -> Result<Option<BackupFile>, Failure> {
+    let (source, name) = (view.map.group(state.source), view.map.name_of(state.source));
+    let (query, mut saved) = (format!("&hand_over={}", state.id), Vec::new());
+    for member in status(to).await?.members {
+        let (node, url) = (member.id, member.url.trim_end_matches('/'));
+        if !view.health(node).is_alive() || source.is_some_and(|it| it.on(node).is_none()) {
+            continue;
+        }
+        let file = file_for(name, node, flags)?;
+        match save_one(&to.only(url, to.patience()), node, &query, file).await {
+            Ok((head, file)) if is_sealed(&head) => {
+                let (keys, from, to) = (state.keys, &state.from, &state.to);
+                complain(&format!(
+                    "The {keys} keys in {from}..{to} come from {name}, which has sealed them."
+                ));
+                return BackupFile::open(&file).map(Some);
+            }
+            Ok(one) => saved.push(one),
+            Err(why) => complain(&format!(
+                "The replica of {name} on node {node} cannot be saved: {why}"
+            )),
+        }
+    }
+    best(&saved, flags)
+}
+
+/// A new file for the replica of a range on a node.
+fn file_for(name: &str, node: u64, flags: &RecoverFlags) -> Result<PathBuf, Failure> {
+    let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let file = format!("{name}-node{node}-{}.backup", time.as_millis());
+    let file = flags.save_to.join(file);
+    // This is no fault of the survivor, so --accept-loss must not give up its keys.
+    if let Err(Failure { detail, .. }) = begin(&file, false) {
+        return Err(refused(format!(
+            "{detail}. Name a folder for the data of the survivors with --save-to"
+        )));
+    }
+    Ok(file)
+}
+
+/// Saves the replica on a node with its whole log.
+async fn save_one(
+    at: &Endpoints,
+    node: u64,
+    query: &str,
+    file: PathBuf,
+) -> Result<(Head, PathBuf), String> {
+    let path = format!("/v1/backup?read=stale&uncommitted=true{query}");
+    let saved = save(&accepting_all(at), &path, &file, false).await;
     let (head, ..) = saved.map_err(|failure| failure.detail)?;
     if head.node != node {
         // Its name would mislead.
         let _ = std::fs::remove_file(file);
         return Err(format!("the answer came from node {}", head.node));
     }
-    Ok(head)
+    let (keys, place) = (head.keys, file.display());
+    complain(&format!("Saved {keys} keys of node {node} to {place}."));
+    Ok((head, file))
+}
+
+async fn status(to: &Endpoints) -> Result<Status, Failure> {
+    read(&to.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)
 }
 
 /// The survivor that would win an election: a deposed leader may have more keys and a higher revision,
 /// and yet lack acknowledged writes.
-fn best(saved: &[(Head, PathBuf)], flags: &RecoverFlags) -> Result<BackupFile, Failure> {
+fn best(saved: &[(Head, PathBuf)], flags: &RecoverFlags) -> Result<Option<BackupFile>, Failure> {
     // A damaged log may have been the best one.
     for (Head { node, suspect, .. }, _) in saved {
         if let Some(lost) = suspect {
@@ -235,24 +310,20 @@ fn best(saved: &[(Head, PathBuf)], flags: &RecoverFlags) -> Result<BackupFile, F
     }
     let last = |(head, _): &&(Head, PathBuf)| (head.last_term, head.last_index);
     let best = saved.iter().max_by_key(last);
-    let (_, file) = best.ok_or_else(|| no_survivor(&flags.name))?;
-    BackupFile::open(file)
+    best.map(|(_, file)| BackupFile::open(file)).transpose()
 }
 
-/// The source of a hand-over drops its keys as soon as the new group of the target works. That is safe
-/// only if the `survived` keys are all of them, which their number shows if the range had no others.
-fn loss_of_hand_over(state: &HandOver, range: &KeyRange, survived: Option<u64>) -> Option<String> {
-    let is_new = (&range.from, &range.to) == (&state.from, &state.to);
-    let certain = survived.filter(|_| is_new).unwrap_or(0);
-    let HandOver { from, to, keys, .. } = state;
-    (state.phase == Phase::Switched && state.target == range.group && certain < *keys).then(|| {
-        format!(
-            "range {} may lack some of the {keys} keys in {from}..{to} that were just handed over to it, \
-             and their source will drop its copy. To keep them, start one of the lost nodes, or stop \
-             the cluster and use `raftwerk recover` with --ranges-from",
-            range.name
-        )
-    })
+/// Why keys may be missing in these intervals, and how to get them.
+fn lacking(name: &str, missing: &[Keys], given: Option<&BackupFile>) -> String {
+    let missing = Vec::from_iter(missing.iter().map(Keys::to_string)).join(" and ");
+    let why = match given {
+        Some(file) => format!("{} is not known to hold them", file.name),
+        None => "no replica that answers is known to hold them all".to_string(),
+    };
+    format!(
+        "range {name} may lack keys in {missing}: they were handed over to it, and {why}. To keep them, \
+         start a lost node, or name a backup of the whole cluster with --from"
+    )
 }
 
 /// Goes on after a loss only with `--accept-loss`.
@@ -274,49 +345,16 @@ fn no_survivor(name: &str) -> Failure {
     ))
 }
 
-/// All keys of a range in a backup. The files of older versions do not name their range.
-fn store_of<'a>(file: &'a BackupFile, name: &str) -> Result<&'a BackupFile, Failure> {
-    let is_old = file.kind == Kind::Raftwerk(1) && file.preamble.head.range.is_empty();
-    let store = file.of_range(name).or(is_old.then_some(file));
-    let whole = store.filter(|store| store.preamble.head.prefix.is_empty());
-    whole.ok_or_else(|| {
+fn stores_in<'a>(file: &'a BackupFile, range: &'a KeyRange) -> Result<Stores<'a>, Failure> {
+    file.warnings().for_each(|warning| complain(&warning));
+    Stores::of(range, file).ok_or_else(|| {
         refused(format!(
-            "{} is no backup of all of range {name}; `raftwerk inspect` shows what it holds",
-            file.name
+            "{} is no backup of all of range {}; `raftwerk inspect` shows what it holds",
+            file.name, range.name
         ))
     })
 }
 
 fn refused(why: String) -> Failure {
     Failure::new("not_possible", format!("{why}. Nothing was changed"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_target_that_may_lack_keys_of_a_hand_over_is_a_loss() {
-        let is_loss = |phase, group, from: &str, survived| {
-            let state = HandOver {
-                target: 2,
-                from: "m".into(),
-                keys: 5,
-                phase,
-                ..HandOver::default()
-            };
-            let range = KeyRange {
-                group,
-                from: from.into(),
-                ..KeyRange::default()
-            };
-            loss_of_hand_over(&state, &range, survived).is_some()
-        };
-        assert!(is_loss(Phase::Switched, 2, "m", Some(4)));
-        assert!(is_loss(Phase::Switched, 2, "m", None));
-        assert!(is_loss(Phase::Switched, 2, "a", Some(9)));
-        assert!(!is_loss(Phase::Switched, 2, "m", Some(5)));
-        assert!(!is_loss(Phase::Switched, 1, "a", None));
-        assert!(!is_loss(Phase::Copying, 2, "m", None));
-    }
 }

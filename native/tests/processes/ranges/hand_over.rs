@@ -87,7 +87,8 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
     fleet.begin(1, split).await;
     let file = fleet.data(9);
     let backup = format!("backup {} --force", file.display());
-    crate::rig::until("a backup is taken", || fleet.run(1, &backup).ok());
+    fleet.until(1, |view| view.map.hand_over.is_none()).await;
+    run(&backup);
     let saved = super::backup::stores(&file);
     assert!(saved.iter().map(|(_, keys)| keys.len()).eq([1, 1, 2]));
     assert_eq!(everything(&fleet, 1).await, before);
@@ -158,12 +159,7 @@ async fn a_hand_over_that_cannot_go_on_is_aborted() {
     fleet
         .until(node, |view| view.advice(&view.map.ranges[0]).is_some())
         .await;
-    let folder = tempfile::tempdir().unwrap();
-    let recover = format!(
-        "range recover low --yes --save-to {}",
-        folder.path().display()
-    );
-    fleet.run(node, &recover).unwrap();
+    fleet.recover(node, "low").unwrap();
     fleet.until(node, |view| view.map.hand_over.is_none()).await;
     assert_eq!(fleet.run(node, "get c --range low").unwrap(), "1");
 }

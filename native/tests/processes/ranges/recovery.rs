@@ -3,15 +3,17 @@
 use crate::rig::{Fleet, PROGRAM, problem};
 use axum::http::Method;
 use raftwerk_disk::backup::Reader;
+use raftwerk_launcher::Process;
+use raftwerk_wire::client::ListPage;
 use raftwerk_wire::figures::Figures;
 use raftwerk_wire::ranges::RangesView;
 use rustix::process::Signal;
 use serde_json::Value;
 
 /// The nodes of a range.
-fn nodes(view: &RangesView, range: &str) -> Vec<u64> {
-    let replicas = view.map.named(range).unwrap().replicas.iter();
-    replicas.map(|replica| replica.node).collect()
+pub(super) fn nodes(view: &RangesView, name: &str) -> Vec<u64> {
+    let range = view.map.groups().find(|range| range.name == name).unwrap();
+    range.replicas.iter().map(|replica| replica.node).collect()
 }
 
 impl Fleet {
@@ -27,6 +29,46 @@ impl Fleet {
         };
         self.until(nodes[0], has_noticed).await;
         nodes[0]
+    }
+
+    /// Takes only the first step of a recovery of `low`.
+    pub(super) async fn replace_low(&self, node: u64) {
+        let named = [("raftwerk-range", "low".to_string())];
+        let replace = async || {
+            let answer = self.send(node, Method::POST, "/v1/restore?do=recover", &named, "");
+            answer.await.is_ok_and(|answer| answer.status == 204)
+        };
+        crate::rig::wait_for("the group is replaced", replace).await;
+        let waits = |view: &RangesView| view.awaits_keys(view.map.named("low").unwrap());
+        self.until(node, waits).await;
+    }
+
+    /// `range recover` with these arguments.
+    pub(super) fn recover(&self, node: u64, arguments: &str) -> Result<String, String> {
+        let folder = tempfile::tempdir().unwrap();
+        let place = folder.path().display();
+        self.run(
+            node,
+            &format!("range recover {arguments} --yes --save-to {place}"),
+        )
+    }
+
+    /// Makes a new cluster of a stopped node, and starts it. Returns what `recover` has said.
+    pub(super) fn recover_cluster(&self, node: u64, others: &[u64]) -> (String, Process) {
+        let mut command = std::process::Command::new(PROGRAM);
+        command.args(["recover", "--yes", "--cluster", "abc1"]);
+        command.arg(self.data(node));
+        for other in others {
+            command.arg("--ranges-from").arg(self.data(*other));
+        }
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+
+        let mut command = std::process::Command::new(PROGRAM);
+        command.args(["node", "--exit-with-parent", "--listen", &self.url(node)]);
+        command.arg("--data").arg(self.data(node));
+        let process = Process::start(command, &self.data(8)).unwrap();
+        (String::from_utf8(output.stderr).unwrap(), process)
     }
 
     /// The revision of a new write.
@@ -126,14 +168,8 @@ async fn an_interrupted_recovery_shows_no_empty_range_and_ends_with_a_backup() {
         fleet.run(1, line).unwrap();
     }
     let survivor = fleet.lose_low(&view).await;
+    fleet.replace_low(survivor).await;
     let named = [("raftwerk-range", "low".to_string())];
-    let replace = async || {
-        let answer = fleet.send(survivor, Method::POST, "/v1/restore?do=recover", &named, "");
-        answer.await.is_ok_and(|answer| answer.status == 204)
-    };
-    crate::rig::wait_for("the group is replaced", replace).await;
-    let waits = |view: &RangesView| view.awaits_keys(view.map.named("low").unwrap());
-    fleet.until(survivor, waits).await;
     for (method, path) in [
         (Method::GET, "/v1/kv/c"),
         (Method::GET, "/v1/kv/c?read=stale"),
@@ -194,20 +230,59 @@ async fn recover_gathers_the_ranges_of_the_directories_that_are_left() {
     } else {
         (1, 2)
     };
-    let mut command = std::process::Command::new(PROGRAM);
-    command.args(["recover", "--yes", "--cluster", "abc1"]);
-    command.arg(fleet.data(node)).arg("--ranges-from");
-    let output = command.arg(fleet.data(other)).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-
-    let mut command = std::process::Command::new(PROGRAM);
-    command.args(["node", "--exit-with-parent", "--listen", &fleet.url(node)]);
-    command.arg("--data").arg(fleet.data(node));
-    let _node = raftwerk_launcher::Process::start(command, &fleet.data(8)).unwrap();
+    let _node = fleet.recover_cluster(node, &[other]);
     for (key, value) in [("a", "1"), ("c", "5"), ("n", "1")] {
         assert_eq!(fleet.run(node, &format!("get {key}")).unwrap(), value);
         assert!(fleet.write(node, key) > 1_000_000_000);
     }
     let view = fleet.until(node, |view| view.reports.len() == 2).await;
     assert_eq!(nodes(&view, "low"), [node]);
+}
+
+/// `low` grows by a merge and shrinks by a split after the backups, so each has too many keys and too few.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_them_back() {
+    let mut fleet = Fleet::start(5, &["--autopilot-stable-ms=500"]);
+    fleet.leader_of(&fleet.ids()).await;
+    let [cluster, range] = [8, 9].map(|id| fleet.data(id).display().to_string());
+    for line in [
+        "range add first b..d",
+        "range add low d..x",
+        "put c first",
+        "put e low",
+        "put n old",
+        "put z outside --range low",
+        &format!("backup {cluster}"),
+        &format!("backup {range} --range low"),
+        "range merge first low",
+        "range split low m --new top",
+    ] {
+        fleet.run(1, line).unwrap();
+    }
+    let view = fleet.settled(1, 5).await;
+    let node = fleet.lose_low(&view).await;
+
+    let refused = fleet
+        .recover(node, &format!("low --from {range}"))
+        .unwrap_err();
+    assert!(
+        refused.contains("may lack keys in") && refused.contains("whole cluster"),
+        "{refused}"
+    );
+    fleet
+        .recover(node, &format!("low --from {cluster}"))
+        .unwrap();
+    let page = fleet
+        .send(
+            node,
+            Method::GET,
+            "/v1/kv",
+            &[("raftwerk-range", "low".into())],
+            "",
+        )
+        .await;
+    let page: ListPage = serde_json::from_slice(&page.unwrap().body).unwrap();
+    assert!(page.items.iter().map(|item| &item.key).eq(["c", "e", "z"]));
+    let refused = fleet.run(node, "put n unseen --range low").unwrap_err();
+    assert!(refused.contains("handed over"), "{refused}");
 }

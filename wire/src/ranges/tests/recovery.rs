@@ -1,0 +1,163 @@
+//! Recoveries in every phase of a hand-over, and from stores that are older than one.
+
+use super::*;
+
+const SPLIT: &str = r#"{"do":"split","name":"r0","at":"m","new":"top"}"#;
+const MERGE: &str = r#"{"do":"merge","name":"top","into":"r0"}"#;
+
+/// The range `r0` from `b` to `x`, after these changes. The last one has only begun. No range has a leader.
+fn after(changes: &[&str]) -> RangesView {
+    let mut view = cluster(5);
+    view.leader = Some(1);
+    add(&mut view, "b", "x");
+    for change in changes {
+        if view.map.hand_over.is_some() {
+            switch(&mut view);
+            record(&mut view, Progress::End);
+        }
+        ask(&mut view, &serde_json::from_str(change).unwrap());
+    }
+    view
+}
+
+fn record(view: &mut RangesView, progress: Progress) {
+    let decision = view.map.record(progress).unwrap();
+    view.map.apply(&decision);
+}
+
+fn switch(view: &mut RangesView) {
+    let (keys, revision, leases) = (1, 9, None);
+    record(
+        view,
+        Progress::Switch {
+            keys,
+            revision,
+            leases,
+        },
+    );
+}
+
+fn range(view: &RangesView, name: &str) -> KeyRange {
+    let mut groups = view.map.groups();
+    groups.find(|it| it.name == name).unwrap().clone()
+}
+
+/// The advice for a range after two of its nodes have died.
+fn advice(view: &RangesView, name: &str) -> Option<String> {
+    let (mut view, range) = (view.clone(), range(view, name));
+    for replica in &range.replicas[..2] {
+        view.nodes[replica.node as usize - 1].health = Health::Dead;
+    }
+    view.advice(&range)
+}
+
+fn phase_after_recovery(view: &RangesView, name: &str) -> Result<Phase, String> {
+    Ok(view.recover(&range(view, name))?.hand_over.unwrap().phase)
+}
+
+#[test]
+fn before_the_switch_the_keys_stay_with_the_source() {
+    let split = after(&[SPLIT]);
+    assert_eq!(phase_after_recovery(&split, "r0"), Ok(Phase::Aborting));
+    assert!(advice(&split, "top").unwrap().ends_with("range abort`"));
+
+    let mut merge = after(&[SPLIT, MERGE]);
+    for _ in ["copying", "aborting"] {
+        for name in ["r0", "top"] {
+            assert_eq!(phase_after_recovery(&merge, name), Ok(Phase::Aborting));
+            let remedy = format!("`raftwerk range recover {name}`");
+            assert!(advice(&merge, name).unwrap().ends_with(&remedy));
+        }
+        record(&mut merge, Progress::Abort(String::new()));
+    }
+    record(&mut merge, Progress::End);
+    assert_eq!(range(&merge, "r0").received, 0);
+}
+
+#[test]
+fn after_the_switch_the_source_is_kept_until_the_target_works() {
+    let mut view = after(&[SPLIT]);
+    switch(&mut view);
+    assert!(advice(&view, "r0").unwrap().ends_with("when top works"));
+    view.map = view.recover(&range(&view, "top")).unwrap();
+    for (revision, is_possible) in [(1, false), (99, true)] {
+        view.reports = vec![LeaderReport {
+            group: 2,
+            revision,
+            ..LeaderReport::default()
+        }];
+        match phase_after_recovery(&view, "r0") {
+            Ok(phase) => assert!(is_possible && phase == Phase::Switched),
+            Err(why) => assert!(!is_possible && why.contains("range recover top")),
+        }
+    }
+
+    let mut merge = after(&[SPLIT, MERGE]);
+    switch(&mut merge);
+    assert_eq!(advice(&merge, "top"), None);
+    assert_eq!(phase_after_recovery(&merge, "r0"), Ok(Phase::Switched));
+}
+
+#[test]
+fn the_map_knows_what_a_range_has_given_away_and_what_a_store_lacks() {
+    let lower = r#"{"do":"split","name":"r0","at":"g","new":"mid"}"#;
+    let back = r#"{"do":"merge","name":"mid","into":"r0"}"#;
+    let bounds = |from: &str, to: &str| Some((from.to_string(), to.to_string()));
+    let changes = [SPLIT, lower, back, MERGE];
+    for (count, to) in (1..).zip(["m", "g", "m", "x"]) {
+        let mut view = after(&changes[..count]);
+        switch(&mut view);
+        record(&mut view, Progress::End);
+        let recovered = view.recover(&range(&view, "r0")).unwrap();
+        assert_eq!(recovered.named("r0").unwrap().fence(), range_keys(to, "x"));
+    }
+    let mut view = after(&changes);
+    switch(&mut view);
+    let complete = |ended| view.map.complete_in(&range(&view, "r0"), ended);
+    assert_eq!(
+        [2, 3, 4].map(complete),
+        [None, bounds("b", "m"), bounds("b", "x")]
+    );
+}
+
+#[test]
+fn each_key_comes_from_the_store_that_had_it_and_none_that_was_given_away() {
+    let range = KeyRange {
+        from: "b".into(),
+        to: "m".into(),
+        former_to: Some("p".into()),
+        ..KeyRange::default()
+    };
+    let donor = |from, to, is_complete| Donor {
+        keys: range_keys(from, to),
+        is_complete,
+    };
+    let gather = |own: (&str, &str), donors: &[Donor]| {
+        let Gathering { parts, missing } = range.gather(&range_keys(own.0, own.1), donors);
+        let donors_of = |key: char| {
+            let parts = parts.iter().filter(|(part, _)| part.contains(&[key as u8]));
+            String::from_iter(
+                parts.map(|(_, donor)| donor.map_or("own".into(), |it| it.to_string())),
+            )
+        };
+        (['a', 'c', 'h', 'n', 'r'].map(donors_of).join(" "), missing)
+    };
+    let lower = range_keys("b", "g");
+    assert_eq!(
+        gather(("b", "m"), &[]),
+        ("own own own  own".into(), Vec::new())
+    );
+    assert_eq!(
+        gather(("g", "x"), &[]),
+        ("own own own  ".into(), lower.clone())
+    );
+    let donors = [donor("b", "g", false), donor("a", "x", true)];
+    assert_eq!(
+        gather(("g", "m"), &donors),
+        ("own 1 own  own".into(), Vec::new())
+    );
+    assert_eq!(
+        gather(("g", "m"), &donors[..1]),
+        ("own own0 own  own".into(), lower)
+    );
+}
