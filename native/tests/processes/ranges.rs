@@ -4,6 +4,7 @@ pub mod backup;
 mod browse;
 mod etcd;
 mod hand_over;
+mod interrupted;
 mod moving;
 mod recovery;
 mod released;

@@ -8,7 +8,7 @@
 //! Under load, rounds agree because the leaders hold new writes back. Safety does not depend on that: if
 //! the hold lapses, the rounds differ, and the writes get a pause before the next try.
 
-use super::pins::{HOLD, SILENCE, Step, take_step};
+use super::pins::{HOLD, SILENCE, Size, Step, take_step};
 use super::{PATIENCE, head_of};
 use crate::forwarding::Operation;
 use crate::group::{Attempt, Failure, Group, Kind, Origin};
@@ -45,7 +45,6 @@ struct Pin {
     group: u32,
     node: u64,
     revision: u64,
-    keys: u64,
 }
 
 /// The way to the nodes that work on one backup.
@@ -60,12 +59,6 @@ impl Moment {
     pub async fn take(groups: &Groups) -> Result<Moment, ApiError> {
         let settings = groups.node.settings();
         let ranges = &settings.ranges.ranges;
-        // Meanwhile some keys are in two groups, and show in neither.
-        if settings.ranges.hand_over.is_some() {
-            let why = "keys are being handed over between ranges. Try again when that has ended, or save \
-                       each group with --range";
-            return Err(ApiError::new(ErrorKind::OldMap, why));
-        }
         let backup = Backup {
             id: new_id().map_err(|why| ApiError::new(ErrorKind::Internal, why))?,
             main: Arc::clone(&groups.main),
@@ -76,25 +69,35 @@ impl Moment {
         all.extend(ranges.iter().map(|range| groups.of_range(range, false)));
         let pins = backup.agree(&all).await?;
 
-        let mut heads = Vec::from_iter(all.iter().map(|group| head_of(group)));
-        heads[0].ranges = ranges.iter().zip(&pins[1..]).map(saved).collect();
         groups.main.refresh_settings(true).await?;
-        let (listed, now) = (&heads[0].ranges, &groups.node.settings().ranges);
+        let (listed, now) = (ranges, &groups.node.settings().ranges);
         if now.hand_overs != settings.ranges.hand_overs
             || listed.len() != now.ranges.len()
             || !listed
                 .iter()
                 .zip(&now.ranges)
-                .all(|(one, other)| one.is(other))
+                .all(|(one, other)| (&one.name, one.keys()) == (&other.name, other.keys()))
         {
             return Err(old_map());
         }
-        let lengths = pins.iter().zip(heads);
-        let lengths = lengths.map(|(pin, head)| backup.measure(*pin, head));
-        let lengths = try_join_all(Vec::from_iter(lengths)).await?;
+
+        // The bounds have not changed, so the owner of a hand-over's interval had all its keys throughout.
+        let owner = settings
+            .ranges
+            .hand_over
+            .as_ref()
+            .map(|state| state.owner_and_other().0);
+        let parts = pins.iter().zip(&all).skip(1);
+        let parts = parts.map(|(pin, group)| backup.measure(*pin, head_of(group), owner));
+        let mut sizes = try_join_all(Vec::from_iter(parts)).await?;
+        let head = Head {
+            ranges: ranges.iter().zip(&sizes).map(saved).collect(),
+            ..head_of(&groups.main)
+        };
+        sizes.insert(0, backup.measure(pins[0], head, owner).await?);
         Ok(Moment {
-            length: lengths.into_iter().sum(),
-            revisions: pins.iter().map(|pin| pin.revision).collect(),
+            length: sizes.iter().map(|size| size.length).sum(),
+            revisions: sizes.iter().map(|size| size.revision).collect(),
             pins,
             backup,
             _keeping,
@@ -152,21 +155,29 @@ impl Backup {
 
     async fn pin(&self, group: &Group, hold: bool) -> Result<Pin, ApiError> {
         let at = |node| async move {
-            let (revision, keys) = read(&self.attempt(group, node, Step::Pin { hold }).await?)?;
+            let revision = read(&self.attempt(group, node, Step::Pin { hold }).await?)?;
             Ok::<_, Failure>(Pin {
                 group: group.number(),
                 node,
                 revision,
-                keys,
             })
         };
         let here = |_| at(group.node.id);
         group.retry(Origin::NODE, Kind::LeaderRead, here, at).await
     }
 
-    async fn measure(&self, pin: Pin, mut head: Head) -> Result<u64, ApiError> {
+    async fn measure(
+        &self,
+        pin: Pin,
+        mut head: Head,
+        owner: Option<u32>,
+    ) -> Result<Size, ApiError> {
         head.revision = pin.revision;
-        let step = Step::Measure(pin.group, head.into());
+        let step = Step::Measure {
+            group: pin.group,
+            head: head.into(),
+            owns_staged: owner == Some(pin.group),
+        };
         read(&self.ask(pin.node, step).await?)
     }
 
@@ -207,13 +218,13 @@ impl Backup {
     }
 }
 
-fn saved((range, pin): (&KeyRange, &Pin)) -> SavedRange {
+fn saved((range, size): (&KeyRange, &Size)) -> SavedRange {
     SavedRange {
         name: range.name.clone(),
         from: range.from.clone(),
         to: range.to.clone(),
-        revision: pin.revision,
-        keys: pin.keys,
+        revision: size.revision,
+        keys: size.keys,
     }
 }
 

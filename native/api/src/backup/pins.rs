@@ -4,7 +4,7 @@
 //! Guarantees: no write waits longer than [`HOLD`]; the copies for a node that has gone are dropped after
 //! [`SILENCE`].
 
-use super::{copy_with, stream};
+use super::{copy_with, stream, with_own_keys};
 use crate::group::{Group, Origin, store_of};
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -36,21 +36,37 @@ const BACKUPS: usize = 16;
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Step {
     /// As the leader of the group: keep a copy of the store that has every acknowledged write, instead of
-    /// an earlier one. The answer is its revision and its number of keys.
+    /// an earlier one. The answer is its revision.
     Pin {
         /// Before that, begin to hold back the writes of all groups on this node.
         hold: bool,
     },
     /// Let those writes go on.
     Resume,
-    /// Make the copy of a group a backup with this head, if it has that revision. The answer is its length.
-    Measure(u32, Box<Head>),
+    /// Make a copy a backup. The answer is its [`Size`].
+    Measure {
+        /// Its group.
+        group: u32,
+        /// Its head, with the revision that the copy must have.
+        head: Box<Head>,
+        /// The keys that it has staged in a hand-over belong to it.
+        owns_staged: bool,
+    },
     /// The answer is the next piece of that backup; none at its end.
     Read(u32),
     /// The copies are still needed.
     Keep,
     /// They are not needed any more.
     Release,
+}
+
+/// What the backup of one group has.
+#[derive(Serialize, Deserialize)]
+pub struct Size {
+    /// In bytes.
+    pub length: u64,
+    pub revision: u64,
+    pub keys: u64,
 }
 
 /// The copies that a node keeps, and its hold.
@@ -162,11 +178,15 @@ pub async fn take_step(
             }
             let found = group.read(origin, Some(ReadPath::Leader), Query::All);
             let store = store_of(found.await?.result)?;
-            let answer = json(&(store.revision(), store.keys()));
+            let answer = json(&store.revision());
             pins.put(id, group.number(), Pinned::Store(store.into()))?;
             return Ok(answer);
         }
-        Step::Measure(group, head) => {
+        Step::Measure {
+            group,
+            head,
+            owns_staged,
+        } => {
             let Some(Pinned::Store(store)) = pins.take(id, group)? else {
                 return Err(gone());
             };
@@ -174,8 +194,14 @@ pub async fn take_step(
             if store.revision() != head.revision {
                 return Err(gone());
             }
-            let copy = copy_with(*head, *store, Arc::default()).await?;
-            let answer = json(&copy.length());
+            let store = with_own_keys(*store, move |_| owns_staged).await?;
+            let copy = copy_with(*head, store, Arc::default()).await?;
+            let (length, Head { revision, keys, .. }) = (copy.length(), &copy.preamble().head);
+            let answer = json(&Size {
+                length,
+                revision: *revision,
+                keys: *keys,
+            });
             pins.put(id, group, Pinned::Measured(copy.into()))?;
             return Ok(answer);
         }
