@@ -322,8 +322,9 @@ impl Store {
             }
             (HandOverStep::Seal { .. } | HandOverStep::Receive { .. }, Some(_)) => {}
             (HandOverStep::Recover { gone }, _) => {
-                if self.is_importing() && id >= state.id.max(1) {
-                    (state.id, state.gone) = (id, gone);
+                // A later hand-over may have begun and been aborted while this step was on its way.
+                if self.is_importing() && self.revision == 1 && id > 0 {
+                    (state.id, state.gone) = (id.max(state.id), gone);
                 }
             }
             (

@@ -207,3 +207,14 @@ fn a_recovered_store_gets_its_fence_back_and_no_late_step_seals_it() {
     assert_eq!(log.step(3, &seal()), Err(StoreError::NoSuchHandOver));
     assert_eq!(log.store.ended_hand_over(), 3);
 }
+
+#[test]
+fn a_recovered_store_gets_its_fence_back_although_an_abort_has_overtaken_it() {
+    let (mut log, step) = (Log::default(), ImportStep::Begin);
+    log.submit(Command::Import { id: 1, step });
+    log.step(4, &HandOverStep::Drop { fence: false }).unwrap();
+    log.step(3, &HandOverStep::Recover { gone: parts() })
+        .unwrap();
+    assert_eq!(log.store.check_keys(&parts()[0]), Err(StoreError::Moved));
+    assert_eq!(log.store.ended_hand_over(), 4);
+}
