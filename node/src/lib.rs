@@ -24,6 +24,7 @@
 //! | `settings`  | what a cluster agrees on beside its keys, and which entries apply  |
 //! | `access`    | users and roles, and what a caller may do                          |
 //! | `admission` | which nodes form a cluster, and which may take part in it          |
+//! | `backup`    | the rounds that find one moment for a backup of all groups         |
 //! | `unapplied` | the entries that a backup without a leader may have to include     |
 
 /// Whether a [`Fault`] is planted. Without the feature `sabotage` this is the constant `false`.
@@ -42,6 +43,7 @@ macro_rules! broken {
 
 pub mod access;
 pub mod admission;
+pub mod backup;
 pub mod forward;
 mod gathering;
 mod host;

@@ -85,6 +85,9 @@ impl Node {
         }
         let held = of_group(&mut self.held, group);
         (held.id, held.is_live) = (replica.id, !replica.destroyed);
+        if broken!(self.options.fault, ForgetsDestroyed) && replica.destroyed {
+            held.id = 0;
+        }
     }
 
     /// When [`advance`](Self::advance) is due. A cluster that does not use the map costs nothing.

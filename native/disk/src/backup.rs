@@ -41,7 +41,7 @@ use raftwerk_wire::ranges::{KeyRange, MAX_RANGES};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::io::{self, Read, Seek};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 /// Version of the format.
 pub const FORMAT: u16 = 2;
@@ -75,10 +75,23 @@ const LOST_REVISIONS: u64 = 1_000_000_000;
 #[must_use]
 pub fn revision_after_loss(revision: u64) -> u64 {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    revision_after_loss_at(revision, now)
+}
+
+/// The same at this time since 1970.
+#[must_use]
+pub fn revision_after_loss_at(revision: u64, now: Duration) -> u64 {
     match u64::try_from(now.as_micros()) {
         Ok(micros) if micros > revision => micros,
         _ => revision.saturating_add(LOST_REVISIONS),
     }
+}
+
+/// Among the stale backups of the survivors of a group, the one that would win an election. A deposed
+/// leader may have more keys and a higher revision, and yet lack acknowledged writes.
+pub fn best_survivor<T>(saved: &[(Head, T)]) -> Option<&(Head, T)> {
+    let last = |(head, _): &&(Head, T)| (head.last_term, head.last_index);
+    saved.iter().max_by_key(last)
 }
 
 /// What a backup has before its keys.

@@ -58,6 +58,8 @@ impl<C> Replica<C> {
                     break;
                 }
                 let answer = execute(&mut self.store, index.0, executed, decoded, host);
+                #[cfg(feature = "sabotage")]
+                Self::spoil_hand_over(&mut self.store, self.options.fault, &answer);
                 host.applied(&self.store, command, &answer);
                 if matches!(answer, Answer::Malformed) {
                     self.halted = Some(Halt::Unreadable(entry.id));

@@ -28,8 +28,10 @@ impl<C> Replica<C> {
         self.confirmed_until = if has_retired { Time(0) } else { until };
     }
 
-    pub(super) fn is_paused(&self, now: Time) -> bool {
-        now >= self.confirmed_until
+    /// Whether it drops the messages of its peers.
+    #[must_use]
+    pub fn is_paused(&self, now: Time) -> bool {
+        now >= self.confirmed_until && !broken!(self.options.fault, NeverPauses)
     }
 
     /// Refuses a request during a pause. A replica that is the only voter would need no message for it.

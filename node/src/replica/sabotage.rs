@@ -5,7 +5,7 @@ use crate::request::{ReadPermit, Reply, Subject};
 use crate::waiting::Stage;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Index, Payload, Ticket, Time};
-use raftwerk_kv::{Change, Request, SessionTag, Store, Watch, Watchers, keys_of};
+use raftwerk_kv::{Answer, Change, Request, SessionTag, Store, Watch, Watchers, keys_of};
 use std::collections::VecDeque;
 
 /// A broken rule. `lab/SABOTAGE.md` says which check notices each.
@@ -129,6 +129,36 @@ pub enum Fault {
     WatchMissesSeal,
     /// A slow watch of other keys does not find its way past a hand-over that a compaction has followed.
     EndsOtherWatches,
+    /// A store that applies a write does not look whether its key is sealed.
+    SealRefusesNothing,
+    /// The revisions before a hand-over can still be read.
+    PastOutlivesKeys,
+    /// A destroyed replica leaves no mark in the log of its node.
+    ForgetsDestroyed,
+    /// A backup reads each group once.
+    BackupOfOneRound,
+    /// A backup believes that no group changes while writes are held back.
+    BackupTrustsHold,
+    /// A backup reads the groups without asking their leaders.
+    BackupOfStaleReads,
+    /// A backup does not have its map confirmed.
+    BackupByOldMap,
+    /// A backup during a hand-over leaves out the keys that the stores have staged.
+    BackupOmitsStaged,
+    /// A backup during a hand-over takes the staged keys of both groups.
+    BackupKeepsAllStaged,
+    /// A replica of a range goes on although its map is not confirmed.
+    NeverPauses,
+    /// The new group of a recovered range numbers its replicas from 1.
+    RecoveryReusesIds,
+    /// A recovered range goes on at the revision of the keys that it has got.
+    RecoveryKeepsRevision,
+    /// A range is recovered from its worst survivor.
+    RecoveryFromWorst,
+    /// A survivor is saved without the entries that it has not applied.
+    RecoveryWithoutLog,
+    /// A recovered range is not told which keys it had handed over.
+    RecoveryWithoutFence,
 }
 
 /// Swaps the callers of the next two committed writes.
@@ -193,6 +223,15 @@ impl<C> Replica<C> {
     pub(super) fn skip_sync(&mut self, now: Time) {
         if let Some(seq) = self.unsynced.take() {
             self.raft.persisted(now, seq);
+        }
+    }
+
+    /// Spoils the store after an entry, if that was a step of a hand-over.
+    pub(super) fn spoil_hand_over(store: &mut Store, fault: Option<Fault>, answer: &Answer) {
+        match (fault, answer) {
+            (Some(Fault::SealRefusesNothing), Answer::Staged { .. }) => store.lift_seal(),
+            (Some(Fault::PastOutlivesKeys), Answer::Staged { .. }) => store.deny_compaction(),
+            _ => {}
         }
     }
 

@@ -1,32 +1,29 @@
-//! A backup of all groups at one moment. The groups share no order of writes, so copies that are taken one
-//! after the other could hold a client's later write and lack its earlier one.
-//!
-//! In a *round*, the leader of each group pins a copy of its store by a linearizable read (`pins`). If two
-//! rounds in a row find the same revisions, every group had its revision at each moment between them.
-//! The copies of the later round are kept, so they also have every lease and user of that moment.
-//!
-//! Under load, rounds agree because the leaders hold new writes back. Safety does not depend on that: if
-//! the hold lapses, the rounds differ, and the writes get a pause before the next try.
+//! A backup of all groups at one moment. [`Rounds`] decides how that is found; this file asks the leaders
+//! of the groups (`pins`), and fetches their copies.
 
 use super::pins::{HOLD, SILENCE, Size, Step, take_step};
 use super::{PATIENCE, head_of};
 use crate::forwarding::Operation;
 use crate::group::{Attempt, Failure, Group, Kind, Origin};
 use crate::groups::{Groups, old_map};
-use crate::limits::REQUEST;
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
+use raftwerk_channels::clock;
+use raftwerk_core::Span;
 use raftwerk_disk::backup::{Head, SavedRange};
 use raftwerk_disk::identity::new_id;
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::backup::{Next, Rounds};
+use raftwerk_node::forward::REQUEST;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::KeyRange;
 use serde::de::DeserializeOwned;
 use std::io::{self, Write};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 /// The copies of all groups, which their leaders keep as long as this exists.
 pub struct Moment {
@@ -67,34 +64,22 @@ impl Moment {
         tokio::spawn(backup.clone().keep_until(dropped));
         let mut all = vec![Arc::clone(&groups.main)];
         all.extend(ranges.iter().map(|range| groups.of_range(range, false)));
-        let pins = backup.agree(&all).await?;
-
+        let (hold, until) = (Span(HOLD.as_micros() as u64), clock::now() + REQUEST);
+        let mut rounds = Rounds::new(settings.ranges.clone(), hold, until);
+        let pins = backup.agree(&mut rounds, &all).await?;
         groups.main.refresh_settings(true).await?;
-        let (listed, now) = (ranges, &groups.node.settings().ranges);
-        if now.hand_overs != settings.ranges.hand_overs
-            || listed.len() != now.ranges.len()
-            || !listed
-                .iter()
-                .zip(&now.ranges)
-                .all(|(one, other)| (&one.name, one.keys()) == (&other.name, other.keys()))
-        {
+        if !rounds.fits(&groups.node.settings().ranges) {
             return Err(old_map());
         }
 
-        // The bounds have not changed, so the owner of a hand-over's interval had all its keys throughout.
-        let owner = settings
-            .ranges
-            .hand_over
-            .as_ref()
-            .map(|state| state.owner_and_other().0);
         let parts = pins.iter().zip(&all).skip(1);
-        let parts = parts.map(|(pin, group)| backup.measure(*pin, head_of(group), owner));
+        let parts = parts.map(|(pin, group)| backup.measure(*pin, head_of(group), &rounds));
         let mut sizes = try_join_all(Vec::from_iter(parts)).await?;
         let head = Head {
             ranges: ranges.iter().zip(&sizes).map(saved).collect(),
             ..head_of(&groups.main)
         };
-        sizes.insert(0, backup.measure(pins[0], head, owner).await?);
+        sizes.insert(0, backup.measure(pins[0], head, &rounds).await?);
         Ok(Moment {
             length: sizes.iter().map(|size| size.length).sum(),
             revisions: sizes.iter().map(|size| size.revision).collect(),
@@ -123,29 +108,33 @@ impl Moment {
 
 impl Backup {
     /// Makes rounds until two agree.
-    async fn agree(&self, groups: &[Arc<Group>]) -> Result<Vec<Pin>, ApiError> {
-        let until = Instant::now() + REQUEST;
-        // No write waits while this one connects, or finds a group without a leader.
-        let mut last = self.round(groups, false).await?;
-        let mut held: Option<Instant> = None;
-        while Instant::now() < until {
-            let hold = held.is_none();
-            let since = *held.get_or_insert_with(Instant::now);
-            let next = self.round(groups, hold).await?;
-            let mut pairs = last.iter().zip(&next);
-            if pairs.all(|(one, other)| one.revision == other.revision) {
-                tokio::spawn(self.clone().tell_all(Step::Resume));
-                return Ok(next);
-            }
-            last = next;
-            if !hold && since.elapsed() > HOLD {
-                sleep(2 * HOLD).await;
-                held = None;
+    async fn agree(
+        &self,
+        rounds: &mut Rounds,
+        groups: &[Arc<Group>],
+    ) -> Result<Vec<Pin>, ApiError> {
+        let (mut next, mut pins) = (Next::FIRST, Vec::new());
+        loop {
+            match next {
+                Next::Round { pause, hold } => {
+                    if pause > Span(0) {
+                        sleep(Duration::from_micros(pause.0)).await;
+                    }
+                    pins = self.round(groups, hold).await?;
+                    let revisions = pins.iter().map(|pin| pin.revision).collect();
+                    next = rounds.after_round(clock::now(), revisions);
+                }
+                Next::Confirm => {
+                    tokio::spawn(self.clone().tell_all(Step::Resume));
+                    return Ok(pins);
+                }
+                Next::NoMoment => {
+                    let why = "the ranges kept changing while their writes were to wait, so they had no \
+                               moment in common. Try again, or save each of them with --range";
+                    return Err(ApiError::new(ErrorKind::Overloaded, why));
+                }
             }
         }
-        let why = "the ranges kept changing while their writes were to wait, so they had no moment in \
-                   common. Try again, or save each of them with --range";
-        Err(ApiError::new(ErrorKind::Overloaded, why))
     }
 
     async fn round(&self, groups: &[Arc<Group>], hold: bool) -> Result<Vec<Pin>, ApiError> {
@@ -166,17 +155,12 @@ impl Backup {
         group.retry(Origin::NODE, Kind::LeaderRead, here, at).await
     }
 
-    async fn measure(
-        &self,
-        pin: Pin,
-        mut head: Head,
-        owner: Option<u32>,
-    ) -> Result<Size, ApiError> {
+    async fn measure(&self, pin: Pin, mut head: Head, rounds: &Rounds) -> Result<Size, ApiError> {
         head.revision = pin.revision;
         let step = Step::Measure {
             group: pin.group,
             head: head.into(),
-            owns_staged: owner == Some(pin.group),
+            owns_staged: rounds.keeps_staged(pin.group),
         };
         read(&self.ask(pin.node, step).await?)
     }

@@ -15,7 +15,7 @@ use crate::cli::restore::whole::Restore;
 use bytes::Bytes;
 use clap::Args;
 use hyper::http::Method;
-use raftwerk_disk::backup::Head;
+use raftwerk_disk::backup::{Head, best_survivor};
 use raftwerk_kv::Keys;
 use raftwerk_server::options::placement::name;
 use raftwerk_wire::client::Status;
@@ -298,8 +298,7 @@ async fn status(to: &Endpoints) -> Result<Status, Failure> {
     read(&to.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)
 }
 
-/// The survivor that would win an election: a deposed leader may have more keys and a higher revision,
-/// and yet lack acknowledged writes.
+/// The file of the best survivor.
 fn best(saved: &[(Head, PathBuf)], flags: &RecoverFlags) -> Result<Option<BackupFile>, Failure> {
     // A damaged log may have been the best one.
     for (Head { node, suspect, .. }, _) in saved {
@@ -308,8 +307,7 @@ fn best(saved: &[(Head, PathBuf)], flags: &RecoverFlags) -> Result<Option<Backup
             accept(&loss, flags)?;
         }
     }
-    let last = |(head, _): &&(Head, PathBuf)| (head.last_term, head.last_index);
-    let best = saved.iter().max_by_key(last);
+    let best = best_survivor(saved);
     best.map(|(_, file)| BackupFile::open(file)).transpose()
 }
 
