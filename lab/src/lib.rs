@@ -34,5 +34,5 @@ mod service;
 mod storm;
 
 pub use courses::{COURSES, Course};
-pub use ranges::{Readers, hand_over_storm, range_storm};
+pub use ranges::{Played, Readers, Rescues, hand_over_storm, range_storm};
 pub use storm::{Effort, Judgement, Report, replay, storm, storm_in, storm_of};

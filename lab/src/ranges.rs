@@ -8,10 +8,32 @@
 //! | `hand_overs` | another storm, in which ranges are also split and merged        |
 //! | `ledger`     | its judge: the history of each key across groups                |
 //! | `tenants`    | its clients with leases                                         |
+//! | `backups`    | its backups of the whole cluster, and their judge               |
+//! | `losses`     | its faults that take the majority of a range away               |
+//! | `recoveries` | its operator, who recovers such a range                         |
+//! | `saved`      | the stores from which that range gets its keys                  |
 
+/// Whether a cluster has a planted fault. Without the feature `sabotage` this is the constant `false`.
+#[cfg(feature = "sabotage")]
+macro_rules! planted {
+    ($cluster:expr, $fault:ident) => {
+        $cluster.world(0).setup().planted == Some(raftwerk_node::Fault::$fault)
+    };
+}
+#[cfg(not(feature = "sabotage"))]
+macro_rules! planted {
+    ($cluster:expr, $fault:ident) => {
+        cfg!(feature = "sabotage")
+    };
+}
+
+mod backups;
 pub(crate) mod hand_overs;
 mod ledger;
+mod losses;
 mod readers;
+mod recoveries;
+mod saved;
 mod tenants;
 
 use crate::service::on_ranges;
@@ -28,11 +50,36 @@ const EVENTS: [u64; 8] = [12, 24, 36, 36, 36, 36, 48, 96];
 /// Each range has the keys that begin with one of these letters.
 const LETTERS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
-/// Plays a seed, heals the cluster, and returns it with its readers.
+/// A storm that has ended without a violation.
+pub struct Played {
+    /// The healed cluster.
+    pub cluster: Cluster,
+    /// Its readers.
+    pub readers: Readers,
+    /// What its operator has done.
+    pub rescues: Rescues,
+}
+
+/// Counts backups and recoveries.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Rescues {
+    /// Backups that were complete.
+    pub backups: u64,
+    /// Those of them that were taken during a hand-over.
+    pub backups_in_hand_overs: u64,
+    /// Recoveries that have replaced a group.
+    pub recoveries: u64,
+    /// Those of them that took their keys from a backup.
+    pub recoveries_from_backups: u64,
+    /// Those whose range was the source or the target of a hand-over.
+    pub recoveries_in_hand_overs: u64,
+}
+
+/// Plays a seed, and heals the cluster.
 ///
 /// # Errors
 /// The violation.
-pub fn range_storm(seed: u64) -> Result<(Cluster, Readers), String> {
+pub fn range_storm(seed: u64) -> Result<Played, String> {
     range_storm_with(seed, |_| {})
 }
 
@@ -40,7 +87,7 @@ pub fn range_storm(seed: u64) -> Result<(Cluster, Readers), String> {
 pub(crate) fn range_storm_with(
     seed: u64,
     change: impl FnOnce(&mut Setup),
-) -> Result<(Cluster, Readers), String> {
+) -> Result<Played, String> {
     let mut draw = Stream::new(seed, Purpose::Ranges, 1);
     let zones = [0, 0, 2, 3][draw.below(4) as usize];
     let mut setup = setup(seed, &mut draw);
@@ -58,7 +105,11 @@ pub(crate) fn range_storm_with(
     on_ranges::rest(&mut cluster);
     readers.finish(&mut cluster)?;
     on_ranges::finish(&mut cluster)?;
-    Ok((cluster, readers))
+    Ok(Played {
+        cluster,
+        readers,
+        rescues: Rescues::default(),
+    })
 }
 
 /// The random phase: events of these kinds, with some ticks before each.

@@ -1,6 +1,6 @@
 //! Reads of a partitioned store by old maps, and its storms.
 
-use raftwerk_lab::{Readers, range_storm};
+use raftwerk_lab::{Played, Readers, hand_over_storm, range_storm};
 use raftwerk_sim::Setup;
 use raftwerk_sim::ranges::{Cluster, Event};
 use raftwerk_wire::client::ReadMode;
@@ -78,7 +78,9 @@ fn a_misrouted_read_and_a_stale_one_are_noticed() {
 #[test]
 fn every_storm_has_a_move_a_change_of_members_writes_and_reads() {
     for seed in 0..12 {
-        let (cluster, readers) = range_storm(seed).unwrap();
+        let Played {
+            cluster, readers, ..
+        } = range_storm(seed).unwrap();
         let totals = cluster.totals();
         let counts = [
             totals.moves,
@@ -88,6 +90,20 @@ fn every_storm_has_a_move_a_change_of_members_writes_and_reads() {
         ];
         assert!(!counts.contains(&0), "seed {seed}: {counts:?}");
     }
+}
+
+#[test]
+fn storms_of_hand_overs_have_backups_and_recoveries_of_each_kind() {
+    let mut totals = [0; 4];
+    let has_all = (0..200).any(|seed| {
+        let rescues = hand_over_storm(seed).unwrap().rescues;
+        totals[0] += rescues.backups_in_hand_overs;
+        totals[1] += rescues.recoveries - rescues.recoveries_from_backups;
+        totals[2] += rescues.recoveries_from_backups;
+        totals[3] += rescues.recoveries_in_hand_overs;
+        !totals.contains(&0)
+    });
+    assert!(has_all, "{totals:?}");
 }
 
 /// More nodes stop than may leave, and those that have stopped take the majority with them.

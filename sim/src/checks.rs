@@ -185,6 +185,11 @@ impl Checks {
         self.ledger.committed()
     }
 
+    /// The term of the entry that is committed at an index.
+    pub fn committed_term(&self, index: u64) -> Option<u64> {
+        self.ledger.committed_term(index)
+    }
+
     /// How many elections were won.
     pub fn elections(&self) -> u64 {
         self.leaders.len() as u64

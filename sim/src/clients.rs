@@ -5,7 +5,7 @@
 //! at most once. When the client gives up, the outcome is *unknown* if any attempt may have been
 //! executed, and *failed* only if certainly none was (trap C3).
 
-use crate::checks::{Checks, ReadAnswer, WriteAnswer};
+use crate::checks::{Checks, ReadAnswer, WriteAnswer, is_turned_away};
 use crate::intervention::Op;
 use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
 use crate::queue::NEVER;
@@ -204,7 +204,7 @@ impl Client {
             self.leader.take_if(|leader| *leader == current.node);
             (current.asked, self.is_held) = (false, false);
             current.maybe |= !current.opening && current.payload.is_some();
-            current.node = current.node % env.setup.nodes + 1;
+            current.node = env.setup.node_after(current.node);
         }
         if env.now >= current.give_up {
             let why = "no answer in time".to_string();
@@ -270,14 +270,16 @@ impl Client {
             ReplyBody::Done { id, answer } => {
                 let opening = Command::OpenSession;
                 let own = current.command.as_ref().filter(|_| !current.opening);
+                let command = own.unwrap_or(&opening);
                 env.checks.on_acknowledged(WriteAnswer {
                     id,
                     answer: &answer,
                     tag: tag.filter(|_| !current.opening),
-                    command: own.unwrap_or(&opening),
+                    command,
                     floor: current.floor,
                 });
-                if matches!(answer, Answer::Refused(StoreError::Sealed)) {
+                let has_moved = matches!(answer, Answer::Refused(StoreError::Moved));
+                if is_turned_away(command, &answer) && !has_moved {
                     // The key may come back, so the request is repeated in its session.
                     self.is_held |= newest;
                     return newest.then(|| self.pause(env, reply.node))?;
@@ -306,7 +308,7 @@ impl Client {
                 None
             }
             ReplyBody::Refused(refusal) if newest => self.refused(env, reply.node, refusal),
-            ReplyBody::Lost if newest => self.pause(env, reply.node % env.setup.nodes + 1),
+            ReplyBody::Lost if newest => self.pause(env, env.setup.node_after(reply.node)),
             ReplyBody::Unknown if newest => {
                 current.maybe |= !current.opening;
                 self.pause(env, reply.node)
@@ -393,7 +395,7 @@ impl Client {
                 None
             }
             Refusal::Overloaded => self.pause(env, node),
-            _ => self.pause(env, node % env.setup.nodes + 1),
+            _ => self.pause(env, env.setup.node_after(node)),
         }
     }
 

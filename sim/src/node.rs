@@ -208,6 +208,7 @@ impl Node {
         Options {
             node: self.id,
             group: setup.group,
+            needs_confirmed_map: LABORATORY && setup.pauses,
             last_ticket: self.last_ticket,
             starting: setup.as_server && now > 0,
             #[cfg(feature = "sabotage")]
@@ -236,6 +237,12 @@ impl Node {
         if let Some(replica) = &mut self.replica {
             replica.input(self.clock.at(now), input);
         }
+    }
+
+    /// Whether its replica drops the messages of its peers, at a moment of the world.
+    pub fn is_paused(&self, now: u64) -> bool {
+        let is_paused = |replica: &SimReplica| replica.is_paused(self.time(now));
+        LABORATORY && self.replica.as_deref().is_some_and(is_paused)
     }
 
     /// The time on its own clock at a moment of the world.

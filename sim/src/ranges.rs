@@ -13,6 +13,7 @@
 //! | `tasks`   | what it asks of `main` and of the ranges                 |
 //! | `steps`   | how the steps of hand-overs reach a store                |
 //! | `group`   | one world, whose replicas share the fate of machines     |
+//! | `recovery`| the groups that recoveries replace, and the pause        |
 //! | `maps`    | the maps and the keys that `main` has accepted           |
 //! | `callers` | operators and new machines, which ask `main`'s leader    |
 //! | `writers` | clients, which route by the map of any node              |
@@ -26,6 +27,7 @@ mod event;
 mod group;
 mod machine;
 mod maps;
+mod recovery;
 mod start;
 mod steps;
 mod tasks;
@@ -45,6 +47,7 @@ use raftwerk_kv::{Answer, Piece, Store};
 use raftwerk_node::node::Route;
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
+use recovery::LostGroup;
 use steps::LateStep;
 use writers::Writers;
 
@@ -85,6 +88,8 @@ pub struct Cluster {
     machines: Vec<Machine>,
     /// By their numbers: `main` first.
     groups: Vec<Group>,
+    /// Those that recoveries have replaced, oldest first.
+    lost: LabOnly<Vec<LostGroup>>,
     maps: Maps,
     /// What operators wait for.
     requests: Vec<RangeChange>,
@@ -115,6 +120,7 @@ impl Cluster {
             now: 0,
             machines: Vec::new(),
             groups: vec![Group::new(&setup, 0, setup.nodes, 0)],
+            lost: LabOnly::default(),
             maps: Maps::new(),
             requests: Vec::new(),
             writers: Writers::default(),
@@ -132,10 +138,11 @@ impl Cluster {
     }
 
     /// Prepares a new cluster for a storm of hand-overs. Its load writes these keys, whichever group has
-    /// them; a range may be added over them; and some steps arrive late.
+    /// them; a range may be added over them; some steps arrive late; and ranges may be recovered, so their
+    /// replicas pause without a confirmed map.
     #[must_use]
     pub fn with_hand_overs(mut self, keys: &'static [&'static str]) -> Cluster {
-        self.keys = keys;
+        (self.keys, self.setup.pauses) = (keys, true);
         self.machines.clear();
         (0..self.setup.nodes).for_each(|_| self.add_machine());
         self
@@ -176,9 +183,16 @@ impl Cluster {
             .iter_mut()
             .for_each(|group| group.run_until(self.now));
         self.maps.follow(&self.groups[0].world, &mut self.writers);
+        if self.storms_hand_overs() {
+            self.run_lost_groups();
+            self.replace_lost_groups();
+        }
         self.plan_replicas();
         self.drive_machines();
         self.arrange_replicas();
+        if self.storms_hand_overs() {
+            self.confirm_maps();
+        }
         self.write();
         self.violation = self.violation.take().or_else(|| self.check().err());
     }

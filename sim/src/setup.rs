@@ -72,6 +72,12 @@ pub struct Setup {
     /// The range whose replicas these nodes are, if they run as servers; otherwise 0.
     #[serde(skip)]
     pub group: u32,
+    /// Replicas of a range pause unless their map is confirmed, which only a storm of hand-overs does.
+    #[serde(skip)]
+    pub pauses: bool,
+    /// In that storm: a bit for each replica that is destroyed or lost.
+    #[serde(skip)]
+    pub gone: u32,
     /// A rule that some nodes break, to prove that a check notices.
     #[cfg(feature = "sabotage")]
     #[serde(default)]
@@ -290,6 +296,8 @@ impl Setup {
             workload: Workload::default(),
             as_server: false,
             group: 0,
+            pauses: false,
+            gone: 0,
             #[cfg(feature = "sabotage")]
             sabotage: None,
             #[cfg(feature = "sabotage")]
@@ -310,6 +318,17 @@ impl Setup {
         self.autopilot = wanted.map(Policy::demo);
         self.learners = wanted.map_or(0, |wanted| self.nodes.saturating_sub(wanted));
         self
+    }
+
+    /// The node that a client asks when this one has not helped it. A recovered range has so many ids that
+    /// are gone that trying them all would use up its patience.
+    pub(crate) fn node_after(&self, node: u64) -> u64 {
+        let next = node % self.nodes + 1;
+        if !crate::node_events::LABORATORY {
+            return next;
+        }
+        let mut all = (next..=self.nodes).chain(1..next);
+        all.find(|id| self.gone >> id & 1 == 0).unwrap_or(next)
     }
 
     /// The initial members of every node except newcomers.

@@ -1,12 +1,17 @@
 //! A storm of hand-overs: ranges are added over keys, split, merged and removed, and some of that is
-//! aborted, under load and with all the events of the storm of ranges.
+//! aborted, under load and with all the events of the storm of ranges. Meanwhile backups are taken, and
+//! ranges that have lost their majority are recovered.
 //!
+//! Half of the seeds begin with so many nodes that `main` outlives the majority of a range.
 //! In every second seed the replicas run as servers, with tenants of leases and with watchers. In every
 //! third, a client puts keys into ranges outside their bounds.
 
+use super::backups::Backups;
 use super::ledger::{Ledger, STRAY};
+use super::losses::Losses;
+use super::recoveries::Recoveries;
 use super::tenants::Tenants;
-use super::{Dice, KINDS, Kind, Readers, rage, readers_for, setup};
+use super::{Dice, KINDS, Kind, Played, Readers, Rescues, rage, readers_for, setup};
 use crate::service::on_ranges;
 use raftwerk_sim::ranges::{Cluster, Event, TICK};
 use raftwerk_sim::{Op, Purpose, Setup, Stream};
@@ -42,12 +47,17 @@ const BORDERS: [&str; 9] = ["/", "i", "j", "k", "k2", "l", "m", "n", "o"];
 const NAMES: [&str; 7] = ["p", "q", "r", "s", "t", "u", "v"];
 /// The client that writes outside the bounds.
 const STRAY_CLIENT: u64 = Readers::CLIENTS + 1;
+/// Those that take backups, and restore the keys of recovered ranges.
+const BACKUP_CLIENT: u64 = STRAY_CLIENT + 1;
+const RECOVERY_CLIENT: u64 = STRAY_CLIENT + 2;
+/// A write begins in so many of a million ticks.
+const LOAD: u32 = 600_000;
 
-/// Plays a seed, heals the cluster, and returns it with its readers.
+/// Plays a seed, and heals the cluster.
 ///
 /// # Errors
 /// The violation.
-pub fn hand_over_storm(seed: u64) -> Result<(Cluster, Readers), String> {
+pub fn hand_over_storm(seed: u64) -> Result<Played, String> {
     hand_over_storm_with(seed, |_| {})
 }
 
@@ -55,16 +65,22 @@ pub fn hand_over_storm(seed: u64) -> Result<(Cluster, Readers), String> {
 pub(crate) fn hand_over_storm_with(
     seed: u64,
     change: impl FnOnce(&mut Setup),
-) -> Result<(Cluster, Readers), String> {
+) -> Result<Played, String> {
     let mut draw = Stream::new(seed, Purpose::Ranges, 3);
     let zones = [0, 0, 2, 3][draw.below(4) as usize];
     let mut setup = setup(seed, &mut draw);
-    (setup.clients, setup.as_server) = (STRAY_CLIENT, seed % 2 == 1);
+    (setup.clients, setup.as_server) = (RECOVERY_CLIENT, seed % 2 == 1);
+    if seed % 4 >= 2 {
+        setup.nodes = [5, 5, 6, 7][draw.below(4) as usize];
+    }
     change(&mut setup);
     let mut clients = Clients {
         readers: readers_for(&setup),
         tenants: Tenants::new(seed),
         ledger: Ledger::default(),
+        backups: Backups::new(seed, BACKUP_CLIENT, LOAD),
+        losses: Losses::new(seed),
+        recoveries: Recoveries::new(seed, RECOVERY_CLIENT),
         strays: seed
             .is_multiple_of(3)
             .then(|| Stream::new(seed, Purpose::Ranges, 4)),
@@ -72,7 +88,7 @@ pub(crate) fn hand_over_storm_with(
     let mut cluster = Cluster::new(setup, zones)
         .with_more_ids()
         .with_hand_overs(&KEYS);
-    cluster.act(Event::Load(600_000))?;
+    cluster.act(Event::Load(LOAD))?;
     cluster.wait("no key is written", &|it| it.totals().written > 8)?;
     cluster.act(Event::add("p", "j", "n"))?;
     // Hand-overs have about half of the weight. Only they make ranges.
@@ -83,7 +99,16 @@ pub(crate) fn hand_over_storm_with(
     }));
     rage(&mut cluster, &mut draw, &kinds, |it| clients.tick(it))?;
     clients.finish(&mut cluster)?;
-    Ok((cluster, clients.readers))
+    let rescues = Rescues {
+        backups: clients.backups.taken,
+        backups_in_hand_overs: clients.backups.during_hand_overs,
+        ..clients.recoveries.counts
+    };
+    Ok(Played {
+        cluster,
+        readers: clients.readers,
+        rescues,
+    })
 }
 
 /// The clients beside the cluster's own writers, and the judge of all writes.
@@ -91,16 +116,34 @@ struct Clients {
     readers: Readers,
     tenants: Tenants,
     ledger: Ledger,
+    backups: Backups,
+    losses: Losses,
+    recoveries: Recoveries,
     strays: Option<Stream>,
 }
 
 impl Clients {
     fn tick(&mut self, cluster: &mut Cluster) -> Result<(), String> {
         self.readers.tick(cluster)?;
-        self.ledger.follow(cluster)?;
+        self.follow(cluster)?;
         self.tenants.tick(cluster, &mut self.ledger);
         self.stray(cluster);
+        self.backups.tick(cluster, &self.ledger)?;
+        self.recoveries
+            .look(cluster, &self.ledger, &self.backups.kept)?;
+        self.losses.tick(cluster);
         Ok(())
+    }
+
+    /// Judges the last tick.
+    fn follow(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+        for (group, items) in self.recoveries.take_replaced(cluster) {
+            self.ledger.recover(cluster, group, items);
+            self.readers.forget(cluster, group);
+            self.tenants.give_up();
+        }
+        self.ledger.follow(cluster)?;
+        self.recoveries.restore(cluster)
     }
 
     /// Now and then, puts a key into a range outside its bounds, or deletes it.
@@ -122,8 +165,8 @@ impl Clients {
         for _ in 0..60_000_000 / TICK {
             cluster.heal();
             self.readers.listen(cluster)?;
-            self.ledger.follow(cluster)?;
-            if cluster.is_at_rest() {
+            self.follow(cluster)?;
+            if cluster.is_at_rest() && self.recoveries.is_idle() {
                 break;
             }
         }

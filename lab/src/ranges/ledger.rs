@@ -2,11 +2,13 @@
 //!
 //! Each world checks its writes against its own past, and believes what a hand-over brings or takes. So
 //! this checks that a key arrives as it has left, that one group has it at a time, that its revisions rise,
-//! that no write is executed in two groups, and that no key ends before its lease.
+//! that no write is executed in two groups, and that no key ends before its lease. A recovery
+//! sets the keys of its range back to those that the operator has chosen, and must change no others.
 
-use raftwerk_kv::{KeyValue, Payload, Store};
+use raftwerk_kv::{KeyValue, Keys, Payload, Range, Store, StoreError};
 use raftwerk_sim::ModelChange;
 use raftwerk_sim::ranges::Cluster;
+use raftwerk_wire::ranges::KeyRange;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Keys with this prefix are put into a range by its name. No bounds contain them.
@@ -33,6 +35,8 @@ pub(super) struct Ledger {
     pub promised: BTreeMap<i64, u64>,
     /// That of the map against which all keys were checked last.
     generation: u64,
+    /// Counts the changes of the keys.
+    pub version: u64,
 }
 
 impl Ledger {
@@ -51,11 +55,43 @@ impl Ledger {
             }
         }
         let map = cluster.map();
-        if map.hand_over.is_none() && map.generation > self.generation {
+        let awaits_keys = |range: &KeyRange| awaits_keys(cluster, range);
+        if map.hand_over.is_none()
+            && map.generation > self.generation
+            && !map.ranges.iter().any(awaits_keys)
+        {
             self.generation = map.generation;
             self.check_holders(cluster)?;
         }
         Ok(())
+    }
+
+    /// All keys, also those that travel.
+    pub fn items(&self) -> BTreeMap<Payload, KeyValue> {
+        let items = self.keys.values().filter_map(|it| it.item.clone());
+        items.map(|item| (item.key.clone(), item)).collect()
+    }
+
+    /// The keys that have left one group, and not yet arrived in another.
+    pub fn travelling(&self) -> impl Iterator<Item = &KeyValue> {
+        let away = self.keys.values().filter(|it| it.holder.is_none());
+        away.filter_map(|it| it.item.as_ref())
+    }
+
+    /// A range has a new group, which is to get these items.
+    pub fn recover(&mut self, cluster: &Cluster, group: u32, items: Vec<KeyValue>) {
+        for (key, history) in &mut self.keys {
+            if history.holder.unwrap_or(cluster.map().group_of(key)) == group {
+                (history.item, history.holder) = (None, None);
+            }
+        }
+        for item in items {
+            let history = self.keys.entry(item.key.clone()).or_default();
+            history.item = Some(item);
+        }
+        self.followed.resize(cluster.groups().len(), 0);
+        self.followed[group as usize] = 0;
+        self.version += 1;
     }
 
     fn add(&mut self, cluster: &Cluster, group: u32, change: ModelChange) -> Result<(), String> {
@@ -79,6 +115,8 @@ impl Ledger {
         } else if is_handed {
             if !arrives && after.is_some() {
                 "is changed by a hand-over"
+            } else if has_past(cluster, group, &change) {
+                "can be read as it was before its hand-over"
             } else {
                 ""
             }
@@ -102,6 +140,7 @@ impl Ledger {
         (history.holder, history.revision) = (after.map(|_| group), revision);
         if !is_handed {
             history.item = after.cloned();
+            self.version += 1;
         }
         Ok(())
     }
@@ -124,13 +163,34 @@ impl Ledger {
     }
 }
 
+/// Whether a recovered range has yet to get its keys.
+pub(super) fn awaits_keys(cluster: &Cluster, range: &KeyRange) -> bool {
+    let store = cluster.store_at(range.group, u64::MAX);
+    range.recoveries > 0 && store.is_none_or(|store| store.revision() == 1)
+}
+
+pub(super) fn all_items(store: &Store) -> Vec<KeyValue> {
+    store.range(b"", None, usize::MAX).items
+}
+
+/// Whether a store answers for the revision before keys have left or arrived, whose state it does not have.
+fn has_past(cluster: &Cluster, group: u32, change: &ModelChange) -> bool {
+    let past = Range {
+        revision: change.revision - 1,
+        count_only: true,
+        ..Range::of(Keys::all())
+    };
+    let store = cluster.store_at(group, change.index);
+    store.is_some_and(|store| !matches!(store.read(&past), Err(StoreError::Compacted { .. })))
+}
+
 fn is_stray(key: &[u8]) -> bool {
     key.starts_with(STRAY.as_bytes())
 }
 
 /// What one entry has done to the store of `main`.
 fn changes<'a>(old: &'a Store, new: &'a Store) -> impl Iterator<Item = ModelChange<'a>> {
-    let items = [old, new].map(|store| store.range(b"", None, usize::MAX).items);
+    let items = [old, new].map(all_items);
     let keys: BTreeSet<Payload> = items.into_iter().flatten().map(|item| item.key).collect();
     let all = keys.into_iter().map(|key| ModelChange {
         index: new.applied(),

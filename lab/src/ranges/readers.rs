@@ -4,7 +4,7 @@
 //! must also come from the group that had the key when the read began, unless a hand-over has come between.
 //! And it must be no older than any write or read of that key that had ended by then, in whichever group.
 
-use raftwerk_kv::Keys;
+use raftwerk_kv::{Keys, Store};
 use raftwerk_sim::ranges::{Cluster, OWN_CLIENTS};
 use raftwerk_sim::{Ending, Op, Purpose, Stream};
 use raftwerk_wire::client::ReadMode;
@@ -105,6 +105,15 @@ impl Readers {
         self.send(cluster, at, replica, read);
     }
 
+    /// A range was recovered, so its keys may have gone back.
+    pub(super) fn forget(&mut self, cluster: &Cluster, group: u32) {
+        let is_own = |key: &str| cluster.map().group_of(key.as_bytes()) == group;
+        self.seen.retain(|key, _| !is_own(key));
+        for read in &mut self.waiting {
+            read.take_if(|read| is_own(&read.key));
+        }
+    }
+
     /// Plays until every read has ended.
     ///
     /// # Errors
@@ -169,7 +178,8 @@ impl Readers {
         let (index, key) = (world.read_at(client(at)), read.key.as_bytes());
         let (store, keys) = (cluster.store_at(read.group, index), Keys::One(key.into()));
         let is_claimed = read.group == 0 && cluster.map_at(index).range_of(key).is_some();
-        if is_claimed || store.is_some_and(|store| store.check_keys(&keys).is_err()) {
+        let refuses = |store: &Store| store.is_importing() || store.check_keys(&keys).is_err();
+        if is_claimed || store.is_some_and(refuses) {
             self.refused += 1;
             let (group, replica) = match cluster.map().range_of(key) {
                 Some(range) => (range.group, range.replicas[0].id),

@@ -59,6 +59,11 @@ impl Tenants {
         }
     }
 
+    /// A recovery may have lost a lease, or what that knew of its copies. So all begin with new ones.
+    pub fn give_up(&mut self) {
+        self.tenants = Default::default();
+    }
+
     /// Takes the replies that have come, and asks for what is due.
     pub fn tick(&mut self, cluster: &mut Cluster, ledger: &mut Ledger) {
         if !cluster.world(0).setup().as_server {
@@ -141,7 +146,9 @@ impl Tenant {
         (self.call, self.wake) = (None, 0);
         match (self.plan.pop(), reply) {
             (Some(Ask::Grant), Reply::Write(WriteOutcome::Applied(write))) => {
-                assert!(matches!(write.answer, Answer::LeaseGranted { .. }));
+                if !matches!(write.answer, Answer::LeaseGranted { .. }) {
+                    return self.plan.clear();
+                }
             }
             (Some(Ask::Attach(_)), _) => return,
             (Some(Ask::Renew), Reply::Read(Ok(_))) if store.lease(self.lease).is_none() => {

@@ -77,7 +77,21 @@ const PLANTED: [Planted; 8] = [
     },
 ];
 
-const IN_HAND_OVERS: [Planted; 10] = [
+const IN_HAND_OVERS: [Planted; 13] = [
+    Planted {
+        fault: Fault::SealRefusesNothing,
+        name: "keys-no-seal",
+        what: "A write that follows the seal in the log is executed.",
+        noticed: "has lost its last write",
+        seed: 74,
+    },
+    Planted {
+        fault: Fault::PastOutlivesKeys,
+        name: "keys-past",
+        what: "A revision before the hand-over can still be read, without the keys that have left.",
+        noticed: "as it was before its hand-over",
+        seed: 1,
+    },
     Planted {
         fault: Fault::SwitchesEarly,
         name: "keys-switch-early",
@@ -97,56 +111,150 @@ const IN_HAND_OVERS: [Planted; 10] = [
         name: "keys-no-fence",
         what: "The source accepts its former keys again, from a node with an old map.",
         noticed: "is stale",
-        seed: 90,
+        seed: 53,
     },
     Planted {
         fault: Fault::AbortsLate,
         name: "keys-abort-late",
         what: "A hand-over is aborted after it has changed the map.",
         noticed: "is in two groups",
-        seed: 10,
+        seed: 3,
     },
     Planted {
         fault: Fault::DropsStrayKeys,
         name: "keys-outside-bounds",
         what: "A range is merged although it has keys outside its bounds.",
         noticed: "is lost in a hand-over",
-        seed: 9,
+        seed: 15,
     },
     Planted {
         fault: Fault::ForgetsLeaseCopies,
         name: "keys-lease-copy",
         what: "The copy of a lease that has keys on both sides is not renewed.",
         noticed: "ends before its lease",
-        seed: 17,
+        seed: 1,
     },
     Planted {
         fault: Fault::SealBeforeSession,
         name: "keys-session",
         what: "A repeated write is refused by the seal although it was executed before, so its client would make it again.",
         noticed: "Refused(Sealed), not revision",
-        seed: 2,
+        seed: 97,
     },
     Planted {
         fault: Fault::WatchMissesSeal,
         name: "keys-watch",
         what: "A watch goes on although its keys have left.",
         noticed: "misses the hand-over",
-        seed: 3,
+        seed: 1,
     },
     Planted {
         fault: Fault::EndsOtherWatches,
         name: "keys-other-watch",
         what: "A slow watch of other keys is ended by a hand-over and the next compaction.",
         noticed: "is overtaken",
-        seed: 39,
+        seed: 15,
     },
     Planted {
         fault: Fault::RetiresUnknown,
         name: "range-not-in-map",
         what: "A replica is destroyed if the map lacks its range, however old that map is.",
         noticed: "but was destroyed",
+        seed: 1,
+    },
+    Planted {
+        fault: Fault::ForgetsDestroyed,
+        name: "range-no-mark",
+        what: "A destroyed replica leaves no durable mark, so a node that restarts with an old map creates it again.",
+        noticed: "Monotonic terms",
+        seed: 3,
+    },
+];
+
+const IN_RESCUES: [Planted; 12] = [
+    Planted {
+        fault: Fault::BackupOfOneRound,
+        name: "backup-one-round",
+        what: "Each group is read once.",
+        noticed: "and lacks an earlier one",
+        seed: 14,
+    },
+    Planted {
+        fault: Fault::BackupTrustsHold,
+        name: "backup-trusts-hold",
+        what: "The round during which writes are held back is not compared with another.",
+        noticed: "and lacks an earlier one",
+        seed: 23,
+    },
+    Planted {
+        fault: Fault::BackupOfStaleReads,
+        name: "backup-stale",
+        what: "The rounds read any replica, without asking its leader.",
+        noticed: "a value of another time",
+        seed: 9,
+    },
+    Planted {
+        fault: Fault::BackupByOldMap,
+        name: "backup-old-map",
+        what: "The map is not confirmed after the rounds, so a hand-over may have come between.",
+        noticed: "a backup lacks a key",
+        seed: 0,
+    },
+    Planted {
+        fault: Fault::BackupOmitsStaged,
+        name: "backup-interval-never",
+        what: "During a hand-over, neither group saves the interval.",
+        noticed: "a backup lacks a key",
         seed: 2,
+    },
+    Planted {
+        fault: Fault::BackupKeepsAllStaged,
+        name: "backup-interval-twice",
+        what: "During a hand-over, both groups save the interval.",
+        noticed: "a backup has a key twice",
+        seed: 10,
+    },
+    Planted {
+        fault: Fault::RecoveryFromWorst,
+        name: "recover-worst",
+        what: "The survivor with the shortest log is chosen.",
+        noticed: "loses a write that has survived",
+        seed: 2,
+    },
+    Planted {
+        fault: Fault::RecoveryWithoutLog,
+        name: "recover-applied",
+        what: "A survivor is saved without the entries that it has not applied.",
+        noticed: "loses a write that has survived",
+        seed: 7,
+    },
+    Planted {
+        fault: Fault::RecoveryReusesIds,
+        name: "recover-old-ids",
+        what: "The new group numbers its replicas from 1.",
+        noticed: "votes in the new group",
+        seed: 15,
+    },
+    Planted {
+        fault: Fault::RecoveryKeepsRevision,
+        name: "recover-old-revision",
+        what: "The new group goes on at the revision of the keys that it has got.",
+        noticed: "but clients have seen",
+        seed: 15,
+    },
+    Planted {
+        fault: Fault::RecoveryWithoutFence,
+        name: "recover-no-fence",
+        what: "The new group serves keys that the lost one had handed over, for a node with an old map.",
+        noticed: "is misrouted",
+        seed: 16,
+    },
+    Planted {
+        fault: Fault::NeverPauses,
+        name: "recover-no-pause",
+        what: "A replica goes on although `main` does not confirm its map.",
+        noticed: "acknowledges a write",
+        seed: 4,
     },
 ];
 
@@ -165,6 +273,15 @@ These break the hand-over of keys (`node/src/node/hand_over.rs`). Their seeds ar
 hand-overs (`lab/src/ranges/hand_overs.rs`), in which ranges are also split, merged and removed.
 ";
 
+const HEAD_OF_RESCUES: &str = "
+A retired range must not keep log files alive either. This storm has no such files, so a test of the real log
+shows that: `a_quiet_group_and_a_destroyed_replica_do_not_keep_the_log_from_being_trimmed`.
+
+The same storm takes backups (`node/src/backup.rs`), and recovers ranges that have lost their majority
+(`wire/src/ranges/recovery.rs`, `node/src/replica/range.rs`). The stale reads and the first five faults of a recovery
+are planted in the storm's operator, who stands in for the server's handlers and the command line.
+";
+
 const COLUMNS: &str = "
 | rule | without it | the violation says | seed |
 |---|---|---|---|
@@ -172,7 +289,9 @@ const COLUMNS: &str = "
 
 /// Their section of the page.
 pub(super) fn section() -> String {
-    table(HEAD, &PLANTED) + &table(HEAD_OF_HAND_OVERS, &IN_HAND_OVERS)
+    table(HEAD, &PLANTED)
+        + &table(HEAD_OF_HAND_OVERS, &IN_HAND_OVERS)
+        + &table(HEAD_OF_RESCUES, &IN_RESCUES)
 }
 
 fn table(head: &str, all: &[Planted]) -> String {
@@ -195,12 +314,17 @@ mod tests {
     fn check(all: &[Planted], play: fn(u64, Fault) -> Option<String>) {
         let mut wrong = Vec::new();
         for planted in all {
-            let is_noticed = |seed: &u64| {
-                play(*seed, planted.fault).is_some_and(|found| found.contains(planted.noticed))
+            let mut other = None;
+            let mut is_noticed = |seed: &u64| match play(*seed, planted.fault) {
+                Some(found) if found.contains(planted.noticed) => true,
+                found => {
+                    other = other.take().or(found);
+                    false
+                }
             };
             if !is_noticed(&planted.seed) {
-                let other = || (0..300).find_map(|seed| play(seed, planted.fault));
-                wrong.push((planted.name, (0..300).find(is_noticed).ok_or_else(other)));
+                let first = (0..300).find(is_noticed);
+                wrong.push((planted.name, first.ok_or(other)));
             }
         }
         assert!(wrong.is_empty(), "the first seeds are {wrong:?}");
@@ -214,10 +338,19 @@ mod tests {
         });
     }
 
+    fn in_hand_overs(seed: u64, fault: Fault) -> Option<String> {
+        let play = || hand_over_storm_with(seed, |setup| setup.planted = Some(fault)).err();
+        // In some seeds, a fault meets an assertion before it meets a check.
+        std::panic::catch_unwind(play).unwrap_or_else(|_| Some("a panic".to_string()))
+    }
+
     #[test]
     fn the_storms_of_hand_overs_notice_every_planted_fault() {
-        check(&IN_HAND_OVERS, |seed, fault| {
-            hand_over_storm_with(seed, |setup| setup.planted = Some(fault)).err()
-        });
+        check(&IN_HAND_OVERS, in_hand_overs);
+    }
+
+    #[test]
+    fn they_notice_every_fault_of_a_backup_or_a_recovery() {
+        check(&IN_RESCUES, in_hand_overs);
     }
 }

@@ -46,7 +46,7 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
 fn leases_locks_and_watches_go_on_while_a_range_moves() {
     let mut totals = [0; 6];
     for seed in [2, 9, 16] {
-        let (mut cluster, _) = crate::range_storm(seed).unwrap();
+        let mut cluster = crate::range_storm(seed).unwrap().cluster;
         for group in on_ranges::groups(&cluster) {
             let world = cluster.world_mut(group);
             let installs = world.counts().installs;
@@ -72,8 +72,8 @@ fn leases_locks_and_watches_go_on_while_a_range_moves() {
 #[test]
 fn watches_go_on_or_begin_again_while_keys_are_handed_over() {
     let mut totals = [0; 3];
-    for seed in [1, 3, 5] {
-        let (mut cluster, _) = crate::hand_over_storm(seed).unwrap();
+    for seed in [1, 3, 5, 7, 9] {
+        let mut cluster = crate::hand_over_storm(seed).unwrap().cluster;
         totals[0] += cluster.totals().switches;
         for group in cluster.groups().skip(1) {
             let counts = witness::witness_of(cluster.world_mut(group))

@@ -107,6 +107,12 @@ impl Watchers {
                 let is_own = Request::decode(command).is_ok_and(|one| one.session.is_none());
                 self.counts.by_leaders += u64::from(is_own);
             }
+            // An import replaces all keys.
+            NodeEvent::Applied(_, Answer::Imported { replaced: true, .. }) => {
+                let open = self.clients.iter_mut().flat_map(|it| &mut it.connection);
+                open.filter(|it| it.node == node)
+                    .for_each(|it| it.safe_until = 0);
+            }
             NodeEvent::Applied(command, Answer::Staged { .. } | Answer::Imported { .. }) => {
                 self.observe_step(node, command);
             }

@@ -92,7 +92,7 @@ impl Checks {
         match write.tag {
             None => self.on_opened(&write),
             // `execute` has checked that it was not executed before. A later copy may have been.
-            Some(_) if is_turned_away(write.answer) => {}
+            Some(_) if is_turned_away(write.command, write.answer) => {}
             Some(tag) => self.on_executed(&write, tag),
         }
         self.finish(index);

@@ -107,7 +107,7 @@ impl Oracle {
         if LABORATORY {
             self.begin_versions(&request.command);
         }
-        let is_refused = self.last_step > 0 && is_turned_away(given);
+        let is_refused = self.last_step > 0 && is_turned_away(&request.command, given);
         let Some(tag) = request.session else {
             return ExpectedAnswer::First(match is_refused {
                 true => given.clone(),
@@ -172,7 +172,7 @@ impl Oracle {
                 }
             }
             Command::OpenSession => self.open(index, given),
-            Command::HandOver { .. } => given.clone(),
+            Command::HandOver { .. } | Command::Import { .. } => given.clone(),
             Command::CloseSession { session } => match self.sessions.remove(session) {
                 Some(_) => Answer::SessionClosed,
                 None => Answer::UnknownSession,
@@ -185,8 +185,7 @@ impl Oracle {
             Command::Compact { .. }
             | Command::GrantLease { .. }
             | Command::RevokeLeases { .. }
-            | Command::SetSettings { .. }
-            | Command::Import { .. } => {
+            | Command::SetSettings { .. } => {
                 panic!("no client of the simulator sends {command:?}")
             }
         }

@@ -14,14 +14,10 @@ use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
 
 impl Cluster {
     pub(super) fn check(&self) -> Result<(), String> {
+        self.check_lost_groups()?;
         for group in &self.groups {
             let number = group.number;
-            if let Some(found) = group.world.violation() {
-                return Err(format!(
-                    "{} in group {number}: {}",
-                    found.check, found.detail
-                ));
-            }
+            group.check()?;
             if self.map().is_retired(number) {
                 continue;
             }

@@ -2,6 +2,7 @@
 //! replicas, and carries out its outputs.
 
 use super::machine::LATELY;
+use super::recovery::holder;
 use super::tasks::CONFIRM;
 use super::{Cluster, TICK};
 use crate::Intervention;
@@ -50,15 +51,20 @@ impl Cluster {
         machine.behind_for = if is_old { machine.behind_for + TICK } else { 0 };
         machine.node.set_map(map);
         while let Some((range, step)) = machine.node.next_replica_step(now) {
-            self.groups[range.group as usize].carry_out(step);
-            if let ReplicaStep::Create(id) | ReplicaStep::Destroy(id) = step {
+            let (ReplicaStep::Create(id) | ReplicaStep::Start(id) | ReplicaStep::Destroy(id)) =
+                step;
+            holder(&mut self.groups, &mut self.lost, range.group, id).carry_out(step);
+            if step != ReplicaStep::Start(id) {
                 let destroyed = step == ReplicaStep::Destroy(id);
                 machine.log.push((range.group, Replica { id, destroyed }));
             }
         }
         for range in map.groups() {
-            let (group, own) = (&self.groups[range.group as usize], range.on(machine.id));
-            match own.and_then(|own| group.report(own.id, map.generation)) {
+            let report = range.on(machine.id).and_then(|own| {
+                let group = holder(&mut self.groups, &mut self.lost, range.group, own.id);
+                group.report(own.id, map.generation)
+            });
+            match report {
                 Some(report) => _ = machine.node.hear(now, machine.id, report),
                 None => machine.node.stop_reporting(range.group),
             }
@@ -115,7 +121,7 @@ impl Cluster {
             let id = machine.id;
             self.violation = Some(format!("node {id} steers group {group} by an old map"));
         }
-        self.groups[group as usize].act(&match step {
+        holder(&mut self.groups, &mut self.lost, group, node).act(&match step {
             Step::Transfer(to) => Intervention::Transfer { node, to: Some(to) },
             Step::Reconfigure(members) => super::tasks::reconfigure(node, &members),
         });

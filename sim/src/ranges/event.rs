@@ -91,7 +91,10 @@ impl Cluster {
                 self.begin_write(node, key)
                     .ok_or("No client is free, or the key is not valid.")?;
             }
-            Event::Load(rate) => self.writers.rate = rate,
+            Event::Load(rate) => {
+                self.writers.rate = rate;
+                return Ok(());
+            }
         }
         self.arrange_replicas();
         Ok(())

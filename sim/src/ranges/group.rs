@@ -4,10 +4,12 @@
 //! is done by interventions, so the journal of the world is an ordinary run.
 
 use super::{Cluster, Machine};
+use crate::node_events::LABORATORY;
 use crate::{Intervention, Setup, World};
 use raftwerk_node::node::ReplicaStep;
 use raftwerk_wire::ranges::LeaderReport;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
+use std::sync::Arc;
 
 /// How far a machine is with a replica.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,8 +34,10 @@ pub(super) struct Group {
     pub world: World,
     /// Replica 1 first.
     pub seats: Vec<Seat>,
+    /// How often its range was recovered before it began.
+    pub recoveries: u64,
     /// The cluster's time at which that of the world began.
-    born: u64,
+    pub born: u64,
     /// The world's time at the last tick.
     now: u64,
     /// The replicas that are cut off in the world; `None`: its links must be set again.
@@ -44,12 +48,17 @@ impl Group {
     pub fn new(model: &Setup, number: u32, founders: u64, born: u64) -> Group {
         let mut setup = model.clone();
         setup.nodes = founders;
-        setup.group = if setup.as_server { number } else { 0 };
+        setup.group = if setup.as_server || setup.pauses {
+            number
+        } else {
+            0
+        };
         setup.seed ^= u64::from(number) << 32;
         Group {
             number,
             world: World::recorded(&setup, false),
             seats: Vec::new(),
+            recoveries: 0,
             born,
             now: 0,
             cut_off: Some(Vec::new()),
@@ -66,6 +75,15 @@ impl Group {
     /// False if the world or its core refuses.
     pub fn act(&mut self, what: &Intervention) -> bool {
         self.world.act_at(what, self.now).is_ok()
+    }
+
+    /// The violation of its world.
+    pub fn check(&self) -> Result<(), String> {
+        let Some(found) = self.world.violation() else {
+            return Ok(());
+        };
+        let (check, number, detail) = (found.check, self.number, &found.detail);
+        Err(format!("{check} in group {number}: {detail}"))
     }
 
     /// The report of a replica, if it leads.
@@ -100,6 +118,9 @@ impl Group {
             self.world.nodes[at].disk = new.disk;
         }
         self.seats[at].stage = stage;
+        if LABORATORY && self.world.setup.pauses && stage == Stage::Destroyed {
+            Arc::make_mut(&mut self.world.setup).gone |= 1 << id;
+        }
     }
 
     /// Notes the node of a replica, if it is the next new one.
@@ -113,7 +134,7 @@ impl Group {
         }
     }
 
-    fn follow(&mut self, machines: &[Machine]) {
+    pub fn follow(&mut self, machines: &[Machine]) {
         let mut cut_off = Vec::new();
         for at in 0..self.seats.len() {
             let (id, seat) = (at as u64 + 1, &mut self.seats[at]);
@@ -172,5 +193,6 @@ impl Cluster {
         self.groups
             .iter_mut()
             .for_each(|group| group.follow(&self.machines));
+        self.arrange_lost_groups();
     }
 }

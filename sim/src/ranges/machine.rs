@@ -1,7 +1,9 @@
 //! One computer: its power, its connections, and the `Node` that runs on it.
 
+use super::recovery::Confirmation;
 use super::tasks::Waiting;
 use super::{FLOOR, TICK};
+use crate::node_events::LabOnly;
 use crate::{MAX_NODES, Setup};
 use raftwerk_core::Span;
 use raftwerk_node::node::{JobId, Node, Options, Timing};
@@ -36,6 +38,7 @@ pub(super) struct Machine {
     pub request: Option<JobId>,
     /// What its disk says about the replicas of ranges, oldest first.
     pub log: Vec<(u32, Replica)>,
+    pub confirmation: LabOnly<Confirmation>,
     /// Until when each machine counts as answering.
     pub contacts: [u64; MAX_NODES as usize],
     pub condition: NodeCondition,
@@ -72,6 +75,7 @@ impl Machine {
             tasks: Vec::new(),
             request: None,
             log: Vec::new(),
+            confirmation: LabOnly::default(),
             contacts: [0; _],
             condition: Up,
             is_cut_off: false,
@@ -107,6 +111,7 @@ impl Machine {
         }
         self.tasks.clear();
         self.request = None;
+        self.confirmation = LabOnly::default();
         self.contacts = [0; _];
         (self.condition, self.is_stopping) = (Crashed, false);
     }

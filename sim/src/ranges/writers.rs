@@ -42,6 +42,14 @@ pub(super) struct Writers {
 }
 
 impl Writers {
+    /// A range is recovered, and may have lost any write.
+    pub fn forget(&mut self, group: u32) {
+        self.receipts.retain(|it| it.group != group);
+        for write in &mut self.waiting {
+            write.take_if(|it| it.group == group || it.receipt.group == group);
+        }
+    }
+
     /// A hand-over has made this map.
     pub fn follow(&mut self, source: u32, target: u32, map: &RangeMap) {
         let open = self.waiting.iter_mut().flatten();

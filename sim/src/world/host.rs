@@ -120,7 +120,8 @@ impl World {
         };
         match flight.content {
             Content::Peer(message) => {
-                let raft = self.nodes[at].raft();
+                let node = &self.nodes[at];
+                let raft = node.raft().filter(|_| !node.is_paused(self.now));
                 let arrival = raft.map(|raft| Arrival::new(raft, &message));
                 arrival
                     .iter()

@@ -35,6 +35,12 @@ impl World {
         self.checks.model_change(number)
     }
 
+    /// The term of the entry that is committed at an index.
+    #[must_use]
+    pub fn committed_term(&self, index: u64) -> Option<u64> {
+        self.checks.committed_term(index)
+    }
+
     /// A client sends a command that no [`Op`] stands for, with the same session, retries and
     /// checks. Among its operations it appears as a put of `label`. No journal records it.
     ///

@@ -10,7 +10,7 @@
 //! linearizability check was cut off, because a run that was not judged has not passed. `--run`
 //! replays a run. With `--json` the last line is one object. Every seed also plays a cluster with
 //! ranges (`--ranges N`: only one seed in N), and with `--hand-overs N` one seed in N plays another,
-//! whose ranges are split and merged. These runs are not shrunk.
+//! whose ranges are split, merged, backed up and recovered. These runs are not shrunk.
 
 mod options;
 mod ranges;

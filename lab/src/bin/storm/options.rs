@@ -30,7 +30,7 @@ pub struct Options {
     /// One seed in N also plays a cluster with ranges; 0: none does
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub ranges: u64,
-    /// One seed in N also plays a cluster whose ranges are split and merged; 0: none does
+    /// One seed in N also plays a cluster whose ranges are split, merged, backed up and recovered; 0: none does
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub hand_overs: u64,
     /// How many seeds to run at once

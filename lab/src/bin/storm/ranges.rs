@@ -4,11 +4,9 @@ use crate::options::Options;
 use crate::smaller::command;
 use crate::summary::{Failure, REPORTED};
 use crate::{caught, each_seed};
-use raftwerk_lab::{Readers, hand_over_storm, range_storm};
-use raftwerk_sim::ranges::{Cluster, Totals};
+use raftwerk_lab::{Played, Rescues, hand_over_storm, range_storm};
+use raftwerk_sim::ranges::Totals;
 use std::time::Instant;
-
-type Played = Result<(Cluster, Readers), String>;
 
 /// A storm of a whole cluster.
 pub struct Kind {
@@ -16,7 +14,7 @@ pub struct Kind {
     /// What selects it, beside the seed.
     flags: &'static str,
     one_in: fn(&Options) -> u64,
-    play: fn(u64) -> Played,
+    play: fn(u64) -> Result<Played, String>,
 }
 
 pub const KINDS: [Kind; 2] = [
@@ -39,6 +37,7 @@ pub const KINDS: [Kind; 2] = [
 pub struct RangeTotal {
     clusters: u64,
     totals: Totals,
+    rescues: Rescues,
     reads: u64,
     refused_reads: u64,
     /// The highest id of any replica.
@@ -68,10 +67,14 @@ impl RangeTotal {
         sum
     }
 
-    fn add(&mut self, seed: u64, result: Played) {
+    fn add(&mut self, seed: u64, result: Result<Played, String>) {
         self.clusters += 1;
         match result {
-            Ok((cluster, readers)) => {
+            Ok(Played {
+                cluster,
+                readers,
+                rescues,
+            }) => {
                 let (all, one) = (&mut self.totals, cluster.totals());
                 all.written += one.written;
                 all.misrouted += one.misrouted;
@@ -79,6 +82,12 @@ impl RangeTotal {
                 all.scalings += one.scalings;
                 all.switches += one.switches;
                 all.aborts += one.aborts;
+                let all = &mut self.rescues;
+                all.backups += rescues.backups;
+                all.backups_in_hand_overs += rescues.backups_in_hand_overs;
+                all.recoveries += rescues.recoveries;
+                all.recoveries_from_backups += rescues.recoveries_from_backups;
+                all.recoveries_in_hand_overs += rescues.recoveries_in_hand_overs;
                 self.reads += readers.answered;
                 self.refused_reads += readers.refused;
                 let ids = cluster.map().ranges.iter().map(|range| range.last_replica);
@@ -104,11 +113,20 @@ impl RangeTotal {
             switches,
             aborts,
         } = self.totals;
+        let Rescues {
+            backups,
+            backups_in_hand_overs,
+            recoveries,
+            recoveries_from_backups,
+            recoveries_in_hand_overs,
+        } = self.rescues;
         if self.clusters > 0 {
             println!(
                 "{} clusters with {name} in {:.1} s: {moves} moves, replica ids up to {}, {scalings} changes \
-                 of members, {switches} hand-overs and {aborts} aborted ones, {written} writes, {} reads; refused \
-                 for an old map: {misrouted} writes, {} reads",
+                 of members, {switches} hand-overs and {aborts} aborted ones, {backups} backups \
+                 ({backups_in_hand_overs} during a hand-over), {recoveries} recoveries \
+                 ({recoveries_from_backups} from a backup, {recoveries_in_hand_overs} during a hand-over), \
+                 {written} writes, {} reads; refused for an old map: {misrouted} writes, {} reads",
                 self.clusters, self.seconds, self.last_replica, self.reads, self.refused_reads
             );
         }

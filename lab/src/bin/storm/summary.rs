@@ -108,7 +108,9 @@ impl Total {
         if self.failures.len() > REPORTED {
             lines.push(format!("and {} more", self.failures.len() - REPORTED));
         }
-        if self.failures.is_empty() && self.stormy == 0 {
+        // One step is the way to play little but the storms of hand-overs.
+        let is_left_out = options.steps == 1 && options.hand_overs > 0;
+        if self.failures.is_empty() && self.stormy == 0 && !is_left_out {
             let message = "no run committed anything before healing; use more steps";
             lines.push(message.to_string());
         }

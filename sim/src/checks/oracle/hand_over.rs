@@ -1,4 +1,4 @@
-//! Hand-overs of keys, in which the plain state machine follows the store.
+//! Hand-overs and imports of keys, in which the plain state machine follows the store.
 //!
 //! Whether the right keys have left or arrived cannot be judged within one group. So they are only noted
 //! here, as changes of their own kind, and the laboratory compares those of all groups.
@@ -6,14 +6,18 @@
 use super::Oracle;
 use crate::checks::Checks;
 use crate::node_events::LABORATORY;
-use raftwerk_kv::{Answer, Payload, Store, StoreError};
+use raftwerk_kv::{Answer, Command, Payload, Store, StoreError};
 
-/// Whether a request was refused because a hand-over has its keys. Its session forgets such an answer.
-pub(crate) fn is_turned_away(answer: &Answer) -> bool {
-    matches!(
-        answer,
-        Answer::Refused(StoreError::Sealed | StoreError::Moved)
-    )
+/// Whether a request was refused because a hand-over has its keys, or an import all. Its session forgets
+/// such an answer.
+pub(crate) fn is_turned_away(command: &Command, answer: &Answer) -> bool {
+    match answer {
+        Answer::Refused(StoreError::Sealed | StoreError::Moved) => true,
+        Answer::Refused(StoreError::Importing) => {
+            LABORATORY && !matches!(command, Command::HandOver { .. })
+        }
+        _ => false,
+    }
 }
 
 impl Checks {

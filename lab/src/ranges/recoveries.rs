@@ -1,0 +1,208 @@
+//! The operator who recovers a range that has lost its majority, as `raftwerk range recover` does: from the
+//! best survivor, from an earlier backup, or without keys. It does not know whether the lost nodes return.
+//!
+//! The range must go on above every revision of its lost groups. The ledger checks that its keys arrive.
+
+use super::Rescues;
+use super::backups::Backup;
+use super::ledger::{Ledger, awaits_keys};
+use super::saved::{Content, survivors};
+use raftwerk_disk::backup::revision_after_loss_at;
+use raftwerk_kv::{Answer, Command, ImportStep, KeyValue, Store};
+use raftwerk_sim::ranges::Cluster;
+use raftwerk_sim::{Ending, Purpose, Stream, World};
+use raftwerk_wire::ranges::{KeyRange, RangeMap};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The operator looks at the cluster in one of so many ticks.
+const RARITY: u64 = 16;
+/// A range that has had more replicas is not recovered, since its world would run out of ids.
+const MOST_REPLICAS: u64 = 9;
+/// The wall clock at the start of a storm, since 1970.
+const START: Duration = Duration::from_secs(1_800_000_000);
+/// Keys in one step of an import.
+const PIECE: usize = 4;
+
+pub(super) struct Recoveries {
+    pub counts: Rescues,
+    /// By group. A proposal may be committed long after it was made, so its plan stays.
+    plans: BTreeMap<u32, Plan>,
+    client: u64,
+    draw: Stream,
+}
+
+#[derive(Default)]
+struct Plan {
+    content: Content,
+    is_from_backup: bool,
+    is_in_hand_over: bool,
+    /// How many recoveries of the range the operator has seen.
+    recoveries: u64,
+    /// What the new group has yet to execute, last first; and whether the next step was sent.
+    steps: Vec<Command>,
+    is_sent: bool,
+}
+
+impl Recoveries {
+    pub fn new(seed: u64, client: u64) -> Recoveries {
+        Recoveries {
+            counts: Rescues::default(),
+            plans: BTreeMap::new(),
+            client,
+            draw: Stream::new(seed, Purpose::Ranges, 8),
+        }
+    }
+
+    /// Whether no range waits for its keys.
+    pub fn is_idle(&self) -> bool {
+        self.plans.values().all(|plan| plan.steps.is_empty())
+    }
+
+    /// Now and then, asks the leader of `main` to replace a group that has lost its majority.
+    pub fn look(
+        &mut self,
+        cluster: &mut Cluster,
+        ledger: &Ledger,
+        backups: &[Backup],
+    ) -> Result<(), String> {
+        if self.draw.below(RARITY) > 0 {
+            return Ok(());
+        }
+        let view = cluster.view();
+        let is_lost =
+            |it: &&KeyRange| it.last_replica <= MOST_REPLICAS && view.has_lost_majority(it);
+        if view.map.generation == cluster.map().generation
+            && let Some(leader) = view.leader
+            && let Some(range) = view.map.ranges.iter().find(is_lost)
+            && let Ok(mut next) = view.recover(range)
+        {
+            self.plan(cluster, ledger, range, backups)?;
+            if planted!(cluster, RecoveryReusesIds) {
+                reuse_ids(&mut next, range.group);
+            }
+            cluster.propose(leader, next);
+        }
+        Ok(())
+    }
+
+    fn plan(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &Ledger,
+        range: &KeyRange,
+        backups: &[Backup],
+    ) -> Result<(), String> {
+        let (view, plan) = (cluster.view(), self.plans.entry(range.group).or_default());
+        let state = view.map.hand_over.as_ref();
+        plan.is_in_hand_over =
+            state.is_some_and(|it| [it.source, it.target].contains(&range.group));
+        // An interrupted recovery is run again with its file.
+        if !plan.steps.is_empty() {
+            return Ok(());
+        }
+        let backup = backups.get(self.draw.below(backups.len().max(1) as u64) as usize);
+        let has_survived = survivors(cluster, range).next().is_some();
+        let backup = backup.filter(|_| !has_survived || self.draw.below(3) == 0);
+        plan.is_from_backup = backup.is_some();
+        plan.content = match backup {
+            Some(backup) => Content::of_backup(cluster, backup, range)?,
+            None => Content::of_survivors(cluster, ledger, range)?,
+        };
+        Ok(())
+    }
+
+    /// The ranges that the last tick has given a new group, each with the keys that it will get.
+    pub fn take_replaced(&mut self, cluster: &Cluster) -> Vec<(u32, Vec<KeyValue>)> {
+        let mut replaced = Vec::new();
+        for (group, plan) in &mut self.plans {
+            let range = cluster.map().group(*group);
+            let Some(range) = range.filter(|it| it.recoveries > plan.recoveries) else {
+                continue;
+            };
+            (plan.recoveries, plan.is_sent) = (range.recoveries, false);
+            plan.steps = import(cluster, range, &plan.content);
+            self.counts.recoveries += 1;
+            self.counts.recoveries_from_backups += u64::from(plan.is_from_backup);
+            self.counts.recoveries_in_hand_overs += u64::from(plan.is_in_hand_over);
+            replaced.push((*group, plan.content.items.clone()));
+        }
+        replaced
+    }
+
+    /// Sends the next step of each import.
+    pub fn restore(&mut self, cluster: &mut Cluster) -> Result<(), String> {
+        for (group, plan) in self.plans.iter_mut().filter(|(_, it)| !it.steps.is_empty()) {
+            let range = cluster.map().group(*group);
+            if range.is_some_and(|range| awaits_keys(cluster, range)) {
+                plan.send(cluster.world_mut(*group), self.client)?;
+            } else {
+                plan.steps.clear();
+                check_revision(cluster, *group)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Plan {
+    fn send(&mut self, world: &mut World, client: u64) -> Result<(), String> {
+        if !world.is_idle(client) {
+            return Ok(());
+        }
+        let last = world.last_operation(client).filter(|_| self.is_sent);
+        match last.map(|last| &last.ending) {
+            Some(Ending::Written(Answer::Imported { .. })) => drop(self.steps.pop()),
+            Some(Ending::Written(other)) => return Err(format!("a recovery gets {other:?}")),
+            _ => {}
+        }
+        let next = self.steps.last().zip(world.leaders().next());
+        self.is_sent = next.is_some();
+        if let Some((step, leader)) = next {
+            world.submit(client, leader.0, "#import", step.clone());
+        }
+        Ok(())
+    }
+}
+
+/// The steps that give a new group its keys, last first.
+fn import(cluster: &Cluster, range: &KeyRange, content: &Content) -> Vec<Command> {
+    let add = |leases, items| ImportStep::Add { leases, items };
+    let mut steps = vec![ImportStep::Begin, add(content.leases.clone(), Vec::new())];
+    let pieces = content.items.chunks(PIECE);
+    steps.extend(pieces.map(|piece| add(Vec::new(), piece.to_vec())));
+    let now = START + Duration::from_micros(cluster.now());
+    steps.push(ImportStep::Finish {
+        keys: content.items.len() as u64,
+        revision: match planted!(cluster, RecoveryKeepsRevision) {
+            true => content.revision,
+            false => revision_after_loss_at(content.revision, now),
+        },
+    });
+    let fence = cluster.map().after_recovery(range);
+    let fence = fence.filter(|_| !planted!(cluster, RecoveryWithoutFence));
+    let command = |step| Command::Import { id: 1, step };
+    steps.into_iter().rev().map(command).chain(fence).collect()
+}
+
+fn check_revision(cluster: &Cluster, group: u32) -> Result<(), String> {
+    let changes = |world| (0..).map_while(move |at| World::model_change(world, at));
+    let lost = cluster.lost_worlds(group).flat_map(changes);
+    let seen = lost.map(|change| change.revision).max().unwrap_or(0);
+    match cluster.store_at(group, u64::MAX).map_or(0, Store::revision) {
+        new if new <= seen => Err(format!(
+            "group {group} goes on at revision {new}, but clients have seen {seen}"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Numbers the new replicas of a range from 1.
+fn reuse_ids(map: &mut RangeMap, group: u32) {
+    for range in map.ranges.iter_mut().filter(|it| it.group == group) {
+        let lost = std::mem::take(&mut range.lost);
+        range.replicas.iter_mut().for_each(|it| it.id -= lost);
+        range.founders -= lost;
+        range.last_replica -= lost;
+    }
+}
