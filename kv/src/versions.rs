@@ -256,7 +256,8 @@ impl Versions {
                 for (position, KeyChange { key, difference }) in (0..).zip(&*oldest.changes) {
                     if position > 0 && *difference >= 0 {
                         self.positions.insert(Position(key.clone(), position));
-                    } else {
+                    } else if self.positions.get(key).is_some() {
+                        // Most keys have none, which `get` finds out sooner.
                         self.positions.remove(key);
                     }
                 }

@@ -25,10 +25,14 @@ impl Store {
         let compacted = versions.compacted();
         out.number(compacted);
         if compacted > 0 {
+            // They are in the same order, and a search for each would take longer than all the rest.
+            let mut positions = versions.positions.iter().peekable();
             let mut write = |item: &KeyValue| {
                 out.flag(true);
                 if self.settings.is_some() {
-                    out.number(versions.position(&item.key));
+                    while positions.next_if(|next| next.0 < item.key).is_some() {}
+                    let own = positions.next_if(|next| next.0 == item.key);
+                    out.number(own.map_or(0, |own| own.1));
                 }
                 write_key_value(out, item, Form::Leases);
             };
