@@ -8,8 +8,9 @@ use std::ops::Range;
 use super::{Past, Store};
 use crate::answer::StoreError;
 
-/// The changes in one step of a compaction: a few milliseconds of work.
-pub const COMPACTION_STEP: usize = 8_192;
+/// The changes in one step of a compaction. Among millions of keys, each waits for the memory several
+/// times, and a step takes some tens of milliseconds.
+pub const COMPACTION_STEP: usize = 2_048;
 
 impl Store {
     /// Whether the past has fixed limits, as older members expect: until the first request of

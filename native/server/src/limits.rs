@@ -13,8 +13,8 @@ pub const OBSERVE_SAMPLE: u64 = 100;
 pub const OBSERVE_VIEW_PAUSE: Duration = Duration::from_millis(50);
 
 /// The keys or past changes that the commands of one turn may touch. This many take some tens of
-/// milliseconds.
-pub const KEYS_ON_THE_LOOP: u64 = 16_384;
+/// milliseconds if they are scattered among millions.
+pub const KEYS_ON_THE_LOOP: u64 = 4_096;
 
 /// A leader that is stopped waits this long for another node to take over.
 pub const TAKE_OVER: Duration = Duration::from_secs(2);
