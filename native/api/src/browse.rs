@@ -23,6 +23,7 @@ use futures_util::{StreamExt, stream};
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, MAX_KEY_BYTES, Payload, Store};
+use raftwerk_net::background;
 use raftwerk_net::limits::QUEUE_WAIT;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Rights;
@@ -235,7 +236,7 @@ where
         let why = "this node is busy with other searches; try again shortly, or ask another";
         ApiError::new(ErrorKind::Overloaded, why)
     })?;
-    let done = tokio::task::spawn_blocking(move || {
+    let done = background::run(move || {
         // Held here, since the work goes on when a client leaves.
         let _turn = turn;
         found.map(|store| work(&store))
@@ -251,7 +252,7 @@ async fn respond<T: Serialize + Send + 'static>(
 ) -> Answer {
     let (body, served) = found.split();
     let part = room(bytes.min(LIST_BYTES)).await?;
-    let encode = tokio::task::spawn_blocking(move || json_in(part, StatusCode::OK, &body));
+    let encode = background::run(move || json_in(part, StatusCode::OK, &body));
     let response = encode.await.map_err(|_| ApiError::stopping())?;
     Ok(served.stamp(response, path))
 }

@@ -5,6 +5,7 @@ use super::forwarding::{Forwarder, Operation};
 use super::limits::CONNECT;
 use raftwerk_net::client::channel::{Channel, ChannelOptions};
 use raftwerk_net::client::{Client, Limits};
+use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::open_files::Shares;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,11 +16,12 @@ const CALL_WINDOW_BYTES: u32 = 64 << 10;
 
 /// The connections to one node. Each is opened when it is first needed.
 pub struct Connections {
-    /// For writes, renewals and changes of the cluster, which must not wait for clients that read slowly.
-    writes: Forwarder,
+    /// For short requests with short answers, which must wait neither for long ones nor for slow clients.
+    short: Forwarder,
+    long_writes: Forwarder,
     /// For writes whose answer is a page of keys. They were executed, so they do not wait for memory.
     paged_writes: Forwarder,
-    reads: Forwarder,
+    long_reads: Forwarder,
     /// Permits for HTTP requests to a leader of an older version.
     pub relays: Semaphore,
     /// For the calls of the etcd API that are passed on.
@@ -27,30 +29,33 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// The connection for a forwarded request with this operation, or without a head.
-    pub fn forwarder(&self, operation: Option<&Operation>) -> &Forwarder {
+    /// The connection for a forwarded request of this length, with this operation or without a head.
+    pub fn forwarder(&self, operation: Option<&Operation>, bytes: usize) -> &Forwarder {
         use Operation::{
             Backup, Browse, Change, KeepAlive, Lease, LeasesAfter, Middle, Range, Transfer,
             Versions, Write,
         };
         match operation {
+            None | Some(Write { .. }) if bytes > BUDGET_SMALL => &self.long_writes,
             None | Some(Write { paged: false } | KeepAlive(_) | Change(_) | Transfer(_)) => {
-                &self.writes
+                &self.short
             }
+            Some(Range { long: false, .. }) => &self.short,
             // Not behind the writes that it holds back.
-            Some(Backup(..)) => &self.reads,
+            Some(Backup(..)) => &self.long_reads,
             Some(Write { paged: true }) => &self.paged_writes,
             Some(
                 Range { .. } | Lease(_) | LeasesAfter(_) | Browse(_) | Versions(_) | Middle(_),
-            ) => &self.reads,
+            ) => &self.long_reads,
         }
     }
 
     /// A forwarded request got no reply in time, so the next ones get new connections.
     pub fn distrust(&self) {
-        self.writes.distrust();
+        self.short.distrust();
+        self.long_writes.distrust();
         self.paged_writes.distrust();
-        self.reads.distrust();
+        self.long_reads.distrust();
     }
 }
 
@@ -85,9 +90,10 @@ impl ConnectionPool {
             pings: true,
         };
         let new = Connections {
-            writes: Forwarder::default(),
+            short: Forwarder::default(),
+            long_writes: Forwarder::default(),
             paged_writes: Forwarder::default(),
-            reads: Forwarder::paced(),
+            long_reads: Forwarder::paced(),
             relays: Semaphore::new(Shares::now().forwards),
             channel: Channel::new(self.client.clone(), options),
         };

@@ -4,10 +4,11 @@
 //! such requests in a row would cost the node its leadership.
 
 use crate::limits::DECODING_BYTES;
+use raftwerk_net::background;
 use raftwerk_net::budget::Budget;
 use raftwerk_net::limits::BUDGET_SMALL;
 use std::sync::LazyLock;
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::JoinError;
 
 static DECODING: LazyLock<Budget> = LazyLock::new(|| Budget::new(DECODING_BYTES));
 
@@ -25,7 +26,7 @@ pub async fn decode<T: Send + 'static>(
     // A task of its own waits, since a stream whose client does not read would keep its turn for ever.
     let in_turn = async move {
         let _turn = DECODING.wait(length).await;
-        spawn_blocking(work).await
+        background::run(work).await
     };
     tokio::spawn(in_turn).await?
 }

@@ -22,6 +22,7 @@ use futures_util::future::{join, join_all};
 use raftwerk_channels::figures::{GroupSample, Sample, by_second, groups, seconds, total};
 use raftwerk_channels::past::End;
 use raftwerk_disk::limits::SNAPSHOT_BYTES;
+use raftwerk_net::background;
 use raftwerk_net::client::Limits;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Caller;
@@ -32,7 +33,6 @@ use raftwerk_wire::ranges::MAIN;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::task::spawn_blocking;
 
 /// The route on which nodes exchange their parts.
 pub const BETWEEN_NODES: &str = "/v1/cluster/figures";
@@ -160,7 +160,7 @@ impl Sampler {
         let path = format!("{BETWEEN_NODES}?seconds={seconds}");
         let mut part = match self.ask_member(id, Method::GET, &path, headers, "").await {
             Some((StatusCode::OK, body)) => {
-                let read = spawn_blocking(move || serde_json::from_slice::<Part>(&body).ok());
+                let read = background::run(move || serde_json::from_slice::<Part>(&body).ok());
                 read.await.ok().flatten().unwrap_or_default()
             }
             // With users, an older version asks for one before it looks for the route.

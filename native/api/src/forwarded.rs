@@ -9,7 +9,7 @@ use super::ranges::middle;
 use super::{browse, members, room};
 use crate::limits::{
     EXECUTED_WAIT, FORWARDED_BATCH, FORWARDED_QUEUE_WAIT, FORWARDED_REPLY_BYTES, LIST_BYTES,
-    REQUEST,
+    LIST_DEFAULT, REQUEST,
 };
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
@@ -18,9 +18,10 @@ use hyper_util::rt::TokioIo;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, KeyValue, Keys, OperationAnswer, Range, RangeResult, Request};
+use raftwerk_kv::{Answer, KeyValue, Keys, OperationAnswer, Range, RangeResult, Request, Store};
+use raftwerk_net::background;
 use raftwerk_net::budget::ANSWERS;
-use raftwerk_net::limits::FORWARDED_REQUESTS;
+use raftwerk_net::limits::{BUDGET_SMALL, FORWARDED_REQUESTS};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
 use raftwerk_node::access::Caller;
@@ -30,7 +31,6 @@ use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
 use serde::Serialize;
 use std::pin::pin;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 /// Serves the forwarded requests of another node until it or this one stops.
@@ -125,7 +125,7 @@ async fn perform(
     let check_root = || main.node.authorize(origin.caller, |rights| rights.root());
     match head.operation {
         Operation::Write { paged } => write(group, origin, &request.payload, paged).await,
-        Operation::Range { path, range } => read(group, origin, path, range).await,
+        Operation::Range { path, range, long } => read(group, origin, path, range, long).await,
         Operation::KeepAlive(id) => leases(group, origin, Query::KeepAlive(id)).await,
         Operation::Lease(id) => leases(group, origin, Query::Lease(id)).await,
         Operation::LeasesAfter(after) => leases(group, origin, Query::LeasesAfter(after)).await,
@@ -208,6 +208,7 @@ async fn read(
     origin: Origin<'_>,
     path: Option<ReadPath>,
     range: Range,
+    long: bool,
 ) -> Result<Reply, ApiError> {
     let found = group.read(origin, path, Query::All).await?;
     let (store, served) = found.try_map(store_of)?.split();
@@ -217,14 +218,24 @@ async fn read(
         rights.keys(Right::Read, &range.keys)
     })?;
     group.check_store(origin, &store, &range.keys)?;
-    let found = if matches!(range.keys, Keys::One(_)) {
+    let found = if is_quick(&store, &range) {
         store.read(&range)
     } else {
-        let found = spawn_blocking(move || store.read(&range)).await;
+        let found = background::run(move || store.read(&range)).await;
         found.map_err(|_| ApiError::stopping())?
     };
-    let answer = found.map_or_else(Answer::Refused, |found| answer_of(found, served.revision));
+    let mut answer = found.map_or_else(Answer::Refused, |found| answer_of(found, served.revision));
+    if !long && cut(&mut answer, LIST_BYTES) > BUDGET_SMALL {
+        let why = "the answer needs the connection for long ones";
+        return Err(ApiError::new(ErrorKind::AnswerTooLarge, why));
+    }
     encoded(served.with(answer), LIST_BYTES).await
+}
+
+/// Whether a read takes less time than handing it to another thread.
+fn is_quick(store: &Store, range: &Range) -> bool {
+    matches!(range.keys, Keys::One(_))
+        || (range.revision == 0 && store.keys_read(&Range::of(range.keys.clone())) <= LIST_DEFAULT)
 }
 
 /// Keys in the form that the store can encode.

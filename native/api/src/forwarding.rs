@@ -13,6 +13,7 @@ use futures_util::{Stream, StreamExt, stream};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use prost::Message;
+use raftwerk_net::background;
 use raftwerk_net::budget::ANSWERS;
 use raftwerk_net::client::ClientError;
 use raftwerk_net::limits::FORWARDED_REQUESTS;
@@ -66,7 +67,7 @@ impl Forwarder {
             current.take_if(|(since, queue)| *since != term || queue.is_closed());
             let (_, queue) = current.get_or_insert_with(|| {
                 let (queue, queued) = mpsc::channel(FORWARDED_REQUESTS as usize);
-                tokio::spawn(connection(open(), queued, self.paced));
+                tokio::spawn(background::serve(connection(open(), queued, self.paced)));
                 (term, queue)
             });
             queue.clone()
@@ -182,6 +183,7 @@ pub fn messages<M: Message + Default>(
                     if length > limit {
                         return None;
                     }
+                    background::note(length);
                     if length <= rest.len() {
                         input.advance(4);
                         let message = M::decode(input.split_to(length).freeze()).ok()?;
@@ -203,7 +205,9 @@ pub fn messages<M: Message + Default>(
 pub fn encode(messages: impl IntoIterator<Item = impl Message>) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(1_024);
     for message in messages {
-        bytes.extend((message.encoded_len() as u32).to_be_bytes());
+        let length = message.encoded_len();
+        background::note(length);
+        bytes.extend((length as u32).to_be_bytes());
         message.encode(&mut bytes).expect("a vector grows");
     }
     bytes

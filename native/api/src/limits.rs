@@ -67,9 +67,9 @@ pub const LEADERLESS: Duration = Duration::from_micros(forward::LEADERLESS.0);
 /// See [`forward::GRACE`].
 pub const GRACE: Duration = Duration::from_micros(forward::GRACE.0);
 
-/// Bytes of large writes that a group has in progress at a node; further ones wait. The core takes 16 MiB,
-/// and the rest of that is left to small ones.
-pub(crate) const WRITES_BYTES: usize = 12 << 20;
+/// Bytes of large writes that a group has in progress at a node; further ones wait. A small write waits in
+/// the log until these are on disk and applied. With less, distant nodes would wait for each other too often.
+pub(crate) const WRITES_BYTES: usize = 4 << 20;
 
 /// A forwarded request waits this long for room in the inbox or the log. Then its sender is told that nothing
 /// was done, and sends it again. The rest of [`FORWARD`] is all that it has for being executed.

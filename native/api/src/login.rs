@@ -13,6 +13,7 @@ mod tests;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use queue::{HASHING, Turn};
+use raftwerk_net::background;
 use raftwerk_node::access::{Access, Caller, Password};
 use raftwerk_wire::access::AccessError;
 use std::collections::{HashMap, HashSet};
@@ -232,7 +233,7 @@ async fn hash<T: Send + 'static>(
     turn: Turn,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<(T, Turn), AccessError> {
-    let done = tokio::task::spawn_blocking(move || (work(), turn)).await;
+    let done = background::run(move || (work(), turn)).await;
     done.map_err(|_| AccessError::Busy)
 }
 

@@ -13,6 +13,7 @@ use axum::extract::State;
 use axum::http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use raftwerk_channels::limits::PAST_BYTES;
 use raftwerk_channels::past::{End, in_order};
+use raftwerk_net::background;
 use raftwerk_net::client::Limits;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::observe::FromSupervisor;
@@ -20,7 +21,7 @@ use raftwerk_wire::past::{ClusterPast, PastItem, VERSION};
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 
 /// Answers under way that hold the past of all nodes.
 static PERMITS: Semaphore = Semaphore::const_new(PASTS);
@@ -52,7 +53,7 @@ pub(super) async fn past(
         items.extend(theirs.ok().flatten().unwrap_or_default());
     }
     let cluster = main.node.cluster.clone();
-    let text = spawn_blocking(move || {
+    let text = background::run(move || {
         items.extend(in_order(kept));
         encode(cluster, end, items)
     });
@@ -104,7 +105,7 @@ fn ask_others(main: &Arc<Group>, call: &ApiCall) -> JoinSet<Option<Vec<PastItem>
             if answer.status != StatusCode::OK {
                 return None;
             }
-            let read = spawn_blocking(move || serde_json::from_slice(&answer.body).ok());
+            let read = background::run(move || serde_json::from_slice(&answer.body).ok());
             let past: ClusterPast = read.await.ok()??;
             Some(past.items)
         });

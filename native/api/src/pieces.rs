@@ -3,6 +3,7 @@
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
+use raftwerk_net::background;
 use raftwerk_net::budget::{Part, Reading};
 use raftwerk_net::grpc::Pieces;
 use raftwerk_net::limits::BUDGET_SMALL;
@@ -31,9 +32,12 @@ pub fn body(pieces: Pieces, part: Part) -> Body {
     body_for(pieces, Reading::new(part, Instant::now()))
 }
 
-/// The event loop runs on the same thread, and gets a turn after each piece.
+/// In the pause after each piece, the connection can move to the background, and others have their turn.
 fn body_for(pieces: Pieces, mut reading: Reading) -> Body {
+    let mut sent = 0;
     Body::from_stream(stream::iter(pieces).then(move |piece| {
+        sent += piece.len();
+        background::note(sent);
         reading.advance(piece.len());
         let is_overdue = reading.is_overdue();
         async move {

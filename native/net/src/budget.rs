@@ -89,6 +89,7 @@ impl Budget {
             Permits { units, excess }
         });
         let permits = Some(Arc::new(permits.await));
+        crate::background::note(bytes);
         Part { permits }
     }
 

@@ -17,9 +17,11 @@
 //! | `percent`      | decodes `%41` in URLs and in the errors of gRPC                   |
 //! | `etag`, `dns`  | entity tags, and the frames of DNS over TCP                       |
 //! | `budget`       | the memory that all bodies share                                  |
+//! | `background`   | the threads for long messages and other long work of clients      |
 //! | `open_files`   | the sockets that this process may open                            |
 //! | `shutdown`     | the phases in which a server stops                                |
 
+pub mod background;
 pub mod budget;
 pub mod client;
 pub mod dns;

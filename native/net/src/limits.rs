@@ -135,6 +135,15 @@ pub const BUDGET_SMALL: usize = 16 << 10;
 /// Bodies up to this length never wait behind longer ones.
 pub const BUDGET_MEDIUM: usize = 256 << 10;
 
+/// A connection is served in the [background](crate::background) when it has a message of this length.
+pub const BACKGROUND_BYTES: usize = 64 << 10;
+
+/// And until it has had none for this long.
+pub const BACKGROUND_TIME: Duration = Duration::from_millis(200);
+
+/// How much nicer the threads of the background are. On a busy core they get a tenth of the time of another thread.
+pub const BACKGROUND_NICENESS: i32 = 10;
+
 /// A request waits this long for its turn, unless its deadline comes first; then it is refused. A client
 /// of HTTP/1.1 names no deadline, and may have left unnoticed.
 pub const QUEUE_WAIT: Duration = Duration::from_secs(30);

@@ -69,14 +69,14 @@ async fn accept(
     phases: &Stages,
 ) {
     let serve = |stream, permit| {
-        connection(
+        crate::background::serve(connection(
             stream,
             permit,
             policy.clone(),
             routes.clone(),
             node.cloned(),
             phases.clone(),
-        )
+        ))
     };
     let mut connections = JoinSet::new();
     loop {

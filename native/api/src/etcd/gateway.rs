@@ -20,6 +20,7 @@ use futures_util::{FutureExt, Stream, StreamExt, stream};
 use json::Json;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor};
+use raftwerk_net::background;
 use raftwerk_net::budget::{EVENTS, Part};
 use raftwerk_net::grpc::{Code, Head, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::limits::BUDGET_SMALL;
@@ -75,7 +76,8 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     };
     let call = call.at_port(remote.map_or(0, |remote| remote.port));
     if let Some((response, upgrade)) = socket::accept(&mut request) {
-        tokio::spawn(socket::serve(call, method, upgrade, most_bytes));
+        let socket = socket::serve(call, method, upgrade, most_bytes);
+        tokio::spawn(background::serve(socket));
         return response;
     }
     let allow = [(header::ALLOW, "POST")];

@@ -9,8 +9,8 @@ use crate::etcd::errors::refused;
 use raftwerk_kv::{
     Answer, COMPACTION_STEP, Command, Operation, Put, Store, StoreError, Transaction,
 };
+use raftwerk_net::background;
 use raftwerk_net::grpc::Status;
-use tokio::task::spawn_blocking;
 
 pub async fn put(
     call: Call,
@@ -81,7 +81,7 @@ pub async fn compact(
 ) -> Result<pb::CompactionResponse, Status> {
     let revision = request.revision.try_into().or(Err(COMPACTED))?;
     let store = call.store(true).await?;
-    for step in spawn_blocking(move || steps_before(&store, revision)).await? {
+    for step in background::run(move || steps_before(&store, revision)).await? {
         match call.write(Command::Compact { revision: step }).await {
             // Otherwise the leader or another client has got there first.
             Err(status) if status != COMPACTED => return Err(status),

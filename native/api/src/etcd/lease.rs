@@ -9,12 +9,12 @@ use crate::etcd::errors::refused;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use raftwerk_kv::{Answer, Command, Store, StoreError};
+use raftwerk_net::background;
 use raftwerk_net::budget::Part;
 use raftwerk_net::grpc::Status;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Rights;
 use raftwerk_wire::access::Right;
-use tokio::task::spawn_blocking;
 
 /// The shortest lease in seconds, as in etcd: it outlasts an election.
 const SHORTEST: i64 = 2;
@@ -131,7 +131,7 @@ async fn keys_of(store: Store, id: i64) -> Result<(Vec<Bytes>, Part), Status> {
             .map(|key| KEY_BYTES + key.len())
             .sum()
     };
-    let part = memory::for_bytes(spawn_blocking(bytes).await?).await?;
+    let part = memory::for_bytes(background::run(bytes).await?).await?;
     let keys = move || {
         store
             .keys_of_lease(id)

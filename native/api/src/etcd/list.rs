@@ -10,10 +10,10 @@ use crate::pieces::gather;
 use prost::Message;
 use prost::encoding::message::encoded_len;
 use raftwerk_kv::{KeyValue, Keys, Range, RangeResult, Store};
+use raftwerk_net::background;
 use raftwerk_net::budget::Part;
 use raftwerk_net::grpc::{Outgoing, Status};
 use std::iter::from_fn;
-use tokio::task::spawn_blocking;
 
 /// Keys that are read from the copy at a time.
 const PAGE_KEYS: u64 = 128;
@@ -48,7 +48,7 @@ pub async fn range(call: Call, request: pb::RangeRequest) -> Result<Counted<List
     let store = call.store_for(&range.keys, !request.serializable).await?;
     let header = call.header(store.revision());
     if let Some(count) = count_if_paged(&store, &range) {
-        let outgoing = spawn_blocking(move || paged(store, range, header, count));
+        let outgoing = background::run(move || paged(store, range, header, count));
         return Ok(Counted(List::Paged(outgoing.await?), Part::default()));
     }
     let (found, part) = read(store, range).await?;

@@ -13,12 +13,12 @@ use crate::ranges::Ranges;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use prost::Message;
 use raftwerk_kv::{Change, Store, StoreError};
+use raftwerk_net::background;
 use raftwerk_net::grpc::Code::{FailedPrecondition, InvalidArgument};
 use raftwerk_net::grpc::Status;
 use raftwerk_node::settings::{Alarm, Settings};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
 
 /// A hash reads the whole store, so a node makes one at a time.
 static HASHING: Semaphore = Semaphore::const_new(1);
@@ -154,7 +154,7 @@ async fn hashing<T: Send + 'static>(
 ) -> Result<T, Status> {
     let turn = HASHING.acquire().await;
     let store = call.store(false).await?;
-    let done = spawn_blocking(move || {
+    let done = background::run(move || {
         let _turn = turn;
         work(&store)
     });
@@ -189,7 +189,7 @@ pub fn snapshot(
             call.check_range(&raftwerk_kv::Keys::all())?;
         }
         let copy = backup::copy(&call.group, source, Arc::default()).await?;
-        let snapshot = spawn_blocking(move || Snapshot::of(&copy, Snapshot::PAGE_SIZE)).await?;
+        let snapshot = background::run(move || Snapshot::of(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();
         let pieces = backup::stream(place, move |to| snapshot.write(to)).boxed();
         Ok::<_, Status>(stream::try_unfold(

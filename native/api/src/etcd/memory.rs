@@ -3,10 +3,10 @@
 use super::errors::BUSY;
 use super::{Call, write_size};
 use raftwerk_kv::{Keys, MAX_OPERATIONS, Operation, Range, Store, Transaction};
+use raftwerk_net::background;
 use raftwerk_net::budget::{ANSWERS, Part};
 use raftwerk_net::grpc::{Code, Status};
 use raftwerk_net::limits::ANSWERS_BYTES;
-use tokio::task::spawn_blocking;
 
 /// The memory of a key in a response, without the bytes that it shares with the store.
 pub const KEY_BYTES: usize = 256;
@@ -75,7 +75,7 @@ pub async fn apart<T: Send + 'static>(
     part: Part,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<(T, Part), Status> {
-    Ok(spawn_blocking(move || (work(), part)).await?)
+    Ok(background::run(move || (work(), part)).await?)
 }
 
 /// The same if the part is counted. Otherwise the work is short, and is done at once.

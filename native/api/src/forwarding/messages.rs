@@ -62,10 +62,12 @@ pub enum Operation {
     Write {
         paged: bool,
     },
-    /// Reads a page of keys. Unlike in a transaction, the bounds may be longer than any key.
+    /// Reads a page of keys. Unlike in a transaction, the bounds may be longer than any key. Unless
+    /// `long` is set, an answer that is not small is refused as too large, since it would delay others.
     Range {
         path: Option<ReadPath>,
         range: Range,
+        long: bool,
     },
     /// Reads the keys of a lease. Its times are fields of the reply.
     Lease(i64),

@@ -12,11 +12,12 @@ use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::{LeaseState, QueryResult};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{Answer, Keys, Lease, OperationAnswer, Range, RangeResult, Store, StoreError};
+use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
 use serde::de::DeserializeOwned;
 use std::future::pending;
 use std::sync::atomic::Ordering::Relaxed;
-use tokio::task::spawn_blocking;
 
 impl Group {
     /// Reads; `path` says how the result is proven fresh. Another node returns keys as
@@ -104,7 +105,7 @@ impl Group {
         let found = self.read_once(origin, path, Query::All, limits).await?;
         let (store, served) = found.try_map(store_of)?.split();
         self.check_store(origin, &store, &range.keys)?;
-        let found = spawn_blocking(move || store.read(&range)).await;
+        let found = background::run(move || store.read(&range)).await;
         let found = found.map_err(|_| ApiError::stopping())?;
         Ok(served.with(QueryResult::Range(found)))
     }
@@ -148,9 +149,17 @@ impl Group {
             // The replica that was to serve it has left this node.
             _ => return Err(ApiError::stopping().into()),
         };
-        let operation = Operation::Range { path, range };
-        let reply = self.perform_at(node, origin, kind, &operation, Bytes::new());
-        let reply = reply.await?;
+        let ask = async |long| {
+            let range = range.clone();
+            let operation = Operation::Range { path, range, long };
+            self.perform_at(node, origin, kind, &operation, Bytes::new())
+                .await
+        };
+        // Only the other node knows which connection the answer needs.
+        let reply = match ask(false).await {
+            Err(failure) if failure.error.kind() == ErrorKind::AnswerTooLarge => ask(true).await?,
+            reply => reply?,
+        };
         Ok(reply.served(node, QueryResult::Range(keys_in(&reply)?)))
     }
 }

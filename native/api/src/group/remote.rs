@@ -133,7 +133,7 @@ impl Group {
         let request = ForwardedRequest { group, ..request };
         self.count_forwarded();
         let reply = connections
-            .forwarder(operation)
+            .forwarder(operation, request.encoded_len())
             .send(term, request, open)
             .await;
         let reply = reply.map_err(|why| Failure::of_client(kind, why))?;

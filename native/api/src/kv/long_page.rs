@@ -12,12 +12,12 @@ use axum::response::IntoResponse;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use raftwerk_kv::{KeyValue, Page, Payload};
+use raftwerk_net::background;
 use raftwerk_net::budget::Part;
 use raftwerk_net::grpc::Pieces;
 use raftwerk_net::problem::ApiError;
 use serde::Serialize;
 use std::iter::{from_fn, once};
-use tokio::task::spawn_blocking;
 
 /// Bytes of a value that are encoded at a time: a multiple of three, which needs no padding in base64.
 const STEP: usize = 6 << 10;
@@ -26,7 +26,7 @@ const STEP: usize = 6 << 10;
 pub async fn respond(page: Page, is_copy: bool) -> Answer {
     let copied = page.items.iter().filter(|_| is_copy);
     let part = room(copied.map(|kv| kv.key.len() + kv.value.len()).sum()).await?;
-    let measured = spawn_blocking(move || encode(page)).await;
+    let measured = background::run(move || encode(page)).await;
     let (length, parts) = measured.map_err(|_| ApiError::stopping())?;
     let parts = parts.inspect(move |_| {
         let _held = &part;

@@ -6,6 +6,7 @@ use crate::groups::Groups;
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::ReadPath;
 use raftwerk_kv::{KeyValue, Keys, MAX_SHORT_KEY_BYTES, Range, Store};
+use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{DNS_PREFIX, KeyRange, MAIN};
@@ -50,7 +51,7 @@ pub async fn middle(
     }
     let found = group.read(origin, Some(ReadPath::Follower), Query::All);
     let found = found.await?.try_map(store_of)?;
-    let done = tokio::task::spawn_blocking(move || found.map(|store| middle_of(&store, keys)));
+    let done = background::run(move || found.map(|store| middle_of(&store, keys)));
     done.await.map_err(|_| ApiError::stopping())
 }
 

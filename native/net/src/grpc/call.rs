@@ -2,6 +2,7 @@
 
 use super::errors::BUSY;
 use super::{Code, Messages, Outgoing, Responses, Status, deadline};
+use crate::background;
 use crate::budget::{ANSWERS, BODIES, Reading};
 use crate::http2::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
 use crate::http2::hpack;
@@ -123,15 +124,16 @@ pub async fn respond(
 
 /// Sends a message. False: the client does not read it.
 async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
-    let length = (message.length() as u64).to_be_bytes();
-    let (mut prefix, is_small) = (&length[3..], message.length() <= BUDGET_SMALL);
+    let bytes = message.length();
+    let length = (bytes as u64).to_be_bytes();
+    let (mut prefix, is_small) = (&length[3..], bytes <= BUDGET_SMALL);
     let is_counted = message.part.is_counted();
     let mut reading =
         (is_counted || !is_small).then(|| Reading::new(message.part.clone(), Instant::now()));
     let mut since_pause = 0;
     for piece in message {
-        // The next piece is made on the thread of the event loop. Only a pause of this kind lets the
-        // runtime look at the other sockets; without one, it does so after dozens of turns.
+        // Only in a pause can the connection move to the background, and others have their turn.
+        background::note(bytes);
         if since_pause >= HTTP2_BUFFER_BYTES {
             since_pause = 0;
             yield_now().await;
