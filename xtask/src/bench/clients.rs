@@ -6,7 +6,6 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use serde_json::Value;
 
-use super::cluster::Cluster;
 use crate::setup::{self, Missing};
 use crate::workspace::{Workspace, command_line, must};
 
@@ -24,9 +23,9 @@ impl Clients {
         Ok(Clients(target.join("release/raftwerk-bench-clients")))
     }
 
-    pub fn command(&self, cluster: &Cluster, load: &str) -> Command {
+    pub fn command(&self, endpoints: &str, load: &str) -> Command {
         let mut command = Command::new(&self.0);
-        command.arg(cluster.endpoints()).args(load.split(' '));
+        command.arg(endpoints).args(load.split(' '));
         command
     }
 }

@@ -12,6 +12,9 @@ use super::cluster::{Servers, System};
 use super::{Run, number};
 use crate::chart::grouped;
 
+/// The habits of all rude clients.
+pub const ALL: &str = "lists,slow,vanished,bursts,deletions,watchers,passwords";
+
 /// The name of each row, and the habits of its rude clients.
 const ROWS: [(&str, &str); 9] = [
     ("none, but other programs use every core", "cores"),
@@ -22,10 +25,7 @@ const ROWS: [(&str, &str); 9] = [
     ("mass deletions", "deletions"),
     ("watchers of large values", "watchers"),
     ("wrong passwords", "passwords"),
-    (
-        "all at once",
-        "lists,slow,vanished,bursts,deletions,watchers,passwords",
-    ),
+    ("all at once", ALL),
 ];
 
 /// The heading of each column, and its place in a result.
@@ -86,13 +86,16 @@ fn measure(
         anyhow::Ok(seen.into_iter().fold(0.0, f64::max) as u64)
     };
     let before = leaders()?;
-    let mut result = drive(clients.command(&cluster, &format!("rude {habits} {apis} {seconds}")))?;
+    let mut result = drive(clients.command(
+        &cluster.endpoints(),
+        &format!("rude {habits} {apis} {seconds}"),
+    ))?;
     result["elections"] = (leaders()? - before).into();
     result["peak_mib"] = (cluster.memory("VmHWM:")? as u64).into();
     Ok(result)
 }
 
-fn cell(result: &Value, place: &str) -> Result<String> {
+pub fn cell(result: &Value, place: &str) -> Result<String> {
     let value = result.pointer(place).unwrap_or(&Value::Null);
     Ok(match number(value)? {
         small if value.is_f64() && small < 10.0 => format!("{small:.1}"),

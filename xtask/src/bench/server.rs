@@ -87,17 +87,17 @@ impl Comparison<'_> {
         let mut clusters = Vec::new();
         for system in systems {
             let cluster = self.servers.start(system, 3, &format!("{system:?}"))?;
-            drive(self.clients.command(&cluster, "fill 10000"))?;
-            drive(self.clients.command(&cluster, "objects"))?;
+            drive(self.clients.command(&cluster.endpoints(), "fill 10000"))?;
+            drive(self.clients.command(&cluster.endpoints(), "objects"))?;
             clusters.push((system, cluster));
         }
         for (name, load) in LOADS {
             for (system, cluster) in &clusters {
                 let seconds = self.seconds;
                 let driver = match load {
-                    Load::Outside(load) => {
-                        self.clients.command(cluster, &format!("{load} {seconds}"))
-                    }
+                    Load::Outside(load) => self
+                        .clients
+                        .command(&cluster.endpoints(), &format!("{load} {seconds}")),
                     Load::Http(..) if *system == System::Etcd => continue,
                     Load::Shared(flags) | Load::Http(flags, _) => bench(
                         &self.servers,
@@ -122,7 +122,10 @@ impl Comparison<'_> {
 
     fn fill(&mut self, system: System, keys: u32) -> Result<()> {
         let cluster = self.servers.start(system, 3, "filled")?;
-        let mut result = drive(self.clients.command(&cluster, &format!("fill {keys}")))?;
+        let mut result = drive(
+            self.clients
+                .command(&cluster.endpoints(), &format!("fill {keys}")),
+        )?;
         result["resident"] = cluster.memory("VmRSS:")?.into();
         result["without_files"] = cluster.memory("RssAnon:")?.into();
         self.note(system, "filled", result);

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::Run;
+use super::clients::{Clients, drive};
+use super::{Run, rude};
 use crate::chart::grouped;
 use nodes::{Node, Nodes, PATIENCE};
 
@@ -24,9 +25,13 @@ const MIB: f64 = (1 << 20) as f64;
 /// The cells of a column, each behind the name of its row.
 type Column = Vec<(&'static str, String)>;
 
+/// Measures some rows, at a cluster with this many keys.
+type Step<'a> = dyn Fn(&mut Nodes, f64) -> Result<Column> + 'a;
+
 pub fn run(run: &Run) -> Result<()> {
-    let small = measure(run, 100_000)?;
-    let large = measure(run, if run.quick { 200_000 } else { 10_000_000 })?;
+    let clients = Clients::build(run.workspace)?;
+    let small = measure(run, &clients, 100_000)?;
+    let large = measure(run, &clients, if run.quick { 200_000 } else { 10_000_000 })?;
     let (mut text, mut rows) = (String::from("\n\n"), json!({}));
     for (at, ((name, small), (_, large))) in small.into_iter().zip(large).enumerate() {
         writeln!(text, "| {name} | {small} | {large} |")?;
@@ -36,11 +41,12 @@ pub fn run(run: &Run) -> Result<()> {
     run.publish("## A large store", &text, json!({ "rows": rows }))
 }
 
-fn measure(run: &Run, keys: u64) -> Result<Column> {
+fn measure(run: &Run, clients: &Clients, keys: u64) -> Result<Column> {
     let mut nodes = Nodes::start(run)?;
     nodes.fill(keys)?;
     let mut column = vec![("keys", grouped(keys))];
-    let steps: [fn(&mut Nodes, f64) -> Result<Column>; 3] = [overwrite, restart, catch_up];
+    let rude = |nodes: &mut Nodes, _| be_rude(nodes, clients);
+    let steps: [&Step; 4] = [&overwrite, &restart, &catch_up, &rude];
     for step in steps {
         let cells = step(&mut nodes, keys as f64)?;
         for (name, cell) in &cells {
@@ -157,4 +163,19 @@ fn catch_up(nodes: &mut Nodes, _: f64) -> Result<Column> {
             ratio(old.memory("VmHWM:")?, resident),
         ),
     ])
+}
+
+/// This comes last, since it enables users.
+fn be_rude(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
+    nodes.all.truncate(1);
+    let load = format!("rude {},crowd grpc,gateway,http 8", rude::ALL);
+    let result = drive(clients.command(&nodes.all[0].address.to_string(), &load))?;
+    let rows = [
+        ("rude clients: p99 without them, ms", "/alone/p99_ms"),
+        ("rude clients: p50 beside them, ms", "/beside/p50_ms"),
+        ("rude clients: p99 beside them, ms", "/beside/p99_ms"),
+        ("rude clients: errors", "/beside/errors"),
+    ];
+    let cell = |(name, place)| Ok((name, rude::cell(&result, place)?));
+    rows.into_iter().map(cell).collect()
 }

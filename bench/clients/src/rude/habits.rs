@@ -32,6 +32,8 @@ pub enum Habit {
     Bursts,
     Deletions,
     Watchers,
+    /// Many watchers of a small value.
+    Crowd,
     Passwords,
     /// Keeps every core busy, and sends nothing. This shows what the wait for a core costs by itself.
     BusyCores,
@@ -46,6 +48,7 @@ impl Habit {
             "bursts" => Habit::Bursts,
             "deletions" => Habit::Deletions,
             "watchers" => Habit::Watchers,
+            "crowd" => Habit::Crowd,
             "passwords" => Habit::Passwords,
             "cores" => Habit::BusyCores,
             _ => bail!("unknown habit {name:?}"),
@@ -59,6 +62,7 @@ impl Habit {
             Habit::Bursts | Habit::Passwords => 72,
             // And the client that writes what they watch.
             Habit::Watchers => 200 + 1,
+            Habit::Crowd => 1_000 + 1,
             Habit::BusyCores => std::thread::available_parallelism().map_or(1, usize::from),
         }
     }
@@ -100,16 +104,8 @@ impl Habit {
                 put_all(client.kv(), (0..KEYS).map(|at| format!("{own}{at}")), 3).await?;
                 client.ask(Work::Delete(&own)).await
             }
-            Habit::Watchers if number == 0 => {
-                sleep(WATCHED_PAUSE).await;
-                client.ask(Work::Put("watched", 100_000)).await
-            }
-            Habit::Watchers => {
-                let received = |bytes| {
-                    count.event_bytes.fetch_add(bytes, Relaxed);
-                };
-                client.ask(Work::Watch("watched", &received)).await
-            }
+            Habit::Watchers => write_or_watch("watched", 100_000, number, client, count).await,
+            Habit::Crowd => write_or_watch("crowd", 256, number, client, count).await,
             Habit::Passwords => {
                 // Raftwerk remembers a wrong password, and does not hash it again.
                 let guess = format!("{own}{}", count.refused.load(Relaxed));
@@ -125,6 +121,24 @@ impl Habit {
             }
         }
     }
+}
+
+/// The first client writes a value of this length, and all others watch it.
+async fn write_or_watch(
+    key: &str,
+    bytes: usize,
+    number: usize,
+    client: &Client,
+    count: &Count,
+) -> Result<()> {
+    if number == 0 {
+        sleep(WATCHED_PAUSE).await;
+        return client.ask(Work::Put(key, bytes)).await;
+    }
+    let received = |bytes| {
+        count.event_bytes.fetch_add(bytes, Relaxed);
+    };
+    client.ask(Work::Watch(key, &received)).await
 }
 
 /// Stores 20 MB. Half of them are in the first 1,000 keys, since the HTTP API lists no more at a time.

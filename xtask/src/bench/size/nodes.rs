@@ -38,7 +38,7 @@ impl Drop for Process {
 
 pub struct Node {
     id: usize,
-    address: SocketAddr,
+    pub address: SocketAddr,
     process: Process,
 }
 
