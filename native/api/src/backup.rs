@@ -23,6 +23,7 @@ use raftwerk_channels::inbox;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_disk::backup::{Copy, Head, MEDIA_TYPE};
 use raftwerk_kv::{Keys, Payload, Store, StoreError};
+use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::{Access, Secret};
 use raftwerk_node::settings::Settings;
@@ -86,7 +87,7 @@ impl Source {
 
     /// Applies the rest of the log to this copy of the store.
     async fn with_uncommitted(mut self, is_main: bool) -> Result<Source, ApiError> {
-        let applied = tokio::task::spawn_blocking(move || {
+        let applied = background::run(move || {
             self.unapplied
                 .apply(&mut self.store, is_main)
                 .map(|()| self)
@@ -269,7 +270,7 @@ async fn with_own_keys(
     mut store: Store,
     owns: impl FnOnce(&[u8]) -> bool + Send + 'static,
 ) -> Result<Store, ApiError> {
-    let store = tokio::task::spawn_blocking(move || {
+    let store = background::run(move || {
         store.forget_hand_overs(owns);
         store
     });
@@ -293,7 +294,7 @@ async fn copy_with(head: Head, store: Store, prefix: Payload) -> Result<Copy, Ap
     if store.is_importing() {
         return Err(super::txn::refused(StoreError::Importing));
     }
-    let copy = tokio::task::spawn_blocking(move || {
+    let copy = background::run(move || {
         let access = prefix.is_empty().then(|| Settings::of(&store).access);
         Copy::new(store, prefix, head, users(access.unwrap_or_default()))
     });
@@ -321,7 +322,7 @@ pub(super) fn stream(
         runtime: Handle::current(),
         end: Instant::now() + LONGEST,
     };
-    tokio::task::spawn_blocking(move || {
+    background::run(move || {
         // If the client is gone or does not read, the body ends early, which a client can detect.
         let mut to = BufWriter::with_capacity(PIECE_BYTES, client);
         let _ = write(&mut to);

@@ -5,7 +5,6 @@ use super::forwarding::{Forwarder, Operation};
 use super::limits::CONNECT;
 use raftwerk_net::client::channel::{Channel, ChannelOptions};
 use raftwerk_net::client::{Client, Limits};
-use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::open_files::Shares;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -29,14 +28,15 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// The connection for a forwarded request of this length, with this operation or without a head.
-    pub fn forwarder(&self, operation: Option<&Operation>, bytes: usize) -> &Forwarder {
+    /// The connection for a forwarded request with this operation, or without a head. `is_long`: the
+    /// request or its answer is known not to be small.
+    pub fn forwarder(&self, operation: Option<&Operation>, is_long: bool) -> &Forwarder {
         use Operation::{
             Backup, Browse, Change, KeepAlive, Lease, LeasesAfter, Middle, Range, Transfer,
             Versions, Write,
         };
         match operation {
-            None | Some(Write { .. }) if bytes > BUDGET_SMALL => &self.long_writes,
+            None | Some(Write { .. }) if is_long => &self.long_writes,
             None | Some(Write { paged: false } | KeepAlive(_) | Change(_) | Transfer(_)) => {
                 &self.short
             }
@@ -98,5 +98,31 @@ impl ConnectionPool {
             channel: Channel::new(self.client.clone(), options),
         };
         Arc::clone(all.entry(node).or_insert(Arc::new(new)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_kv::{Keys, Range};
+
+    #[tokio::test]
+    async fn nothing_long_shares_the_connection_of_renewals() {
+        let connections = ConnectionPool::new(Client::default()).to(2, |_| true);
+        let renewals = connections.forwarder(Some(&Operation::KeepAlive(7)), false);
+        let shares = |operation: Option<&Operation>, is_long| {
+            std::ptr::eq(connections.forwarder(operation, is_long), renewals)
+        };
+        let read = |long| Operation::Range {
+            path: None,
+            range: Range::of(Keys::all()),
+            long,
+        };
+        let write = |paged| Operation::Write { paged };
+        for short in [None, Some(&write(false)), Some(&read(false))] {
+            assert!(shares(short, false));
+        }
+        assert!(!shares(None, true) && !shares(Some(&write(false)), true));
+        assert!(!shares(Some(&write(true)), false) && !shares(Some(&read(true)), false));
     }
 }

@@ -214,7 +214,11 @@ impl Call {
             Request::from(command).encode_with(Detail::Revisions).into();
         let mut rerouting = Rerouting::default();
         let applied = loop {
-            let applied = self.group.write(self.origin(), entry.clone()).await;
+            let origin = Origin {
+                has_long_answer: part.is_counted(),
+                ..self.origin()
+            };
+            let applied = self.group.write(origin, entry.clone()).await;
             let is_sealed = applied
                 .as_ref()
                 .is_err_and(|why| why.kind() == ErrorKind::OldMap);

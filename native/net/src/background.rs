@@ -4,17 +4,21 @@
 //! costs more than serving it. But a write passes those threads several times, and each time it would wait
 //! for a piece of every long answer. So a connection moves to the threads of this module while it has
 //! long messages, and then returns.
+//!
+//! A thread inherits the priority of the one that starts it, so handlers use [`run`] and not tokio's
+//! `spawn_blocking`, whose threads also work for Raft. And they hold the locks that they share with the event
+//! loop only for moments, since a busy core may keep them waiting inside.
 
 use crate::limits::{BACKGROUND_BYTES, BACKGROUND_TIME};
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::panic::resume_unwind;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::LazyLock;
 use std::task::{Context, Poll};
-use std::time::Instant;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::{Instant, sleep};
 
 static THREADS: LazyLock<Runtime> = LazyLock::new(|| {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -55,9 +59,10 @@ pub fn serve(connection: impl Future<Output = ()> + Send + 'static) -> impl Futu
                 return;
             };
             // A set ends its task when it is dropped.
-            let mut moved = JoinSet::new();
-            moved.spawn_on(until_calm(connection, Handle::current()), THREADS.handle());
-            next = match moved.join_next().await.expect("it has a task") {
+            let mut task = JoinSet::new();
+            let (connection, home) = (Some(connection), Handle::current());
+            task.spawn_on(Moved { connection, home }.until_calm(), THREADS.handle());
+            next = match task.join_next().await.expect("it has a task") {
                 Ok(connection) => connection,
                 Err(error) => resume_unwind(error.into_panic()),
             };
@@ -75,23 +80,39 @@ async fn until_long(mut connection: Connection) -> Option<Connection> {
     goes_on.await.then_some(connection)
 }
 
-/// Returns the connection when it has had no long message for a while, unless it ends before.
-async fn until_calm(mut connection: Connection, home: Handle) -> Option<Connection> {
-    let mut last_long = Instant::now();
-    let goes_on = poll_fn(|context| {
-        if last_long.elapsed() > BACKGROUND_TIME {
-            return Poll::Ready(true);
-        }
-        // Its sockets and timers, and the tasks that it starts, belong to the runtime of the node.
-        let _home = home.enter();
-        match step(&mut connection, context) {
-            None => return Poll::Ready(false),
-            Some(true) => last_long = Instant::now(),
-            Some(false) => {}
-        }
-        Poll::Pending
-    });
-    goes_on.await.then_some(connection)
+/// A connection in the background.
+struct Moved {
+    connection: Option<Connection>,
+    /// The runtime of the node, to which its sockets, its timers and the tasks that it starts belong.
+    home: Handle,
+}
+
+impl Moved {
+    /// Returns the connection when it has had no long message for a while, unless it ends before.
+    async fn until_calm(mut self) -> Option<Connection> {
+        let mut calm = pin!({
+            let _home = self.home.enter();
+            sleep(BACKGROUND_TIME)
+        });
+        poll_fn(|context| {
+            let _home = self.home.enter();
+            match self.connection.as_mut().and_then(|it| step(it, context)) {
+                None => return Poll::Ready(None),
+                Some(true) => calm.as_mut().reset(Instant::now() + BACKGROUND_TIME),
+                Some(false) => {}
+            }
+            calm.as_mut().poll(context).map(|()| self.connection.take())
+        })
+        .await
+    }
+}
+
+impl Drop for Moved {
+    /// A call that is dropped may start a task that cleans up after it.
+    fn drop(&mut self) {
+        let _home = self.home.enter();
+        self.connection = None;
+    }
 }
 
 /// Polls a connection. Returns whether it had a long message; `None`: it has ended.
@@ -121,7 +142,6 @@ mod tests {
     use std::thread;
     use tokio::sync::{mpsc, oneshot};
     use tokio::task::yield_now;
-    use tokio::time::sleep;
 
     fn is_in_background() -> bool {
         thread::current().name() == Some("background")
@@ -140,11 +160,15 @@ mod tests {
             }
             let started = tokio::spawn(async { is_in_background() });
             places.send(started.await.unwrap()).unwrap();
-            sleep(2 * BACKGROUND_TIME).await;
-            places.send(is_in_background()).unwrap();
+            // Nothing else wakes it, and still it is polled again at home.
+            poll_fn(|_| match is_in_background() {
+                true => Poll::Pending,
+                false => Poll::Ready(()),
+            })
+            .await;
         })
         .await;
-        for what in ["a short message", "a task that it starts", "after a pause"] {
+        for what in ["a short message", "a task that it starts"] {
             assert_eq!(seen.recv().await, Some(false), "{what}");
         }
     }

@@ -13,6 +13,7 @@ use raftwerk_channels::inbox::Query;
 use raftwerk_core::ReadPath;
 use raftwerk_disk::backup::{Copy, Head};
 use raftwerk_kv::Store;
+use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::problem::ErrorKind;
 use serde::{Deserialize, Serialize};
@@ -141,7 +142,7 @@ impl Pins {
         self.resume(id);
         let released = self.backups().remove(&id);
         // Freeing what only the copies still hold may take a while.
-        tokio::task::spawn_blocking(|| drop(released));
+        background::run(|| drop(released));
     }
 
     fn take(&self, id: u64, group: u32) -> Result<Option<Pinned>, ApiError> {

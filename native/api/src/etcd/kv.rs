@@ -102,7 +102,8 @@ fn steps_before(store: &Store, revision: u64) -> Vec<u64> {
         return Vec::new();
     }
     let next = |last: &u64| {
-        let step = store.compaction_step(*last..revision, u64::MAX, COMPACTION_STEP);
+        // The client waits for a commit after each step, so these are longer than the leader's own.
+        let step = store.compaction_step(*last..revision, u64::MAX, 2 * COMPACTION_STEP);
         (step > *last && step < revision).then_some(step)
     };
     std::iter::successors(next(&store.oldest_revision()), next).collect()

@@ -40,7 +40,9 @@ impl Group {
             renew,
             ..ForwardedRequest::default()
         };
-        let reply = self.send(leader, Kind::LeaderRead, None, request).await?;
+        let reply = self
+            .send(leader, Origin::NODE, Kind::LeaderRead, None, request)
+            .await?;
         Ok((reply.revision, reply.seconds))
     }
 

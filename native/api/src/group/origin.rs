@@ -16,6 +16,8 @@ pub struct Origin<'a> {
     pub names_range: bool,
     /// A write has a session and a sequence number.
     pub has_session: bool,
+    /// The answer to a write may have so many keys and values that its memory is counted.
+    pub has_long_answer: bool,
     pub patience: Patience,
 }
 
@@ -26,6 +28,7 @@ impl Origin<'static> {
         forwarded: false,
         names_range: true,
         has_session: false,
+        has_long_answer: false,
         patience: Patience::Short,
     };
 }
@@ -38,6 +41,7 @@ impl ApiCall {
             names_range: self.names_range() && !self.is_routed_to_range(),
             // Routes without sessions refuse the header, and the others need the sequence number too.
             has_session: self.headers.contains_key(HEADER_SESSION),
+            has_long_answer: false,
             patience: Patience::Short,
         }
     }

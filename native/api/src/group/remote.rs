@@ -11,6 +11,7 @@ use prost::Message;
 use raftwerk_core::{Payload, Refusal};
 use raftwerk_kv::Answer;
 use raftwerk_net::client::{ClientError, Limits};
+use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::listener::{FORWARDING_PATH, FORWARDING_PROTOCOL};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::AppliedWrite;
@@ -37,7 +38,8 @@ impl Group {
             anonymous: origin.caller.is_anonymous(),
             ..ForwardedRequest::default()
         };
-        self.applied_at(leader, self.send(leader, Kind::Write, None, request).await?)
+        let reply = self.send(leader, origin, Kind::Write, None, request);
+        self.applied_at(leader, reply.await?)
     }
 
     /// The write of a reply.
@@ -93,7 +95,9 @@ impl Group {
         if request.encoded_len() + 32 > MAX_FRAME_BYTES {
             return Err(super::error(Refusal::TooLarge).into());
         }
-        let reply = self.send(node, kind, Some(operation), request).await?;
+        let reply = self
+            .send(node, origin, kind, Some(operation), request)
+            .await?;
         if !reply.performed {
             return Err(older_versions::too_old(self, node));
         }
@@ -110,6 +114,7 @@ impl Group {
     pub(super) async fn send(
         &self,
         node: u64,
+        origin: Origin<'_>,
         kind: Kind,
         operation: Option<&Operation>,
         request: ForwardedRequest,
@@ -131,9 +136,10 @@ impl Group {
         let (connections, group) = (self.node.connections_to(node), self.number());
         let term = self.main().leader.borrow().term;
         let request = ForwardedRequest { group, ..request };
+        let is_long = origin.has_long_answer || request.encoded_len() > BUDGET_SMALL;
         self.count_forwarded();
         let reply = connections
-            .forwarder(operation, request.encoded_len())
+            .forwarder(operation, is_long)
             .send(term, request, open)
             .await;
         let reply = reply.map_err(|why| Failure::of_client(kind, why))?;
