@@ -39,7 +39,12 @@ type Connection = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Does work that takes long without a pause.
 pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
-    THREADS.spawn_blocking(work)
+    // These threads have no timers, so the work uses those of the node, and starts its tasks there.
+    let home = Handle::try_current();
+    THREADS.spawn_blocking(move || {
+        let _home = home.as_ref().map(Handle::enter);
+        work()
+    })
 }
 
 /// The connection that calls this is at work on a message of this length.
