@@ -18,6 +18,7 @@
 mod answer;
 mod hand_over;
 mod import;
+mod lease;
 mod transaction;
 
 use crate::codec::{DecodeError, Reader, Sink};
@@ -30,6 +31,7 @@ pub(crate) use answer::{Form, read_answer, read_key_value, write_answer, write_k
 pub(crate) use hand_over::{read_hand_overs, write_hand_overs};
 pub(crate) use import::{read_staged, write_piece};
 use import::{read_step, write_step};
+pub(crate) use lease::{read_lease, write_lease};
 use transaction::{read_transaction, write_transaction};
 
 /// The newest version of the request format: imports, hand-overs, keys above [`MAX_SHORT_KEY_BYTES`], and

@@ -11,15 +11,15 @@
 //! nothing, since the ids rise.
 
 use crate::answer::{Answer, KeyValue, StoreError};
-use crate::command::{Command, keys_of};
+use crate::command::{Command, Payload, keys_of};
 use crate::import::Staged;
 use crate::leases::{Lease, Leases};
 use crate::limits::MAX_FIRST_REVISION;
 use crate::range::Keys;
 use crate::store::Store;
 
-/// What a key counts in a piece beside its bytes and those of its value: its numbers, and its lease.
-const ITEM_BYTES: u64 = 72;
+/// What a key counts in a piece beside its bytes and those of its value: its numbers.
+const ITEM_BYTES: u64 = 48;
 
 /// One entry of a hand-over.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -29,8 +29,10 @@ pub enum HandOverStep {
     Seal {
         /// Their intervals, in ascending order.
         parts: Vec<Keys>,
-        /// The store is given up afterwards. It must have no other keys, and refuses all.
+        /// The store is given up afterwards. It must have no other keys, refuses all, and stages all its leases.
         whole: bool,
+        /// A key for which the source answers: the anchor by which the copies of its leases find it.
+        home: Payload,
     },
     /// As the target: refuse these keys, of which the store must have none.
     Receive {
@@ -39,13 +41,10 @@ pub enum HandOverStep {
     },
     /// As the target: stage a [`Piece`].
     Add {
-        /// Its leases.
+        /// Its leases. If the store has one with the same id that is no copy, it refuses the piece.
         leases: Vec<Lease>,
         /// Its keys.
         items: Vec<KeyValue>,
-        /// The leases of which the store may already have a copy. Any other lease with the same id is
-        /// another client's, and refuses the piece.
-        shared: Vec<i64>,
     },
     /// Put what is staged in force.
     Keep {
@@ -65,19 +64,17 @@ pub enum HandOverStep {
     },
 }
 
-/// Some of the keys that a source has sealed.
+/// Some of what a source has sealed. The leases without keys come after all keys, and then an empty piece.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Piece {
-    /// Their leases, in ascending order.
+    /// The leases, in ascending order.
     pub leases: Vec<Lease>,
-    /// The keys, in ascending order; none after the last piece.
+    /// The keys, in ascending order.
     pub items: Vec<KeyValue>,
     /// How many keys are sealed in all.
     pub keys: u64,
     /// A revision above all at which a client may have seen them.
     pub revision: u64,
-    /// After the last piece: the lowest and the highest id among the leases of all pieces.
-    pub lease_ids: Option<(i64, i64)>,
 }
 
 /// What a store keeps about hand-overs.
@@ -99,6 +96,19 @@ pub(crate) struct Open {
     pub is_target: bool,
     pub parts: Vec<Keys>,
     pub staged: Staged,
+}
+
+impl Open {
+    /// A key that says whose the stage is. A target may have staged nothing but leases.
+    fn first_key(&self) -> Option<&Payload> {
+        match self.staged.keys.first() {
+            Some(item) => Some(&item.key),
+            None if self.is_target && self.staged.leases.rows() > 0 => {
+                self.parts.first().map(Keys::first)
+            }
+            None => None,
+        }
+    }
 }
 
 /// The revisions that a hand-over has left out last. Only its own keys differ between the two.
@@ -126,8 +136,19 @@ impl Store {
         }
     }
 
-    /// The sealed keys of a hand-over without the first `from`: at least one, and as many as fit into
-    /// `bytes`. `None`: this replica has not sealed them, yet or any more.
+    /// Checks that the store can say whether a lease exists. Whoever reads has to call this.
+    ///
+    /// # Errors
+    /// [`StoreError::Sealed`]: it is only staged, and the hand-over may yet put it in force.
+    pub fn check_lease(&self, id: i64) -> Result<(), StoreError> {
+        match self.handed().and_then(|staged| staged.leases.get(id)) {
+            Some(_) if self.leases.get(id).is_none() => Err(StoreError::Sealed),
+            _ => Ok(()),
+        }
+    }
+
+    /// The sealed keys and then the leases without keys, after the first `from` of these: at least one, and
+    /// as many as fit into `bytes`. `None`: this replica has not sealed them, yet or any more.
     pub fn piece(&self, id: u64, from: u64, bytes: u64) -> Option<Piece> {
         let state = self.hand_overs().filter(|state| state.id == id)?;
         let staged = &state.open.as_ref()?.staged;
@@ -139,21 +160,27 @@ impl Store {
         let (mut leases, mut size) = (Leases::new(), 0);
         let rest = from.min(piece.keys) as usize..staged.keys.len();
         for item in staged.keys.rows(rest) {
-            size += item.bytes() + ITEM_BYTES;
+            let lease = staged.leases.get(item.lease);
+            size += item.bytes() + ITEM_BYTES + lease.as_ref().map_or(0, Lease::bytes);
             if size > bytes && !piece.items.is_empty() {
                 break;
             }
-            if let Some(lease) = staged.leases.get(item.lease) {
+            if let Some(lease) = lease {
                 leases.insert(lease);
             }
             piece.items.push(item.clone());
         }
-        piece.leases = leases.iter().collect();
-        if piece.items.is_empty() {
-            for Lease { id, .. } in staged.leases.iter() {
-                piece.lease_ids.get_or_insert((id, id)).1 = id;
+        if let Some(done) = from.checked_sub(piece.keys) {
+            let has_no_keys = |lease: &Lease| staged.leases.keys(lease.id).len() == 0;
+            for lease in staged.leases.iter().filter(has_no_keys).skip(done as usize) {
+                size += lease.bytes();
+                if size > bytes && leases.rows() > 0 {
+                    break;
+                }
+                leases.insert(lease);
             }
         }
+        piece.leases = leases.iter().collect();
         Some(piece)
     }
 
@@ -163,11 +190,11 @@ impl Store {
         let Some(imports) = &mut self.imports else {
             return;
         };
-        if let Some(Open { staged, .. }) = std::mem::take(&mut imports.hand_overs).open
-            && staged.keys.first().is_some_and(|first| owns(&first.key))
+        if let Some(open) = std::mem::take(&mut imports.hand_overs).open
+            && open.first_key().is_some_and(|key| owns(key))
         {
-            self.skip_to(staged.newest + 1);
-            self.unstage(&staged);
+            self.skip_to(open.staged.newest + 1);
+            self.unstage(&open.staged);
         }
     }
 
@@ -182,11 +209,13 @@ impl Store {
     }
 
     /// Makes up for a [`HandOverStep::Seal`] that it has missed, outside the log.
-    pub fn seal_late(&mut self, id: u64, parts: Vec<Keys>) {
+    pub fn seal_late(&mut self, id: u64, parts: Vec<Keys>, whole: bool, home: &Payload) {
         self.skip_to(0);
+        let mut staged = self.stage(&parts);
+        self.stage_leases(&mut staged, &parts, whole, home);
         let open = Open {
             is_target: false,
-            staged: self.stage(&parts),
+            staged,
             parts,
         };
         let state = &mut self.imports.get_or_insert_default().hand_overs;
@@ -252,6 +281,15 @@ impl Store {
 
     pub(crate) fn check_command(&self, command: &Command) -> Result<(), StoreError> {
         match self.hand_overs() {
+            // The new lease would be given up with the store.
+            Some(HandOvers {
+                open: Some(open), ..
+            }) if matches!(command, Command::GrantLease { .. })
+                && !open.is_target
+                && open.parts == [Keys::all()] =>
+            {
+                Err(StoreError::Sealed)
+            }
             Some(state) if state.open.is_some() || !state.gone.is_empty() => keys_of(command)
                 .iter()
                 .try_for_each(|keys| self.check_keys(keys)),
@@ -306,8 +344,8 @@ impl Store {
                 state.id = id
             }
             (HandOverStep::Keep { .. } | HandOverStep::Drop { .. }, None) => {}
-            (HandOverStep::Seal { parts, whole }, None) if is_new => {
-                let open = self.seal(parts, whole)?;
+            (HandOverStep::Seal { parts, whole, home }, None) if is_new => {
+                let open = self.seal(parts, whole, &home)?;
                 state.skip = self.skip_for(&open.parts, 0);
                 (state.id, state.open) = (id, Some(open));
             }
@@ -327,16 +365,12 @@ impl Store {
                     (state.id, state.gone) = (id.max(state.id), gone);
                 }
             }
-            (
-                HandOverStep::Add {
-                    leases,
-                    items,
-                    shared,
-                },
-                Some(open),
-            ) if open.is_target => {
-                let is_taken = |id| self.leases.get(id).is_some() && !shared.contains(&id);
-                if leases.iter().any(|lease| is_taken(lease.id)) {
+            (HandOverStep::Add { leases, items }, Some(open)) if open.is_target => {
+                let is_taken = |lease: &Lease| {
+                    let own = self.leases.get(lease.id);
+                    own.is_some_and(|own| own.mark().is_none() || own.mark() != lease.mark())
+                };
+                if leases.iter().any(is_taken) {
                     return Err(StoreError::LeaseExists);
                 }
                 open.staged.add(leases, items)?;
@@ -368,11 +402,13 @@ impl Store {
         parts.iter().map(|part| self.items(part).len()).sum()
     }
 
-    fn seal(&mut self, parts: Vec<Keys>, whole: bool) -> Result<Open, StoreError> {
+    fn seal(&mut self, parts: Vec<Keys>, whole: bool, home: &Payload) -> Result<Open, StoreError> {
         self.check_start(!whole || self.keys_among(&parts) == self.keys.len())?;
+        let mut staged = self.stage(&parts);
+        self.stage_leases(&mut staged, &parts, whole, home);
         Ok(Open {
             is_target: false,
-            staged: self.stage(&parts),
+            staged,
             parts: if whole { vec![Keys::all()] } else { parts },
         })
     }
@@ -386,17 +422,39 @@ impl Store {
                 let item = self.keys.remove_at(first);
                 self.bytes -= item.bytes();
                 self.leases.hold(&item.key, item.lease, 0);
-                if let Some(lease) = self.leases.get(item.lease) {
-                    staged.leases.insert(lease);
-                }
                 staged.insert(item);
             }
         }
         staged
     }
 
+    /// Stages a copy of each lease that the target needs. Both know from then on where the other one is.
+    fn stage_leases(&mut self, staged: &mut Staged, parts: &[Keys], whole: bool, home: &Payload) {
+        for mut lease in self.leases.clone().iter() {
+            let is_anchored = lease.is_anchored_in(parts);
+            if !whole && !is_anchored && staged.leases.keys(lease.id).len() == 0 {
+                continue;
+            }
+            if let Some(part) = parts.first() {
+                // No other store has this digest, and this one never has it again.
+                lease.anchor(self.digest, home);
+                if !is_anchored {
+                    lease.anchor(self.digest, part.first());
+                }
+            }
+            self.leases.insert(lease.clone());
+            staged.leases.insert(lease);
+        }
+    }
+
     fn unstage(&mut self, staged: &Staged) {
-        for lease in staged.leases.iter() {
+        for mut lease in staged.leases.iter() {
+            // Each of the two may know of copies that the other does not.
+            if let Some(own) = self.leases.get(lease.id).and_then(|own| own.copies) {
+                own.anchors
+                    .iter()
+                    .for_each(|key| lease.anchor(own.mark, key));
+            }
             self.leases.insert(lease);
         }
         for item in staged.keys.iter() {

@@ -4,25 +4,88 @@
 //! end: it has no clock. The hosts count their time, and that of the leader proposes
 //! [`crate::Command::RevokeLeases`] when it is over. To keep a lease alive, a client asks the leader,
 //! which starts counting again. The other hosts learn what they need from [`crate::LeaseNote`]s.
+//!
+//! A hand-over of keys gives another store a copy of their lease. [`Copies`] says where those are.
 
 use crate::command::Payload;
 use crate::limits::MAX_LEASE_SECONDS;
+use crate::range::Keys;
 use crate::table::{Row, Table};
+use std::sync::Arc;
 
 /// A lease.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Lease {
     /// Its id; never 0.
     pub id: i64,
     /// How long it lasts after it was granted or kept alive.
     pub seconds: u64,
+    /// `None` until a hand-over copies it.
+    pub copies: Option<Arc<Copies>>,
+}
+
+/// What a lease knows about its copies in other stores.
+///
+/// It names stores by keys, because those mean the same after any merge, recovery or restore.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Copies {
+    /// The same in all copies. It tells them from other leases that happen to have their id.
+    pub mark: u64,
+    /// In ascending order. The store that answers for such a key has a copy, which may know of further
+    /// ones. The keys need not exist. To keep this true, a hand-over of an anchor copies the lease, too.
+    pub anchors: Vec<Payload>,
 }
 
 impl Lease {
-    /// Whether a store can have granted it.
+    /// A lease without copies.
+    pub const fn new(id: i64, seconds: u64) -> Lease {
+        Lease {
+            id,
+            seconds,
+            copies: None,
+        }
+    }
+
+    /// Whether a store can have it.
     pub fn is_possible(&self) -> bool {
-        self.id != 0 && (1..=MAX_LEASE_SECONDS).contains(&self.seconds)
+        self.id != 0
+            && (1..=MAX_LEASE_SECONDS).contains(&self.seconds)
+            && self.anchors().is_sorted_by(|one, next| one < next)
+    }
+
+    /// See [`Copies::mark`].
+    pub fn mark(&self) -> Option<u64> {
+        self.copies.as_ref().map(|copies| copies.mark)
+    }
+
+    /// See [`Copies::anchors`].
+    pub fn anchors(&self) -> &[Payload] {
+        self.copies.as_ref().map_or(&[], |copies| &copies.anchors)
+    }
+
+    /// Whether one of its anchors is among these keys.
+    pub fn is_anchored_in(&self, parts: &[Keys]) -> bool {
+        let is_inside = |key: &Payload| parts.iter().any(|part| part.contains(key));
+        self.anchors().iter().any(is_inside)
+    }
+
+    /// An upper bound of its length in an entry or a backup.
+    pub fn bytes(&self) -> u64 {
+        let anchors = self.anchors().iter().map(|key| key.len() as u64 + 4);
+        anchors.sum::<u64>() + 40
+    }
+
+    /// Adds an anchor. It gets `mark` unless it has one.
+    pub(crate) fn anchor(&mut self, mark: u64, key: &Payload) {
+        let anchors = Vec::new();
+        let copies = self
+            .copies
+            .get_or_insert(Arc::new(Copies { mark, anchors }));
+        if let Err(at) = copies.anchors.binary_search(key) {
+            Arc::make_mut(copies).anchors.insert(at, key.clone());
+        }
     }
 }
 
@@ -33,6 +96,25 @@ struct Held {
     id: (i64, Payload),
     /// Of a lease: how long it lasts.
     seconds: u64,
+    copies: Option<Arc<Copies>>,
+}
+
+impl Held {
+    fn of_key(lease: i64, key: &Payload) -> Held {
+        Held {
+            id: (lease, key.clone()),
+            seconds: 0,
+            copies: None,
+        }
+    }
+
+    fn lease(&self) -> Lease {
+        Lease {
+            id: self.id.0,
+            seconds: self.seconds,
+            copies: self.copies.clone(),
+        }
+    }
 }
 
 impl Row for Held {
@@ -53,22 +135,23 @@ impl Leases {
 
     pub fn iter(&self) -> impl Iterator<Item = Lease> {
         let leases = self.0.iter().filter(|held| held.id.1.is_empty());
-        leases.map(|held| Lease {
-            id: held.id.0,
-            seconds: held.seconds,
-        })
+        leases.map(Held::lease)
+    }
+
+    /// How many leases there are, and keys under them.
+    pub fn rows(&self) -> usize {
+        self.0.len()
     }
 
     pub fn get(&self, id: i64) -> Option<Lease> {
-        let found = self.0.get(&(id, Payload::default()))?;
-        let seconds = found.seconds;
-        Some(Lease { id, seconds })
+        self.0.get(&(id, Payload::default())).map(Held::lease)
     }
 
     pub fn insert(&mut self, lease: Lease) {
         self.0.insert(Held {
             id: (lease.id, Payload::default()),
             seconds: lease.seconds,
+            copies: lease.copies,
         });
     }
 
@@ -94,10 +177,7 @@ impl Leases {
             self.0.remove(&(before, key.clone()));
         }
         if after != 0 {
-            self.0.insert(Held {
-                id: (after, key.clone()),
-                seconds: 0,
-            });
+            self.0.insert(Held::of_key(after, key));
         }
     }
 
@@ -123,8 +203,7 @@ impl KeySet {
 
     /// False if it was there already.
     pub fn insert(&mut self, key: &Payload) -> bool {
-        let id = (0, key.clone());
-        self.0.insert(Held { id, seconds: 0 }).is_none()
+        self.0.insert(Held::of_key(0, key)).is_none()
     }
 
     /// How many are less.

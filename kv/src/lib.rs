@@ -65,7 +65,7 @@ pub use hand_over::{HandOverStep, Piece};
 pub use history::{Change, Changes, Compacted};
 pub use import::ImportStep;
 pub use lease_note::LeaseNote;
-pub use leases::Lease;
+pub use leases::{Copies, Lease};
 pub use limits::{
     Limits, MAX_ALL_OPERATIONS, MAX_HISTORY_BYTES, MAX_HISTORY_CHANGES, MAX_KEPT_BYTES,
     MAX_KEPT_CHANGES, MAX_KEY_BYTES, MAX_LEASE_SECONDS, MAX_LONG_VALUE_BYTES, MAX_OPERATIONS,

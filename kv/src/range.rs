@@ -136,6 +136,12 @@ impl Keys {
         parts
     }
 
+    /// The lowest key that it may have.
+    pub fn first(&self) -> &Payload {
+        let (Keys::One(first) | Keys::Between(first, _) | Keys::From(first)) = self;
+        first
+    }
+
     /// Whether the interval contains a key.
     pub fn contains(&self, key: &[u8]) -> bool {
         !self.begins_after(key) && !self.ends_before(key)
@@ -143,8 +149,7 @@ impl Keys {
 
     /// Whether all keys of the interval are above this one.
     pub(crate) fn begins_after(&self, key: &[u8]) -> bool {
-        let (Keys::One(first) | Keys::Between(first, _) | Keys::From(first)) = self;
-        *key < **first
+        *key < **self.first()
     }
 
     /// Whether all keys of the interval are below this one.

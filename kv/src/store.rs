@@ -481,7 +481,7 @@ impl Store {
         if exists(lease) {
             return Err(StoreError::LeaseExists);
         }
-        self.leases.insert(Lease { id: lease, seconds });
+        self.leases.insert(Lease::new(lease, seconds));
         Ok(Answer::LeaseGranted {
             lease,
             revision: self.revision,

@@ -138,12 +138,12 @@ impl Deadlines {
         let all = !self.has_note || broken!(self.fault, AllBeginAgain);
         (self.term, self.has_note) = (term, false);
         if all {
-            store.leases().for_each(|lease| self.start(lease, now));
+            store.leases().for_each(|lease| self.start(&lease, now));
         } else if !broken!(self.fault, RenewalsForgotten) {
             let leases = renewed
                 .iter()
                 .filter_map(|id| store.lease(id.cast_signed()));
-            leases.for_each(|lease| self.start(lease, now));
+            leases.for_each(|lease| self.start(&lease, now));
         }
     }
 
@@ -166,7 +166,7 @@ impl Deadlines {
             && !self.ends.contains_key(&id.cast_unsigned())
         {
             self.granted.insert(id.cast_unsigned(), store.applied());
-            self.start(lease, now);
+            self.start(&lease, now);
         }
     }
 
@@ -237,7 +237,7 @@ impl Deadlines {
     /// Keeps a lease alive. False: its client has to wait for a commit, and this is to be called
     /// again. Either the end of the lease is in the log, or the others do not know yet that it is
     /// renewed.
-    pub fn renew(&mut self, lease: Lease, now: Time) -> bool {
+    pub fn renew(&mut self, lease: &Lease, now: Time) -> bool {
         let id = lease.id.cast_unsigned();
         let end = self.ends.get(&id);
         if !end.is_some_and(|end| self.leader.order.contains(&(*end, id))) {
@@ -310,7 +310,7 @@ impl Deadlines {
     }
 
     /// Counts from the beginning.
-    fn start(&mut self, lease: Lease, now: Time) {
+    fn start(&mut self, lease: &Lease, now: Time) {
         let micros = lease.seconds.saturating_mul(1_000_000);
         let end = self.clock.at(now).saturating_add(micros);
         self.end_at(lease.id.cast_unsigned(), end);

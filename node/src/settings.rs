@@ -6,7 +6,7 @@
 
 use crate::access::Access;
 use raftwerk_kv::{Command, Keys, Request, Store, TRANSACTION_VERSION, keys_of};
-use raftwerk_wire::ranges::RangeMap;
+use raftwerk_wire::ranges::{RangeMap, range_keys};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -155,5 +155,10 @@ pub fn hides_keys(map: &RangeMap, next: &RangeMap, store: &Store) -> bool {
         .ranges
         .iter()
         .filter(|range| map.group(range.group).is_none());
-    new.any(|range| store.is_importing() || range.hides_keys_of(store))
+    new.any(|range| {
+        // The copies of a lease would look for it in the new range.
+        let keys = range_keys(&range.from, &range.to);
+        let has_anchor = store.leases().any(|lease| lease.is_anchored_in(&keys));
+        store.is_importing() || has_anchor || range.hides_keys_of(store)
+    })
 }

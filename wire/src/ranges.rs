@@ -8,6 +8,7 @@
 //! The leader of `main` changes the map (`placement`, `scaling`), and the leader of each range follows
 //! it (`steps`). These are only the rules; `raftwerk_node::node` applies them.
 
+mod copies;
 mod decision;
 mod gathering;
 mod hand_over;
@@ -21,9 +22,10 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
+pub use copies::CopySearch;
 pub use decision::{Action, Decision};
 pub use gathering::{Donor, Gathering, without};
-pub use hand_over::{HandOver, Phase, Progress, SharedLeases};
+pub use hand_over::{HandOver, Phase, Progress};
 pub use health::{Health, HealthTracker};
 pub use keys::{DNS_PREFIX, range_keys};
 pub use requests::check_name;
@@ -63,9 +65,6 @@ pub struct RangeMap {
     /// From the first hand-over on: the highest number that a group has had.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub last_group: u32,
-    /// The leases that hand-overs have copied.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub shared_leases: Vec<SharedLeases>,
 }
 
 /// An interval of keys with a Raft group and a store of its own.

@@ -8,24 +8,19 @@ use crate::range::Keys;
 
 pub(super) fn write_step(out: &mut impl Sink, step: &HandOverStep) {
     match step {
-        HandOverStep::Seal { parts, whole } => {
+        HandOverStep::Seal { parts, whole, home } => {
             out.byte(0);
             write_parts(out, parts);
             out.flag(*whole);
+            out.string(home);
         }
         HandOverStep::Receive { parts } => {
             out.byte(1);
             write_parts(out, parts);
         }
-        HandOverStep::Add {
-            leases,
-            items,
-            shared,
-        } => {
+        HandOverStep::Add { leases, items } => {
             out.byte(2);
-            write_piece(out, &mut leases.iter().copied(), &mut items.iter());
-            out.number(shared.len() as u64);
-            shared.iter().for_each(|lease| out.signed(*lease));
+            write_piece(out, &mut leases.iter().cloned(), &mut items.iter());
         }
         HandOverStep::Keep { revision } => {
             out.byte(3);
@@ -47,20 +42,14 @@ pub(super) fn read_step(from: &mut Reader) -> Result<HandOverStep, DecodeError> 
         0 => HandOverStep::Seal {
             parts: read_parts(from)?,
             whole: from.flag("seal flag")?,
+            home: from.string()?.into(),
         },
         1 => HandOverStep::Receive {
             parts: read_parts(from)?,
         },
         2 => {
-            let ((leases, items), mut shared) = (read_piece(from)?, Vec::new());
-            for _ in 0..from.number()? {
-                shared.push(from.signed()?);
-            }
-            HandOverStep::Add {
-                leases,
-                items,
-                shared,
-            }
+            let (leases, items) = read_piece(from)?;
+            HandOverStep::Add { leases, items }
         }
         3 => HandOverStep::Keep {
             revision: from.number()?,

@@ -1,6 +1,6 @@
 //! The bytes of the steps of an import. A snapshot holds what is staged as one large piece.
 
-use super::{Form, read_key_value, write_key_value};
+use super::{Form, read_key_value, read_lease, write_key_value, write_lease};
 use crate::answer::KeyValue;
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::import::{ImportStep, Staged};
@@ -11,7 +11,7 @@ pub(super) fn write_step(out: &mut impl Sink, step: &ImportStep) {
         ImportStep::Begin => out.byte(0),
         ImportStep::Add { leases, items } => {
             out.byte(1);
-            write_piece(out, &mut leases.iter().copied(), &mut items.iter());
+            write_piece(out, &mut leases.iter().cloned(), &mut items.iter());
         }
         ImportStep::Finish { keys, revision } => {
             out.byte(2);
@@ -45,8 +45,7 @@ pub(crate) fn write_piece(
 ) {
     for lease in leases {
         out.flag(true);
-        out.signed(lease.id);
-        out.number(lease.seconds);
+        write_lease(out, &lease);
     }
     out.flag(false);
     for item in items {
@@ -66,12 +65,7 @@ pub(crate) fn read_staged(from: &mut Reader) -> Result<Staged, DecodeError> {
 pub(super) fn read_piece(from: &mut Reader) -> Result<(Vec<Lease>, Vec<KeyValue>), DecodeError> {
     let (mut leases, mut items): (Vec<Lease>, Vec<KeyValue>) = Default::default();
     while from.flag("lease flag")? {
-        let (id, seconds) = (from.signed()?, from.number()?);
-        let lease = Lease { id, seconds };
-        if !lease.is_possible() || leases.last().is_some_and(|last| last.id >= id) {
-            return Err(DecodeError::Inconsistent("leases"));
-        }
-        leases.push(lease);
+        leases.push(read_lease(from, leases.last().map(|last| last.id))?);
     }
     while from.flag("key flag")? {
         let item = read_key_value(from, Form::Leases)?;

@@ -7,9 +7,11 @@ use super::{read_sessions, write_sessions};
 use crate::answer::KeyValue;
 use crate::codec::{DecodeError, Reader, Sink};
 use crate::command::Payload;
-use crate::entry::{Form, read_key, read_key_value, read_value, write_key_value};
+use crate::entry::{
+    Form, read_key, read_key_value, read_lease, read_value, write_key_value, write_lease,
+};
 use crate::history::Change;
-use crate::leases::{KeySet, Lease};
+use crate::leases::KeySet;
 use crate::store::{Batch, Past, Store};
 use crate::table::{Builder, Table};
 use crate::versions::{KeyChange, Position, Revision, Versions};
@@ -19,8 +21,7 @@ impl Store {
         write_sessions(out, &self.sessions, Form::Leases);
         out.number(self.leases.iter().count() as u64);
         for lease in self.leases.iter() {
-            out.signed(lease.id);
-            out.number(lease.seconds);
+            write_lease(out, &lease);
         }
         let compacted = versions.compacted();
         out.number(compacted);
@@ -115,12 +116,8 @@ impl Store {
     fn read_leases(&mut self, from: &mut Reader) -> Result<(), DecodeError> {
         let mut last = None;
         for _ in 0..from.number()? {
-            let (id, seconds) = (from.signed()?, from.number()?);
-            let lease = Lease { id, seconds };
-            if !lease.is_possible() || last >= Some(id) {
-                return Err(DecodeError::Inconsistent("leases"));
-            }
-            last = Some(id);
+            let lease = read_lease(from, last)?;
+            last = Some(lease.id);
             self.leases.insert(lease);
         }
         Ok(())

@@ -7,7 +7,7 @@ use super::{Past, Store};
 use crate::codec::DecodeError;
 use crate::command::{Command, Detail, Request};
 use crate::hand_over::HandOverStep;
-use crate::import::ImportStep;
+use crate::import::{ImportStep, Staged};
 use crate::range::Keys;
 use crate::transaction::{Operation, Transaction};
 
@@ -49,10 +49,10 @@ impl Store {
                 ..
             } => self.staged().map_or(0, |staged| staged.keys.len() as u64),
             Command::HandOver { step, .. } => {
-                let staged = self.handed().map(|staged| staged.keys.len() as u64);
-                match (step, staged) {
+                let rows = |staged: &Staged| (staged.keys.len() + staged.leases.rows()) as u64;
+                match (step, self.handed().map(rows)) {
                     (HandOverStep::Seal { parts, .. }, None) => {
-                        self.keys_among(parts) as u64 + self.past_changes()
+                        (self.keys_among(parts) + self.leases.rows()) as u64 + self.past_changes()
                     }
                     (HandOverStep::Keep { .. }, Some(staged)) => staged + self.past_changes(),
                     (HandOverStep::Drop { .. }, Some(staged)) => staged,

@@ -11,8 +11,14 @@ fn parts() -> Vec<Keys> {
 }
 
 fn seal() -> HandOverStep {
-    let (parts, whole) = (parts(), false);
-    HandOverStep::Seal { parts, whole }
+    let (parts, whole, home) = (parts(), false, bytes("a"));
+    HandOverStep::Seal { parts, whole, home }
+}
+
+/// The seal of a store that has only these keys, and is given up.
+fn last_seal() -> HandOverStep {
+    let (parts, whole, home) = (parts(), true, bytes("m"));
+    HandOverStep::Seal { parts, whole, home }
 }
 
 fn receive() -> HandOverStep {
@@ -70,30 +76,30 @@ impl Log {
     }
 }
 
-/// Seals the keys, and copies one at a time. Returns the revision at which the target has to go on.
-fn copy(id: u64, from: &mut Log, to: &mut Log, shared: &[i64]) -> Result<u64, StoreError> {
+/// Seals the keys, and copies one key or lease at a time. Returns the revision at which the target has to go on.
+fn copy(id: u64, from: &mut Log, to: &mut Log, seal: &HandOverStep) -> Result<u64, StoreError> {
     let mut copied = to.step(id, &receive())?;
-    from.step(id, &seal())?;
+    from.step(id, seal)?;
     loop {
         let piece = from.store.piece(id, copied, 1).expect("they are sealed");
-        if piece.items.is_empty() {
-            assert_eq!((piece.keys, piece.lease_ids), (copied, Some((7, 7))));
+        let (leases, items) = (piece.leases, piece.items);
+        assert!(leases.len() <= 1 && items.len() <= 1);
+        if leases.is_empty() && items.is_empty() {
+            assert_eq!(to.step(id, &receive()), Ok(piece.keys));
             return Ok(piece.revision);
         }
-        let (leases, items, shared) = (piece.leases, piece.items, shared.to_vec());
-        copied = to.step(
-            id,
-            &HandOverStep::Add {
-                leases,
-                items,
-                shared,
-            },
-        )?;
+        to.step(id, &HandOverStep::Add { leases, items })?;
+        copied += 1;
     }
 }
 
-fn hand_over(id: u64, from: &mut Log, to: &mut Log, shared: &[i64]) -> Result<u64, StoreError> {
-    let revision = copy(id, from, to, shared)?;
+fn hand_over(
+    id: u64,
+    from: &mut Log,
+    to: &mut Log,
+    seal: &HandOverStep,
+) -> Result<u64, StoreError> {
+    let revision = copy(id, from, to, seal)?;
     to.step(id, &HandOverStep::Keep { revision })?;
     from.step(id, &HandOverStep::Drop { fence: true })
 }
@@ -102,7 +108,7 @@ fn hand_over(id: u64, from: &mut Log, to: &mut Log, shared: &[i64]) -> Result<u6
 fn keys_keep_their_numbers_and_leases_there_and_back() {
     let (mut one, mut other) = (source(), Log::default());
     let (before, revision) = (one.all(), one.store.revision());
-    hand_over(1, &mut one, &mut other, &[]).unwrap();
+    hand_over(1, &mut one, &mut other, &seal()).unwrap();
     assert_eq!(other.all(), before[1..4]);
     assert!(other.store.revision() > revision && one.store.keys() == 2);
     assert!(one.store.keys_of_lease(7).eq([&bytes("a")]));
@@ -110,7 +116,7 @@ fn keys_keep_their_numbers_and_leases_there_and_back() {
     assert_eq!(one.put("m2", "late"), Answer::Refused(StoreError::Moved));
     assert!(matches!(other.grant(0), Answer::LeaseGranted { lease, .. } if lease > 1 << 32));
 
-    hand_over(2, &mut other, &mut one, &[7]).unwrap();
+    hand_over(2, &mut other, &mut one, &last_seal()).unwrap();
     assert_eq!(one.all(), before);
     assert!(matches!(one.put("m2", "back"), Answer::Put { .. }));
     one.submit(Command::RevokeLeases { leases: vec![7] });
@@ -121,7 +127,7 @@ fn keys_keep_their_numbers_and_leases_there_and_back() {
 fn an_abort_leaves_the_keys_at_the_source_and_no_late_step_seals_them_again() {
     let (mut one, mut other) = (source(), Log::default());
     let before = one.all();
-    copy(1, &mut one, &mut other, &[]).unwrap();
+    copy(1, &mut one, &mut other, &seal()).unwrap();
     for log in [&mut one, &mut other] {
         assert_eq!(log.put("m2", ""), Answer::Refused(StoreError::Sealed));
         assert_eq!(log.grant(7), Answer::Refused(StoreError::LeaseExists));
@@ -148,14 +154,81 @@ fn an_abort_leaves_the_keys_at_the_source_and_no_late_step_seals_them_again() {
 
 #[test]
 fn a_hand_over_that_would_lose_a_key_or_join_two_leases_is_refused() {
-    let (parts, whole) = (parts(), true);
-    let last = HandOverStep::Seal { parts, whole };
-    assert_eq!(source().step(1, &last), Err(StoreError::NotEmpty));
+    assert_eq!(source().step(1, &last_seal()), Err(StoreError::NotEmpty));
     assert_eq!(source().step(1, &receive()), Err(StoreError::NotEmpty));
     let mut other = Log::default();
     other.grant(7);
-    let refused = copy(1, &mut source(), &mut other, &[]);
+    let refused = copy(1, &mut source(), &mut other, &seal());
     assert_eq!(refused, Err(StoreError::LeaseExists));
+}
+
+#[test]
+fn copies_of_a_lease_know_each_other_and_other_leases_stay_behind() {
+    let (mut one, mut other) = (source(), Log::default());
+    one.grant(8);
+    hand_over(1, &mut one, &mut other, &seal()).unwrap();
+    let lease = one.store.lease(7).unwrap();
+    assert_eq!(lease.anchors(), [bytes("a"), bytes("m")]);
+    assert!(other.store.leases().eq([lease]));
+    assert_eq!(one.store.lease(8).unwrap().copies, None);
+}
+
+#[test]
+fn a_lease_follows_its_anchor_when_its_keys_are_gone() {
+    let (mut one, mut other, mut third) = (source(), Log::default(), Log::default());
+    hand_over(1, &mut one, &mut other, &seal()).unwrap();
+    other.put("m1", "without a lease");
+    hand_over(2, &mut other, &mut third, &seal()).unwrap();
+    assert_eq!(third.store.lease(7), one.store.lease(7));
+}
+
+#[test]
+fn a_store_that_is_given_up_hands_over_all_its_leases_and_grants_no_more() {
+    let (mut one, mut other) = (Log::default(), Log::default());
+    one.put("m1", "plain");
+    for lease in [3, 4, 5] {
+        one.grant(lease);
+    }
+    let revision = copy(1, &mut one, &mut other, &last_seal()).unwrap();
+    assert_eq!(one.grant(6), Answer::Refused(StoreError::Sealed));
+    assert_eq!(one.store.check_lease(3), Ok(()));
+    assert_eq!(other.store.check_lease(3), Err(StoreError::Sealed));
+    other.step(1, &HandOverStep::Keep { revision }).unwrap();
+    assert!(other.store.leases().map(|lease| lease.id).eq([3, 4, 5]));
+}
+
+#[test]
+fn a_target_that_has_staged_only_leases_keeps_them_in_a_recovery() {
+    let (mut one, mut other) = (Log::default(), Log::default());
+    one.grant(3);
+    copy(1, &mut one, &mut other, &last_seal()).unwrap();
+    other.store.forget_hand_overs(|key| key == b"m");
+    assert!(other.store.lease(3).is_some());
+}
+
+#[test]
+fn a_later_lease_with_the_id_of_a_copy_is_not_taken_for_one() {
+    let (mut one, mut other) = (source(), Log::default());
+    hand_over(1, &mut one, &mut other, &seal()).unwrap();
+    one.submit(Command::RevokeLeases { leases: vec![7] });
+    one.grant(7);
+    let refused = copy(2, &mut other, &mut one, &last_seal());
+    assert_eq!(refused, Err(StoreError::LeaseExists));
+}
+
+#[test]
+fn two_copies_that_meet_keep_the_anchors_of_both() {
+    let (mut one, mut other) = (source(), Log::default());
+    hand_over(1, &mut one, &mut other, &seal()).unwrap();
+    let (parts, whole, home) = (vec![Keys::prefix(b"a")], false, bytes("z"));
+    one.step(2, &HandOverStep::Seal { parts, whole, home })
+        .unwrap();
+    one.step(2, &HandOverStep::Drop { fence: true }).unwrap();
+    hand_over(3, &mut other, &mut one, &last_seal()).unwrap();
+    assert_eq!(
+        one.store.lease(7).unwrap().anchors(),
+        ["a", "m", "z"].map(bytes)
+    );
 }
 
 #[test]
@@ -175,7 +248,7 @@ fn a_session_answers_for_a_write_before_the_seal_and_forgets_a_refused_one() {
 fn watches_of_the_interval_end_and_others_go_on() {
     let (mut one, mut other) = (source(), Log::default());
     let revisions = [one.store.revision(), other.store.revision()];
-    hand_over(1, &mut one, &mut other, &[]).unwrap();
+    hand_over(1, &mut one, &mut other, &seal()).unwrap();
     for (log, after) in [one, other].iter_mut().zip(revisions) {
         log.put("b", "next");
         let read = |prefix: &[u8]| Watch::new(Keys::prefix(prefix), after).read(&log.store, 99);

@@ -6,7 +6,7 @@ use raftwerk_kv::{
     Operation, Request, Store, StoreError, Transaction, Watch,
 };
 
-const LEASE: Lease = Lease { id: 7, seconds: 9 };
+const LEASE: Lease = Lease::new(7, 9);
 
 fn items() -> Vec<KeyValue> {
     let lock = KeyValue {

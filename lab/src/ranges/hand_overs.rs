@@ -126,7 +126,7 @@ impl Clients {
     fn tick(&mut self, cluster: &mut Cluster) -> Result<(), String> {
         self.readers.tick(cluster)?;
         self.follow(cluster)?;
-        self.tenants.tick(cluster, &mut self.ledger);
+        self.tenants.tick(cluster, &mut self.ledger)?;
         self.stray(cluster);
         self.backups.tick(cluster, &self.ledger)?;
         self.recoveries

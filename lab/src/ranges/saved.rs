@@ -134,6 +134,11 @@ impl Stores {
         for (keys, donor) in gathering.parts {
             let store = donor.map_or(&self.own, |at| &stores[at]);
             revision = revision.max(store.revision());
+            for lease in store.leases() {
+                if lease.is_anchored_in(std::slice::from_ref(&keys)) {
+                    leases.entry(lease.id).or_insert(lease);
+                }
+            }
             for item in all_items(store) {
                 if keys.contains(&item.key) && items.last().is_none_or(|last| last.key < item.key) {
                     if let Some(lease) = store.lease(item.lease) {

@@ -1,7 +1,7 @@
 //! Clients whose leases have keys all over a range, and so on both sides of a later border.
 //!
-//! A tenant knows one group of its lease. A renewal there is acknowledged once it is also made in every
-//! group that may have a copy, as in the server. The ledger holds the groups to that promise.
+//! A tenant knows one group of its lease. A renewal there is acknowledged once the server's search has
+//! led it to every copy. The ledger holds the groups to that promise, and until it ends no copy may be missing.
 
 use super::ledger::Ledger;
 use crate::service::witness::witness_of;
@@ -10,6 +10,7 @@ use raftwerk_kv::{Answer, Command, Operation, Put, Store, Transaction};
 use raftwerk_node::{Reply, Request, Subject, WriteOutcome};
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_sim::{Purpose, Stream};
+use raftwerk_wire::ranges::{CopySearch, RangeMap};
 
 const TENANTS: usize = 2;
 const SECONDS: u64 = 1;
@@ -22,9 +23,8 @@ const PATIENCE: u64 = 300_000;
 enum Ask {
     Grant,
     Attach(String),
-    Renew,
-    /// In this group.
-    RenewCopy(u32),
+    /// By the map from the beginning of the renewal.
+    Renew(CopySearch, Box<RangeMap>),
 }
 
 #[derive(Default)]
@@ -59,22 +59,22 @@ impl Tenants {
         }
     }
 
-    /// A recovery may have lost a lease, or what that knew of its copies. So all begin with new ones.
+    /// A recovery may have lost a lease, or one of its copies. So all begin with new ones.
     pub fn give_up(&mut self) {
         self.tenants = Default::default();
     }
 
     /// Takes the replies that have come, and asks for what is due.
-    pub fn tick(&mut self, cluster: &mut Cluster, ledger: &mut Ledger) {
+    pub fn tick(&mut self, cluster: &mut Cluster, ledger: &mut Ledger) -> Result<(), String> {
         if !cluster.world(0).setup().as_server {
-            return;
+            return Ok(());
         }
         for group in cluster.groups().skip(1) {
             let replies = std::mem::take(&mut witness_of(cluster.world_mut(group)).replies);
             for (call, reply, store) in replies {
                 let mut tenants = self.tenants.iter_mut();
                 if let Some(tenant) = tenants.find(|it| it.call == Some(call)) {
-                    tenant.hear(cluster, ledger, &reply, &store);
+                    tenant.hear(cluster, ledger, &reply, &store)?;
                 }
             }
         }
@@ -88,6 +88,7 @@ impl Tenants {
             }
             tenant.ask(cluster, self.number);
         }
+        Ok(())
     }
 }
 
@@ -100,7 +101,8 @@ impl Tenant {
                 .first()
                 .map_or(0, |key| cluster.map().group_of(key.as_bytes()));
         }
-        self.plan = vec![Ask::Renew];
+        let map = Box::new(cluster.map().clone());
+        self.plan = vec![Ask::Renew(CopySearch::new(self.home), map)];
         // No leader ends the leases in the simulator's store of `main`.
         if self.lease != 0 && self.home != 0 && draw.below(32) > 0 {
             return;
@@ -128,8 +130,7 @@ impl Tenant {
         let (group, request) = match self.plan.last() {
             Some(Ask::Grant) => (self.home, write(Command::GrantLease { lease, seconds })),
             Some(Ask::Attach(key)) => (self.home, write(attach(key, number, lease))),
-            Some(Ask::Renew) => (self.home, renewal),
-            Some(Ask::RenewCopy(group)) => (*group, renewal),
+            Some(Ask::Renew(search, _)) => (search.due().unwrap_or(0), renewal),
             None => return,
         };
         let now = cluster.now();
@@ -142,32 +143,67 @@ impl Tenant {
         }
     }
 
-    fn hear(&mut self, cluster: &Cluster, ledger: &mut Ledger, reply: &Reply, store: &Store) {
+    fn hear(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &mut Ledger,
+        reply: &Reply,
+        store: &Store,
+    ) -> Result<(), String> {
         (self.call, self.wake) = (None, 0);
         match (self.plan.pop(), reply) {
-            (Some(Ask::Grant), Reply::Write(WriteOutcome::Applied(write))) => {
-                if !matches!(write.answer, Answer::LeaseGranted { .. }) {
-                    return self.plan.clear();
+            (Some(Ask::Grant), Reply::Write(WriteOutcome::Applied(write)))
+                if matches!(write.answer, Answer::LeaseGranted { .. }) =>
+            {
+                self.promise(ledger);
+            }
+            (Some(Ask::Attach(_)), _) => {}
+            (Some(Ask::Renew(mut search, map)), Reply::Read(Ok(_))) => {
+                search.hear(&map, store.lease(self.lease).as_ref());
+                // The leases of `main` never end here, so it is enough to look at its store.
+                if let (Some(0), Some(main)) = (search.due(), cluster.main_stores().last()) {
+                    search.hear(&map, main.lease(self.lease).as_ref());
+                }
+                if search.due().is_some() {
+                    self.plan.push(Ask::Renew(search, map));
+                } else if !search.is_early(&map) {
+                    return self.judge(cluster, ledger, &search, &map);
                 }
             }
-            (Some(Ask::Attach(_)), _) => return,
-            (Some(Ask::Renew), Reply::Read(Ok(_))) if store.lease(self.lease).is_none() => {
-                return self.lease = 0;
+            _ => self.plan.clear(),
+        }
+        Ok(())
+    }
+
+    /// The server ends a lease with a gap, so there must be none while the lease has time left.
+    fn judge(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &mut Ledger,
+        search: &CopySearch,
+        map: &RangeMap,
+    ) -> Result<(), String> {
+        self.wake = cluster.now() + PATIENCE / 2;
+        if !search.has_gap() {
+            self.promise(ledger);
+            return Ok(());
+        }
+        if search.meets_hand_over(map) || cluster.map().hand_overs != map.hand_overs {
+            return Ok(());
+        }
+        let lease = std::mem::take(&mut self.lease);
+        match ledger.promised.get(&lease) {
+            // After a merge the tenant only guesses its new group, so it may find no lease at all.
+            Some(until) if cluster.now() < *until && !search.found().is_empty() => {
+                Err(format!("lease {lease} has lost a copy: {search:?}"))
             }
-            (Some(Ask::Renew), Reply::Read(Ok(_))) if self.is_at_home(cluster) => {
-                let others = cluster.map().sharing(self.home, self.lease).into_iter();
-                self.plan = others.filter(|it| *it != 0).map(Ask::RenewCopy).collect();
-            }
-            (Some(Ask::RenewCopy(_)), Reply::Read(Ok(_))) => {}
-            _ => return self.plan.clear(),
+            _ => Ok(()),
         }
-        if !matches!(self.plan.last(), Some(Ask::RenewCopy(_))) {
-            let until = self.sent + SECONDS * 1_000_000;
-            ledger.promised.insert(self.lease, until);
-        }
-        if self.plan.is_empty() {
-            self.wake = cluster.now() + PATIENCE / 2;
-        }
+    }
+
+    fn promise(&self, ledger: &mut Ledger) {
+        let until = self.sent + SECONDS * 1_000_000;
+        ledger.promised.insert(self.lease, until);
     }
 }
 

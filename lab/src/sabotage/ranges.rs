@@ -111,7 +111,7 @@ const IN_HAND_OVERS: [Planted; 13] = [
         name: "keys-no-fence",
         what: "The source accepts its former keys again, from a node with an old map.",
         noticed: "is stale",
-        seed: 53,
+        seed: 78,
     },
     Planted {
         fault: Fault::AbortsLate,
@@ -125,21 +125,21 @@ const IN_HAND_OVERS: [Planted; 13] = [
         name: "keys-outside-bounds",
         what: "A range is merged although it has keys outside its bounds.",
         noticed: "is lost in a hand-over",
-        seed: 15,
+        seed: 9,
     },
     Planted {
         fault: Fault::ForgetsLeaseCopies,
         name: "keys-lease-copy",
-        what: "The copy of a lease that has keys on both sides is not renewed.",
-        noticed: "ends before its lease",
-        seed: 1,
+        what: "A lease is handed over only if it has keys in the interval.",
+        noticed: "has lost a copy",
+        seed: 281,
     },
     Planted {
         fault: Fault::SealBeforeSession,
         name: "keys-session",
         what: "A repeated write is refused by the seal although it was executed before, so its client would make it again.",
         noticed: "Refused(Sealed), not revision",
-        seed: 97,
+        seed: 49,
     },
     Planted {
         fault: Fault::WatchMissesSeal,
@@ -153,7 +153,7 @@ const IN_HAND_OVERS: [Planted; 13] = [
         name: "keys-other-watch",
         what: "A slow watch of other keys is ended by a hand-over and the next compaction.",
         noticed: "is overtaken",
-        seed: 15,
+        seed: 39,
     },
     Planted {
         fault: Fault::RetiresUnknown,
@@ -167,7 +167,7 @@ const IN_HAND_OVERS: [Planted; 13] = [
         name: "range-no-mark",
         what: "A destroyed replica leaves no durable mark, so a node that restarts with an old map creates it again.",
         noticed: "Monotonic terms",
-        seed: 3,
+        seed: 8,
     },
 ];
 
@@ -226,7 +226,7 @@ const IN_RESCUES: [Planted; 12] = [
         name: "recover-applied",
         what: "A survivor is saved without the entries that it has not applied.",
         noticed: "loses a write that has survived",
-        seed: 7,
+        seed: 18,
     },
     Planted {
         fault: Fault::RecoveryReusesIds,
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn they_notice_every_fault_of_a_backup_or_a_recovery() {
+    fn the_storms_of_hand_overs_notice_every_fault_of_a_backup_or_a_recovery() {
         check(&IN_RESCUES, in_hand_overs);
     }
 }

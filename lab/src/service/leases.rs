@@ -78,7 +78,7 @@ impl LeaseJudge {
     }
 
     /// A grant or a renewal that was sent at this time is acknowledged.
-    pub fn acknowledged(&mut self, world: &mut World, lease: Lease, sent: u64) {
+    pub fn acknowledged(&mut self, world: &mut World, lease: &Lease, sent: u64) {
         self.counts.promises += 1;
         let until = sent + lease.seconds * 1_000_000;
         self.promised.insert(lease.id, until);

@@ -195,7 +195,7 @@ impl Owner {
         if !self.plan.is_empty() || self.rests {
             return self.plan.pop();
         }
-        let Some(lease) = self.lease else {
+        let Some(lease) = &self.lease else {
             return Some(Ask::Grant(self.draw.within(1, LONGEST_SECONDS)));
         };
         Some(match self.draw.below(18) {
@@ -232,7 +232,7 @@ impl Owner {
     }
 
     fn request(&mut self, world: &World, judge: &mut LeaseJudge, ask: Ask) -> Request {
-        let lease = self.lease.map_or(0, |lease| lease.id);
+        let lease = self.lease.as_ref().map_or(0, |lease| lease.id);
         let read = |path, subject| Request::Read {
             path: Some(path),
             subject,
@@ -271,8 +271,8 @@ impl Owner {
     ) {
         match (ask, answer) {
             (Ask::Grant(seconds), Answer::LeaseGranted { lease: id, .. }) => {
-                let lease = Lease { id: *id, seconds };
-                judge.acknowledged(world, lease, sent);
+                let lease = Lease::new(*id, seconds);
+                judge.acknowledged(world, &lease, sent);
                 self.lease = Some(lease);
             }
             (Ask::Revoke, Answer::LeasesRevoked { .. }) => self.abandon(),
@@ -292,10 +292,10 @@ impl Owner {
         sent: u64,
         store: &Store,
     ) {
-        let Some(lease) = self.lease.and_then(|own| store.lease(own.id)) else {
+        let Some(lease) = self.lease.as_ref().and_then(|own| store.lease(own.id)) else {
             return self.gone(world, judge);
         };
-        judge.acknowledged(world, lease, sent);
+        judge.acknowledged(world, &lease, sent);
         self.renewer = Some(node);
         // Only the last renewal of a lease shows whether it was kept.
         if self.draw.below(5) == 0 {
@@ -304,7 +304,7 @@ impl Owner {
     }
 
     fn gone(&mut self, world: &mut World, judge: &mut LeaseJudge) {
-        let lease = self.lease.expect("it has asked about its lease");
+        let lease = self.lease.as_ref().expect("it has asked about its lease");
         judge.told_gone(world, self.node, lease.id);
         self.abandon();
     }

@@ -32,14 +32,15 @@ impl Connections {
     /// request or its answer is known not to be small.
     pub fn forwarder(&self, operation: Option<&Operation>, is_long: bool) -> &Forwarder {
         use Operation::{
-            Backup, Browse, Change, KeepAlive, Lease, LeasesAfter, Middle, Range, Transfer,
-            Versions, Write,
+            Backup, Browse, Change, KeepAlive, Lease, LeaseToChange, LeasesAfter, Middle, Range,
+            Transfer, Versions, Write,
         };
         match operation {
             None | Some(Write { .. }) if is_long => &self.long_writes,
-            None | Some(Write { paged: false } | KeepAlive(_) | Change(_) | Transfer(_)) => {
-                &self.short
-            }
+            None
+            | Some(
+                Write { paged: false } | KeepAlive(_) | LeaseToChange(_) | Change(_) | Transfer(_),
+            ) => &self.short,
             Some(Range { long: false, .. }) => &self.short,
             // Not behind the writes that it holds back.
             Some(Backup(..)) => &self.long_reads,

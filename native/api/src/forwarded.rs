@@ -86,10 +86,11 @@ async fn execute(groups: &Groups, group: &Group, request: ForwardedRequest) -> A
     }
     if request.command.is_empty() {
         let counted = group.lease_time_here(request.lease, request.renew, limits);
-        let (revision, seconds) = Box::pin(counted).await?;
+        let time = Box::pin(counted).await?;
         return Ok(Reply {
-            seconds,
-            revision,
+            seconds: time.seconds,
+            revision: time.revision,
+            has_copies: time.has_copies,
             ..Reply::default()
         });
     }
@@ -127,6 +128,7 @@ async fn perform(
         Operation::Write { paged } => write(group, origin, &request.payload, paged).await,
         Operation::Range { path, range, long } => read(group, origin, path, range, long).await,
         Operation::KeepAlive(id) => leases(group, origin, Query::KeepAlive(id)).await,
+        Operation::LeaseToChange(id) => leases(group, origin, Query::LeaseToChange(id)).await,
         Operation::Lease(id) => leases(group, origin, Query::Lease(id)).await,
         Operation::LeasesAfter(after) => leases(group, origin, Query::LeasesAfter(after)).await,
         Operation::Browse(asked) => json(browse::page(group, origin, asked).await?).await,

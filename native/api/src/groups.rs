@@ -3,18 +3,13 @@
 //! A node with an old map sends the request to a group that has given the keys away, and answers `old_map`.
 //! The node then catches up with the map, and routes once more.
 
-use super::group::{Group, Origin, Rerouting};
+use super::group::{Group, Rerouting};
 use super::local_node::LocalNode;
 use crate::older_versions::or_relay;
 use crate::{Answer, ApiCall};
 use axum::http::{HeaderMap, HeaderValue};
-use raftwerk_channels::inbox::Query;
-use raftwerk_channels::inbox::answer::QueryResult;
-use raftwerk_core::ReadPath;
 use raftwerk_kv::{Command, Keys, Operation, Transaction, keys_of};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::access::Caller;
-use raftwerk_wire::access::{AccessError, Right};
 use raftwerk_wire::client::HEADER_SESSION;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, RangeMap};
@@ -259,69 +254,6 @@ impl Groups {
         }
     }
 
-    /// Checks a write that may end a lease, or give it a key. A lease belongs to those who may write its
-    /// keys, and hand-overs may have taken these to other groups.
-    pub async fn check_with_copies<E: From<ApiError> + From<AccessError>>(
-        &self,
-        group: &Group,
-        caller: &Caller,
-        command: &Command,
-    ) -> Result<(), E> {
-        group.check_command::<E>(caller, command).await?;
-        let mut leases = match command {
-            Command::RevokeLeases { leases } => leases.clone(),
-            Command::Transaction(transaction) => leases_of(transaction),
-            _ => return Ok(()),
-        };
-        if self.node.authorize(caller, |rights| rights.root()).is_ok() {
-            return Ok(());
-        }
-        leases.sort_unstable();
-        leases.dedup();
-        let settings = self.node.settings();
-        for lease in leases {
-            for other in settings.ranges.sharing(group.number(), lease) {
-                let other = self.numbered(&settings.ranges, other);
-                let copy = other.read(Origin::NODE, Some(ReadPath::Leader), Query::Lease(lease));
-                if let QueryResult::Lease(Some(copy)) = Box::pin(copy).await?.result {
-                    self.node.authorize(caller, |rights| {
-                        let mut items = copy.items.iter();
-                        items.try_for_each(|item| rights.key(Right::Write, &item.key))
-                    })?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Renews the copies that hand-overs have made of a lease, if the caller may.
-    pub async fn renew_copies(
-        &self,
-        group: &Group,
-        caller: &Caller,
-        lease: i64,
-    ) -> Result<(), ApiError> {
-        let settings = self.node.settings();
-        let (map, number) = (&settings.ranges, group.number());
-        if number > 0 && map.ranges.iter().all(|range| range.group != number) {
-            // It has handed all its keys over since it made the renewal.
-            return Err(old_map());
-        }
-        for other in map.sharing(number, lease) {
-            let other = self.numbered(map, other);
-            let renewed = other.read_checked(
-                Origin {
-                    caller,
-                    ..Origin::NODE
-                },
-                Some(ReadPath::Leader),
-                Query::KeepAlive(lease),
-            );
-            Box::pin(renewed).await?;
-        }
-        Ok(())
-    }
-
     /// The group with this number, which the map has.
     pub fn numbered(&self, map: &RangeMap, number: u32) -> Arc<Group> {
         let range = map.group(number).map(|range| self.of_range(range, false));
@@ -377,7 +309,7 @@ pub fn wrong_range(range: &str) -> ApiError {
 }
 
 /// The leases under which a transaction may put keys.
-fn leases_of(transaction: &Transaction) -> Vec<i64> {
+pub fn leases_of(transaction: &Transaction) -> Vec<i64> {
     let mut leases = Vec::new();
     for operation in transaction.success.iter().chain(&transaction.failure) {
         match operation {

@@ -13,7 +13,7 @@ use axum::http::{Request, StatusCode};
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer as Stored, Command, Lease};
+use raftwerk_kv::{Answer as Stored, Command};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::lease::{LeaseDetails, LeaseTime, NewLease};
 use raftwerk_wire::problem::ErrorKind;
@@ -82,8 +82,13 @@ async fn read(groups: &Groups, group: Arc<Group>, call: &ApiCall, what: Query) -
     let found = found.await?;
     let response = match found.result {
         QueryResult::Kept(None) | QueryResult::Lease(None) => return Err(unknown()),
-        QueryResult::Kept(Some(Lease { id: lease, seconds })) => {
-            groups.renew_copies(&group, &call.caller, lease).await?;
+        QueryResult::Kept(Some(kept)) => {
+            let (lease, seconds) = (kept.id, kept.seconds);
+            if kept.copies.is_some()
+                && !Box::pin(groups.renew_copies(&group, &call.caller, lease)).await?
+            {
+                return Err(unknown());
+            }
             json(StatusCode::OK, &LeaseTime { lease, seconds })
         }
         QueryResult::Leases(list) => json(StatusCode::OK, &list),
@@ -114,11 +119,11 @@ pub async fn revoke(State(groups): State<Arc<Groups>>, request: Request<Body>) -
 }
 
 async fn revoke_in(groups: &Groups, group: Arc<Group>, call: &ApiCall) -> Answer {
-    let leases = vec![id(call)?];
+    let (lease, caller) = (id(call)?, &call.caller);
+    let leases = vec![lease];
     let command = Command::RevokeLeases { leases };
-    groups
-        .check_with_copies::<ApiError>(&group, &call.caller, &command)
-        .await?;
+    group.check_command::<ApiError>(caller, &command).await?;
+    groups.revoke_copies(&group, caller, lease).await?;
     let command = raftwerk_kv::Request::from(command).encode();
     let applied = group.write(call.origin(), command.into()).await?;
     match applied.answer {

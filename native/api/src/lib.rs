@@ -52,6 +52,7 @@ mod group;
 mod groups;
 mod kv;
 mod layer;
+mod lease_copies;
 mod leases;
 pub mod limits;
 mod local_node;

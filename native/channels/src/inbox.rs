@@ -122,6 +122,8 @@ pub enum Query {
     Range(raftwerk_kv::Range),
     /// Whether a lease exists; if so, its time begins again. Only the leader counts it.
     KeepAlive(i64),
+    /// A lease that is about to be revoked, or to get a key. Its time goes on.
+    LeaseToChange(i64),
     /// A lease, its time and its keys.
     Lease(i64),
     /// A page of leases, after this id.

@@ -4,6 +4,7 @@
 //! "RWBACKUP" | format u16 | length of the head u32 | head: JSON
 //! length of the users u32 | users: JSON
 //! number of leases u64 | for each, in order of ids: id i64 | seconds u64
+//!        | if the top bit of the seconds is set: mark u64 | number of anchors u32 | each: length u32 | key
 //! for each key, in order of bytes:
 //!   1 u8 | create revision u64 | mod revision u64 | version u64
 //!        | length of the key u32 | length of the value u32 | lease i64 | key | value
@@ -13,7 +14,7 @@
 //! In a backup of a cluster with ranges, this is the store of `main`, and its head lists the ranges. The
 //! store of each follows in that order, in the same form.
 //!
-//! Format 1 lacks the second and the third line, and the lease of a key. Programs up to feature
+//! Format 1 lacks the users, the leases, and the lease of a key. Programs up to feature
 //! level 5 read no other, so a node writes it for every client that does not accept [`MEDIA_TYPE`].
 //!
 //! Numbers are little-endian. New fields go into the head, where readers skip those that they do
@@ -36,7 +37,7 @@ pub use write::{Copy, Writer};
 #[doc(hidden)]
 pub use sha2::{Digest, Sha256};
 
-use raftwerk_kv::{KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES, Payload};
+use raftwerk_kv::{Copies, KeyValue, Lease, Limits, MAX_KEY_BYTES, MAX_LONG_VALUE_BYTES, Payload};
 use raftwerk_wire::ranges::{KeyRange, MAX_RANGES};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -61,6 +62,9 @@ const MAX_HEAD_BYTES: usize = 1 << 20;
 
 /// A record without its key and value.
 const RECORD: usize = 41;
+
+/// This bit of the seconds of a lease says that its [`Copies`] follow.
+const HAS_COPIES: u64 = 1 << 63;
 
 /// The end marker and the checksum.
 const END: usize = 33;
@@ -381,13 +385,26 @@ impl<R: Read> Reader<R> {
         for _ in 0..u64::from_le_bytes(self.take()?) {
             let id = i64::from_le_bytes(self.take()?);
             let seconds = u64::from_le_bytes(self.take()?);
-            let (lease, leases) = (Lease { id, seconds }, &mut self.preamble.leases);
+            let mut lease = Lease::new(id, seconds & !HAS_COPIES);
+            if seconds & HAS_COPIES != 0 {
+                lease.copies = Some(self.copies()?.into());
+            }
+            let leases = &mut self.preamble.leases;
             if !lease.is_possible() || leases.last().is_some_and(|last| last.id >= id) {
                 return Err(Bad::Damaged("a lease is invalid, or out of order"));
             }
             leases.push(lease);
         }
         Ok(())
+    }
+
+    fn copies(&mut self) -> Result<Copies, Bad> {
+        let (mark, mut anchors) = (u64::from_le_bytes(self.take()?), Vec::new());
+        for _ in 0..number(&self.take::<4>()?) {
+            let length = number(&self.take::<4>()?);
+            anchors.push(self.bytes(length)?.into());
+        }
+        Ok(Copies { mark, anchors })
     }
 
     /// The next key. `None` means that this store is complete and intact.

@@ -5,6 +5,7 @@ mod browse;
 mod etcd;
 mod hand_over;
 mod interrupted;
+mod leases;
 mod moving;
 mod recovery;
 mod released;

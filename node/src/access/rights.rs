@@ -150,7 +150,7 @@ impl Rights<'_> {
     }
 
     /// Checks the right to end a lease, or to give it another key. Keys that are being handed over count.
-    fn change_lease(&self, lease: i64, store: &Store) -> Checked {
+    pub fn change_lease(&self, lease: i64, store: &Store) -> Checked {
         self.lease(Right::Write, lease, store)?;
         let mut staged = store.staged_keys_of_lease(lease);
         staged.try_for_each(|item| self.key(Right::Write, &item.key))
@@ -214,7 +214,11 @@ mod tests {
             lease: Some(lease),
             ..Put::new("k", "v")
         };
-        let step = HandOverStep::Seal { parts, whole };
+        let step = HandOverStep::Seal {
+            parts,
+            whole,
+            home: Payload::default(),
+        };
         let mut store = Store::new();
         for (index, command) in (1..).zip([
             Command::GrantLease { lease, seconds: 9 },

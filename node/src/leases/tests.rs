@@ -3,7 +3,7 @@
 use super::*;
 use raftwerk_kv::{Command, Request};
 
-const LEASE: Lease = Lease { id: 7, seconds: 10 };
+const LEASE: Lease = Lease::new(7, 10);
 
 #[derive(Default)]
 struct Member {
@@ -16,7 +16,7 @@ fn at(seconds: u64) -> Time {
 }
 
 fn grant() -> Request {
-    let Lease { id: lease, seconds } = LEASE;
+    let (lease, seconds) = (LEASE.id, LEASE.seconds);
     Request::from(Command::GrantLease { lease, seconds })
 }
 
@@ -70,7 +70,7 @@ fn a_new_leader_goes_on_counting() {
     assert_eq!((member.lead(2, 3), member.lead(3, 9)), (7, 1));
     assert!(member.deadlines.over(Time(at(10).0 - 1)).is_empty());
     assert_eq!(member.deadlines.over(at(10)), [7]);
-    assert!(!member.deadlines.renew(LEASE, at(10)), "too late");
+    assert!(!member.deadlines.renew(&LEASE, at(10)), "too late");
     member.deadlines.again(vec![7]);
     assert_eq!(member.deadlines.over(at(10)), [7]);
 }
@@ -98,12 +98,12 @@ fn time_without_a_leader_does_not_count() {
 fn only_the_first_renewal_of_a_term_waits_for_the_log() {
     let mut member = Member::new();
     member.lead(2, 0);
-    assert!(!member.deadlines.renew(LEASE, at(1)));
-    assert!(!member.deadlines.renew(LEASE, at(1)));
+    assert!(!member.deadlines.renew(&LEASE, at(1)));
+    assert!(!member.deadlines.renew(&LEASE, at(1)));
     let note = member.deadlines.due_note();
     assert_eq!(note, Some(LeaseNote::Renewed(vec![7])));
     member.commit(note, 1);
-    assert!(member.deadlines.renew(LEASE, at(5)));
+    assert!(member.deadlines.renew(&LEASE, at(5)));
     assert_eq!(member.deadlines.due_note(), None);
     assert_eq!(member.deadlines.seconds_left(7, at(6)), 9);
 }
@@ -116,11 +116,11 @@ fn a_renewal_after_the_times_of_a_hand_over_waits_for_another_note() {
     member.apply(&renewed(&[7]), 0);
     let times = member.deadlines.times_left(4, at(2)).unwrap();
     member.deadlines.proposed(&times);
-    assert!(!member.deadlines.renew(LEASE, at(3)));
+    assert!(!member.deadlines.renew(&LEASE, at(3)));
     member.apply(&times.encode(), 3);
-    assert!(!member.deadlines.renew(LEASE, at(3)));
+    assert!(!member.deadlines.renew(&LEASE, at(3)));
     member.commit(member.deadlines.due_note(), 3);
-    assert!(member.deadlines.renew(LEASE, at(3)));
+    assert!(member.deadlines.renew(&LEASE, at(3)));
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn a_repeated_grant_does_not_revive_a_lease_whose_end_is_proposed() {
     member.apply(&renewed(&[7]), 0);
     assert_eq!(member.deadlines.over(at(10)), [7]);
     member.apply(&grant, 10);
-    assert!(!member.deadlines.renew(LEASE, at(10)));
+    assert!(!member.deadlines.renew(&LEASE, at(10)));
 }
 
 #[test]

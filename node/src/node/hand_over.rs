@@ -19,6 +19,8 @@ pub(super) struct Attempt {
     state: Box<HandOver>,
     stage: Stage,
     pieces: u32,
+    /// How many leases without keys it has sent. The next attempt sends them again.
+    leases: u64,
 }
 
 /// What it waits for.
@@ -57,6 +59,7 @@ impl Node {
                 state,
                 stage: Stage::Confirming,
                 pieces: 0,
+                leases: 0,
             };
             self.begin(now, Purpose::Keys(attempt), Task::Confirm);
         }
@@ -82,9 +85,13 @@ impl Node {
             }
             (Stage::Receiving, Ending::Answered(Answer::Staged { keys })) => {
                 let whole = state.spare.is_none() && !broken!(self.options.fault, DropsStrayKeys);
-                let parts = state.parts();
+                let (parts, home) = (state.parts(), self.view.map.key_of(keeper));
                 attempt.state.copied = keys;
-                (Stage::Sealing, keeper, HandOverStep::Seal { parts, whole })
+                (
+                    Stage::Sealing,
+                    keeper,
+                    HandOverStep::Seal { parts, whole, home },
+                )
             }
             (Stage::Sealing, Ending::Answered(Answer::Staged { .. })) => return attempt.read(),
             (Stage::Copying, Ending::Answered(Answer::Staged { keys })) => {
@@ -123,43 +130,31 @@ impl Node {
         attempt.write(group, step)
     }
 
-    fn copy(&self, attempt: &Attempt, piece: Piece) -> Next {
+    fn copy(&self, attempt: &mut Attempt, piece: Piece) -> Next {
         let Piece {
             leases,
             items,
             keys,
             revision,
-            lease_ids,
         } = piece;
-        let HandOver {
-            source,
-            target,
-            copied,
-            ..
-        } = *attempt.state;
+        let HandOver { target, copied, .. } = *attempt.state;
         let is_last = copied + items.len() as u64 == keys;
-        if items.is_empty() || (broken!(self.options.fault, SwitchesEarly) && is_last) {
+        let has_leases = !leases.is_empty() && !broken!(self.options.fault, ForgetsLeaseCopies);
+        if (items.is_empty() && !has_leases)
+            || (broken!(self.options.fault, SwitchesEarly) && is_last)
+        {
             let forgets = broken!(self.options.fault, KeepsOldRevision);
             return Next::Record(Progress::Switch {
                 keys,
                 revision: if forgets { 0 } else { revision },
-                leases: lease_ids.filter(|_| !broken!(self.options.fault, ForgetsLeaseCopies)),
             });
         }
-        if attempt.pieces == PIECES_PER_RECORD {
+        if items.is_empty() {
+            attempt.leases += leases.len() as u64;
+        } else if attempt.pieces == PIECES_PER_RECORD {
             return Next::Record(Progress::Copied { copied, keys });
         }
-        let ids = leases.iter().map(|lease| lease.id);
-        let shared = ids.filter(|id| self.view.map.sharing(source, *id).contains(&target));
-        let shared = shared.collect();
-        attempt.write(
-            target,
-            HandOverStep::Add {
-                leases,
-                items,
-                shared,
-            },
-        )
+        attempt.write(target, HandOverStep::Add { leases, items })
     }
 }
 
@@ -180,7 +175,7 @@ impl Attempt {
         Next::Task(Task::ReadPiece {
             group: self.state.source,
             id: self.state.id,
-            from: self.state.copied,
+            from: self.state.copied + self.leases,
         })
     }
 }

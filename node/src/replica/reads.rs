@@ -103,7 +103,7 @@ impl<C> Replica<C> {
         }
         if let Subject::Renewal(id) = subject
             && let Some(lease) = self.store.lease(id)
-            && !self.leases.renew(lease, now)
+            && !self.leases.renew(&lease, now)
         {
             // The commit that it waits for proves more than the leader's lease did.
             let lease = None;

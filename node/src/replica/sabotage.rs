@@ -119,7 +119,7 @@ pub enum Fault {
     AbortsLate,
     /// A replica is destroyed if the map lacks its range, however old that map is.
     RetiresUnknown,
-    /// The map does not record which leases a hand-over has copied.
+    /// A hand-over copies only the leases that have keys in its interval.
     ForgetsLeaseCopies,
     /// A range is merged although it has keys outside its bounds.
     DropsStrayKeys,

@@ -46,7 +46,6 @@ impl Scene {
         let switch = Progress::Switch {
             keys: 0,
             revision: 0,
-            leases: None,
         };
         if self.copying().is_some_and(|state| state.spare.is_some())
             && let Some(decision) = map.record(switch)

@@ -75,10 +75,7 @@ impl KeyRange {
             }
         }
         parts.extend(rest.into_iter().map(|part| (part, None)));
-        parts.sort_by_key(|(part, _)| {
-            let (Keys::One(first) | Keys::Between(first, _) | Keys::From(first)) = part;
-            first.clone()
-        });
+        parts.sort_by_key(|(part, _)| part.first().clone());
         missing.append(&mut open);
         Gathering { parts, missing }
     }

@@ -54,19 +54,6 @@ pub enum Phase {
     Aborting,
 }
 
-/// Leases that were copied with their keys. A client knows only one group of its lease, so a renewal in
-/// one of these groups is made in all.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct SharedLeases {
-    /// The groups that may have a copy.
-    pub groups: Vec<u32>,
-    /// The lowest id.
-    pub first: i64,
-    /// The highest id.
-    pub last: i64,
-}
-
 /// What the map records about a hand-over.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
@@ -85,8 +72,6 @@ pub enum Progress {
         keys: u64,
         /// See [`HandOver::revision`].
         revision: u64,
-        /// The lowest and the highest id of their leases.
-        leases: Option<(i64, i64)>,
     },
     /// It is aborted, for this reason.
     Abort(String),
@@ -130,22 +115,6 @@ impl RangeMap {
         (1..=self.last_group).contains(&group) && self.group(group).is_none()
     }
 
-    /// The other groups that may have a copy of a lease of this one.
-    #[must_use]
-    pub fn sharing(&self, group: u32, lease: i64) -> Vec<u32> {
-        let mut others = Vec::new();
-        for shared in &self.shared_leases {
-            if (shared.first..=shared.last).contains(&lease) && shared.groups.contains(&group) {
-                for other in &shared.groups {
-                    if *other != group && !others.contains(other) {
-                        others.push(*other);
-                    }
-                }
-            }
-        }
-        others
-    }
-
     /// The decision that records the progress of a hand-over; `None` if there is none.
     #[must_use]
     pub fn record(&self, progress: Progress) -> Option<Decision> {
@@ -186,15 +155,10 @@ impl RangeMap {
                 self.last_group = state.target.max(self.next_group() - 1);
             }
             Progress::Copied { copied, keys } => (state.copied, state.keys) = (copied, keys),
-            Progress::Switch {
-                keys,
-                revision,
-                leases,
-            } => {
+            Progress::Switch { keys, revision } => {
                 (state.phase, state.revision) = (Phase::Switched, revision);
                 (state.copied, state.keys) = (keys, keys);
                 self.switch(&mut state);
-                self.share(&state, leases);
             }
             Progress::Abort(_) => state.phase = Phase::Aborting,
             Progress::End => {
@@ -226,25 +190,6 @@ impl RangeMap {
             Some(above) => above.from = state.from.clone(),
             None => {}
         }
-    }
-
-    /// The target may now have every lease that the source has shared before, too.
-    fn share(&mut self, state: &HandOver, leases: Option<(i64, i64)>) {
-        if let Some((first, last)) = leases {
-            let groups = vec![state.source];
-            self.shared_leases.push(SharedLeases {
-                groups,
-                first,
-                last,
-            });
-        }
-        for SharedLeases { groups, .. } in &mut self.shared_leases {
-            if groups.contains(&state.source) && !groups.contains(&state.target) {
-                groups.push(state.target);
-            }
-            groups.retain(|group| !state.is_spare(*group));
-        }
-        self.shared_leases.retain(|shared| shared.groups.len() > 1);
     }
 }
 

@@ -4,7 +4,7 @@
 //! a write came before a new range: [`RangeMap::claims`] and [`KeyRange::hides_keys_of`].
 
 use super::{KeyRange, MAIN, RangeMap};
-use raftwerk_kv::{Keys, Range, Store};
+use raftwerk_kv::{Keys, Payload, Range, Store};
 
 /// These keys always belong to `main`, so that every node can answer DNS from its memory.
 pub const DNS_PREFIX: &str = "/skydns/";
@@ -56,6 +56,16 @@ impl RangeMap {
     #[must_use]
     pub fn group_of(&self, key: &[u8]) -> u32 {
         self.range_of(key).map_or(0, |range| range.group)
+    }
+
+    /// The reverse: a key of this group.
+    #[must_use]
+    pub fn key_of(&self, group: u32) -> Payload {
+        let parts = self.group(group).map(|range| range.keys().without(&dns()));
+        match parts.as_deref() {
+            Some([part, ..]) => part.first().clone(),
+            _ => DNS_PREFIX.as_bytes().into(),
+        }
     }
 
     /// The names of the groups that have a part of these keys: `main` first, then in the order of keys.

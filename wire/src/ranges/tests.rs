@@ -52,7 +52,6 @@ fn a_hand_over_changes_bounds_once_and_no_group_is_used_again() {
     let switch = Progress::Switch {
         keys: 1,
         revision: 9,
-        leases: Some((7, 8)),
     };
     let bounds = |view: &RangesView| {
         let ranges = view.map.ranges.iter();
@@ -74,10 +73,6 @@ fn a_hand_over_changes_bounds_once_and_no_group_is_used_again() {
     assert!(view.request(&RangeChange::Abort {}).is_err());
     record(&mut view, Progress::End);
     assert_eq!(bounds(&view), ["1 b..m", "3 m.."]);
-    assert_eq!(
-        (view.map.sharing(1, 7), view.map.sharing(1, 9)),
-        (vec![3], vec![])
-    );
 
     ask(
         &mut view,
@@ -86,7 +81,7 @@ fn a_hand_over_changes_bounds_once_and_no_group_is_used_again() {
     record(&mut view, switch);
     assert!(!view.map.is_retired(1) && bounds(&view) == ["3 b.."]);
     record(&mut view, Progress::End);
-    assert!(view.map.is_retired(1) && view.map.shared_leases.is_empty());
+    assert!(view.map.is_retired(1));
     add(&mut view, "", "b");
     assert_eq!(bounds(&view), ["4 ..b", "3 b.."]);
 }

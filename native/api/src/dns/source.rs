@@ -36,7 +36,7 @@ impl Source for Group {
 
     async fn seconds_left(&self, lease: i64) -> Option<u64> {
         self.leader.borrow().leader?;
-        let (_, seconds) = self.lease_time(Origin::NODE, lease).await.ok()?;
+        let seconds = self.lease_time(Origin::NODE, lease).await.ok()?.seconds;
         Some(seconds.unwrap_or(0))
     }
 }

@@ -6,6 +6,7 @@ use super::memory::{self, KEY_BYTES};
 use super::methods::Requests;
 use super::{Call, pb};
 use crate::etcd::errors::refused;
+use crate::group::Rerouting;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use raftwerk_kv::{Answer, Command, Store, StoreError};
@@ -15,6 +16,7 @@ use raftwerk_net::grpc::Status;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::access::Rights;
 use raftwerk_wire::access::Right;
+use raftwerk_wire::problem::ErrorKind;
 
 /// The shortest lease in seconds, as in etcd: it outlasts an election.
 const SHORTEST: i64 = 2;
@@ -51,7 +53,9 @@ pub async fn revoke(
     call: Call,
     request: pb::LeaseRevokeRequest,
 ) -> Result<pb::LeaseRevokeResponse, Status> {
-    let leases = vec![request.id];
+    let (groups, leases) = (&call.etcd.groups, vec![request.id]);
+    let revoke = || groups.revoke_copies(&call.group, &call.caller, request.id);
+    past_hand_over(&call, revoke).await?;
     match call.write(Command::RevokeLeases { leases }).await? {
         Answer::LeasesRevoked { count: 0, .. } => Err(refused(StoreError::NoSuchLease)),
         Answer::LeasesRevoked { revision, .. } => Ok(pb::LeaseRevokeResponse {
@@ -78,21 +82,34 @@ async fn renew(
     call.group
         .check_with_store::<Status>(&call.caller, may)
         .await?;
-    let renewed = call.group.renew_lease(call.origin(), id).await;
-    let (revision, seconds) = renewed.map_err(|error| failed(&call, error))?;
-    if seconds.is_none() {
+    let mut time = past_hand_over(&call, || call.group.renew_lease(call.origin(), id)).await?;
+    let renew = || call.etcd.groups.renew_copies(&call.group, &call.caller, id);
+    if time.has_copies && !Box::pin(past_hand_over(&call, renew)).await? {
+        time.seconds = None;
+    }
+    if time.seconds.is_none() {
         // The store was read for this answer.
         call.check_again()?;
-    } else {
-        let copies = call
-            .etcd
-            .groups
-            .renew_copies(&call.group, &call.caller, id)
-            .await;
-        copies.map_err(|error| failed(&call, error))?;
     }
-    let (header, ttl) = (call.header(revision), seconds.unwrap_or(0).cast_signed());
+    let header = call.header(time.revision);
+    let ttl = time.seconds.unwrap_or(0).cast_signed();
     Ok(pb::LeaseKeepAliveResponse { header, id, ttl })
+}
+
+/// Makes an attempt again while a hand-over is in its way.
+async fn past_hand_over<T, F>(call: &Call, attempt: impl Fn() -> F) -> Result<T, Status>
+where
+    F: Future<Output = Result<T, ApiError>>,
+{
+    let mut rerouting = Rerouting::default();
+    loop {
+        match attempt().await {
+            Err(why)
+                if why.kind() == ErrorKind::OldMap
+                    && Box::pin(rerouting.wait(&call.group)).await => {}
+            done => return done.map_err(|error| failed(call, error)),
+        }
+    }
 }
 
 pub async fn time_to_live(
@@ -115,7 +132,7 @@ pub async fn time_to_live(
     let response = pb::LeaseTimeToLiveResponse {
         header: call.header(store.revision()),
         id,
-        ttl: lease.map_or(-1, |(_, left)| left.cast_signed()),
+        ttl: lease.as_ref().map_or(-1, |(_, left)| left.cast_signed()),
         granted_ttl: lease.map_or(0, |(lease, _)| lease.seconds.cast_signed()),
         keys,
     };
@@ -159,8 +176,8 @@ pub async fn list(
 
 /// The revision of the leader, and the time that it still gives a lease.
 pub async fn seconds(call: &Call, id: i64) -> Result<(u64, Option<u64>), Status> {
-    let answer = call.group.lease_time(call.origin(), id).await;
-    answer.map_err(|error| failed(call, error))
+    let time = past_hand_over(call, || call.group.lease_time(call.origin(), id)).await?;
+    Ok((time.revision, time.seconds))
 }
 
 /// The error of a question to the leader, in the words of etcd.

@@ -72,6 +72,7 @@ pub enum Operation {
     /// Reads the keys of a lease. Its times are fields of the reply.
     Lease(i64),
     KeepAlive(i64),
+    LeaseToChange(i64),
     LeasesAfter(Option<i64>),
     Browse(Browse),
     Versions(Versions),
@@ -116,6 +117,9 @@ pub struct Reply {
     /// For [`Operation::Lease`]: the time for which the lease was granted.
     #[prost(uint64, tag = "10")]
     pub granted_seconds: u64,
+    /// Hand-overs have copied the lease whose time is in `seconds`.
+    #[prost(bool, tag = "11")]
+    pub has_copies: bool,
 }
 
 impl Reply {

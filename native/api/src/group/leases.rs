@@ -9,8 +9,15 @@ use raftwerk_core::ReadPath;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Outcome;
 
-/// The revision of the leader, and the seconds that a lease has left there, if it exists.
-type LeaseTime = (u64, Option<u64>);
+/// What the leader says about a lease.
+pub struct LeaseTime {
+    /// The revision of the leader.
+    pub revision: u64,
+    /// The seconds that the lease has left, if it exists.
+    pub seconds: Option<u64>,
+    /// Hand-overs have copied it.
+    pub has_copies: bool,
+}
 
 impl Group {
     /// Asks the leader for the time of a lease.
@@ -43,20 +50,24 @@ impl Group {
         let reply = self
             .send(leader, Origin::NODE, Kind::LeaderRead, None, request)
             .await?;
-        Ok((reply.revision, reply.seconds))
+        Ok(LeaseTime {
+            revision: reply.revision,
+            seconds: reply.seconds,
+            has_copies: reply.has_copies,
+        })
     }
 
     /// Fails an attempt that reports the end of a lease which the store still has: a client that learns
     /// of the end must not find its keys afterwards. A leader reports it before it has revoked the
     /// lease, and one of e3c4c09 also when it has just stepped down.
-    async fn confirm_end(&self, lease: i64, (revision, seconds): LeaseTime) -> Attempt<LeaseTime> {
-        if seconds.is_none() {
+    async fn confirm_end(&self, lease: i64, time: LeaseTime) -> Attempt<LeaseTime> {
+        if time.seconds.is_none() {
             let (path, limits) = (Some(ReadPath::Follower), TimeLimits::new(FORWARD, FORWARD));
             let found = Box::pin(self.read_once(Origin::NODE, path, Query::All, limits)).await?;
             if store_of(found.result)?.lease(lease).is_some() {
                 return Err(Failure::new(Outcome::NotExecuted, ApiError::read_timeout()));
             }
         }
-        Ok((revision, seconds))
+        Ok(time)
     }
 }

@@ -1,11 +1,12 @@
 //! Single attempts at the replica on this node, and what their outcomes mean.
 
+use super::leases::LeaseTime;
 use super::refusal::error;
 use super::retry::{Attempt, Failure, Kind, TimeLimits};
 use super::{Group, Origin, Served, store_of};
 use crate::groups::old_map;
 use crate::limits::{COMMIT_PAUSE, HEALTH};
-use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome};
+use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome, ReadResult};
 use raftwerk_channels::inbox::{Query, Request, Urgent};
 use raftwerk_core::{Payload, ReadPath, Refusal};
 use raftwerk_kv::{Answer, Store, StoreError};
@@ -163,6 +164,13 @@ impl Group {
             ReadOutcome::Served(found) if found.revision == 1 && self.was_recovered() => {
                 Err(self.awaiting_keys().into())
             }
+            ReadOutcome::Served(ReadResult {
+                result: QueryResult::Undecided(why),
+                ..
+            }) => Err(match why {
+                StoreError::Sealed => old_map().into(),
+                _ => crate::txn::refused(why).into(),
+            }),
             ReadOutcome::Served(found) => Ok(Served {
                 result: found.result,
                 node: self.node.id,
@@ -190,7 +198,7 @@ impl Group {
         lease: i64,
         renew: bool,
         limits: TimeLimits,
-    ) -> Attempt<(u64, Option<u64>)> {
+    ) -> Attempt<LeaseTime> {
         let query = if renew {
             Query::KeepAlive
         } else {
@@ -198,12 +206,17 @@ impl Group {
         };
         let found = self.read_once(Origin::NODE, Some(ReadPath::Leader), query(lease), limits);
         let found = found.await?;
-        let seconds = match found.result {
-            QueryResult::Kept(lease) => lease.map(|lease| lease.seconds),
-            QueryResult::Lease(state) => state.map(|state| state.seconds_left),
+        let (seconds, lease) = match found.result {
+            QueryResult::Kept(lease) => lease.map(|lease| (lease.seconds, lease)),
+            QueryResult::Lease(state) => state.map(|state| (state.seconds_left, state.lease)),
             _ => return Err(ApiError::wrong_result().into()),
-        };
-        Ok((found.revision, seconds))
+        }
+        .unzip();
+        Ok(LeaseTime {
+            revision: found.revision,
+            seconds,
+            has_copies: lease.is_some_and(|lease| lease.copies.is_some()),
+        })
     }
 
     /// A copy of this node's store as it is. Unlike [`Group::store`], this never waits for a leader.

@@ -130,8 +130,11 @@ impl Group {
                 ..Range::of(Keys::prefix(&prefix).after(after.as_deref()))
             },
             Query::Range(range) => range,
-            Query::KeepAlive(id) => {
-                let operation = Operation::KeepAlive(id);
+            Query::KeepAlive(id) | Query::LeaseToChange(id) => {
+                let operation = match what {
+                    Query::KeepAlive(_) => Operation::KeepAlive(id),
+                    _ => Operation::LeaseToChange(id),
+                };
                 let kept = self.ask_at(node, origin, kind, &operation).await?;
                 return Ok(kept.map(QueryResult::Kept));
             }
@@ -188,7 +191,7 @@ fn lease_in(reply: &Reply, id: i64) -> Result<Option<LeaseState>, ApiError> {
     };
     let seconds = reply.granted_seconds;
     Ok(Some(LeaseState {
-        lease: Lease { id, seconds },
+        lease: Lease::new(id, seconds),
         seconds_left,
         items: keys_in(reply)?.map_err(|_| ApiError::wrong_result())?.items,
     }))

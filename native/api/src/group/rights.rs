@@ -54,6 +54,7 @@ impl Group {
                 Query::Range(range) => rights.keys(Right::Read, &range.keys),
                 Query::Watch { watch, .. } => rights.keys(Right::Read, &watch.keys),
                 Query::KeepAlive(id) => rights.lease(Right::Write, *id, store),
+                Query::LeaseToChange(id) => rights.change_lease(*id, store),
                 Query::Lease(id) => rights.lease(Right::Read, *id, store),
                 Query::LeasesAfter(_) | Query::All | Query::AllWithLog => rights.root(),
             })

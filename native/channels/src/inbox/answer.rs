@@ -68,8 +68,10 @@ pub enum QueryResult {
     Page(Page),
     /// Keys at a revision, or why it cannot be read.
     Range(Result<RangeResult, StoreError>),
-    /// The lease that is kept alive; `None`: it has ended.
+    /// The lease that is kept alive, or is to be changed; `None`: it has ended.
     Kept(Option<Lease>),
+    /// The store cannot say yet whether the lease exists: a restore or a hand-over may bring it.
+    Undecided(StoreError),
     /// A lease; `None`: it has ended.
     Lease(Option<LeaseState>),
     /// A page of leases.

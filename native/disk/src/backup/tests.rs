@@ -81,7 +81,7 @@ fn a_backup_holds_keys_with_their_numbers_leases_and_users() {
     assert_eq!((users, leases), (b"{}".to_vec(), store.leases().collect()));
     let (Preamble { head, leases, .. }, found) = read(&backup(&store, b"a/")).expect("whole");
     assert_eq!((head.keys, found.len(), &*head.prefix), (3, 3, "a/"));
-    assert_eq!(leases, [Lease { id: -3, seconds: 9 }]);
+    assert_eq!(leases, [Lease::new(-3, 9)]);
     let (Preamble { head, .. }, found) = read(&backup(&Store::new(), b"")).expect("whole");
     assert_eq!((head.revision, found.len()), (1, 0));
 }

@@ -1,7 +1,7 @@
 //! Writes backups: key by key, or from a store that goes on changing. A clone shares its contents
 //! with the store, so it is made at once and never changes.
 
-use super::{END, FORMAT, Head, MAGIC, Preamble, bytes};
+use super::{END, FORMAT, HAS_COPIES, Head, MAGIC, Preamble, bytes};
 use raftwerk_kv::{KeyValue, Lease, Payload, Store};
 use sha2::{Digest, Sha256};
 use std::io::{self, Write};
@@ -87,14 +87,24 @@ impl Preamble {
         bytes.extend((self.leases.len() as u64).to_le_bytes());
         for lease in &self.leases {
             bytes.extend(lease.id.to_le_bytes());
-            bytes.extend(lease.seconds.to_le_bytes());
+            let Some(copies) = &lease.copies else {
+                bytes.extend(lease.seconds.to_le_bytes());
+                continue;
+            };
+            bytes.extend((lease.seconds | HAS_COPIES).to_le_bytes());
+            bytes.extend(copies.mark.to_le_bytes());
+            bytes.extend(length(&copies.anchors));
+            for key in &copies.anchors {
+                bytes.extend(length(key));
+                bytes.extend(key.iter());
+            }
         }
         bytes
     }
 }
 
-fn length(bytes: &[u8]) -> [u8; 4] {
-    let length = u32::try_from(bytes.len());
+fn length<T>(part: &[T]) -> [u8; 4] {
+    let length = u32::try_from(part.len());
     length.expect("each part has a limit").to_le_bytes()
 }
 

@@ -14,15 +14,8 @@ type Stores<'a> = BTreeMap<u32, &'a Store>;
 /// its target has no store: the source then keeps the sealed keys for the recovery of that range.
 pub(super) fn settle(map: &mut RangeMap, mut stores: BTreeMap<u32, &mut Store>) {
     if has_missed_switch(map, &shared(&stores)) {
-        let (keys, revision, leases) = (0, 0, None);
-        record(
-            map,
-            Progress::Switch {
-                keys,
-                revision,
-                leases,
-            },
-        );
+        let (keys, revision) = (0, 0);
+        record(map, Progress::Switch { keys, revision });
     }
     let goes_on = awaited_target(map, &shared(&stores)).is_some();
     let switched = map
@@ -61,7 +54,8 @@ fn deliver(map: &RangeMap, state: &HandOver, stores: &mut BTreeMap<u32, &mut Sto
     let is_complete = staged(source, state.id).is_some();
     if source.last_hand_over() < state.id {
         source.forget_hand_overs(|key| [state.source, state.target].contains(&map.group_of(key)));
-        source.seal_late(state.id, state.parts());
+        let (whole, home) = (state.is_spare(state.source), map.key_of(state.source));
+        source.seal_late(state.id, state.parts(), whole, &home);
     }
     let source = source.clone();
     let target = stores.get_mut(&state.target);
@@ -194,15 +188,8 @@ mod tests {
         };
         record(&mut map, Progress::Begin(state.into()));
         if phase != Some(Phase::Copying) {
-            let (keys, revision, leases) = (1, 9, None);
-            record(
-                &mut map,
-                Progress::Switch {
-                    keys,
-                    revision,
-                    leases,
-                },
-            );
+            let (keys, revision) = (1, 9);
+            record(&mut map, Progress::Switch { keys, revision });
         }
         if phase.is_none() {
             record(&mut map, Progress::End);
@@ -216,19 +203,19 @@ mod tests {
         let (parts, whole) = (range_keys("m", ""), false);
         let steps = [
             Command::put("n", "v"),
-            step(HandOverStep::Seal { parts, whole }),
+            step(HandOverStep::Seal {
+                parts,
+                whole,
+                home: b"a"[..].into(),
+            }),
             step(HandOverStep::Drop { fence: true }),
         ];
         let [unsealed, sealed, dropped] = [1, 2, 3].map(|count| after(&steps[..count]));
         let (parts, items) = (range_keys("m", ""), unsealed.range(b"", None, 1).items);
-        let (leases, shared) = Default::default();
+        let leases = Vec::new();
         let steps = [
             step(HandOverStep::Receive { parts }),
-            step(HandOverStep::Add {
-                leases,
-                items,
-                shared,
-            }),
+            step(HandOverStep::Add { leases, items }),
             step(HandOverStep::Keep { revision: 9 }),
         ];
         let [new, receiving, copied, kept] = [0, 1, 2, 3].map(|count| after(&steps[..count]));

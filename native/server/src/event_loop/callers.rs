@@ -119,7 +119,15 @@ impl EventLoop {
                 limit,
             } => QueryResult::Page(store.range(&prefix, after.as_deref(), limit)),
             Query::Range(range) => QueryResult::Range(store.read(&range)),
-            Query::KeepAlive(id) => QueryResult::Kept(store.lease(id)),
+            Query::LeaseToChange(_) if store.is_importing() => {
+                QueryResult::Undecided(raftwerk_kv::StoreError::Importing)
+            }
+            Query::KeepAlive(id) | Query::LeaseToChange(id) | Query::Lease(id)
+                if store.check_lease(id).is_err() =>
+            {
+                QueryResult::Undecided(raftwerk_kv::StoreError::Sealed)
+            }
+            Query::KeepAlive(id) | Query::LeaseToChange(id) => QueryResult::Kept(store.lease(id)),
             Query::Lease(id) => QueryResult::Lease(self.lease(id)),
             Query::LeasesAfter(after) => QueryResult::Leases(self.leases(after)),
             Query::Watch {

@@ -68,19 +68,26 @@ impl BackupFile {
 
     /// A store with this head and these leases, which has the keys that each part has in its interval. They
     /// come in ascending order, and a key that is not above those before it is left out. The leases of the
-    /// keys are added.
+    /// keys are added, and those that have an anchor in a part.
     pub fn of_parts(
         name: String,
         mut preamble: Preamble,
         parts: &[(Keys, &BackupFile)],
     ) -> Result<BackupFile, Bad> {
-        let mut leases = BTreeMap::from_iter(preamble.leases.iter().map(|it| (it.id, *it)));
+        let mut leases = BTreeMap::from_iter(preamble.leases.iter().map(|it| (it.id, it.clone())));
+        for (keys, store) in parts {
+            for lease in &store.preamble.leases {
+                if lease.is_anchored_in(std::slice::from_ref(keys)) {
+                    leases.entry(lease.id).or_insert_with(|| lease.clone());
+                }
+            }
+        }
         preamble.head.keys = 0;
         for_each_key(parts, |item, store| {
             preamble.head.keys += 1;
             let all = &store.preamble.leases;
             if let Ok(at) = all.binary_search_by_key(&item.lease, |lease| lease.id) {
-                leases.entry(item.lease).or_insert(all[at]);
+                leases.entry(item.lease).or_insert_with(|| all[at].clone());
             }
             Ok(())
         })?;

@@ -137,8 +137,7 @@ async fn notice(to: &Endpoints, change: &RangeChange) -> Result<Option<String>, 
         format!(
             "- The name {source} and its sessions end. Clients that name it, and its ports of \
              --etcd-range, have to use {target}.\n\
-             - Leases that have keys in {source} go on in {target}, and have to be renewed there. Its \
-             other leases end; one whose keys a split has moved has to be renewed where they are."
+             - The leases of {source} go on in {target}, and have to be renewed there."
         )
     };
     Ok(Some(format!(

@@ -13,15 +13,13 @@ use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_disk::backup::{self, Bad, Head, Preamble, SavedRange, revision_after_loss};
 use raftwerk_disk::identity::new_id;
+use raftwerk_kv::Lease;
 use raftwerk_wire::client::{HEADER_RESTORE, HEADER_REVISION, ListPage};
 use raftwerk_wire::problem::ErrorKind;
 use serde_json::json;
 
-/// Bytes of keys in one piece, unless a single key has more. A node applies a piece in one go.
+/// Bytes of keys or leases in one piece, unless a single one has more. A node applies a piece in one go.
 const PIECE_BYTES: u64 = 512 << 10;
-
-/// Leases in one piece.
-const PIECE_LEASES: usize = 8_192;
 
 /// What to do after an interruption.
 const AGAIN: &str =
@@ -140,7 +138,9 @@ impl Restore {
 
     /// Sends the leases and the keys. Each piece is a small backup.
     async fn add(&mut self, file: &BackupFile) -> Result<(), Failure> {
-        for leases in file.preamble.leases.chunks(PIECE_LEASES) {
+        let longest = file.preamble.leases.iter().map(Lease::bytes).max();
+        let count = PIECE_BYTES.div_ceil(longest.unwrap_or(1));
+        for leases in file.preamble.leases.chunks(count as usize) {
             let piece = Preamble {
                 leases: leases.to_vec(),
                 ..Preamble::default()

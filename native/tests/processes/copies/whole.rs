@@ -123,7 +123,7 @@ async fn a_restored_lease_ends_and_revisions_continue_on_request() {
     use raftwerk_kv::{KeyValue, Lease};
     let mut backup = Preamble::default();
     backup.head.revision = 50;
-    backup.leases.push(Lease { id: 7, seconds: 1 });
+    backup.leases.push(Lease::new(7, 1));
     let backup = backup.with_keys(&[KeyValue {
         key: b"lock"[..].into(),
         value: [].into(),

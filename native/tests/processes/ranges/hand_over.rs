@@ -5,6 +5,7 @@ use crate::rig::{Fleet, problem};
 use axum::http::Method;
 use raftwerk_wire::client::{HEADER_SEQUENCE, HEADER_SESSION, SessionOpened};
 use raftwerk_wire::ranges::{Phase, RangesView};
+use serde_json::json;
 
 impl Fleet {
     /// Begins a change, and returns without waiting for its end.
@@ -102,22 +103,6 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
         assert!(String::from_utf8_lossy(&etcd.await.unwrap().body).contains(why));
     }
 
-    // A renewal in `main` reaches the copy of the copy.
-    let path = format!("/v1/leases/{lease}");
-    let named = [("raftwerk-range", "all-2".to_string())];
-    let seconds = async || {
-        let shown = fleet.send(1, Method::GET, &path, &named, "").await.unwrap();
-        serde_json::from_slice::<serde_json::Value>(&shown.body).unwrap()["seconds"]
-            .as_u64()
-            .unwrap()
-    };
-    crate::rig::wait_for("the copy runs down", async || seconds().await < 3599).await;
-    crate::rig::wait_for("the copy is renewed", async || {
-        fleet.send(1, Method::POST, &path, &[], "").await.unwrap();
-        seconds().await >= 3599
-    })
-    .await;
-
     run("put b outside --range all-2");
     assert!(refusal("range merge all-2 all").contains("keys outside its bounds"));
     run("del b --range all-2");
@@ -162,6 +147,48 @@ async fn a_hand_over_that_cannot_go_on_is_aborted() {
     fleet.recover(node, "low").unwrap();
     fleet.until(node, |view| view.map.hand_over.is_none()).await;
     assert_eq!(fleet.run(node, "get c --range low").unwrap(), "1");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_of_etcd_wait_at_a_seal_and_go_on_or_learn_of_the_new_range() {
+    let leases = [
+        "lease grant 3600 --id 7",
+        "lease grant 3600 --id 7 --range all",
+    ];
+    let fleet = Fleet::after(&["range add all ..", leases[0], leases[1]]).await;
+    // Writes and reads the key `m` until the hand-over has ended. Returns the refusals.
+    let refusals = async |change: &str| {
+        let ask = async |what| {
+            let (path, key) = (format!("/v3/kv/{what}"), json!({"key": "bQ=="}));
+            fleet.json_in("all", Method::POST, &path, key).await
+        };
+        assert!(ask("put").await["header"].is_object());
+        let (mut view, mut refusals) = (fleet.begin(1, change).await, Vec::new());
+        loop {
+            let answers: [_; 2] = tokio::join!(ask("put"), ask("range")).into();
+            refusals.extend(
+                answers
+                    .iter()
+                    .filter_map(|it| it["message"].as_str().map(String::from)),
+            );
+            assert!(answers[1]["count"] == "1" || answers[1]["message"].is_string());
+            if view.map.hand_over.is_none() {
+                return (refusals, view.map.ranges.len());
+            }
+            view = fleet.until(1, |_| true).await;
+        }
+    };
+    // The two leases abort it after the seal.
+    assert_eq!(
+        refusals(r#"{"do":"remove","name":"all"}"#).await,
+        (Vec::new(), 1)
+    );
+    let (refused, ranges) = refusals(r#"{"do":"split","name":"all","at":"m","new":"top"}"#).await;
+    assert!(ranges == 2 && refused.len() >= 2);
+    assert!(
+        refused.iter().all(|why| why.contains("handed over")),
+        "{refused:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

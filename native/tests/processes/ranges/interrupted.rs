@@ -30,12 +30,8 @@ impl Fleet {
         view.map.apply(&begin.unwrap().unwrap());
         let state = view.map.hand_over.clone().unwrap();
         if switched {
-            let (keys, revision, leases) = (1, 99, None);
-            let switch = view.map.record(Progress::Switch {
-                keys,
-                revision,
-                leases,
-            });
+            let (keys, revision) = (1, 99);
+            let switch = view.map.record(Progress::Switch { keys, revision });
             view.map.apply(&switch.unwrap());
         }
         settings.ranges = view.map.clone();
@@ -45,7 +41,8 @@ impl Fleet {
         );
         self.commit(0, Command::SetSettings { expect, value });
         let (id, parts, whole) = (state.id, state.parts(), state.spare.is_none());
-        let step = HandOverStep::Seal { parts, whole };
+        let home = view.map.key_of(state.source);
+        let step = HandOverStep::Seal { parts, whole, home };
         self.commit(state.source, Command::HandOver { id, step });
         view
     }

@@ -19,7 +19,7 @@ async fn upgrade(leader_first: bool) {
         fleet.programs.insert(id, released.clone());
         fleet.restart(id);
     }
-    fleet.until(1, |view| view.reports.len() == 4).await;
+    let view = fleet.until(1, |view| view.reports.len() == 4).await;
     fleet.settled(1, 3).await;
     let writers = Writers::start(&fleet);
     writers.go_on(BETWEEN).await;
@@ -27,13 +27,18 @@ async fn upgrade(leader_first: bool) {
     let leader = fleet.leader_of(&fleet.ids()).await;
     let mut order = fleet.ids();
     order.sort_by_key(|id| (*id == leader) != leader_first);
-    for id in order {
+    for (id, is_first) in order.into_iter().zip([true, false, false]) {
         fleet.signal(id, Signal::TERM);
         let (status, last) = fleet.end_of(id).await;
         assert_eq!(status, Some(0), "{last}");
         fleet.programs.remove(&id);
         fleet.restart(id);
         fleet.settled(id, 3).await;
+        if is_first {
+            let name = &view.map.ranges[0].name;
+            let refusal = fleet.run(id, &format!("range remove {name}")).unwrap_err();
+            assert!(refusal.contains("upgrade it first"), "{refusal}");
+        }
         writers.go_on(BETWEEN).await;
     }
     // The converted logs open again.

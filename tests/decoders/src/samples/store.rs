@@ -62,7 +62,11 @@ fn import(step: ImportStep) -> Command {
 
 fn seal() -> Command {
     let (parts, whole) = (vec![Keys::prefix(b"a")], false);
-    let step = HandOverStep::Seal { parts, whole };
+    let step = HandOverStep::Seal {
+        parts,
+        whole,
+        home: b"a"[..].into(),
+    };
     Command::HandOver { id: 3, step }
 }
 

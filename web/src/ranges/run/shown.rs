@@ -28,7 +28,7 @@ impl Run {
         let mut view = cluster.view().clone();
         // The map records the progress only now and then.
         if let Some((state, (copied, piece))) = view.map.hand_over.as_mut().zip(cluster.piece()) {
-            (state.copied, state.keys) = (copied, piece.keys);
+            (state.copied, state.keys) = (copied.min(piece.keys), piece.keys);
         }
         Scene {
             view: Rc::new(view),

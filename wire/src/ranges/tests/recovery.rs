@@ -26,15 +26,8 @@ fn record(view: &mut RangesView, progress: Progress) {
 }
 
 fn switch(view: &mut RangesView) {
-    let (keys, revision, leases) = (1, 9, None);
-    record(
-        view,
-        Progress::Switch {
-            keys,
-            revision,
-            leases,
-        },
-    );
+    let (keys, revision) = (1, 9);
+    record(view, Progress::Switch { keys, revision });
 }
 
 fn range(view: &RangesView, name: &str) -> KeyRange {

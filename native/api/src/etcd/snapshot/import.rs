@@ -150,7 +150,7 @@ fn leases(database: &mut Database<impl Read + Seek>) -> Result<Vec<Lease>, Bad> 
     database.each(LEASES, &mut |entry| {
         let StoredLease { id, seconds } = decode(entry.value)?;
         let seconds = seconds.max(1).cast_unsigned().min(MAX_LEASE_SECONDS);
-        leases.insert(id, Lease { id, seconds });
+        leases.insert(id, Lease::new(id, seconds));
         Ok(())
     })?;
     Ok(leases.into_values().filter(Lease::is_possible).collect())

@@ -1,0 +1,147 @@
+//! A lease stays one lease, wherever hand-overs and restores take its keys.
+
+use crate::load::everything;
+use crate::rig::{Fleet, wait_for};
+use axum::http::Method;
+use serde_json::{Value, json};
+
+impl Fleet {
+    /// One node that has run these commands.
+    pub(super) async fn after(lines: &[&str]) -> Fleet {
+        let fleet = Fleet::start(1, &[]);
+        fleet.leader_of(&[1]).await;
+        fleet.run_all(lines);
+        fleet
+    }
+
+    fn run_all(&self, lines: &[&str]) {
+        for line in lines {
+            self.run(1, line).expect(line);
+        }
+    }
+
+    /// The answer of node 1 in this range, as JSON.
+    pub(super) async fn json_in(
+        &self,
+        range: &str,
+        method: Method,
+        path: &str,
+        body: Value,
+    ) -> Value {
+        let (named, body) = ([("raftwerk-range", range.to_string())], body.to_string());
+        let answer = self.send(1, method, path, &named, &body).await;
+        serde_json::from_slice(&answer.expect("it runs").body).expect("it is JSON")
+    }
+
+    /// Sees that a renewal of lease 7 in one range gives the copy in another its whole time.
+    async fn renewal_reaches(&self, from: &str, other: &str) {
+        let ask =
+            async |range, method| self.json_in(range, method, "/v1/leases/7", json!({})).await;
+        let is_fresh = async || ask(other, Method::GET).await["seconds"].as_u64() >= Some(3599);
+        wait_for("the copy runs down", async || !is_fresh().await).await;
+        wait_for("the copy is renewed", async || {
+            assert_eq!(ask(from, Method::POST).await["seconds"], 3600);
+            is_fresh().await
+        })
+        .await;
+    }
+}
+
+/// Lease 7 has a key in `main` and one in `high`. Its copy in `low` links the two, and has none.
+const SPREAD: [&str; 5] = [
+    "lease grant 3600 --id 7",
+    "put a leased --lease 7",
+    "put n leased --lease 7",
+    "range add low b..t",
+    "range split low m --new high",
+];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_removal_takes_leases_without_keys_along_and_a_revocation_ends_all_copies() {
+    let fleet = Fleet::after(&SPREAD).await;
+    fleet.run_all(&["lease grant 3600 --id 8 --range low", "range remove low"]);
+    assert_eq!(fleet.run(1, "lease list").unwrap().lines().count(), 2);
+    // No key is there, but lease 8 is looked for there.
+    fleet.run_all(&["range add again b..m", "lease revoke 8 --range again"]);
+    assert_eq!(fleet.run(1, "lease list").unwrap().lines().count(), 1);
+
+    let (path, id) = ("/v3/lease/revoke", json!({"ID": 7}));
+    let revoked = fleet.json_in("high", Method::POST, path, id).await;
+    assert!(revoked["header"].is_object(), "{revoked}");
+    assert_eq!(everything(&fleet, 1).await.len(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn copies_are_one_lease_after_a_restore() {
+    let old = Fleet::after(&SPREAD).await;
+    let file = old.data(9).display().to_string();
+    old.run_all(&[&format!("backup {file}")]);
+    let new = Fleet::after(&[&format!("restore {file}")]).await;
+    new.renewal_reaches("main", "high").await;
+    new.run_all(&["range merge high low", "lease revoke 7"]);
+    assert_eq!(everything(&new, 1).await.len(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_that_has_lost_a_copy_ends_with_its_next_renewal() {
+    let fleet = Fleet::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
+    fleet.run_all(&["put a leased --lease 7", "range add high m.."]);
+    let file = fleet.data(9).display().to_string();
+    fleet.run_all(&[&format!("backup {file}")]);
+
+    // Here `main` has another lease with that id, instead of the copy.
+    let new = Fleet::after(&["range add high m..", "lease grant 3600 --id 7"]).await;
+    new.run_all(&[
+        "put b other --lease 7",
+        &format!("restore {file} --range high"),
+    ]);
+    assert_eq!(everything(&new, 1).await.len(), 2);
+    assert!(
+        new.run(1, "range remove high")
+            .unwrap_err()
+            .contains("same id")
+    );
+    let (path, id) = ("/v3/lease/keepalive", json!({"ID": 7}));
+    let kept = new.json_in("high", Method::POST, path, id).await;
+    assert!(
+        kept["result"]["ID"] == "7" && kept["result"]["TTL"].is_null(),
+        "{kept}"
+    );
+    assert_eq!(everything(&new, 1).await.len(), 1);
+    assert_eq!(new.run(1, "get b").unwrap(), "other");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_rights_for_a_lease_cover_all_keys_of_its_copies() {
+    let fleet = Fleet::after(&["lease grant 3600 --id 7"]).await;
+    // More than a page, before the one key that the user must not write.
+    for batch in 0..9 {
+        let put = |key| json!({"request_put": {"key": format!("bQ{batch}{key:05}"), "lease": 7}});
+        let puts = json!({"success": Vec::from_iter((0..128).map(put))});
+        let done = fleet
+            .json_in("main", Method::POST, "/v3/kv/txn", puts)
+            .await;
+        assert_eq!(done["succeeded"], true, "{done}");
+    }
+    fleet.run_all(&["put z leased --lease 7", "range add high m.."]);
+    // From a up to z.
+    let right = json!({"permType": "READWRITE", "key": "YQ==", "range_end": "eg=="});
+    for (path, body) in [
+        ("user/add", json!({"name": "root", "password": "r"})),
+        ("user/grant", json!({"user": "root", "role": "root"})),
+        ("user/add", json!({"name": "app", "password": "a"})),
+        ("role/add", json!({"name": "app"})),
+        ("role/grant", json!({"name": "app", "perm": right})),
+        ("user/grant", json!({"user": "app", "role": "app"})),
+        ("enable", json!({})),
+    ] {
+        let path = format!("/v3/auth/{path}");
+        let done = fleet.json_in("main", Method::POST, &path, body).await;
+        assert!(done["code"].is_null(), "{done}");
+    }
+    for line in ["put a mine --lease 7", "lease revoke 7"] {
+        let refusal = fleet.run(1, &format!("{line} --user app:a")).unwrap_err();
+        assert!(refusal.contains("no role of this user"), "{refusal}");
+    }
+    fleet.run_all(&["del z --user root:r", "lease revoke 7 --user app:a"]);
+}

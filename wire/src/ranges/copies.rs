@@ -1,0 +1,148 @@
+//! Finds the groups that have a copy of a lease.
+//!
+//! A client knows one group of its lease, but hand-overs take its keys to others. Each copy has anchors
+//! (`raftwerk_kv::Copies`), which the map turns into groups, and the copies there may know of further ones.
+//!
+//! The map must have been confirmed after the client's request arrived. A copy that it does not lead to is
+//! then put in force later still, and so begins with enough time.
+
+use super::{Phase, RangeMap};
+use raftwerk_kv::Lease;
+
+/// One search. Its driver asks the leader of each group that [`CopySearch::due`] names for the lease.
+#[derive(Clone, Debug)]
+pub struct CopySearch {
+    /// Those that were asked, and then those that are due.
+    groups: Vec<u32>,
+    asked: usize,
+    mark: Option<u64>,
+    found: Vec<u32>,
+}
+
+impl CopySearch {
+    /// A search from the group that the client knows.
+    #[must_use]
+    pub fn new(group: u32) -> CopySearch {
+        CopySearch {
+            groups: vec![group],
+            asked: 0,
+            mark: None,
+            found: Vec::new(),
+        }
+    }
+
+    /// The group to ask next; `None`: the search has ended.
+    #[must_use]
+    pub fn due(&self) -> Option<u32> {
+        self.groups.get(self.asked).copied()
+    }
+
+    /// That group has answered with its lease of this id, if it has one.
+    pub fn hear(&mut self, map: &RangeMap, lease: Option<&Lease>) {
+        let (group, is_first) = (self.groups[self.asked], self.asked == 0);
+        self.asked += 1;
+        let Some(lease) = lease.filter(|lease| is_first || lease.mark() == self.mark) else {
+            return;
+        };
+        self.mark = lease.mark();
+        self.found.push(group);
+        for other in lease.anchors().iter().map(|key| map.group_of(key)) {
+            if !self.groups.contains(&other) {
+                self.groups.push(other);
+            }
+        }
+    }
+
+    /// The groups that have the lease, each after the one that has led to it.
+    #[must_use]
+    pub fn found(&self) -> &[u32] {
+        &self.found
+    }
+
+    /// Whether a group has lost its copy, and with it some keys. Then the lease has ended.
+    #[must_use]
+    pub fn has_gap(&self) -> bool {
+        self.found.len() < self.asked
+    }
+
+    /// Whether a hand-over may have staged one more copy.
+    #[must_use]
+    pub fn meets_hand_over(&self, map: &RangeMap) -> bool {
+        let state = map.hand_over.as_ref().filter(|_| self.mark.is_some());
+        state.is_some_and(|it| self.groups.contains(&it.source) || self.groups.contains(&it.target))
+    }
+
+    /// Whether the map may have led to a group that has yet to put its copy in force.
+    #[must_use]
+    pub fn is_early(&self, map: &RangeMap) -> bool {
+        let state = map.hand_over.as_ref().filter(|_| self.mark.is_some());
+        state.is_some_and(|it| it.phase == Phase::Switched && self.groups.contains(&it.target))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ranges::{HandOver, KeyRange};
+    use raftwerk_kv::Copies;
+
+    /// Group 1 has the keys from `b`, and group 2 those from `c`.
+    fn map() -> RangeMap {
+        let range = |group, from: &str, to: &str| KeyRange {
+            group,
+            from: from.into(),
+            to: to.into(),
+            ..KeyRange::default()
+        };
+        RangeMap {
+            ranges: vec![range(1, "b", "c"), range(2, "c", "")],
+            ..RangeMap::default()
+        }
+    }
+
+    fn copy(mark: u64, anchors: &[&str]) -> Option<Lease> {
+        let anchors = anchors.iter().map(|key| key.as_bytes().into()).collect();
+        Some(Lease {
+            copies: Some(Copies { mark, anchors }.into()),
+            ..Lease::new(7, 9)
+        })
+    }
+
+    /// Searches from `main`, which knows only of group 1.
+    fn search(last: Option<Lease>) -> CopySearch {
+        let leases = [copy(5, &["a", "b"]), copy(5, &["a", "b", "c"]), last];
+        let mut search = CopySearch::new(0);
+        while let Some(group) = search.due() {
+            search.hear(&map(), leases[group as usize].as_ref());
+        }
+        search
+    }
+
+    #[test]
+    fn it_finds_the_copy_of_a_copy_and_no_other_lease_with_that_id() {
+        let whole = search(copy(5, &["b", "c"]));
+        assert!(whole.found() == [0, 1, 2] && !whole.has_gap());
+        for other in [None, Some(Lease::new(7, 9)), copy(6, &["b", "c"])] {
+            let search = search(other);
+            assert!(search.found() == [0, 1] && search.has_gap());
+        }
+    }
+
+    #[test]
+    fn a_renewal_waits_only_for_a_target_that_has_the_interval() {
+        let waits = |source, target, phase| {
+            let state = HandOver {
+                source,
+                target,
+                phase,
+                ..HandOver::default()
+            };
+            let (mut map, search) = (map(), search(None));
+            map.hand_over = Some(state.into());
+            (search.is_early(&map), search.meets_hand_over(&map))
+        };
+        assert_eq!(waits(1, 2, Phase::Switched), (true, true));
+        assert_eq!(waits(2, 3, Phase::Copying), (false, true));
+        assert_eq!(waits(3, 4, Phase::Switched), (false, false));
+    }
+}
