@@ -188,6 +188,7 @@ fn objection(stage: Stage, why: StoreError) -> String {
         }
         StoreError::NotEmpty => "the target has keys of its own there; delete them with --range",
         StoreError::LeaseExists => "each group has a lease of the same id; revoke one of the two",
+        StoreError::Importing => "one of the groups is being restored or recovered",
         other => return other.to_string(),
     }
     .to_string()

@@ -191,6 +191,9 @@ impl RangesView {
             && [state.source, state.target].contains(&range.group)
         {
             state.phase = Phase::Aborting;
+            if let Some(reason) = view.map.decisions.last_mut() {
+                reason.push_str(" So its hand-over is aborted.");
+            }
         }
         Ok(view.map)
     }

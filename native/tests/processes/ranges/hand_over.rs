@@ -145,7 +145,10 @@ async fn a_hand_over_that_cannot_go_on_is_aborted() {
         .until(node, |view| view.advice(&view.map.ranges[0]).is_some())
         .await;
     fleet.recover(node, "low").unwrap();
-    fleet.until(node, |view| view.map.hand_over.is_none()).await;
+    let view = fleet.until(node, |view| view.map.hand_over.is_none()).await;
+    let mut reasons = view.map.decisions.iter();
+    let why = reasons.rfind(|reason| reason.contains("aborted")).unwrap();
+    assert!(why.contains("recovered"), "{why}");
     assert_eq!(fleet.run(node, "get c --range low").unwrap(), "1");
 }
 
