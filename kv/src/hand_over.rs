@@ -222,6 +222,23 @@ impl Store {
         (state.id, state.open) = (id, Some(open));
     }
 
+    /// Links its leases with their copies in a store that has seen later hand-overs, outside the log: it may
+    /// have missed the seal that made them. Its group `owns` the anchors that lead to it.
+    pub fn link_leases(&mut self, later: &Store, owns: impl Fn(&[u8]) -> bool) {
+        if later.last_hand_over() <= self.last_hand_over() {
+            return;
+        }
+        let staged = later.handed().into_iter().flat_map(|it| it.leases.iter());
+        for copy in later.leases.iter().chain(staged) {
+            if let Some(mut lease) = self.leases.get(copy.id)
+                && copy.anchors().iter().any(|key| owns(key))
+            {
+                lease.link(&copy);
+                self.leases.insert(lease);
+            }
+        }
+    }
+
     /// Removes keys outside the log.
     pub fn discard(&mut self, parts: &[Keys]) {
         self.skip_to(0);

@@ -77,6 +77,16 @@ impl Lease {
         anchors.sum::<u64>() + 40
     }
 
+    /// Learns what a copy knows, and gets its mark if it was saved before it had one. A lease with another
+    /// mark is no copy, and changes nothing.
+    pub fn link(&mut self, copy: &Lease) {
+        if let Some(Copies { mark, anchors }) = copy.copies.as_deref()
+            && self.mark().is_none_or(|own| own == *mark)
+        {
+            anchors.iter().for_each(|key| self.anchor(*mark, key));
+        }
+    }
+
     /// Adds an anchor. It gets `mark` unless it has one.
     pub(crate) fn anchor(&mut self, mark: u64, key: &Payload) {
         let anchors = Vec::new();
