@@ -17,6 +17,7 @@ pub(super) fn settle(map: &mut RangeMap, mut stores: BTreeMap<u32, &mut Store>) 
         let (keys, revision) = (0, 0);
         record(map, Progress::Switch { keys, revision });
     }
+    link_leases(map, &mut stores);
     let goes_on = awaited_target(map, &shared(&stores)).is_some();
     let switched = map
         .hand_over
@@ -35,6 +36,16 @@ pub(super) fn settle(map: &mut RangeMap, mut stores: BTreeMap<u32, &mut Store>) 
     }
     if !goes_on {
         record(map, Progress::End);
+    }
+}
+
+/// Tells each store of the copies of its leases that a seal has made without it.
+fn link_leases(map: &RangeMap, stores: &mut BTreeMap<u32, &mut Store>) {
+    let all = Vec::from_iter(stores.values().map(|store| Store::clone(store)));
+    for (group, store) in stores {
+        for other in &all {
+            store.link_leases(other, |key| map.group_of(key) == *group);
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use raftwerk_api::etcd::snapshot::to_backup;
 use raftwerk_api::users_of;
 use raftwerk_disk::backup::{Bad, Preamble, Reader, Writer, bolt};
 use raftwerk_disk::identity::new_id;
-use raftwerk_kv::{KeyValue, Keys, Payload};
+use raftwerk_kv::{KeyValue, Keys, Lease, Payload};
 use raftwerk_node::access::Access;
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -68,17 +68,25 @@ impl BackupFile {
 
     /// A store with this head and these leases, which has the keys that each part has in its interval. They
     /// come in ascending order, and a key that is not above those before it is left out. The leases of the
-    /// keys are added, and those that have an anchor in a part.
+    /// keys are added, and those that have an anchor in a part. All are linked with their `copies`.
     pub fn of_parts(
         name: String,
         mut preamble: Preamble,
         parts: &[(Keys, &BackupFile)],
+        copies: &[Lease],
     ) -> Result<BackupFile, Bad> {
-        let mut leases = BTreeMap::from_iter(preamble.leases.iter().map(|it| (it.id, it.clone())));
+        let mut found = BTreeMap::<i64, Vec<Lease>>::new();
+        let mut add = |lease: &Lease| {
+            let same_id = found.entry(lease.id).or_default();
+            if !same_id.contains(lease) {
+                same_id.push(lease.clone());
+            }
+        };
+        preamble.leases.iter().for_each(&mut add);
         for (keys, store) in parts {
             for lease in &store.preamble.leases {
                 if lease.is_anchored_in(std::slice::from_ref(keys)) {
-                    leases.entry(lease.id).or_insert_with(|| lease.clone());
+                    add(lease);
                 }
             }
         }
@@ -87,10 +95,14 @@ impl BackupFile {
             preamble.head.keys += 1;
             let all = &store.preamble.leases;
             if let Ok(at) = all.binary_search_by_key(&item.lease, |lease| lease.id) {
-                leases.entry(item.lease).or_insert_with(|| all[at].clone());
+                add(&all[at]);
             }
             Ok(())
         })?;
+        let mut leases = BTreeMap::from_iter(found.iter().map(|(id, all)| (*id, united(all))));
+        for copy in copies {
+            leases.entry(copy.id).and_modify(|lease| lease.link(copy));
+        }
         preamble.leases = leases.into_values().collect();
         let file = temporary()?;
         let mut writer = Writer::begin(BufWriter::new(&file), &preamble)?;
@@ -136,6 +148,17 @@ impl BackupFile {
         file.seek(SeekFrom::Start(self.span.start))?;
         Reader::open(BufReader::new(file.take(self.span.end - self.span.start)))
     }
+}
+
+/// One lease for all that the stores have with one id. Copies share what they know. Of unrelated leases, a
+/// hand-over has let at most one live, and it is not known which: so the longest time counts, and no anchor.
+fn united(all: &[Lease]) -> Lease {
+    let seconds = all.iter().map(|lease| lease.seconds).fold(0, u64::max);
+    let mut lease = Lease::new(all[0].id, seconds);
+    if all.iter().all(|it| it.mark() == all[0].mark()) {
+        all.iter().for_each(|copy| lease.link(copy));
+    }
+    lease
 }
 
 fn for_each_key(
@@ -278,4 +301,25 @@ fn check_store(
         file: Arc::clone(file),
         span: start..reader.position()?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raftwerk_kv::Copies;
+
+    #[test]
+    fn copies_keep_all_anchors_and_unrelated_leases_none() {
+        let copy = |mark, anchors: &[&str]| {
+            let anchors = anchors.iter().map(|key| key.as_bytes().into()).collect();
+            Lease {
+                copies: Some(Copies { mark, anchors }.into()),
+                ..Lease::new(7, 9)
+            }
+        };
+        let (one, other) = (copy(5, &["a", "b"]), copy(5, &["b", "c"]));
+        assert_eq!(united(&[one.clone(), other]), copy(5, &["a", "b", "c"]));
+        assert_eq!(united(&[one.clone(), copy(6, &["c"])]), Lease::new(7, 9));
+        assert_eq!(united(&[one, Lease::new(7, 60)]), Lease::new(7, 60));
+    }
 }

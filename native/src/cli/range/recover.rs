@@ -3,6 +3,7 @@
 //! Guarantees: the new group replaces the surviving replicas, so their data is first saved to a file. If the
 //! command ends early, it is run again with that file.
 
+mod leases;
 mod stores;
 
 use super::{look, naming};
@@ -104,7 +105,11 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         sealed = file;
         stores.add_source(state, &sealed);
     }
-    let (store, missing) = stores.gather()?;
+    let copies = match view.map.hand_overs > 0 && stores.has_leases() {
+        true => leases::copies_for(to, &view, range).await,
+        false => Vec::new(),
+    };
+    let (store, missing) = stores.gather(&copies)?;
     if !missing.is_empty() {
         accept(&lacking(name, &missing, given.as_ref()), flags)?;
     }

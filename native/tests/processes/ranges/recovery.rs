@@ -286,3 +286,29 @@ async fn a_backup_from_before_a_split_and_a_merge_neither_hides_keys_nor_brings_
     let refused = fleet.run(node, "put n unseen --range low").unwrap_err();
     assert!(refused.contains("handed over"), "{refused}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_from_a_backup_before_the_split_is_one_with_its_copy() {
+    let fleet = &mut Fleet::start(5, &["--autopilot-stable-ms=500"]);
+    fleet.leader_of(&fleet.ids()).await;
+    let file = fleet.data(9).display().to_string();
+    for line in [
+        "lease grant 3600 --id 7",
+        "put a leased --lease 7",
+        "put c leased --lease 7",
+        &format!("backup {file}"),
+        "range add low b..f",
+    ] {
+        fleet.run(1, line).expect(line);
+    }
+    let view = fleet.settled(1, 5).await;
+    let survivor = fleet.lose_low(&view).await;
+    fleet
+        .recover(survivor, &format!("low --from {file}"))
+        .unwrap();
+    let renewed = fleet.send(survivor, Method::POST, "/v1/leases/7", &[], "");
+    assert_eq!(renewed.await.unwrap().status, 200);
+    assert_eq!(fleet.run(survivor, "get a").unwrap(), "leased");
+    fleet.run(survivor, "lease revoke 7 --range low").unwrap();
+    assert!(fleet.run(survivor, "get a").is_err());
+}

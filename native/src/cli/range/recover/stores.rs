@@ -3,7 +3,7 @@
 use crate::cli::backup::{BackupFile, Kind};
 use crate::cli::output::{Failure, complain};
 use raftwerk_disk::backup::{Head, Preamble};
-use raftwerk_kv::Keys;
+use raftwerk_kv::{Keys, Lease};
 use raftwerk_wire::ranges::{Donor, HandOver, KeyRange, range_keys, without};
 
 /// See the module.
@@ -85,8 +85,15 @@ impl<'a> Stores<'a> {
         self.donors.insert(0, (Donor { keys, is_complete }, file));
     }
 
-    /// The store that the range gets, and the intervals in which that may lack keys.
-    pub fn gather(&self) -> Result<(BackupFile, Vec<Keys>), Failure> {
+    /// Whether one of them has a lease.
+    pub fn has_leases(&self) -> bool {
+        let mut all = self.donors.iter().map(|(_, store)| *store).chain(self.own);
+        all.any(|store| !store.preamble.leases.is_empty())
+    }
+
+    /// The store that the range gets, and the intervals in which that may lack keys. Its leases are linked
+    /// with these `copies` in other groups.
+    pub fn gather(&self, copies: &[Lease]) -> Result<(BackupFile, Vec<Keys>), Failure> {
         let donors = Vec::from_iter(self.donors.iter().map(|(donor, _)| donor.clone()));
         let gathering = self.range.gather(&self.complete, &donors);
         let parts = gathering.parts.into_iter().filter_map(|(keys, donor)| {
@@ -106,7 +113,7 @@ impl<'a> Stores<'a> {
             users: Vec::new(),
         };
         let name = format!("the keys of range {}", self.range.name);
-        let store = BackupFile::of_parts(name, preamble, &parts).map_err(|why| {
+        let store = BackupFile::of_parts(name, preamble, &parts, copies).map_err(|why| {
             let why = format!("the keys cannot be put together: {why}. Nothing was changed");
             Failure::new("backup", why)
         })?;
