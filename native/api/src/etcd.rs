@@ -202,10 +202,10 @@ impl Call {
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
         self.group.check_claims(|| keys_of(&command))?;
-        self.etcd
-            .groups
-            .check_with_copies::<Status>(&self.group, &self.caller, &command)
-            .await?;
+        let (group, caller) = (&self.group, &self.caller);
+        group.check_command::<Status>(caller, &command).await?;
+        let check = || self.etcd.groups.check_copies(group, caller, &command);
+        lease::past_hand_over(self, check).await?;
         let part = match &command {
             Command::Transaction(transaction) => memory::for_write(self, transaction).await?,
             _ => Part::default(),

@@ -23,6 +23,16 @@ impl Groups {
         command: &Command,
     ) -> Result<(), E> {
         group.check_command::<E>(caller, command).await?;
+        Ok(self.check_copies(group, caller, command).await?)
+    }
+
+    /// The part of that check which concerns other groups.
+    pub async fn check_copies(
+        &self,
+        group: &Group,
+        caller: &Caller,
+        command: &Command,
+    ) -> Result<(), ApiError> {
         let Command::Transaction(transaction) = command else {
             return Ok(());
         };

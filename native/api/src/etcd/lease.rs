@@ -97,7 +97,7 @@ async fn renew(
 }
 
 /// Makes an attempt again while a hand-over is in its way.
-async fn past_hand_over<T, F>(call: &Call, attempt: impl Fn() -> F) -> Result<T, Status>
+pub async fn past_hand_over<T, F>(call: &Call, attempt: impl Fn() -> F) -> Result<T, Status>
 where
     F: Future<Output = Result<T, ApiError>>,
 {
