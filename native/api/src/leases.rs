@@ -84,7 +84,7 @@ async fn read(groups: &Groups, group: Arc<Group>, call: &ApiCall, what: Query) -
         QueryResult::Kept(None) | QueryResult::Lease(None) => return Err(unknown()),
         QueryResult::Kept(Some(kept)) => {
             let (lease, seconds) = (kept.id, kept.seconds);
-            if kept.copies.is_some()
+            if group.may_share(&kept)
                 && !Box::pin(groups.renew_copies(&group, &call.caller, lease)).await?
             {
                 return Err(unknown());

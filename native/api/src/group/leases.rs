@@ -6,6 +6,7 @@ use crate::forwarding::ForwardedRequest;
 use crate::limits::FORWARD;
 use raftwerk_channels::inbox::Query;
 use raftwerk_core::ReadPath;
+use raftwerk_kv::Lease;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Outcome;
 
@@ -15,7 +16,7 @@ pub struct LeaseTime {
     pub revision: u64,
     /// The seconds that the lease has left, if it exists.
     pub seconds: Option<u64>,
-    /// Hand-overs have copied it.
+    /// Other groups may have copies of it.
     pub has_copies: bool,
 }
 
@@ -38,6 +39,13 @@ impl Group {
             self.confirm_end(lease, time).await
         };
         self.retry(origin, Kind::LeaderRead, here, there).await
+    }
+
+    /// Whether other groups may have copies of a lease that this node has just read as the leader. The map is
+    /// in the log of `main`, so there it is as new as that read.
+    pub fn may_share(&self, lease: &Lease) -> bool {
+        let is_alone = || self.number() == 0 && self.node.settings().ranges.groups().count() == 0;
+        lease.copies.is_some() && !is_alone()
     }
 
     /// An attempt at another node.
