@@ -255,6 +255,11 @@ impl Store {
         self.last_hand_over() - u64::from(self.handed().is_some())
     }
 
+    /// Whether this hand-over is the last one that has brought it keys.
+    pub fn has_received(&self, id: u64) -> bool {
+        self.hand_overs().is_some_and(|state| state.received == id)
+    }
+
     /// Whether it is the target of a hand-over, and has neither kept nor dropped the keys.
     pub fn is_receiving(&self) -> bool {
         let open = self.hand_overs().and_then(|state| state.open.as_ref());

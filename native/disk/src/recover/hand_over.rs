@@ -30,6 +30,11 @@ pub(super) fn settle(map: &mut RangeMap, mut stores: BTreeMap<u32, &mut Store>) 
         if !(goes_on && switched.is_some_and(|state| state.source == group)) {
             store.forget_hand_overs(|key| map.group_of(key) == group);
         }
+        if let Some(state) = map.arriving_at(group)
+            && store.revision() < state.revision
+        {
+            store.skip_to(state.revision);
+        }
         if let Some(range) = map.group(group) {
             store.recover_hand_overs(map.hand_overs, range.fence());
         }
@@ -101,7 +106,7 @@ fn has_missed_switch(map: &RangeMap, stores: &Stores) -> bool {
     };
     let has_dropped = |store: &&Store| store.check_keys(&interval.keys()) == Err(StoreError::Moved);
     ended(state.source).is_some_and(has_dropped)
-        || ended(state.target).is_some_and(|store| interval.hides_keys_of(store))
+        || ended(state.target).is_some_and(|store| store.has_received(state.id))
 }
 
 fn record(map: &mut RangeMap, progress: Progress) {
@@ -206,6 +211,22 @@ mod tests {
             record(&mut map, Progress::End);
         }
         map
+    }
+
+    #[test]
+    fn keys_of_its_own_in_the_target_are_no_sign_of_a_switch() {
+        let step = HandOverStep::Drop { fence: false };
+        let mut target = after(&[Command::put("o", "own"), Command::HandOver { id: 1, step }]);
+        let (mut map, mut source) = (map(Some(Phase::Copying)), after(&[Command::put("n", "v")]));
+        settle(&mut map, [(1, &mut source), (2, &mut target)].into());
+        assert_eq!((map.group_of(b"n"), source.keys()), (1, 1));
+    }
+
+    #[test]
+    fn a_target_goes_on_above_the_revisions_of_a_source_that_is_lost() {
+        let (mut map, mut target) = (map(Some(Phase::Switched)), Store::new());
+        settle(&mut map, [(2, &mut target)].into());
+        assert!(target.revision() >= 9);
     }
 
     #[test]
