@@ -30,6 +30,7 @@ use raftwerk_node::settings::Settings;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_wire::client::HEADER_OMITTED;
 use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::RangeMap;
 use std::convert::Infallible;
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
@@ -248,8 +249,9 @@ pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Resu
         (None, None) => None,
     };
     let holds = map.groups().next().map(|_| Vec::from_iter(holds));
+    let least = least_revision(map, number);
     let owns = move |key: &[u8]| is_sealed.is_some() || settings.ranges.group_of(key) == number;
-    let store = with_own_keys(store, owns).await?;
+    let store = with_own_keys(store, owns, least).await?;
     let suspect = match unapplied.last() {
         Some(_) => group.status().await?.suspect,
         None => None,
@@ -269,12 +271,22 @@ pub(super) async fn copy(group: &Group, source: Source, prefix: Payload) -> Resu
 async fn with_own_keys(
     mut store: Store,
     owns: impl FnOnce(&[u8]) -> bool + Send + 'static,
+    least_revision: u64,
 ) -> Result<Store, ApiError> {
     let store = background::run(move || {
         store.forget_hand_overs(owns);
+        if store.revision() < least_revision {
+            store.skip_to(least_revision);
+        }
         store
     });
     store.await.map_err(|_| ApiError::stopping())
+}
+
+/// The lowest revision at which a group may be saved. Clients have seen the interval that it is getting at
+/// the revisions of the source, which may be far above those of the keys that are left.
+fn least_revision(map: &RangeMap, group: u32) -> u64 {
+    map.arriving_at(group).map_or(0, |state| state.revision)
 }
 
 /// What the head of every backup of a group says.

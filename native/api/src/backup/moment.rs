@@ -2,7 +2,7 @@
 //! of the groups (`pins`), and fetches their copies.
 
 use super::pins::{HOLD, SILENCE, Size, Step, take_step};
-use super::{PATIENCE, head_of};
+use super::{PATIENCE, head_of, least_revision};
 use crate::forwarding::Operation;
 use crate::group::{Attempt, Failure, Group, Kind, Origin};
 use crate::groups::{Groups, old_map};
@@ -16,7 +16,7 @@ use raftwerk_net::problem::ApiError;
 use raftwerk_node::backup::{Next, Rounds};
 use raftwerk_node::forward::REQUEST;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::KeyRange;
+use raftwerk_wire::ranges::{KeyRange, RangeMap};
 use serde::de::DeserializeOwned;
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -55,7 +55,7 @@ impl Moment {
     /// Finds a moment, and has the copies prepared.
     pub async fn take(groups: &Groups) -> Result<Moment, ApiError> {
         let settings = groups.node.settings();
-        let ranges = &settings.ranges.ranges;
+        let (map, ranges) = (&settings.ranges, &settings.ranges.ranges);
         let backup = Backup {
             id: new_id().map_err(|why| ApiError::new(ErrorKind::Internal, why))?,
             main: Arc::clone(&groups.main),
@@ -65,7 +65,7 @@ impl Moment {
         let mut all = vec![Arc::clone(&groups.main)];
         all.extend(ranges.iter().map(|range| groups.of_range(range, false)));
         let (hold, until) = (Span(HOLD.as_micros() as u64), clock::now() + REQUEST);
-        let mut rounds = Rounds::new(settings.ranges.clone(), hold, until);
+        let mut rounds = Rounds::new(map.clone(), hold, until);
         let pins = backup.agree(&mut rounds, &all).await?;
         groups.main.refresh_settings(true).await?;
         if !rounds.fits(&groups.node.settings().ranges) {
@@ -73,13 +73,13 @@ impl Moment {
         }
 
         let parts = pins.iter().zip(&all).skip(1);
-        let parts = parts.map(|(pin, group)| backup.measure(*pin, head_of(group), &rounds));
+        let parts = parts.map(|(pin, group)| backup.measure(*pin, head_of(group), &rounds, map));
         let mut sizes = try_join_all(Vec::from_iter(parts)).await?;
         let head = Head {
             ranges: ranges.iter().zip(&sizes).map(saved).collect(),
             ..head_of(&groups.main)
         };
-        sizes.insert(0, backup.measure(pins[0], head, &rounds).await?);
+        sizes.insert(0, backup.measure(pins[0], head, &rounds, map).await?);
         Ok(Moment {
             length: sizes.iter().map(|size| size.length).sum(),
             revisions: sizes.iter().map(|size| size.revision).collect(),
@@ -155,12 +155,19 @@ impl Backup {
         group.retry(Origin::NODE, Kind::LeaderRead, here, at).await
     }
 
-    async fn measure(&self, pin: Pin, mut head: Head, rounds: &Rounds) -> Result<Size, ApiError> {
+    async fn measure(
+        &self,
+        pin: Pin,
+        mut head: Head,
+        rounds: &Rounds,
+        map: &RangeMap,
+    ) -> Result<Size, ApiError> {
         head.revision = pin.revision;
         let step = Step::Measure {
             group: pin.group,
             head: head.into(),
             owns_staged: rounds.keeps_staged(pin.group),
+            least_revision: least_revision(map, pin.group),
         };
         read(&self.ask(pin.node, step).await?)
     }

@@ -52,6 +52,8 @@ pub enum Step {
         head: Box<Head>,
         /// The keys that it has staged in a hand-over belong to it.
         owns_staged: bool,
+        /// It is saved at this revision, if its own is lower.
+        least_revision: u64,
     },
     /// The answer is the next piece of that backup; none at its end.
     Read(u32),
@@ -187,6 +189,7 @@ pub async fn take_step(
             group,
             head,
             owns_staged,
+            least_revision,
         } => {
             let Some(Pinned::Store(store)) = pins.take(id, group)? else {
                 return Err(gone());
@@ -195,7 +198,7 @@ pub async fn take_step(
             if store.revision() != head.revision {
                 return Err(gone());
             }
-            let store = with_own_keys(*store, move |_| owns_staged).await?;
+            let store = with_own_keys(*store, move |_| owns_staged, least_revision).await?;
             let copy = copy_with(*head, store, Arc::default()).await?;
             let (length, Head { revision, keys, .. }) = (copy.length(), &copy.preamble().head);
             let answer = json(&Size {
