@@ -283,6 +283,8 @@ const RESTORE: &[Parameter] = &[
     ("id", "query", Positive, "A random number that all steps of one restore share"),
     ("keys", "query", Number, "For finish: the number of keys in all pieces"),
     ("revision", "query", Positive, "For finish: the lowest revision at which the store may go on"),
+    ("hand_over", "query", Positive, "For begin in the target of this hand-over: the pieces will \
+                                      include its keys"),
 ];
 
 #[rustfmt::skip]

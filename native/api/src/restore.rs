@@ -24,7 +24,7 @@ use raftwerk_wire::problem::ErrorKind;
 use std::fmt::Display;
 use std::sync::Arc;
 
-/// `POST /v1/restore?do=&id=&keys=&revision=`.
+/// `POST /v1/restore?do=&id=&keys=&revision=&hand_over=`.
 pub async fn restore(
     State(groups): State<Arc<Groups>>,
     State(map): State<Arc<Ranges>>,
@@ -54,7 +54,9 @@ pub async fn restore(
     let mut origin = call.origin();
     match (&group.range, step) {
         (None, ImportStep::Begin) => ranges::prepare(&groups, &map, &preamble.head.ranges).await?,
-        (Some(_), ImportStep::Begin) => ranges::restore_fence(&groups, &group).await?,
+        (Some(_), ImportStep::Begin) => {
+            ranges::prepare_one(&groups, &group, query.number("hand_over")?).await?;
+        }
         (None, ImportStep::Finish { .. }) => {
             if let Some(users) = users_of(&preamble).map_err(bad_piece)? {
                 adopt_users(&group, &call.caller, users, &entry).await?;

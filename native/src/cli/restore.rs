@@ -138,7 +138,7 @@ async fn whole_or_merge(
     flags: &RestoreFlags,
 ) -> Result<Output, Failure> {
     let seamless = flags.continue_revisions;
-    let warning = match whole::Restore::begin(to, file).await? {
+    let warning = match whole::Restore::begin(to, file, None).await? {
         Ok(restore) => return restore.complete(file, seamless).await,
         Err(Obstacle::NotEmpty) if seamless => {
             let why = "--continue-revisions needs a cluster without keys and other ranges. Nothing was changed";

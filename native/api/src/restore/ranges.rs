@@ -55,10 +55,28 @@ pub async fn prepare(groups: &Groups, map: &Ranges, saved: &[SavedRange]) -> Res
 
 /// Tells a recovered range what its old group knew about hand-overs. Its bounds cannot change until it has its
 /// keys.
-pub async fn restore_fence(groups: &Groups, group: &Group) -> Result<(), ApiError> {
+///
+/// Once it has them, the source of a hand-over to it drops what it has sealed. So the restore has to say that
+/// it `brings` the keys of that hand-over.
+pub async fn prepare_one(
+    groups: &Groups,
+    group: &Group,
+    brings: Option<u64>,
+) -> Result<(), ApiError> {
     groups.main.refresh_settings(true).await?;
     let map = &groups.node.settings().ranges;
     let range = map.group(group.number()).ok_or_else(old_map)?;
+    if let Some(state) = map.arriving_at(range.group)
+        && brings != Some(state.id)
+    {
+        let (name, source) = (&range.name, map.name_of(state.source));
+        let why = format!(
+            "{source} is handing keys over to {name}, and this restore could lose them. Nothing was \
+             done. If {name} is being recovered, run `raftwerk range recover {name} --from FILE`, \
+             which takes those keys as well; otherwise try again when the hand-over has ended"
+        );
+        return Err(ApiError::new(ErrorKind::NotPossible, why));
+    }
     match map.after_recovery(range) {
         Some(command) => group.execute(command).await.map(drop),
         None => Ok(()),

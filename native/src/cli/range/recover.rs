@@ -97,8 +97,9 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         (Some(stores), _) => stores,
         (None, file) => stores_in(file.as_ref().ok_or_else(|| no_survivor(name))?, range)?,
     };
+    let arriving = view.map.arriving_at(range.group);
     let sealed;
-    if let Some(state) = view.map.arriving_at(range.group)
+    if let Some(state) = arriving
         && stores.lacks(state)
         && let Some(file) = save_source(to, &view, state, flags).await?
     {
@@ -114,7 +115,7 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
         accept(&lacking(name, &missing, given.as_ref()), flags)?;
     }
     let file = given.as_ref().or(survived.as_ref()).map(|file| &*file.name);
-    let mut output = replace(to, range, &store, file).await?;
+    let mut output = replace(to, range, arriving, &store, file).await?;
     output.json["file"] = file.into();
     Ok(output)
 }
@@ -123,6 +124,7 @@ pub async fn recover(to: &Endpoints, flags: &RecoverFlags) -> Result<Output, Fai
 async fn replace(
     to: &Endpoints,
     range: &KeyRange,
+    arriving: Option<&HandOver>,
     store: &BackupFile,
     file: Option<&str>,
 ) -> Result<Output, Failure> {
@@ -151,7 +153,8 @@ async fn replace(
         let why = "a hand-over has changed the bounds of the range meanwhile";
         return Err(interrupted(Failure::new("old_map", why)));
     }
-    let Ok(restore) = Restore::begin(&named, store).await.map_err(interrupted)? else {
+    let begun = Restore::begin(&named, store, arriving.map(|state| state.id));
+    let Ok(restore) = begun.await.map_err(interrupted)? else {
         let why = format!("range {name} has got keys from somebody else meanwhile, and keeps them");
         return Err(Failure::new("not_empty", why));
     };

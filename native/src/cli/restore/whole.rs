@@ -41,16 +41,19 @@ pub enum Obstacle {
 
 impl Restore {
     /// Begins a restore, if the cluster can take a whole backup. That adds the ranges which it lacks.
+    /// `hand_over` is one in progress whose keys the file includes.
     pub async fn begin(
         to: &Endpoints,
         file: &BackupFile,
+        hand_over: Option<u64>,
     ) -> Result<Result<Restore, Obstacle>, Failure> {
         let random = new_id().map_err(|why| Failure::new("runtime", why))?;
         let (to, head) = (to.repeating(), &file.preamble.head);
         let id = head.restore_id(random);
         let mut restore = Restore { to, id };
         let ranges = piece(head.ranges.clone(), Vec::new());
-        let Err(failure) = restore.step("begin", ranges).await else {
+        let begin = hand_over.map_or("begin".to_string(), |id| format!("begin&hand_over={id}"));
+        let Err(failure) = restore.step(&begin, ranges).await else {
             return Ok(Ok(restore));
         };
         let why = match failure.answer {

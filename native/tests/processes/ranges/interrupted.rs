@@ -15,6 +15,8 @@ use raftwerk_wire::ranges::{Progress, RangesView};
 use raftwerk_wire::record::{self, Opening};
 
 const SPLIT: &str = r#"{"do":"split","name":"low","at":"d","new":"top"}"#;
+/// The lowest revision at which a target may go on.
+const SWITCHED_AT: u64 = 99;
 
 impl Fleet {
     /// Stops all nodes as if this change had begun, and the source had sealed its keys. If the map has been
@@ -30,7 +32,7 @@ impl Fleet {
         view.map.apply(&begin.unwrap().unwrap());
         let state = view.map.hand_over.clone().unwrap();
         if switched {
-            let (keys, revision) = (1, 99);
+            let (keys, revision) = (1, SWITCHED_AT);
             let switch = view.map.record(Progress::Switch { keys, revision });
             view.map.apply(&switch.unwrap());
         }
@@ -135,6 +137,9 @@ impl Fleet {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_target_that_is_lost_after_the_switch_gets_the_sealed_keys_of_its_source() {
     let (mut fleet, view) = Fleet::with_keys_in("low b..d,top d..f").await;
+    let whole = fleet.data(8);
+    let backup = format!("backup {}", whole.display());
+    fleet.run(1, &backup).unwrap();
     let merge = r#"{"do":"merge","name":"top","into":"low"}"#;
     let view = fleet.stop_during(view, merge, true);
     let node = fleet.start_without(&view, "low", "top").await;
@@ -143,7 +148,11 @@ async fn a_target_that_is_lost_after_the_switch_gets_the_sealed_keys_of_its_sour
     let file = fleet.data(9).display().to_string();
     let backup = format!("backup {file} --range low --read stale --uncommitted");
     fleet.run(node, &backup).unwrap();
+    let saved = super::backup::stores(&fleet.data(9));
+    assert!(saved[0].0.head.revision >= SWITCHED_AT);
     fleet.replace_low(node).await;
+    let refused = fleet.run(node, &format!("restore {} --range low", whole.display()));
+    assert!(refused.unwrap_err().contains("`raftwerk range recover low"));
     fleet.recover(node, &format!("low --from {file}")).unwrap();
     fleet.until(node, |view| view.map.hand_over.is_none()).await;
     assert_eq!(fleet.run(node, "get c").unwrap(), "own");
