@@ -1,6 +1,7 @@
 //! The commands that hand keys from one group to another: what clients will notice, the progress, and
 //! the outcome.
 
+use super::list::figures;
 use super::{PATH, look, naming, table};
 use crate::cli::ClientFlags;
 use crate::cli::endpoints::{Endpoints, PAUSE, encode, read};
@@ -9,10 +10,14 @@ use axum::http::Method;
 use bytes::Bytes;
 use clap::Args;
 use raftwerk_wire::client::ListPage;
+use raftwerk_wire::figures::size;
 use raftwerk_wire::ranges::{MAIN, RangeChange, RangeMap, RangesView};
 use serde_json::json;
 use std::process::ExitCode;
 use tokio::time::{Instant, sleep, timeout};
+
+/// To copy more than this may take longer than requests wait.
+const LARGE: u64 = 200 << 20;
 
 /// The flags of a command that may move keys.
 #[derive(Debug, Args)]
@@ -140,12 +145,33 @@ async fn notice(to: &Endpoints, change: &RangeChange) -> Result<Option<String>, 
              - The leases of {source} go on in {target}, and have to be renewed there."
         )
     };
+    let groups = figures(to).await.ranges;
+    let group = groups.iter().find(|group| group.name == source);
+    let warning = group.and_then(|group| size_warning(change, source, group.bytes));
+    let warning = warning.unwrap_or_default();
     Ok(Some(format!(
         "Keys move from {source} to {target}. Clients will notice this:\n\
          - Requests for these keys wait while they are copied, and fail if that takes over 5 seconds.\n\
          - Watches of these keys end as compacted, and past revisions of both groups cannot be read.\n\
-         {rest}"
+         {rest}{warning}"
     )))
+}
+
+/// A last line for the notice, if the interval may be large. Only the size of the whole source is known.
+fn size_warning(change: &RangeChange, source: &str, bytes: u64) -> Option<String> {
+    let moved = match change {
+        RangeChange::Split { at: None, .. } => bytes / 2,
+        _ => bytes,
+    };
+    (moved > LARGE).then(|| {
+        format!(
+            "\nWarning: up to {} move, and more than about {} take over 5 seconds, so requests for these \
+             keys get 503. To avoid that, split off smaller intervals with `raftwerk range split \
+             {source} AT`, and move one at a time.",
+            size(moved),
+            size(LARGE)
+        )
+    })
 }
 
 /// Whether `main` has keys in an interval.
@@ -246,5 +272,25 @@ fn is_done(map: &RangeMap, change: &RangeChange) -> bool {
         RangeChange::Split { new, .. } => map.named(new).is_some(),
         RangeChange::Merge { name, .. } | RangeChange::Remove { name } => map.named(name).is_none(),
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_notice_warns_of_an_interval_that_may_be_large() {
+        let warning = |change, mebibytes: u64| {
+            let change = serde_json::from_str(change).unwrap();
+            size_warning(&change, "low", mebibytes << 20)
+        };
+        let remove = r#"{"do":"remove","name":"low"}"#;
+        assert_eq!(warning(remove, 200), None);
+        let said = warning(remove, 300).unwrap();
+        assert!(said.contains("up to 300 MiB") && said.contains("range split low AT"));
+        let halve = r#"{"do":"split","name":"low","new":"top"}"#;
+        assert_eq!(warning(halve, 300), None);
+        assert!(warning(halve, 600).unwrap().contains("up to 300 MiB"));
     }
 }

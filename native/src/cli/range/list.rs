@@ -12,10 +12,7 @@ use serde_json::json;
 /// See the module.
 pub async fn list(to: &Endpoints) -> Result<Output, Failure> {
     let view = look(to).await?;
-    // An older version has none, and the map is worth showing without them.
-    let answer = to.ask(Method::GET, "/v1/figures?seconds=0", Bytes::new());
-    let figures = answer.await.and_then(|(_, answer)| read(&answer));
-    let measured = measured(&view, figures.unwrap_or_default());
+    let measured = measured(&view, figures(to).await);
     let mut output = table(&view, &measured);
     if let Some(main) = measured.iter().find(|range| range.name == MAIN) {
         let state = match main.leader {
@@ -35,6 +32,13 @@ pub async fn list(to: &Endpoints) -> Result<Output, Failure> {
     output.note = (!notes.is_empty()).then(|| notes.join("\n"));
     output.json["figures"] = json!(measured);
     Ok(output)
+}
+
+/// The figures of the cluster, or empty ones: an older version has none, and no command depends on them.
+pub async fn figures(to: &Endpoints) -> Figures {
+    let answer = to.ask(Method::GET, "/v1/figures?seconds=0", Bytes::new());
+    let figures = answer.await.and_then(|(_, answer)| read(&answer));
+    figures.unwrap_or_default()
 }
 
 /// The figures of the groups with a replica that has sent some. Those of the others would be zero.
