@@ -45,6 +45,12 @@ async fn upgrade(leader_first: bool) {
     fleet.ids().into_iter().for_each(|id| fleet.kill(id));
     fleet.ids().into_iter().for_each(|id| fleet.restart(id));
     writers.go_on(BETWEEN).await;
+    // Keys that the released program has stored are handed over, and back.
+    fleet.settled(1, 3).await;
+    for line in ["range split one --new half", "range merge half one"] {
+        fleet.run(1, line).unwrap();
+        writers.go_on(BETWEEN).await;
+    }
     writers.finish(&fleet).await;
 }
 
