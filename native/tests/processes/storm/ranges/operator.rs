@@ -52,7 +52,7 @@ async fn attempt(caller: &mut Caller, map: &RangeMap, change: &str, new: &str) -
             let (pair, side) = (caller.any(&pairs)?, caller.random.below(2) as usize);
             format!("merge {} {}", pair[side].name, pair[1 - side].name)
         }
-        _ => return abort(caller, any?, new).await,
+        _ => return abort(caller, map, any?, new).await,
     };
     let output = caller.command(&format!("range {line} --timeout=3")).await;
     Some(output.status.success())
@@ -67,17 +67,28 @@ fn gaps(map: &RangeMap) -> Vec<String> {
     gaps.map(|(from, to)| format!("{from}..{to}")).collect()
 }
 
-/// Begins a hand-over, and aborts it a moment later. The commands would be too slow for that.
-async fn abort(caller: &mut Caller, name: &str, new: &str) -> Option<bool> {
-    let begin = match caller.random.below(2) {
-        0 => json!({"do": "split", "name": name, "new": new}),
-        _ => json!({"do": "remove", "name": name}),
-    };
-    let (path, begin) = ("/v1/ranges", begin.to_string());
-    caller.insist(Method::POST, path, &[], &begin).await;
+/// Asks for a hand-over from or to a range, and returns a moment later. The commands would be too slow for that.
+pub async fn begin(caller: &mut Caller, map: &RangeMap, name: &str, new: &str) {
+    let mut changes = vec![
+        json!({"do": "split", "name": name, "new": new}),
+        json!({"do": "remove", "name": name}),
+    ];
+    let pairs = map.ranges.windows(2);
+    for pair in pairs.filter(|pair| pair[0].to == pair[1].from && pair[0].name == name) {
+        changes.push(json!({"do": "merge", "name": pair[1].name, "into": name}));
+    }
+    let change = caller.any(&changes).unwrap().to_string();
+    caller
+        .insist(Method::POST, "/v1/ranges", &[], &change)
+        .await;
     pause(&mut caller.random, 60).await;
+}
+
+/// Begins a hand-over, and aborts it.
+async fn abort(caller: &mut Caller, map: &RangeMap, name: &str, new: &str) -> Option<bool> {
+    begin(caller, map, name, new).await;
     let abort = json!({"do": "abort"}).to_string();
-    let answer = caller.insist(Method::POST, path, &[], &abort).await;
+    let answer = caller.insist(Method::POST, "/v1/ranges", &[], &abort).await;
     let view: RangesView = serde_json::from_slice(&answer.body).ok()?;
     Some(view.map.hand_over?.phase == Phase::Aborting)
 }

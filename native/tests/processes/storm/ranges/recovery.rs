@@ -3,70 +3,96 @@
 //!
 //! A recovery may lose only writes that its survivor lacks. So just before, each survivor answers a
 //! linearizable read: from then on it has all that was acknowledged before.
+//!
+//! Every second time, a hand-over begins between the two deaths. No step of it is committed without the
+//! survivors then, so they cannot have missed one, and the same check holds.
 
 use super::caller::{Caller, naming};
+use super::{PREFIX, operator};
 use crate::rig::{Fleet, wait_for};
 use crate::storm::{faults, torn};
 use hyper::http::Method;
-use raftwerk_wire::ranges::{KeyRange, REPLICAS, RangeMap, RangesView};
+use raftwerk_wire::ranges::{KeyRange, Phase, REPLICAS, RangeMap, RangesView};
 use std::sync::Arc;
 
 /// What is about to be lost.
 struct Loss {
     nodes: [u64; 2],
-    ranges: Vec<KeyRange>,
+    map: RangeMap,
     /// How far the writers were before the survivors were asked.
     safe: Vec<u64>,
 }
 
 pub async fn lose_a_range(fleet: &mut Fleet, caller: &mut Caller) {
     let (scene, mut found) = (Arc::clone(&caller.scene), None);
-    // A survivor that has missed a hand-over may lack keys of any age, so none is in progress. One may
-    // begin as soon as the nodes are dead.
     let is_ready = async || {
         let _turn = scene.turn.lock().await;
         found = prepare(fleet, caller).await;
-        let nodes = found.iter().flat_map(|loss| loss.nodes);
-        nodes.for_each(|node| fleet.kill(node));
+        if let Some(loss) = &found {
+            strike(fleet, caller, loss).await;
+        }
         found.is_some()
     };
     wait_for("a range is at rest", is_ready).await;
     let loss = found.unwrap();
-    let names = Vec::from_iter(loss.ranges.iter().map(|range| &range.name));
-    println!("Nodes {:?} of {names:?} are lost", loss.nodes);
 
     let mut left = fleet.ids();
     left.retain(|node| !loss.nodes.contains(node));
     fleet.leader_of(&left).await;
-    let folder = tempfile::tempdir().unwrap();
-    for range in &loss.ranges {
-        let (node, name) = (*caller.any(&left).unwrap(), &range.name);
-        let place = folder.path().display();
-        let line = format!("range recover {name} --yes --save-to {place} --timeout=60");
-        let is_back = async || {
-            let Some(view) = view(fleet, node).await else {
-                return false;
-            };
-            // A move may have ended in the last moment.
-            let Some(now) = view.map.named(name).filter(|now| is_on(now, loss.nodes)) else {
-                return true;
-            };
-            if view.advice(now).is_none() {
-                return false;
-            }
-            scene.ledger.put_at_risk(range, &loss.safe);
-            caller.url = fleet.url(node);
-            let status = caller.command(&line).await.status;
-            assert_ne!(status.code(), Some(2), "the recovery was interrupted");
-            if status.success() {
-                scene.count("recoveries");
-            }
-            status.success()
+    let node = *caller.any(&left).unwrap();
+    let are_back = async || {
+        let Some(view) = view(fleet, node).await else {
+            return false;
         };
-        wait_for(&format!("range {name} is recovered"), is_back).await;
-    }
+        let lost = Vec::from_iter(view.map.groups().filter(|it| is_on(it, loss.nodes)));
+        for range in lost.iter().filter(|range| view.advice(range).is_some()) {
+            caller.url = fleet.url(node);
+            follow_advice(caller, &view.map, range, &loss.safe).await;
+        }
+        lost.is_empty()
+    };
+    wait_for("the ranges are recovered", are_back).await;
     for node in loss.nodes {
         torn::restart(fleet, node, false, &mut caller.random).await;
+    }
+}
+
+/// Kills the two nodes.
+async fn strike(fleet: &mut Fleet, caller: &mut Caller, loss: &Loss) {
+    let mut ranges = loss.map.ranges.iter();
+    let name = &ranges.find(|it| is_on(it, loss.nodes)).unwrap().name;
+    println!("Nodes {:?} of {name} are lost", loss.nodes);
+    fleet.kill(loss.nodes[0]);
+    if caller.random.below(2) == 0 {
+        // Otherwise the hand-over would mostly be waiting for its first leader.
+        caller.list(PREFIX).await;
+        let new = format!("g{}", loss.map.next_group());
+        operator::begin(caller, &loss.map, name, &new).await;
+    }
+    fleet.kill(loss.nodes[1]);
+}
+
+/// One attempt. The source of a hand-over is refused until its target works.
+async fn follow_advice(caller: &mut Caller, map: &RangeMap, range: &KeyRange, safe: &[u64]) {
+    let state = map.hand_over.as_ref();
+    if state.is_some_and(|state| state.is_spare(range.group)) {
+        caller.command("range abort --timeout=3").await;
+        return;
+    }
+    caller.scene.ledger.put_at_risk(range, safe);
+    let folder = tempfile::tempdir().unwrap();
+    let (name, place) = (&range.name, folder.path().display());
+    let line = format!("range recover {name} --yes --save-to {place} --timeout=60");
+    let status = caller.command(&line).await.status;
+    assert_ne!(status.code(), Some(2), "the recovery was interrupted");
+    if status.success() {
+        caller.scene.count("recoveries");
+        if let Some(state) = state.filter(|it| [it.source, it.target].contains(&range.group)) {
+            caller.scene.count(match state.phase {
+                Phase::Switched => "recoveries after the switch of a hand-over",
+                Phase::Copying | Phase::Aborting => "recoveries before the switch of a hand-over",
+            });
+        }
     }
 }
 
@@ -77,20 +103,13 @@ async fn prepare(fleet: &Fleet, caller: &mut Caller) -> Option<Loss> {
     let mut nodes = Vec::from_iter(replicas.iter().map(|replica| replica.node));
     faults::shuffle(&mut nodes, &mut caller.random);
     let (nodes, safe) = ([nodes[0], nodes[1]], caller.scene.ledger.done());
-    let mut ranges = map.ranges.clone();
-    ranges.retain(|range| is_on(range, nodes));
-    for range in &ranges {
+    for range in map.ranges.iter().filter(|range| is_on(range, nodes)) {
         let survivor = range.replicas.iter().find(|it| !nodes.contains(&it.node))?;
         let (path, named) = ("/v1/kv?limit=1&read=follower", naming(&range.name));
         let answer = fleet.send(survivor.node, Method::GET, path, &named, "");
         answer.await.ok().filter(|answer| answer.status == 200)?;
     }
-    let loss = Loss {
-        nodes,
-        ranges,
-        safe,
-    };
-    (map_at_rest(fleet).await? == map).then_some(loss)
+    (map_at_rest(fleet).await? == map).then_some(Loss { nodes, map, safe })
 }
 
 /// The map, if all nodes have it, and neither keys nor replicas move.
