@@ -51,10 +51,13 @@ fn tell(project: &Project, program: &Path, backup: &Path) -> Result<()> {
     let client = Client::start(program, project.endpoints()?);
     client.go_on(1_000)?;
 
-    project.raftwerk("range add apps ..")?;
-    project.raftwerk("range split apps j --new jobs")?;
-    project.raftwerk("range split jobs o --new orders")?;
-    project.raftwerk("range split orders u --new users")?;
+    let splits = [
+        "range add apps ..",
+        "range split apps j --new jobs",
+        "range split jobs o --new orders",
+        "range split orders u --new users",
+    ];
+    hand_over(project, &client, &splits)?;
 
     project.grow_to(5)?;
     client.turn_to(project.endpoints()?);
@@ -72,14 +75,16 @@ fn tell(project: &Project, program: &Path, backup: &Path) -> Result<()> {
     let at_risk = lose_and_recover(project, &client)?;
     client.go_on(100)?;
 
-    project.raftwerk("range merge users orders")?;
-    project.raftwerk("range merge orders jobs")?;
-    project.raftwerk("range merge jobs apps")?;
-    project.raftwerk("range remove apps")?;
-    client.go_on(100)?;
+    let merges = [
+        "range merge users orders",
+        "range merge orders jobs",
+        "range merge jobs apps",
+        "range remove apps",
+    ];
+    hand_over(project, &client, &merges)?;
     project.raftwerk("status --check")?;
 
-    let acknowledged = client.stop();
+    let acknowledged = client.stop()?;
     let lost = missing(project, &acknowledged)?;
     let (count, all, risked) = (lost.len(), acknowledged.len(), at_risk.len());
     let unexcused = Vec::from_iter(lost.difference(&at_risk));
@@ -97,6 +102,18 @@ fn tell(project: &Project, program: &Path, backup: &Path) -> Result<()> {
         saved.len()
     );
     Ok(())
+}
+
+/// Runs commands that move keys. The client has to get writes through meanwhile, and afterwards.
+fn hand_over(project: &Project, client: &Client, lines: &[&str]) -> Result<()> {
+    let before = client.acknowledged().len();
+    for line in lines {
+        project.raftwerk(line)?;
+    }
+    let writes = client.acknowledged().len() - before;
+    println!("{writes} writes were acknowledged during these commands.");
+    ensure!(writes >= lines.len(), "the client was held up by {lines:?}");
+    client.go_on(100)
 }
 
 /// Destroys the leader of `orders` and one of its followers, and recovers each range that was on both.
@@ -126,6 +143,7 @@ fn lose_and_recover(project: &Project, client: &Client) -> Result<BTreeSet<Strin
         }
         Ok(before.iter().all(|range| range["moving"] == 0) && ranges(project)? == before)
     })?;
+    client.excuse(&stopped);
     project.destroy(lost.iter().map(|node| &containers[node]))?;
     let mut at_risk = &client.acknowledged() - &safe;
     at_risk.retain(|key| stopped.iter().any(|range| key.starts_with(range)));
@@ -141,6 +159,7 @@ fn lose_and_recover(project: &Project, client: &Client) -> Result<BTreeSet<Strin
     for range in &stopped {
         project.raftwerk(&format!("range recover {range} --save-to /data --yes"))?;
     }
+    client.excuse(&[]);
     for node in lost {
         project.raftwerk(&format!("drain {node}"))?;
         project.raftwerk(&format!("member remove {node}"))?;
