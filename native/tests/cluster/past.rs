@@ -6,6 +6,7 @@ use axum::http::Method;
 use raftwerk_core::trace::Kind;
 use raftwerk_wire::observe::{FromSupervisor, Report, ReportKind};
 use raftwerk_wire::past::ClusterPast;
+use std::time::{Duration, Instant};
 
 async fn past(rig: &Rig, node: u64, query: &str) -> Vec<(u64, Report)> {
     let path = format!("/v1/past{query}");
@@ -60,6 +61,22 @@ async fn every_leader_is_there_although_nobody_watched() {
     // What happens with every write is not kept.
     assert!(reported.len() < 200, "{}", reported.len());
 
+    // States are kept only now and then, and this leader's time can be shorter than their pause.
+    let said = |report: &Report| match &report.kind {
+        ReportKind::View(view) => view.leader == Some(first),
+        _ => false,
+    };
+    let end = Instant::now() + Duration::from_secs(60);
+    loop {
+        let own = past(&rig, other, "?own").await;
+        // One of them is the present state, which every answer has.
+        if own.iter().filter(|(_, report)| said(report)).count() > 1 {
+            break;
+        }
+        assert!(Instant::now() < end, "no state with the leader is kept");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+
     // Another leads; the one that was restarted has forgotten, and the others have not.
     rig.stop(first).await;
     let second = rig.leader().await;
@@ -73,10 +90,6 @@ async fn every_leader_is_there_although_nobody_watched() {
     let own = past(&rig, first, "?own").await;
     assert!(own.iter().all(|(_, report)| report.node == first));
     assert_eq!(led(&own), []);
-    let said = |report: &Report| match &report.kind {
-        ReportKind::View(view) => view.leader == Some(first),
-        _ => false,
-    };
     assert!(
         reported
             .iter()
