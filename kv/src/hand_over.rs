@@ -284,11 +284,9 @@ impl Store {
         self.unstage(&staged);
     }
 
-    /// The keys of a lease that are being handed over. It may take a walk over all of those.
-    pub fn staged_keys_of_lease(&self, id: i64) -> impl Iterator<Item = &KeyValue> {
-        let staged = self.handed().filter(|it| it.leases.get(id).is_some());
-        let items = staged.into_iter().flat_map(|staged| staged.keys.iter());
-        items.filter(move |item| item.lease == id)
+    /// As [`Store::key_of_lease`], among the keys that are being handed over.
+    pub fn staged_key_of_lease(&self, id: i64, from: &[u8]) -> Option<&Payload> {
+        self.handed()?.leases.key_from(id, from)
     }
 
     pub(crate) fn hand_overs(&self) -> Option<&HandOvers> {

@@ -178,6 +178,15 @@ impl Leases {
         self.0.rows(first..end).map(|held| &held.id.1)
     }
 
+    /// The first key under a lease that is not below `from`.
+    pub fn key_from(&self, id: i64, from: &[u8]) -> Option<&Payload> {
+        // The lease itself has the empty key.
+        let from = (id, from.max(&[0]));
+        let place = self.0.rank(|(lease, key)| (*lease, &key[..]) < from);
+        let (lease, key) = &self.0.at(place)?.id;
+        (*lease == id).then_some(key)
+    }
+
     /// Moves a key from one lease to another; 0 is none.
     pub fn hold(&mut self, key: &Payload, before: i64, after: i64) {
         if before == after {

@@ -196,6 +196,11 @@ impl Store {
         self.leases.keys(id)
     }
 
+    /// The first of these keys that is not below `from`.
+    pub fn key_of_lease(&self, id: i64, from: &[u8]) -> Option<&Payload> {
+        self.leases.key_from(id, from)
+    }
+
     /// Bytes that the host keeps beside the keys, behind a revision of their own, which counts their
     /// changes. `None` until the first request of format 5; then they begin empty, at revision 0.
     pub fn settings(&self) -> Option<&(u64, Payload)> {

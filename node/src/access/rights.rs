@@ -81,36 +81,41 @@ impl Rights<'_> {
 
     /// Checks a right for all keys of an interval. Several permissions may cover it together.
     pub fn keys(&self, right: Right, keys: &Keys) -> Checked {
-        let Rights::Only(permissions) = self else {
+        let Some(denied) = self.first_denied(right, keys.first()) else {
             return Ok(());
         };
-        if right == Right::ReadWrite {
-            return self
-                .keys(Right::Read, keys)
-                .and(self.keys(Right::Write, keys));
-        }
-        let after = |key: &[u8]| [key, &[0]].concat();
-        let (first, end) = match keys {
-            Keys::One(key) => (key, Some(after(key))),
-            Keys::Between(first, end) => (first, Some(end.to_vec())),
-            Keys::From(first) => (first, None),
+        let is_after = match keys {
+            Keys::One(key) => denied[..] > key[..],
+            Keys::Between(first, end) => denied[..] > first[..] && denied[..] >= end[..],
+            Keys::From(_) => false,
         };
-        // The first key that is not covered yet. No key is empty.
-        let mut open = first.to_vec().max(vec![0]);
+        require(is_after, AccessError::Denied)
+    }
+
+    /// The first key from this one on for which the caller lacks a right.
+    fn first_denied(&self, right: Right, from: &[u8]) -> Option<Vec<u8>> {
+        let Rights::Only(permissions) = self else {
+            return None;
+        };
+        if right == Right::ReadWrite {
+            let each = [Right::Read, Right::Write].map(|one| self.first_denied(one, from));
+            return each.into_iter().flatten().min();
+        }
+        // No key is empty.
+        let mut open = from.max(&[0]).to_vec();
         for one in permissions {
-            if one.key > open || ![right, Right::ReadWrite].contains(&one.right) {
-                continue;
+            if one.key > open {
+                break;
             }
-            open = open.max(match one.end[..] {
-                [] => after(&one.key),
-                [0] => return Ok(()),
-                _ => one.end.clone(),
-            });
-            if end.as_ref().is_some_and(|end| open >= *end) {
-                return Ok(());
+            if [right, Right::ReadWrite].contains(&one.right) {
+                open = open.max(match one.end[..] {
+                    [] => [&one.key[..], &[0]].concat(),
+                    [0] => return None,
+                    _ => one.end.clone(),
+                });
             }
         }
-        Err(AccessError::Denied)
+        Some(open)
     }
 
     /// The parts of an interval that may be read, in order and without overlaps.
@@ -144,16 +149,26 @@ impl Rights<'_> {
 
     /// Checks a right for all keys of a lease: a lease has no owner but theirs.
     pub fn lease(&self, right: Right, lease: i64, store: &Store) -> Checked {
-        store
-            .keys_of_lease(lease)
-            .try_for_each(|key| self.key(right, key))
+        self.each_key(right, |from| store.key_of_lease(lease, from))
     }
 
     /// Checks the right to end a lease, or to give it another key. Keys that are being handed over count.
     pub fn change_lease(&self, lease: i64, store: &Store) -> Checked {
         self.lease(Right::Write, lease, store)?;
-        let mut staged = store.staged_keys_of_lease(lease);
-        staged.try_for_each(|item| self.key(Right::Write, &item.key))
+        self.each_key(Right::Write, |from| store.staged_key_of_lease(lease, from))
+    }
+
+    /// Checks a right for a set of keys, of which `next` finds the first from a given key on. It passes over
+    /// all that a permission covers, so the time grows with the permissions, and not with the keys.
+    fn each_key<'k>(&self, right: Right, next: impl Fn(&[u8]) -> Option<&'k Payload>) -> Checked {
+        let mut from = Vec::new();
+        while let Some(key) = next(&from)
+            && let Some(denied) = self.first_denied(right, key)
+        {
+            require(denied[..] > key[..], AccessError::Denied)?;
+            from = denied;
+        }
+        Ok(())
     }
 
     /// Checks everything that a command may do. Whoever passes on the previous value of a plain put
@@ -238,7 +253,33 @@ mod tests {
         assert!(Rights::All.command(&revoke, &store).is_ok());
     }
 
+    fn may_write(key: u8, end: Option<u8>) -> Permission {
+        Permission {
+            key: vec![key],
+            end: Vec::from_iter(end),
+            right: Right::Write,
+        }
+    }
+
     proptest! {
+        #[test]
+        fn a_set_of_keys_is_checked_with_one_search_for_each_permission(
+            mut granted in prop::collection::vec((1..40u8, prop::option::of(0..60u8)), 0..6),
+            keys in prop::collection::btree_set(prop::collection::vec(1..30u8, 1..3), 0..40),
+        ) {
+            granted.sort_unstable();
+            let permissions = Vec::from_iter(granted.iter().map(|(key, end)| may_write(*key, *end)));
+            let rights = Rights::Only(permissions.iter().collect());
+            let keys = Vec::from_iter(keys.into_iter().map(Payload::from));
+            let searches = std::cell::Cell::new(0);
+            let all = rights.each_key(Right::Write, |from| {
+                searches.set(searches.get() + 1);
+                keys.iter().find(|key| key[..] >= *from)
+            });
+            prop_assert_eq!(all, keys.iter().try_for_each(|key| rights.key(Right::Write, key)));
+            prop_assert!(searches.get() <= permissions.len() + 1);
+        }
+
         #[test]
         fn an_interval_is_allowed_if_each_of_its_keys_is(
             mut granted in prop::collection::vec((1..6u8, prop::option::of(0..7u8), any::<bool>()), 0..6),
