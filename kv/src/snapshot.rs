@@ -76,19 +76,25 @@ impl Store {
     /// # Errors
     /// Anything else is refused.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        Self::decode_from(Reader::new(bytes))
+        Self::decode_from(Reader::new(bytes), &Store::new())
     }
 
     /// The same for bytes that come in pieces of any length, so that they are never all in memory.
     /// `next` appends one piece to the buffer, or nothing at the end.
     ///
+    /// The new store shares the memory of the keys and values that an `older` one has, too. A replica keeps
+    /// its store until the snapshot of a leader is loaded, and would otherwise need room for both.
+    ///
     /// # Errors
     /// As for [`Store::decode`].
-    pub fn decode_in_pieces(next: &mut dyn FnMut(&mut Vec<u8>)) -> Result<Self, DecodeError> {
-        Self::decode_from(Reader::from_source(next))
+    pub fn decode_in_pieces(
+        next: &mut dyn FnMut(&mut Vec<u8>),
+        older: &Store,
+    ) -> Result<Self, DecodeError> {
+        Self::decode_from(Reader::from_source(next), older)
     }
 
-    fn decode_from(mut from: Reader) -> Result<Self, DecodeError> {
+    fn decode_from(mut from: Reader, older: &Store) -> Result<Self, DecodeError> {
         let version = from.byte()?;
         if !(LATEST_VERSION..=IMPORTS_VERSION).contains(&version) {
             return Err(DecodeError::Version { found: version });
@@ -112,7 +118,7 @@ impl Store {
         }
         match version {
             LATEST_VERSION => store.read_latest(&mut from, revision)?,
-            _ => store.read_versions(&mut from, revision)?,
+            _ => store.read_versions(&mut from, revision, older)?,
         }
         if (from.long_value && version < SETTINGS_VERSION)
             || (from.beyond_format_5 && version < IMPORTS_VERSION)

@@ -84,6 +84,7 @@ impl Store {
         &mut self,
         from: &mut Reader,
         revision: u64,
+        older: &Store,
     ) -> Result<(), DecodeError> {
         self.sessions = read_sessions(from, self, Form::Leases)?;
         self.read_leases(from)?;
@@ -93,7 +94,7 @@ impl Store {
         }
         let mut positions = Table::new();
         let newest = if compacted > 0 {
-            self.read_compacted(from, compacted, &mut positions)?
+            self.read_compacted(from, compacted, &mut positions, older)?
         } else {
             Vec::new()
         };
@@ -129,17 +130,24 @@ impl Store {
         from: &mut Reader,
         compacted: u64,
         positions: &mut Table<Position>,
+        older: &Store,
     ) -> Result<Vec<Payload>, DecodeError> {
         let (mut items, mut places) = (Builder::new(), Builder::new());
         // No key is empty.
         let (mut changed, mut last) = (0, Payload::default());
+        let mut older = older.keys.iter().peekable();
         while from.flag("key flag")? {
             let position = if self.settings.is_some() {
                 from.number()?
             } else {
                 0
             };
-            let item = read_key_value(from, Form::Leases)?;
+            let mut item = read_key_value(from, Form::Leases)?;
+            while let Some(old) = older.next_if(|old| old.key <= item.key) {
+                if old.key == item.key && old.value == item.value {
+                    (item.key, item.value) = (old.key.clone(), old.value.clone());
+                }
+            }
             if item.mod_revision > compacted {
                 let what = "a key is newer than the compaction";
                 return Err(DecodeError::Inconsistent(what));

@@ -2,6 +2,7 @@
 
 use crate::{Log, bytes};
 use raftwerk_kv::{Command, Keys, Operation, Put, Range, Request, Store, Transaction};
+use std::sync::Arc;
 
 #[test]
 fn size_and_positions_survive_compactions_and_snapshots() {
@@ -55,6 +56,30 @@ fn size_and_positions_survive_compactions_and_snapshots() {
     }
 }
 
+#[test]
+fn a_snapshot_shares_what_the_older_store_has() {
+    let mut log = Log::default();
+    for key in ["changed", "deleted", "same"] {
+        log.submit(Request::from(Command::put(key, "old")));
+    }
+    let older = log.store.clone();
+    for command in [
+        Command::put("changed", "new"),
+        Command::put("new", "old"),
+        Command::Delete {
+            key: bytes("deleted"),
+        },
+        Command::Compact { revision: 7 },
+    ] {
+        log.submit(Request::from(command));
+    }
+    let mut all = log.store.encode();
+    let store = Store::decode_in_pieces(&mut |buffer| buffer.append(&mut all), &older).unwrap();
+    assert_eq!(store, log.store);
+    let [old, new] = [&older, &store].map(|store| store.get(b"same").unwrap());
+    assert!(Arc::ptr_eq(&old.key, &new.key) && Arc::ptr_eq(&old.value, &new.value));
+}
+
 /// Long lives of keys, short ones, and times without them, before and after a compaction.
 #[test]
 fn every_revision_of_a_long_history_is_read_as_it_was() {
@@ -88,9 +113,9 @@ fn every_revision_of_a_long_history_is_read_as_it_was() {
         assert!(log.store.encode().chunks(7).eq(&pieces));
         let decode = |pieces: &[Vec<u8>]| {
             let mut pieces = pieces.iter();
-            Store::decode_in_pieces(&mut |buffer| {
-                buffer.extend(pieces.next().into_iter().flatten())
-            })
+            let mut next =
+                |buffer: &mut Vec<u8>| buffer.extend(pieces.next().into_iter().flatten());
+            Store::decode_in_pieces(&mut next, &Store::new())
         };
         assert_eq!(decode(&pieces).unwrap(), log.store);
         assert!(decode(&pieces[..pieces.len() - 1]).is_err());

@@ -37,6 +37,8 @@ pub enum Urgent {
     },
     /// The snapshot thread reports.
     Snapshot(Report),
+    /// The snapshot thread asks for a copy of the store.
+    Store(std::sync::mpsc::Sender<raftwerk_kv::Store>),
     /// A clone of the store has executed a long command on another thread, with this answer.
     Executed(Box<(raftwerk_kv::Store, raftwerk_kv::Answer)>),
     /// A snapshot was sent to a peer, or cannot be.

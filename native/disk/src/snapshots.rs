@@ -59,6 +59,8 @@ pub trait Hears: Send + 'static {
     fn report(&self, report: Report);
     /// Reports to a sender how much of its snapshot has arrived.
     fn answer(&self, to: u64, got: Got);
+    /// A copy of the replica's store, or else an empty one. It only saves memory.
+    fn store(&self) -> Store;
 }
 
 enum Job {
@@ -299,7 +301,9 @@ impl<F: Files, H: Hears> Worker<F, H> {
             let store = None;
             return self.hears.report(Report::Staged { lane, meta, store });
         }
-        match Incoming::receive(&mut self.incoming, &self.folder, chunk) {
+        match Incoming::receive(&mut self.incoming, &self.folder, chunk, || {
+            self.hears.store()
+        }) {
             ChunkOutcome::Ignored => {}
             ChunkOutcome::Upto(upto) => self.hears.answer(from, got(upto, false)),
             ChunkOutcome::Discarded(why) => {

@@ -267,6 +267,9 @@ impl EventLoop {
             }
             Urgent::Link { peer, up } => self.input(now, Input::Link(peer, up)),
             Urgent::Snapshot(report) => self.snapshot_report(now, report),
+            Urgent::Store(reply) => {
+                let _ = reply.send(store.clone());
+            }
             Urgent::Streamed {
                 to,
                 lane,

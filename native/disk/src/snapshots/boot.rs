@@ -114,7 +114,7 @@ pub fn load<F: Files>(
     name: &str,
     last: LogId,
 ) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
-    Ok(folder.load(name)?.and_then(|(meta, store)| {
+    Ok(folder.load(name, &Store::new())?.and_then(|(meta, store)| {
         if meta.last != last {
             let why = "its last entry is not the one in its name".to_string();
             return Err(Unusable::Damaged(why));

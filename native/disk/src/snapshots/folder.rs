@@ -179,12 +179,16 @@ impl<F: Files> Folder<F> {
         Err(io::Error::new(io::ErrorKind::NotFound, why))
     }
 
-    /// Verifies a snapshot, and loads its store.
+    /// Verifies a snapshot, and loads its store, which shares what it can with an `older` one.
     ///
     /// # Errors
     /// See [`Folder::in_force`].
-    pub fn load(&self, name: &str) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
-        load(self.files.open(name)?, name, self.cluster)
+    pub fn load(
+        &self,
+        name: &str,
+        older: &Store,
+    ) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
+        load(self.files.open(name)?, name, self.cluster, older)
     }
 
     /// Sets a damaged file aside, replacing an earlier one of the same name.

@@ -35,11 +35,12 @@ pub enum ChunkOutcome {
 }
 
 impl<F: Files> Incoming<F> {
-    /// Receives a chunk.
+    /// Receives a chunk. After the last one it asks for the store that the snapshot is to replace.
     pub fn receive(
         slot: &mut Option<Incoming<F>>,
         folder: &Folder<F>,
         chunk: Chunk,
+        older: impl FnOnce() -> Store,
     ) -> ChunkOutcome {
         if chunk.meta.bytes > SNAPSHOT_BYTES {
             return ChunkOutcome::Ignored;
@@ -79,7 +80,7 @@ impl<F: Files> Incoming<F> {
             *slot = Some(here);
             return ChunkOutcome::Upto(upto);
         }
-        match here.finish(folder) {
+        match here.finish(folder, &older()) {
             Ok(Ok(store)) => ChunkOutcome::Complete(chunk.meta.into(), store),
             Ok(Err(why)) => broken("did not arrive as it was sent", &why),
             Err(error) => broken("cannot be stored", &error),
@@ -111,10 +112,14 @@ impl<F: Files> Incoming<F> {
     }
 
     /// Verifies the snapshot and stages it; removes it if it is invalid.
-    fn finish(&mut self, folder: &Folder<F>) -> std::io::Result<Result<Box<Store>, String>> {
+    fn finish(
+        &mut self,
+        folder: &Folder<F>,
+        older: &Store,
+    ) -> std::io::Result<Result<Box<Store>, String>> {
         self.file.sync()?;
         let name = new(&staged(self.meta.last));
-        let read = folder.load(&name)?.and_then(|(meta, store)| {
+        let read = folder.load(&name, older)?.and_then(|(meta, store)| {
             if meta != self.meta {
                 return Err(Unusable::Damaged(
                     "its file describes another snapshot".to_string(),

@@ -14,6 +14,7 @@ pub(super) fn load(
     mut file: impl LogFile,
     name: &str,
     cluster: ClusterId,
+    older: &Store,
 ) -> io::Result<Result<(SnapshotMeta, Store), Unusable>> {
     let unusable = |bad: Bad| match bad {
         Bad::Version { .. } | Bad::Unknown => {
@@ -36,7 +37,7 @@ pub(super) fn load(
         hash: Hash::default(),
         outcome: Ok(()),
     };
-    let store = Store::decode_in_pieces(&mut |buffer| blocks.append_next(buffer));
+    let store = Store::decode_in_pieces(&mut |buffer| blocks.append_next(buffer), older);
     // Damage must not be mistaken for the format of a newer version, so the hash decides first.
     if blocks.finish()? != head.meta.hash {
         return Ok(Err(unusable(Bad::Hash)));

@@ -118,7 +118,7 @@ fn every_flip_and_cut_of_a_file_is_damage() {
     let good = files.bytes(name);
     let is_damaged = |bytes: Vec<u8>| {
         files.set_bytes(name, bytes);
-        let loaded = folder(&files).load(name).expect("no fault");
+        let loaded = folder(&files).load(name, &Store::new()).expect("no fault");
         matches!(loaded, Err(folder::Unusable::Damaged(_)))
     };
     for at in 0..good.len() {
@@ -274,6 +274,10 @@ impl Hears for Ears {
     fn answer(&self, to: u64, got: Got) {
         assert_eq!(to, 2);
         let _ = self.1.send(got);
+    }
+
+    fn store(&self) -> Store {
+        Store::new()
     }
 }
 

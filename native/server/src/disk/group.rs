@@ -23,6 +23,7 @@ use raftwerk_peers::Peers;
 use raftwerk_wire::frame::Got;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use tracing::warn;
 
 /// The threads that write for all groups of a node. They end when no group uses them any more.
@@ -157,5 +158,13 @@ impl Hears for SnapshotListener {
 
     fn answer(&self, to: u64, got: Got) {
         self.peers.answer(to, got);
+    }
+
+    fn store(&self) -> Store {
+        let (reply, answer) = std::sync::mpsc::channel();
+        self.inbox.urgent(Urgent::Store(reply));
+        // A loop that has ended does not answer, but waits for this thread.
+        let store = answer.recv_timeout(Duration::from_secs(2));
+        store.unwrap_or_else(|_| Store::new())
     }
 }

@@ -40,6 +40,10 @@ impl Hears for Hearing {
     }
 
     fn answer(&self, _: u64, _: Got) {}
+
+    fn store(&self) -> Store {
+        Store::new()
+    }
 }
 
 pub struct Rig {
