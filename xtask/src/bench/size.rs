@@ -46,7 +46,7 @@ fn measure(run: &Run, clients: &Clients, keys: u64) -> Result<Column> {
     nodes.fill(keys)?;
     let mut column = vec![("keys", grouped(keys))];
     let rude = |nodes: &mut Nodes, _| be_rude(nodes, clients);
-    let steps: [&Step; 4] = [&overwrite, &restart, &catch_up, &rude];
+    let steps: [&Step; 5] = [&overwrite, &restart, &catch_up, &fall_behind, &rude];
     for step in steps {
         let cells = step(&mut nodes, keys as f64)?;
         for (name, cell) in &cells {
@@ -163,6 +163,31 @@ fn catch_up(nodes: &mut Nodes, _: f64) -> Result<Column> {
             ratio(old.memory("VmHWM:")?, resident),
         ),
     ])
+}
+
+/// The new node stands still until the leader's log has left it behind, and then gets a snapshot.
+fn fall_behind(nodes: &mut Nodes, _: f64) -> Result<Column> {
+    let (leader, learner) = (&nodes.all[0], &nodes.all[1]);
+    let installed = learner.metric("snapshots_installed_total")?;
+    let (resident, applied) = (learner.memory("VmRSS:")?, learner.metric("applied_index")?);
+    learner.signal("STOP")?;
+    let (load, began) = (nodes.load(None)?, Instant::now());
+    // The buffers of its sockets hold some entries, and the log keeps some from before a snapshot.
+    while leader.metric("snapshot_index")? < applied + 200_000.0 {
+        ensure!(began.elapsed() < PATIENCE, "the log is not trimmed");
+        sleep(LOOK);
+    }
+    drop(load);
+    learner.signal("CONT")?;
+    while !learner
+        .metric("snapshots_installed_total")
+        .is_ok_and(|now| now > installed)
+    {
+        ensure!(began.elapsed() < PATIENCE, "the node gets no snapshot");
+        sleep(LOOK);
+    }
+    let peak = ratio(learner.memory("VmHWM:")?, resident);
+    Ok(vec![("node far behind: peak over resident before", peak)])
 }
 
 /// This comes last, since it enables users.

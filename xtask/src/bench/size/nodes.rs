@@ -58,6 +58,13 @@ impl Node {
         self.reported("io", "write_bytes:")
     }
 
+    pub fn signal(&self, name: &str) -> Result<()> {
+        let process = self.process.0.id().to_string();
+        let sent = Command::new("kill").args(["-s", name, &process]).status()?;
+        ensure!(sent.success(), "cannot send {name} to node {}", self.id);
+        Ok(())
+    }
+
     fn reported(&self, file: &str, name: &str) -> Result<f64> {
         let path = format!("/proc/{}/{file}", self.process.0.id());
         number_after(&fs::read_to_string(path)?, name)
