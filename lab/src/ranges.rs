@@ -160,7 +160,7 @@ fn begin(cluster: &mut Cluster) -> Result<(), String> {
     let members = cluster.nodes().count();
     cluster.wait("no node joins", &|it| it.view().nodes.len() == members)?;
     // A range that an operator moves is pinned, and then the spread of replicas could not be judged. With
-    // few nodes the drain is refused, but the range lacks a replica.
+    // three nodes the drain may be refused, but then the range lacks a replica.
     let node = cluster.map().ranges[0].replicas[0].node;
     cluster.act(Event::Change(RangeChange::Drain { node }))?;
     cluster.wait("no replica moves", &|it| it.totals().moves > 0)?;

@@ -38,7 +38,7 @@ const PLANTED: [Planted; 8] = [
         name: "map-unconfirmed",
         what: "The leader of a range takes steps by a map that was not confirmed.",
         noticed: "by an old map",
-        seed: 28,
+        seed: 37,
     },
     Planted {
         fault: Fault::BornAgain,
@@ -139,7 +139,7 @@ const IN_HAND_OVERS: [Planted; 13] = [
         name: "keys-session",
         what: "A repeated write is refused by the seal although it was executed before, so its client would make it again.",
         noticed: "Refused(Sealed), not revision",
-        seed: 49,
+        seed: 69,
     },
     Planted {
         fault: Fault::WatchMissesSeal,

@@ -165,17 +165,14 @@ impl Cluster {
             .map(|(id, _)| id)
             .filter(|id| map.label(*id).serves())
             .collect();
-        // A range does not grow from one replica to two on a learner.
-        let learners = self.world(0).members().learners;
-        let is_learner_second =
-            serving.len() == 2 && learners.iter().any(|id| serving.contains(&id.0));
         let is_placed = |range: &KeyRange| {
             let holders = serving
                 .iter()
                 .filter(|node| range.on(**node).is_some())
                 .count();
             let voters = self.world(range.group).members().voters;
-            (holders == REPLICAS.min(serving.len()) || (holders == 1 && is_learner_second))
+            // A range does not grow from one replica to two.
+            (holders == REPLICAS.min(serving.len()) || (holders == 1 && serving.len() == 2))
                 && range.replicas.len() == holders.max(1)
                 && voters.iter().map(|id| id.0).eq(range.target())
         };

@@ -200,13 +200,10 @@ impl<'a> Placement<'a> {
 
     fn replenish(&self, range: &KeyRange) -> Option<Decision> {
         let count = range.replicas.len();
-        if count >= REPLICAS {
+        if count >= REPLICAS || (count == 1 && !self.has_nodes_for_all(Health::Steady)) {
             return None;
         }
         let to = self.best(range, None, Health::Steady)?;
-        if count == 1 && !to.is_voter && !self.has_nodes_for_all(Health::Steady) {
-            return None;
-        }
         self.shift(
             range,
             None,
@@ -215,8 +212,8 @@ impl<'a> Placement<'a> {
         )
     }
 
-    /// Whether there are nodes for all replicas of a range. If not, the range needs each replica that it
-    /// has. Then it does not grow onto a learner of `main`, which may be stopped at will.
+    /// Whether there are nodes for all replicas of a range. If not, a single replica stays alone,
+    /// because a range with two stops when either of them fails.
     pub fn has_nodes_for_all(&self, worst: Health) -> bool {
         let able = |host: &&Host| host.health <= worst && host.label.serves();
         self.hosts.iter().filter(able).take(REPLICAS).count() == REPLICAS

@@ -1,6 +1,6 @@
 //! Checks what an operator asks of the map, and turns it into a decision.
 
-use super::placement::Placement;
+use super::placement::{Host, Placement};
 use super::{
     Action, Decision, Health, KeyRange, MAIN, MAX_GROUPS, MAX_RANGES, NodeLabel, REPLICAS,
     RangeChange, RangesView, Replica,
@@ -96,11 +96,18 @@ impl RangesView {
             ));
         }
         let (placement, mut fewest) = (Placement::new(self), usize::MAX);
+        // While the third node is only down, two voters of `main` take the range. With one replica, its
+        // keys would be on fewer disks than those of `main`.
+        let third = |host: &Host| {
+            if host.is_voter {
+                Health::Dead
+            } else {
+                Health::Alive
+            }
+        };
         while range.replicas.len() < REPLICAS
             && let Some(host) = placement.best(&range, None, Health::Alive)
-            && (range.replicas.is_empty()
-                || host.is_voter
-                || placement.has_nodes_for_all(Health::Alive))
+            && (range.replicas.is_empty() || placement.has_nodes_for_all(third(host)))
         {
             let id = range.founders + 1;
             (range.founders, range.last_replica) = (id, id);
@@ -173,9 +180,10 @@ impl RangesView {
             .nodes
             .iter()
             .filter(|other| other.id != node && self.map.label(other.id).serves());
-        // Replicas that work are not given up.
-        let has_replicas = self.health(node).is_alive() && self.map.held_by(node).next().is_some();
-        if draining && others.count() < if has_replicas { REPLICAS } else { 1 } {
+        // Replicas that work are not given up. The only one of a range can go to any other node.
+        let mut held = self.map.held_by(node);
+        let shares = self.health(node).is_alive() && held.any(|range| range.replicas.len() > 1);
+        if draining && others.count() < if shares { REPLICAS } else { 1 } {
             return Err(
                 "too few other nodes could hold its replicas; add a node first".to_string(),
             );

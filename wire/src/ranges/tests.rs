@@ -152,20 +152,48 @@ fn only_a_leaving_leader_hands_over_to_a_drained_node() {
     ));
 }
 
+fn sizes(view: &RangesView) -> Vec<usize> {
+    Vec::from_iter(view.map.ranges.iter().map(|range| range.replicas.len()))
+}
+
 #[test]
-fn no_range_depends_on_a_learner_until_there_are_three_nodes() {
-    let mut view = cluster(1);
+fn a_range_keeps_one_replica_until_there_are_three_nodes() {
+    for voter in [false, true] {
+        let mut view = cluster(1);
+        add(&mut view, "a", "b");
+        add(&mut view, "b", "c");
+        join(&mut view);
+        view.nodes[1].voter = voter;
+        add(&mut view, "c", "d");
+        settle(&mut view);
+        assert_eq!(sizes(&view), [1, 1, 1]);
+        assert_eq!(view.map.held_by(2).count(), usize::from(voter));
+        join(&mut view);
+        view.nodes[2].voter = voter;
+        settle(&mut view);
+        assert_eq!(sizes(&view), [3, 3, 3]);
+    }
+}
+
+#[test]
+fn a_drained_node_gives_the_only_replica_to_the_second_node() {
+    let mut view = cluster(2);
     add(&mut view, "a", "b");
     add(&mut view, "b", "c");
-    join(&mut view);
-    view.nodes[1].voter = false;
-    add(&mut view, "c", "d");
+    ask(&mut view, &RangeChange::Drain { node: 1 });
     settle(&mut view);
-    assert_eq!([1, 2].map(|node| view.map.held_by(node).count()), [3, 0]);
-    join(&mut view);
-    view.nodes[2].voter = false;
-    settle(&mut view);
-    assert!(view.map.ranges.iter().all(|it| it.replicas.len() == 3));
+    assert_eq!([1, 2].map(|node| view.map.held_by(node).count()), [0, 2]);
+}
+
+#[test]
+fn a_range_that_begins_while_one_of_three_nodes_is_down_is_on_two_disks() {
+    for (voter, size) in [(true, 2), (false, 1)] {
+        let mut view = cluster(3);
+        view.nodes[1].voter = voter;
+        view.nodes[2].health = Health::Dead;
+        add(&mut view, "a", "b");
+        assert_eq!(sizes(&view), [size]);
+    }
 }
 
 #[test]
@@ -248,8 +276,12 @@ proptest! {
             view.map.labels.push(NodeLabel { node, zone, ..NodeLabel::default() });
         }
         settle(&mut view);
+        if nodes < 3 {
+            prop_assert!(sizes(&view).iter().all(|size| *size == 1));
+            return Ok(());
+        }
         for range in &view.map.ranges {
-            prop_assert_eq!(range.replicas.len(), REPLICAS.min(nodes as usize));
+            prop_assert_eq!(range.replicas.len(), REPLICAS);
             let is_used = |zone: &u64| range.replicas.iter().any(|one| one.node % zones == *zone);
             prop_assert_eq!((0..zones).filter(is_used).count() as u64, zones.min(nodes));
         }

@@ -251,11 +251,11 @@ async fn the_heartbeats_of_idle_groups_share_the_writes_to_a_socket() {
     const GROUPS: u64 = 48;
     let ranges = (10..10 + GROUPS).map(|n| format!("r{n}={n}..{}", n + 1));
     let ranges = format!("--ranges={}", ranges.collect::<Vec<_>>().join(","));
-    let fleet = Fleet::start(2, &[&ranges, "--autopilot-stable-ms=500"]);
+    let fleet = Fleet::start(3, &[&ranges, "--autopilot-stable-ms=500"]);
     fleet
         .until(1, |view| view.reports.len() as u64 == GROUPS)
         .await;
-    fleet.settled(1, 2).await;
+    fleet.settled(1, 3).await;
     let before = fleet.appends_and_segments().await;
     let (appends, segments) = loop {
         tokio::time::sleep(Duration::from_millis(200)).await;
