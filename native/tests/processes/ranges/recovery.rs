@@ -294,10 +294,18 @@ async fn a_lease_from_a_backup_before_the_split_is_one_with_its_copy() {
     let file = fleet.data(9).display().to_string();
     for line in [
         "lease grant 3600 --id 7",
-        "put a leased --lease 7",
+        "put n leased --lease 7",
         "put c leased --lease 7",
+        "lease grant 3600 --id 8",
+        "put d leased --lease 8",
         &format!("backup {file}"),
-        "range add low b..f",
+        // Another lease gets that id, and an anchor among the keys of DNS. Those are within the bounds of `low`.
+        "lease revoke 8",
+        "lease grant 3600 --id 8",
+        "put z other --lease 8",
+        "range add high x..",
+        "range remove high",
+        "range add low ..f",
     ] {
         fleet.run(1, line).expect(line);
     }
@@ -308,7 +316,9 @@ async fn a_lease_from_a_backup_before_the_split_is_one_with_its_copy() {
         .unwrap();
     let renewed = fleet.send(survivor, Method::POST, "/v1/leases/7", &[], "");
     assert_eq!(renewed.await.unwrap().status, 200);
-    assert_eq!(fleet.run(survivor, "get a").unwrap(), "leased");
+    assert_eq!(fleet.run(survivor, "get n").unwrap(), "leased");
     fleet.run(survivor, "lease revoke 7 --range low").unwrap();
-    assert!(fleet.run(survivor, "get a").is_err());
+    assert!(fleet.run(survivor, "get n").is_err());
+    fleet.run(survivor, "lease revoke 8 --range low").unwrap();
+    assert_eq!(fleet.run(survivor, "get z").unwrap(), "other");
 }

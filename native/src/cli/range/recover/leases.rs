@@ -8,13 +8,14 @@ use crate::cli::output::{Failure, complain};
 use crate::cli::range::naming;
 use raftwerk_disk::backup::Reader;
 use raftwerk_kv::Lease;
-use raftwerk_wire::ranges::{KeyRange, RangesView};
+use raftwerk_wire::ranges::{KeyRange, RangesView, range_keys};
 
 /// The leases of other groups that have an anchor in this range. A group that is lost as well must not hold
 /// the recovery up.
 pub async fn copies_for(to: &Endpoints, view: &RangesView, range: &KeyRange) -> Vec<Lease> {
     let others = view.map.ranges.iter().filter(|it| it.group != range.group);
-    let mut copies = Vec::new();
+    // The keys of DNS stay in `main`, also within the bounds.
+    let (keys, mut copies) = (range_keys(&range.from, &range.to), Vec::new());
     for name in std::iter::once("main").chain(others.map(|it| &*it.name)) {
         match leases_in(to, name).await {
             Ok(leases) => copies.extend(leases),
@@ -23,7 +24,7 @@ pub async fn copies_for(to: &Endpoints, view: &RangesView, range: &KeyRange) -> 
                  may end early"
             )),
         }
-        copies.retain(|lease: &Lease| lease.is_anchored_in(&[range.keys()]));
+        copies.retain(|lease: &Lease| lease.is_anchored_in(&keys));
     }
     copies
 }
