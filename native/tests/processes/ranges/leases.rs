@@ -33,6 +33,25 @@ impl Fleet {
         serde_json::from_slice(&answer.expect("it runs").body).expect("it is JSON")
     }
 
+    /// Enables users: `root` with the password `r`, and `app` with `a`.
+    async fn add_users(&self) {
+        // From a up to z.
+        let right = json!({"permType": "READWRITE", "key": "YQ==", "range_end": "eg=="});
+        for (path, body) in [
+            ("user/add", json!({"name": "root", "password": "r"})),
+            ("user/grant", json!({"user": "root", "role": "root"})),
+            ("user/add", json!({"name": "app", "password": "a"})),
+            ("role/add", json!({"name": "app"})),
+            ("role/grant", json!({"name": "app", "perm": right})),
+            ("user/grant", json!({"user": "app", "role": "app"})),
+            ("enable", json!({})),
+        ] {
+            let path = format!("/v3/auth/{path}");
+            let done = self.json_in("main", Method::POST, &path, body).await;
+            assert!(done["code"].is_null(), "{done}");
+        }
+    }
+
     /// Sees that a renewal of lease 7 in one range gives the copy in another its whole time.
     async fn renewal_reaches(&self, from: &str, other: &str) {
         let ask =
@@ -124,24 +143,56 @@ async fn the_rights_for_a_lease_cover_all_keys_of_its_copies() {
         assert_eq!(done["succeeded"], true, "{done}");
     }
     fleet.run_all(&["put z leased --lease 7", "range add high m.."]);
-    // From a up to z.
-    let right = json!({"permType": "READWRITE", "key": "YQ==", "range_end": "eg=="});
-    for (path, body) in [
-        ("user/add", json!({"name": "root", "password": "r"})),
-        ("user/grant", json!({"user": "root", "role": "root"})),
-        ("user/add", json!({"name": "app", "password": "a"})),
-        ("role/add", json!({"name": "app"})),
-        ("role/grant", json!({"name": "app", "perm": right})),
-        ("user/grant", json!({"user": "app", "role": "app"})),
-        ("enable", json!({})),
-    ] {
-        let path = format!("/v3/auth/{path}");
-        let done = fleet.json_in("main", Method::POST, &path, body).await;
-        assert!(done["code"].is_null(), "{done}");
-    }
+    fleet.add_users().await;
     for line in ["put a mine --lease 7", "lease revoke 7"] {
         let refusal = fleet.run(1, &format!("{line} --user app:a")).unwrap_err();
         assert!(refusal.contains("no role of this user"), "{refusal}");
     }
     fleet.run_all(&["del z --user root:r", "lease revoke 7 --user app:a"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_put_of_etcd_under_a_copied_lease_waits_for_a_hand_over_of_other_keys() {
+    let fleet = Fleet::after(&["lease grant 3600 --id 7", "put n leased --lease 7"]).await;
+    // The rights of root are not checked in other groups.
+    fleet.add_users().await;
+    let (path, user) = (
+        "/v3/auth/authenticate",
+        json!({"name": "app", "password": "a"}),
+    );
+    let login = fleet.json_in("main", Method::POST, path, user).await;
+    let token = [(
+        "authorization",
+        login["token"].as_str().unwrap().to_string(),
+    )];
+    for line in ["range add high m..", "range split high n --new top"] {
+        let mut change = fleet
+            .command(1, &format!("{line} --user root:r"))
+            .spawn()
+            .unwrap();
+        while change.try_wait().unwrap().is_none() {
+            let put = r#"{"key":"YQ==","lease":7}"#;
+            let answer = fleet.send(1, Method::POST, "/v3/kv/put", &token, put);
+            let answer = answer.await.unwrap();
+            assert_eq!(answer.status, 200, "{:?}", answer.body);
+        }
+        assert!(change.wait().unwrap().success());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_renewal_takes_one_read_when_main_is_the_only_group_again() {
+    let fleet = Fleet::after(&SPREAD[..4]).await;
+    fleet.run_all(&["range remove low"]);
+    let reads = async || fleet.metric(1, "reads_total").await.unwrap();
+    // The node may also read for itself meanwhile.
+    wait_for("no copy is looked for", async || {
+        let before = reads().await;
+        for _ in 0..10 {
+            let renewed = fleet.send(1, Method::POST, "/v1/leases/7", &[], "");
+            assert_eq!(renewed.await.unwrap().status, 200);
+        }
+        (10..20).contains(&(reads().await - before))
+    })
+    .await;
 }
