@@ -26,11 +26,13 @@
 //! at a time.
 
 pub mod bolt;
+mod leases;
 mod partial;
 #[cfg(test)]
 mod tests;
 mod write;
 
+pub use leases::SavedLeases;
 pub use partial::{Partial, SaveError};
 pub use write::{Copy, Writer};
 // For `tests/decoders`, which makes damaged backups with a valid checksum.

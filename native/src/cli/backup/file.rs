@@ -7,11 +7,10 @@ use crate::cli::output::Failure;
 use crate::cli::progress::Progress;
 use raftwerk_api::etcd::snapshot::to_backup;
 use raftwerk_api::users_of;
-use raftwerk_disk::backup::{Bad, Preamble, Reader, Writer, bolt};
+use raftwerk_disk::backup::{Bad, Preamble, Reader, SavedLeases, Writer, bolt};
 use raftwerk_disk::identity::new_id;
 use raftwerk_kv::{KeyValue, Keys, Lease, Payload};
 use raftwerk_node::access::Access;
-use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, IsTerminal, Read, Seek, SeekFrom, Take};
 use std::ops::Range;
@@ -75,18 +74,12 @@ impl BackupFile {
         parts: &[(Keys, &BackupFile)],
         copies: &[Lease],
     ) -> Result<BackupFile, Bad> {
-        let mut found = BTreeMap::<i64, Vec<Lease>>::new();
-        let mut add = |lease: &Lease| {
-            let same_id = found.entry(lease.id).or_default();
-            if !same_id.contains(lease) {
-                same_id.push(lease.clone());
-            }
-        };
-        preamble.leases.iter().for_each(&mut add);
+        let mut leases = SavedLeases::default();
+        preamble.leases.iter().for_each(|lease| leases.add(lease));
         for (keys, store) in parts {
             for lease in &store.preamble.leases {
                 if lease.is_anchored_in(std::slice::from_ref(keys)) {
-                    add(lease);
+                    leases.add(lease);
                 }
             }
         }
@@ -95,15 +88,11 @@ impl BackupFile {
             preamble.head.keys += 1;
             let all = &store.preamble.leases;
             if let Ok(at) = all.binary_search_by_key(&item.lease, |lease| lease.id) {
-                add(&all[at]);
+                leases.add(&all[at]);
             }
             Ok(())
         })?;
-        let mut leases = BTreeMap::from_iter(found.iter().map(|(id, all)| (*id, united(all))));
-        for copy in copies {
-            leases.entry(copy.id).and_modify(|lease| lease.link(copy));
-        }
-        preamble.leases = leases.into_values().collect();
+        preamble.leases = leases.unite(copies);
         let file = temporary()?;
         let mut writer = Writer::begin(BufWriter::new(&file), &preamble)?;
         for_each_key(parts, |item, _| {
@@ -148,17 +137,6 @@ impl BackupFile {
         file.seek(SeekFrom::Start(self.span.start))?;
         Reader::open(BufReader::new(file.take(self.span.end - self.span.start)))
     }
-}
-
-/// One lease for all that the stores have with one id. Copies share what they know. Of unrelated leases, a
-/// hand-over has let at most one live, and it is not known which: so the longest time counts, and no anchor.
-fn united(all: &[Lease]) -> Lease {
-    let seconds = all.iter().map(|lease| lease.seconds).fold(0, u64::max);
-    let mut lease = Lease::new(all[0].id, seconds);
-    if all.iter().all(|it| it.mark() == all[0].mark()) {
-        all.iter().for_each(|copy| lease.link(copy));
-    }
-    lease
 }
 
 fn for_each_key(
@@ -301,25 +279,4 @@ fn check_store(
         file: Arc::clone(file),
         span: start..reader.position()?,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use raftwerk_kv::Copies;
-
-    #[test]
-    fn copies_keep_all_anchors_and_unrelated_leases_none() {
-        let copy = |mark, anchors: &[&str]| {
-            let anchors = anchors.iter().map(|key| key.as_bytes().into()).collect();
-            Lease {
-                copies: Some(Copies { mark, anchors }.into()),
-                ..Lease::new(7, 9)
-            }
-        };
-        let (one, other) = (copy(5, &["a", "b"]), copy(5, &["b", "c"]));
-        assert_eq!(united(&[one.clone(), other]), copy(5, &["a", "b", "c"]));
-        assert_eq!(united(&[one.clone(), copy(6, &["c"])]), Lease::new(7, 9));
-        assert_eq!(united(&[one, Lease::new(7, 60)]), Lease::new(7, 60));
-    }
 }
