@@ -9,11 +9,13 @@
 //! |------------|------------------------------------------------------------------|
 //! | `machine`  | the files of one node: what the server's threads do to them      |
 //! | `promises` | what a start must find, given what was reported before the crash |
+//! | `retired`  | a fourth group, whose replicas are only made and destroyed       |
 //!
 //! Files are not interventions, so a failing seed replays but has no link.
 
 mod machine;
 mod promises;
+mod retired;
 #[cfg(test)]
 mod tests;
 
@@ -78,6 +80,8 @@ struct FileCounts {
     low: u64,
     /// Starts of a replica beyond its snapshot, by the record of what it had applied.
     recalls: u64,
+    /// Replicas that were destroyed.
+    destroyed: u64,
 }
 
 fn play_counted(main: &mut World, steps: u64) -> FileCounts {

@@ -2,6 +2,7 @@
 //! threads, the thread that records what is applied, and the start.
 
 use super::promises::Promises;
+use super::retired::Retired;
 use super::{FileCounts, GROUPS};
 use raftwerk_core::{ClusterId, Durable, LogId, NodeId, SnapshotMeta, Write, WriteSeq};
 use raftwerk_disk::boot::{self, Loaded, Others};
@@ -31,6 +32,7 @@ pub(super) struct Machine {
     process: Option<Process>,
     /// By group: what was reported before the last crash.
     promises: Vec<Promises>,
+    retired: Retired,
     /// What was last written to the record of what is applied.
     recorded: Applied,
     /// The power has failed since, so that record may be older or torn.
@@ -74,6 +76,7 @@ impl Machine {
             snapshots: Default::default(),
             process: None,
             promises: Vec::new(),
+            retired: Retired::new(worlds[0].setup().seed, node, worlds[0].synced(node).entries),
             recorded: Applied::new(),
             has_lost_power: false,
             is_doomed: false,
@@ -127,10 +130,10 @@ impl Machine {
     // ----------------------------------------------------------------- writing
 
     /// Writes what waits in all groups as one batch, and then records what they have applied.
-    pub fn write_log(&mut self, worlds: &[&mut World], counts: &mut FileCounts) -> Outcome {
+    pub fn write_log(&mut self, worlds: &mut [&mut World], counts: &mut FileCounts) -> Outcome {
         let process = self.process.as_mut().expect("only a running node syncs");
         let mut batch: Vec<(u32, Write)> = Vec::new();
-        for ((group, world), progress) in (MAIN..).zip(worlds).zip(&mut process.groups) {
+        for ((group, world), progress) in (MAIN..).zip(&*worlds).zip(&mut process.groups) {
             for write in world.unsynced(self.node) {
                 if Some(write.seq) > progress.written {
                     progress.written = Some(write.seq);
@@ -151,6 +154,16 @@ impl Machine {
                 counts.installs += 1;
             }
         }
+        if batch.iter().any(|(_, write)| !write.append.is_empty())
+            && let Err(wrong) =
+                self.retired
+                    .check_files(&process.wal, &self.log, self.sizes, self.reserve)
+        {
+            worlds[0].report_files(format!("S{} {wrong}", self.node));
+        }
+        let destroyed = self.retired.step(&mut process.wal);
+        self.shares_blocks |= process.wal.is_low();
+        counts.destroyed += u64::from(destroyed?);
         self.record_applied(worlds)
     }
 
@@ -250,6 +263,9 @@ impl Machine {
         counts: &mut FileCounts,
     ) -> Outcome {
         let (wal, groups) = self.load(counts)?;
+        if let Err(wrong) = self.retired.check_start(&wal) {
+            worlds[0].report_files(format!("S{} starts {wrong}", self.node));
+        }
         let applied = applied::decode(&self.data.bytes(APPLIED));
         self.run(wal, &applied)?;
         let (node, has_lost_power) = (self.node, std::mem::take(&mut self.has_lost_power));

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn files_go_through_failures_torn_writes_trimming_and_full_disks() {
-    let mut totals = [0; 9];
+    let mut totals = [0; 10];
     for seed in 0..12 {
         let mut world = World::new(&setup(seed));
         let counts = play_counted(&mut world, 12_000);
@@ -19,6 +19,7 @@ fn files_go_through_failures_torn_writes_trimming_and_full_disks() {
             counts.installs,
             counts.low,
             counts.recalls,
+            counts.destroyed,
         ];
         (0..counts.len()).for_each(|at| totals[at] += counts[at]);
     }

@@ -24,7 +24,7 @@ pub(crate) fn planted_in_files(setup: &Setup) -> Option<FileFault> {
     faults.find(|fault| Some(*fault as u8) == setup.planted_in_files)
 }
 
-pub(super) const IN_FILES: [Planted<FileFault>; 5] = [
+pub(super) const IN_FILES: [Planted<FileFault>; 7] = [
     planted(
         FileFault::NoSync,
         "log-no-sync",
@@ -49,6 +49,16 @@ pub(super) const IN_FILES: [Planted<FileFault>; 5] = [
         FileFault::RangesUnrecorded,
         "log-applied-unrecorded",
         "What a range has applied is not recorded.",
+    ),
+    planted(
+        FileFault::DestroyedKeepsFiles,
+        "log-destroyed-keeps-files",
+        "A destroyed replica keeps the files of the shared log.",
+    ),
+    planted(
+        FileFault::TrimLosesMark,
+        "log-trims-mark",
+        "The mark of a destroyed replica is lost when the log is trimmed.",
     ),
 ];
 

@@ -274,8 +274,8 @@ hand-overs (`lab/src/ranges/hand_overs.rs`), in which ranges are also split, mer
 ";
 
 const HEAD_OF_RESCUES: &str = "
-A retired range must not keep log files alive either. This storm has no such files, so a test of the real log
-shows that: `a_quiet_group_and_a_destroyed_replica_do_not_keep_the_log_from_being_trimmed`.
+A retired range must not keep log files alive either. This storm has no such files, so the course `real-log`
+shows that, with the faults `log-destroyed-keeps-files` and `log-trims-mark` above.
 
 The same storm takes backups (`node/src/backup.rs`), and recovers ranges that have lost their majority
 (`wire/src/ranges/recovery.rs`, `node/src/replica/range.rs`). The stale reads and the first five faults of a recovery

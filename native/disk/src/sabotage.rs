@@ -13,4 +13,8 @@ pub enum Fault {
     TrimLosesVote,
     /// What a range has applied is not recorded.
     RangesUnrecorded,
+    /// A destroyed replica still needs the files that have its entries.
+    DestroyedKeepsFiles,
+    /// It is forgotten that a replica was destroyed when the file with that record is removed.
+    TrimLosesMark,
 }

@@ -342,6 +342,10 @@ impl<F: Files> Wal<F> {
         if broken!(self.files.fault(), TrimsPastQuietGroup) {
             self.encoder.content.overlook_quiet_groups();
         }
+        #[cfg(feature = "sabotage")]
+        if broken!(self.files.fault(), DestroyedKeepsFiles) {
+            self.encoder.content.keep_for_destroyed();
+        }
         // The oldest files go first, so that the rest is a log at any time.
         while let Some(name) = self.encoder.content.useless() {
             let what = format!("removing the log file {name}");

@@ -253,6 +253,26 @@ impl Content {
         }
     }
 
+    /// The oldest file is needed for every destroyed replica.
+    pub fn keep_for_destroyed(&mut self) {
+        let destroyed = self
+            .groups
+            .iter()
+            .filter(|(_, it)| it.state.replica.destroyed);
+        for (group, _) in destroyed {
+            for file in &mut self.files {
+                file.bases.insert(*group, Index(1));
+            }
+        }
+    }
+
+    /// Destroyed replicas whose last record is older than this one are back.
+    pub fn forget_marks_before(&mut self, first: u64) {
+        for group in self.groups.values_mut().filter(|one| one.record < first) {
+            group.state.replica.destroyed = false;
+        }
+    }
+
     /// Groups whose last record is older than this one lose their votes.
     pub fn forget_votes_before(&mut self, first: u64) {
         for group in self.groups.values_mut().filter(|one| one.record < first) {

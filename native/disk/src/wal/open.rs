@@ -73,6 +73,12 @@ impl<F: Files> Wal<F> {
         {
             encoder.content.forget_votes_before(oldest.first);
         }
+        #[cfg(feature = "sabotage")]
+        if let Some(oldest) = segments.first()
+            && broken!(files.fault(), TrimLosesMark)
+        {
+            encoder.content.forget_marks_before(oldest.first);
+        }
         let (name, file, offset, length) = match segments.pop().zip(end) {
             Some((mut last, end)) => {
                 opening.format = opening.format.max(scan.format);
