@@ -14,7 +14,7 @@ use super::group::{Group, Origin, Served, store_of};
 use super::groups::Groups;
 use super::kv::{limit_of, own_path};
 use super::query::bytes;
-use super::{Answer, ApiCall, json_in, room};
+use super::{Answer, ApiCall, encoded_json, json_in, room};
 use crate::limits::{JSON_BODY_BYTES, LIST_BYTES};
 use axum::body::Body;
 use axum::extract::State;
@@ -252,7 +252,7 @@ async fn respond<T: Serialize + Send + 'static>(
 ) -> Answer {
     let (body, served) = found.split();
     let part = room(bytes.min(LIST_BYTES)).await?;
-    let encode = background::run(move || json_in(part, StatusCode::OK, &body));
-    let response = encode.await.map_err(|_| ApiError::stopping())?;
-    Ok(served.stamp(response, path))
+    let encode = background::run(move || (serde_json::to_vec(&body), part));
+    let (text, part) = encode.await.map_err(|_| ApiError::stopping())?;
+    Ok(served.stamp(encoded_json(part, StatusCode::OK, text), path))
 }

@@ -230,7 +230,7 @@ impl Call {
         };
         match applied.map_err(|error| self.status(error))?.answer {
             Answer::Refused(error) => Err(errors::refused(error)),
-            answer => Ok((answer, part)),
+            answer => Ok((answer, part.of_write(true))),
         }
     }
 

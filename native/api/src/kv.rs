@@ -70,7 +70,7 @@ async fn read(group: Arc<Group>, call: &ApiCall, key: Payload) -> Answer {
     // A value of this node's own store takes no further memory.
     let is_copy = found.node != group.node.id;
     let part = room(if is_copy { item.value.len() } else { 0 }).await?;
-    let value = part.hold(item.value.clone());
+    let value = part.hold_answer(item.value.clone());
     let mut response = Response::new(Body::from(value));
     let form = HeaderValue::from_static("application/octet-stream");
     response.headers_mut().insert(header::CONTENT_TYPE, form);
@@ -212,7 +212,7 @@ async fn write(
         deleted,
     };
     Ok(stamped(
-        json_in(part, StatusCode::OK, &written),
+        json_in(part.of_write(true), StatusCode::OK, &written),
         leader,
         term,
         revision,

@@ -4,16 +4,17 @@
 use super::checks::Users;
 use super::group::Group;
 use super::local_node::LocalNode;
-use super::{ApiOptions, PageFn};
+use super::{Answer, ApiOptions, PageFn};
 use super::{accepted, chosen, cors, figures};
-use crate::limits::HTTP_REQUESTS;
+use crate::limits::{HTTP_REQUESTS, HTTP_REQUESTS_OF_CONNECTION};
 use crate::login::supervisor;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
+use axum::http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use axum::middleware::Next;
 use axum::response::IntoResponse;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_net::budget::share;
 use raftwerk_net::guard::Guard;
 use raftwerk_net::limits::{FORWARDED_REQUESTS, QUEUE_WAIT};
 use raftwerk_net::listener::is_reserved_for;
@@ -22,7 +23,7 @@ use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
 use std::time::Instant;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 /// Makes a browser ask for a password.
@@ -30,6 +31,10 @@ const BASIC: &str = r#"Basic realm="Raftwerk", charset="UTF-8""#;
 
 /// The routes whose clients come back for the same thing, and have to notice if the cluster is another.
 const OUTLAST_A_REQUEST: [&str; 2] = ["/v1/watch", "/v1/leases"];
+
+/// The routes that need no permit. They may wait for a lock or a password, which would keep out the very
+/// requests that they wait for. The limits on calls of etcd's API and on passwords bound them.
+const WITH_OWN_LIMITS: [&str; 3] = ["/v3", "/ranges/", "/v1/tokens"];
 
 /// What every HTTP request passes, and what is served outside the store.
 pub(super) struct Front {
@@ -65,23 +70,9 @@ pub async fn layer(
     let mut response = match checked.and_then(|()| check_cluster(&front.node, &request)) {
         Err(error) => error.into_response(),
         Ok(()) if sibling.is_some() && request.method() == Method::OPTIONS => Response::default(),
-        Ok(()) => match turn(front.turnstile(&request)).await {
-            Some(_permit)
-                if front.node.local_settings.may_need_users()
-                    || supervisor::is_from_supervisor(request.headers()) =>
-            {
-                match Box::pin(front.users.admit(request)).await {
-                    Ok(request) => route(&front.node, request, next).await,
-                    Err(error) => error.into_response(),
-                }
-            }
-            Some(_permit) => route(&front.node, request, next).await,
-            None => {
-                let why = "this node has too many requests in progress. Nothing was done; try \
-                           again shortly";
-                ApiError::new(ErrorKind::Overloaded, why).into_response()
-            }
-        },
+        Ok(()) => route(&front, request, next)
+            .await
+            .unwrap_or_else(IntoResponse::into_response),
     };
     if response.status() == StatusCode::UNAUTHORIZED {
         let scheme = HeaderValue::from_static(if has_token { "Bearer" } else { BASIC });
@@ -115,15 +106,34 @@ pub async fn layer(
     response
 }
 
-/// Waits for a permit; `None`: it has taken too long.
-async fn turn(permits: &Semaphore) -> Option<SemaphorePermit<'_>> {
-    if let Ok(permit) = permits.try_acquire() {
-        return Some(permit);
+/// The permits of a request: that of its connection, and that of the node.
+type Turn<'a> = (Option<OwnedSemaphorePermit>, SemaphorePermit<'a>);
+
+/// Waits for one of these permits; `None`: it has taken too long. Only with HTTP/2 can a connection ask for several.
+async fn turn(permits: &Semaphore, version: Version) -> Option<Turn<'_>> {
+    let mut own = None;
+    if version == Version::HTTP_2
+        && let Some(permits) = share::requests(HTTP_REQUESTS_OF_CONNECTION)
+    {
+        own = Some(match Arc::clone(&permits).try_acquire_owned() {
+            Ok(permit) => permit,
+            Err(_) => in_time(permits.acquire_owned()).await?,
+        });
     }
-    Box::pin(timeout(QUEUE_WAIT, permits.acquire()))
-        .await
-        .ok()?
-        .ok()
+    match permits.try_acquire() {
+        Ok(permit) => Some((own, permit)),
+        Err(_) => Some((own, in_time(permits.acquire()).await?)),
+    }
+}
+
+/// Boxed, so that the future of a request that need not wait stays small.
+fn in_time<T, E>(permit: impl Future<Output = Result<T, E>>) -> impl Future<Output = Option<T>> {
+    Box::pin(async { timeout(QUEUE_WAIT, permit).await.ok()?.ok() })
+}
+
+fn overloaded() -> ApiError {
+    let why = "this node has too many requests in progress. Nothing was done; try again shortly";
+    ApiError::new(ErrorKind::Overloaded, why)
 }
 
 /// Refuses a request for another cluster, whose revisions and leases mean nothing here.
@@ -143,18 +153,23 @@ fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiErr
     }
 }
 
-/// Gives a request to its route, if that uses all of it.
-async fn route(node: &LocalNode, request: Request<Body>, next: Next) -> Response<Body> {
-    let request = match accepted::check(request).await {
-        Ok(request) => request,
-        Err(error) => return error.into_response(),
+/// Gives a request to its route, if its caller may use that, when it has its turn, and if the route uses all of it.
+async fn route(front: &Front, mut request: Request<Body>, next: Next) -> Answer {
+    // Before the permit, since a password may wait for long.
+    if front.node.local_settings.may_need_users()
+        || supervisor::is_from_supervisor(request.headers())
+    {
+        request = Box::pin(front.users.admit(request)).await?;
+    }
+    let (permits, version) = (front.turnstile(&request), request.version());
+    let _turn = match permits {
+        Some(permits) => Some(turn(permits, version).await.ok_or_else(overloaded)?),
+        None => None,
     };
-    match chosen::other_node(node, &request) {
-        Ok(None) => next.run(request).await,
-        Ok(Some(url)) => Box::pin(chosen::ask(node, url, request))
-            .await
-            .into_response(),
-        Err(error) => error.into_response(),
+    let request = accepted::check(request).await?;
+    match chosen::other_node(&front.node, &request)? {
+        None => Ok(next.run(request).await),
+        Some(url) => Box::pin(chosen::ask(&front.node, url, request)).await,
     }
 }
 
@@ -173,11 +188,34 @@ impl Front {
     }
 
     /// Busy clients must not keep peers, probes and operators waiting.
-    fn turnstile(&self, request: &Request<Body>) -> &Semaphore {
-        if is_reserved_for(request) {
-            &self.reserved_requests
+    fn turnstile(&self, request: &Request<Body>) -> Option<&Semaphore> {
+        let path = request.uri().path();
+        if WITH_OWN_LIMITS.iter().any(|own| path.starts_with(own)) {
+            None
+        } else if is_reserved_for(request) {
+            Some(&self.reserved_requests)
         } else {
-            &self.requests
+            Some(&self.requests)
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use tokio::task::unconstrained;
+
+    #[tokio::test]
+    async fn a_connection_gets_a_quarter_of_the_permits() {
+        let permits = Semaphore::new(HTTP_REQUESTS);
+        let free = || turn(&permits, Version::HTTP_2).now_or_never().flatten();
+        let all = || {
+            unconstrained(share::scope(async {
+                Vec::from_iter(std::iter::from_fn(free))
+            }))
+        };
+        let (one, other) = (all().await, all().await);
+        assert_eq!([one.len(), other.len()], [HTTP_REQUESTS / 4; 2]);
     }
 }

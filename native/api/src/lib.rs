@@ -491,9 +491,18 @@ fn json<T: serde::Serialize>(status: StatusCode, value: &T) -> Response<Body> {
 
 /// A JSON answer that takes memory.
 fn json_in<T: serde::Serialize>(part: Part, status: StatusCode, value: &T) -> Response<Body> {
-    match serde_json::to_vec(value) {
+    encoded_json(part, status, serde_json::to_vec(value))
+}
+
+/// The same, if it was encoded outside the task of its connection.
+fn encoded_json(
+    part: Part,
+    status: StatusCode,
+    text: serde_json::Result<Vec<u8>>,
+) -> Response<Body> {
+    match text {
         Ok(text) => {
-            let mut response = Response::new(Body::from(part.hold(text)));
+            let mut response = Response::new(Body::from(part.hold_answer(text)));
             *response.status_mut() = status;
             let form = HeaderValue::from_static("application/json");
             response.headers_mut().insert(header::CONTENT_TYPE, form);

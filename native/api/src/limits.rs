@@ -112,6 +112,9 @@ pub(crate) const READY: Duration = Duration::from_millis(800);
 /// Client requests in progress at the same time; further ones wait.
 pub(crate) const HTTP_REQUESTS: usize = 1_024;
 
+/// Those of them that come over the same connection.
+pub(crate) const HTTP_REQUESTS_OF_CONNECTION: usize = HTTP_REQUESTS / 4;
+
 /// Calls of the etcd API in progress at the same time, streams included.
 pub(crate) const ETCD_CALLS: usize = 65_536;
 

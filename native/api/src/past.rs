@@ -79,7 +79,7 @@ pub fn encode(cluster: String, end: End, mut items: Vec<PastItem>) -> Vec<u8> {
 /// Sends the text when there is memory for it.
 pub async fn answer(text: Vec<u8>) -> Answer {
     let part = room(text.len()).await?;
-    let mut response = Response::new(Body::from(part.hold(text)));
+    let mut response = Response::new(Body::from(part.hold_answer(text)));
     let form = HeaderValue::from_static("application/json");
     response.headers_mut().insert(header::CONTENT_TYPE, form);
     Ok(response)

@@ -84,7 +84,8 @@ async fn execute(groups: &Groups, group: Arc<Group>, call: &ApiCall, command: Co
                 revision,
                 results,
             };
-            let response = json_in(part.unwrap_or_default(), StatusCode::OK, &result);
+            let part = part.unwrap_or_default().of_write(true);
+            let response = json_in(part, StatusCode::OK, &result);
             Ok(stamped(response, applied.leader, applied.term, revision))
         }
         Stored::Refused(error) => Err(refused(error)),

@@ -2,46 +2,76 @@
 //!
 //! Small parts do not count: the number of requests bounds them. Medium ones have a quarter of a budget
 //! to themselves, so that they never wait behind large ones. When memory is short, clients that read
-//! their answers slowly are disconnected (`listener::socket`), or lose the answer ([`Reading`]).
+//! their answers slowly are disconnected or lose the answer ([`reading`]).
 //!
 //! So that nobody takes all, no part is larger than a quarter of its budget. What needs more gets that
-//! quarter, but only one at a time: a budget is exceeded by at most one body.
+//! quarter, but only one at a time: a budget is exceeded by at most one body. And a connection gets
+//! only half of the memory for bodies, and of that for answers ([`share`]). Its further requests wait for
+//! its own, so they are not in the queue of the others.
 //!
 //! A request must not wait for a budget of which it holds a part: if all did so, none could go on.
 //! One that needs several takes them in this order: [`BODIES`], [`ANSWERS`], [`EVENTS`], those of its
 //! group.
 
-use crate::limits::{
-    ANSWERS_BYTES, BODIES_BYTES, BUDGET_MEDIUM, BUDGET_SMALL, EVENTS_BYTES, QUEUE_WAIT,
-    READING_BYTES, SLOW_TIME,
-};
+pub mod reading;
+pub mod share;
+
+use crate::grpc::deadline;
+use crate::limits::{ANSWERS_BYTES, BODIES_BYTES, BUDGET_MEDIUM, BUDGET_SMALL, EVENTS_BYTES};
 use axum::body::Bytes;
-use std::sync::{Arc, LazyLock};
-use std::time::Duration;
+use share::Share;
+use std::sync::{Arc, LazyLock, OnceLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout_at};
 
 /// Bytes of one permit: a semaphore counts to 2^32 only.
 const UNIT: usize = 1 << 10;
 
 /// For bodies of requests, from the first byte until the request is answered.
-pub static BODIES: LazyLock<Budget> = LazyLock::new(|| Budget::new(BODIES_BYTES));
+pub static BODIES: LazyLock<Budget> =
+    LazyLock::new(|| Budget::with_shares(BODIES_BYTES, |share| &share.bodies));
 
 /// For bodies of answers, until the client has read them.
-pub static ANSWERS: LazyLock<Budget> = LazyLock::new(|| Budget::new(ANSWERS_BYTES));
+pub static ANSWERS: LazyLock<Budget> =
+    LazyLock::new(|| Budget::with_shares(ANSWERS_BYTES, |share| &share.answers));
 
-/// For the JSON of events, and of all other messages on streams, until the last client has read them.
+/// For the JSON of events, and of all other messages on streams, until the last client has read them. Many
+/// connections send the same text, so none has a share.
 pub static EVENTS: LazyLock<Budget> = LazyLock::new(|| Budget::new(EVENTS_BYTES));
 
 /// Memory that requests share.
 #[derive(Debug)]
 pub struct Budget {
-    medium: Arc<Semaphore>,
-    large: Arc<Semaphore>,
+    all: Pools,
+    /// Where a connection has its share; `None`: it may take all.
+    of_connection: Option<fn(&Share) -> &OnceLock<Pools>>,
     /// The right to exceed a quarter is two of its three permits. One who waits has taken the third.
     excess: Arc<Semaphore>,
     /// A quarter of all units.
     quarter: usize,
+}
+
+/// The free units of a budget, or of a share in it.
+#[derive(Debug)]
+struct Pools {
+    medium: Arc<Semaphore>,
+    large: Arc<Semaphore>,
+}
+
+impl Pools {
+    fn new(quarter: usize) -> Pools {
+        Pools {
+            medium: Arc::new(Semaphore::new(quarter)),
+            large: Arc::new(Semaphore::new(3 * quarter)),
+        }
+    }
+
+    fn for_part(&self, bytes: usize) -> Arc<Semaphore> {
+        Arc::clone(match bytes {
+            ..=BUDGET_MEDIUM => &self.medium,
+            _ => &self.large,
+        })
+    }
 }
 
 /// A part of a budget; it is given back when the last copy of this is dropped.
@@ -49,11 +79,14 @@ pub struct Budget {
 pub struct Part {
     /// Small ones have none.
     permits: Option<Arc<Permits>>,
+    is_of_write: bool,
 }
 
 #[derive(Debug)]
 struct Permits {
     units: OwnedSemaphorePermit,
+    /// As many units of the share of its connection.
+    own: Option<OwnedSemaphorePermit>,
     excess: Option<OwnedSemaphorePermit>,
 }
 
@@ -63,54 +96,71 @@ impl Budget {
     pub fn new(bytes: usize) -> Budget {
         let quarter = bytes / UNIT / 4;
         Budget {
-            medium: Arc::new(Semaphore::new(quarter)),
-            large: Arc::new(Semaphore::new(3 * quarter)),
+            all: Pools::new(quarter),
+            of_connection: None,
             excess: Arc::new(Semaphore::new(3)),
             quarter,
         }
     }
 
-    /// Waits in turn for this many bytes.
-    pub async fn wait(&self, bytes: usize) -> Part {
-        let free = match bytes {
-            _ if bytes <= BUDGET_SMALL => return Part::default(),
-            ..=BUDGET_MEDIUM => &self.medium,
-            _ => &self.large,
-        };
-        let units = bytes.div_ceil(UNIT);
-        let counted = u32::try_from(units.min(self.quarter)).unwrap_or(u32::MAX);
-        // Boxed, so that the future of a small request stays small.
-        let permits = Box::pin(async {
-            let mut excess = None;
-            if units > self.quarter {
-                excess = Some(acquire(&self.excess, 2).await);
-            }
-            let units = acquire(free, counted).await;
-            Permits { units, excess }
-        });
-        let permits = Some(Arc::new(permits.await));
-        crate::background::note(bytes);
-        Part { permits }
+    fn with_shares(bytes: usize, of_connection: fn(&Share) -> &OnceLock<Pools>) -> Budget {
+        Budget {
+            of_connection: Some(of_connection),
+            ..Budget::new(bytes)
+        }
     }
 
-    /// The same for at most [`QUEUE_WAIT`]; `None`: the turn has not come.
+    /// Waits in turn for this many bytes.
+    pub async fn wait(&self, bytes: usize) -> Part {
+        if bytes <= BUDGET_SMALL {
+            return Part::default();
+        }
+        // Boxed, so that the future of a small request stays small.
+        let permits = Some(Arc::new(Box::pin(self.permits(bytes)).await));
+        crate::background::note(bytes);
+        Part {
+            permits,
+            is_of_write: false,
+        }
+    }
+
+    async fn permits(&self, bytes: usize) -> Permits {
+        let units = bytes.div_ceil(UNIT);
+        let counted = u32::try_from(units.min(self.quarter)).unwrap_or(u32::MAX);
+        let half = || Pools::new(self.quarter / 2);
+        let of_share = |find: fn(&Share) -> &OnceLock<Pools>| {
+            share::with(|share| find(share).get_or_init(half).for_part(bytes))
+        };
+        let (mut own, mut excess) = (None, None);
+        if let Some(free) = self.of_connection.and_then(of_share) {
+            own = Some(acquire(free, counted).await);
+        }
+        if units > self.quarter {
+            excess = Some(acquire(Arc::clone(&self.excess), 2).await);
+        }
+        let units = acquire(self.all.for_part(bytes), counted).await;
+        Permits { units, own, excess }
+    }
+
+    /// The same until [`deadline::of_turn`]; `None`: the turn has not come.
     pub async fn take(&self, bytes: usize) -> Option<Part> {
         if bytes <= BUDGET_SMALL {
             return Some(Part::default());
         }
-        Box::pin(timeout(QUEUE_WAIT, self.wait(bytes))).await.ok()
+        let part = timeout_at(deadline::of_turn(Instant::now()), self.wait(bytes));
+        Box::pin(part).await.ok()
     }
 
     /// Whether a request may be waiting for memory.
     #[must_use]
     pub fn is_short(&self) -> bool {
-        let all = [&self.medium, &self.large, &self.excess];
+        let all = [&self.all.medium, &self.all.large, &self.excess];
         all.iter().any(|free| free.available_permits() == 0)
     }
 }
 
-async fn acquire(free: &Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit {
-    let permit = Arc::clone(free).acquire_many_owned(count).await;
+async fn acquire(free: Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit {
+    let permit = free.acquire_many_owned(count).await;
     permit.expect("a budget is never closed")
 }
 
@@ -119,6 +169,28 @@ impl Part {
     #[must_use]
     pub fn is_counted(&self) -> bool {
         self.permits.is_some()
+    }
+
+    /// Whether others may be waiting for this very memory now.
+    pub(crate) fn is_wanted(&self) -> bool {
+        self.permits.as_ref().is_some_and(|permits| {
+            let held = [&permits.own, &permits.excess].into_iter().flatten();
+            let mut held = held.chain([&permits.units]);
+            held.any(|permit| permit.semaphore().available_permits() == 0)
+        })
+    }
+
+    /// Whether it is for the response to a write, whose client has more time to read it.
+    #[must_use]
+    pub fn is_of_write(&self) -> bool {
+        self.is_of_write
+    }
+
+    /// Sets [`Part::is_of_write`].
+    #[must_use]
+    pub fn of_write(mut self, is_of_write: bool) -> Part {
+        self.is_of_write = is_of_write;
+        self
     }
 
     /// Releases what is beyond this many bytes, unless there is a copy of this part.
@@ -130,6 +202,7 @@ impl Part {
                 .checked_sub(bytes.div_ceil(UNIT))
         {
             drop(permits.units.split(spare));
+            drop(permits.own.as_mut().and_then(|own| own.split(spare)));
             permits.excess = None;
         }
     }
@@ -139,53 +212,26 @@ impl Part {
     #[must_use]
     pub fn hold(mut self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
         self.shrink(bytes.as_ref().len());
-        Bytes::from_owner(BodyBytes { bytes, _part: self })
+        Bytes::from_owner(BodyBytes { bytes, _held: self })
     }
-}
 
-/// A client that reads an answer. However steadily it does so, it must not keep memory from others for long.
-#[derive(Debug)]
-pub struct Reading {
-    part: Part,
-    began: Instant,
-    bytes: usize,
-}
-
-impl Reading {
-    /// For an answer with this part, whose first byte was ready at that time.
+    /// The same for an answer that goes to the client of this connection now, in [one piece](reading::whole).
     #[must_use]
-    pub fn new(part: Part, began: Instant) -> Reading {
-        Reading {
-            part,
-            began,
-            bytes: 0,
+    pub fn hold_answer(self, bytes: impl AsRef<[u8]> + Send + 'static) -> Bytes {
+        let is_of_write = self.is_of_write;
+        match self.is_counted() {
+            true => reading::whole(self.hold(bytes), is_of_write),
+            false => self.hold(bytes),
         }
     }
-
-    /// The client is offered so many more bytes.
-    pub fn advance(&mut self, bytes: usize) {
-        self.bytes += bytes;
-    }
-
-    /// Whether the client has had its time, and others may be waiting for this very memory.
-    #[must_use]
-    pub fn is_overdue(&self) -> bool {
-        let Some(permits) = &self.part.permits else {
-            return false;
-        };
-        let mut held = permits.excess.iter().chain([&permits.units]);
-        let earned = Duration::from_secs((self.bytes / READING_BYTES) as u64);
-        held.any(|permit| permit.semaphore().available_permits() == 0)
-            && self.began.elapsed() > SLOW_TIME + earned
-    }
 }
 
-struct BodyBytes<T> {
+struct BodyBytes<T, H> {
     bytes: T,
-    _part: Part,
+    _held: H,
 }
 
-impl<T: AsRef<[u8]>> AsRef<[u8]> for BodyBytes<T> {
+impl<T: AsRef<[u8]>, H> AsRef<[u8]> for BodyBytes<T, H> {
     fn as_ref(&self) -> &[u8] {
         self.bytes.as_ref()
     }
@@ -232,16 +278,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_slow_reader_is_overdue_only_while_others_wait_for_its_memory() {
-        let budget = Budget::new(8 * MIB);
-        let long_ago = Instant::now() - 2 * SLOW_TIME;
-        let mut huge = Reading::new(budget.wait(100 * MIB).await, long_ago);
-        let other = Reading::new(budget.wait(MIB).await, long_ago);
-        assert!(!huge.is_overdue());
-        let mut next = pin!(budget.wait(3 * MIB));
-        assert!(next.as_mut().now_or_never().is_none());
-        assert!(huge.is_overdue() && !other.is_overdue());
-        huge.advance(400 * READING_BYTES);
-        assert!(!huge.is_overdue(), "it is a fast one");
+    async fn a_connection_gets_half_and_its_further_requests_keep_no_other_waiting() {
+        let budget = Budget::with_shares(8 * MIB, |share| &share.bodies);
+        for (bytes, half) in [(BUDGET_MEDIUM, 4), (MIB, 3), (100 * MIB, 1)] {
+            let rude = async {
+                let free = std::iter::from_fn(|| budget.wait(bytes).now_or_never());
+                let mut parts: Vec<Part> = free.collect();
+                assert_eq!(parts.len(), half);
+                let mut next = pin!(budget.wait(bytes));
+                assert!(next.as_mut().now_or_never().is_none());
+                assert!(parts[0].is_wanted() && !budget.is_short());
+                let polite = share::scope(budget.wait(bytes.min(2 * MIB)));
+                assert!(polite.now_or_never().is_some());
+                parts[0].shrink(0);
+                assert!(next.now_or_never().is_some());
+            };
+            share::scope(rude).await;
+        }
     }
 }

@@ -40,7 +40,7 @@ pub const SLOW_TIME_SHORT: Duration = Duration::from_secs(1);
 pub const GRPC_STALL: Duration = Duration::from_secs(60);
 
 /// While others wait for the memory of an answer, its client has [`SLOW_TIME`] to read it, and a second
-/// more for each so many bytes.
+/// more for each so many bytes. For the response to a write it has [`GRPC_STALL`] to begin with.
 pub const READING_BYTES: usize = 8 << 20;
 
 /// See [`SLOW_TIME`].
@@ -144,8 +144,8 @@ pub const BACKGROUND_TIME: Duration = Duration::from_millis(200);
 /// How much nicer the threads of the background are. On a busy core they get a tenth of the time of another thread.
 pub const BACKGROUND_NICENESS: i32 = 10;
 
-/// A request waits this long for its turn, unless its deadline comes first; then it is refused. A client
-/// of HTTP/1.1 names no deadline, and may have left unnoticed.
+/// A request without a deadline waits this long for its turn; then it is refused. Its client may have left
+/// unnoticed.
 pub const QUEUE_WAIT: Duration = Duration::from_secs(30);
 
 /// Bytes read and discarded after a body that is too long, so that the client gets the error.

@@ -10,7 +10,6 @@ mod socket;
 pub use connection::{Endless, FORWARDING_PATH, FORWARDING_PROTOCOL, UNBUFFERED, is_reserved_for};
 pub use hangup::Hangup;
 pub use policy::ListenerPolicy;
-pub(crate) use socket::patience;
 
 use crate::grpc::{Head, Messages, Responses};
 use crate::open_files::Shares;
@@ -69,14 +68,16 @@ async fn accept(
     phases: &Stages,
 ) {
     let serve = |stream, permit| {
-        crate::background::serve(connection(
+        let (policy, routes) = (policy.clone(), routes.clone());
+        let served = connection(
             stream,
             permit,
-            policy.clone(),
-            routes.clone(),
+            policy,
+            routes,
             node.cloned(),
             phases.clone(),
-        ))
+        );
+        crate::background::serve(crate::budget::share::scope(served))
     };
     let mut connections = JoinSet::new();
     loop {

@@ -5,8 +5,10 @@ use super::rig::Rig;
 use super::wait::{BOUND, wait_for};
 use axum::http::{Method, Request};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
 use futures_util::future::{join_all, select_all};
-use futures_util::{SinkExt, StreamExt};
+use futures_util::{FutureExt, SinkExt, StreamExt};
+use h2::client::{ResponseFuture, SendRequest};
 use prost::Message;
 use raftwerk_api::etcd::proto::etcdserverpb as pb;
 use raftwerk_api::etcd::proto::v3electionpb::CampaignRequest;
@@ -17,6 +19,7 @@ use raftwerk_wire::client::ListPage;
 use raftwerk_wire::peer_url::PeerUrl;
 use serde_json::{Value, json};
 use std::pin::pin;
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message as SocketMessage;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
@@ -137,6 +140,77 @@ async fn lists_that_are_not_read_keep_nobody_waiting() {
     for mut list in lists {
         assert_eq!(response::<pb::RangeResponse>(&mut list).await.kvs.len(), 8);
     }
+}
+
+/// One connection to node 1, with HTTP/2 and nothing above it.
+struct Http2(SendRequest<Bytes>, String);
+
+impl Http2 {
+    async fn to(rig: &Rig) -> Http2 {
+        let socket = TcpStream::connect(&rig.url(1)["http://".len()..]).await;
+        let opened = h2::client::handshake(socket.expect("it listens")).await;
+        let (sender, driver) = opened.expect("it speaks HTTP/2");
+        tokio::spawn(driver);
+        Http2(sender, rig.url(1).into())
+    }
+
+    async fn post(
+        &self,
+        path: &str,
+        form: &str,
+        body: &'static [u8],
+        is_whole: bool,
+    ) -> ResponseFuture {
+        let head = Request::post(format!("{}{path}", self.1)).header("content-type", form);
+        let head = head.header("content-length", body.len());
+        let mut sender = self.0.clone().ready().await.expect("it takes a request");
+        let begun = sender.send_request(head.body(()).expect("a head"), false);
+        let (response, mut request) = begun.expect("it begins");
+        request
+            .send_data(body.into(), is_whole)
+            .expect("it is sent");
+        response
+    }
+
+    /// When this returns, the node has begun all earlier requests.
+    async fn write(&self) {
+        let put = br#"{"then":[{"do":"put","key":"a","value":"b"}]}"#;
+        let response = self.post("/v1/txn", "application/json", put, true).await;
+        let response = timeout(BOUND, response).await.expect("it ends");
+        assert_eq!(response.expect("it answers").status(), 200);
+    }
+}
+
+/// They announce far more than the memory for all bodies, and would have their turns for several minutes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stalled_uploads_of_one_connection_keep_no_other_waiting() {
+    let rig = Rig::started(1).await;
+    let (rude, mut stalled) = (Http2::to(&rig).await, Vec::new());
+    for _ in 0..1_000 {
+        let (path, prefix) = ("/etcdserverpb.KV/Put", &[0, 0, 0x18, 0, 0]);
+        stalled.push(rude.post(path, "application/grpc", prefix, false).await);
+    }
+    rude.write().await;
+    Grpc::to(&rig, 1).put("key".into(), 500_000).await;
+}
+
+/// They are as many as the HTTP requests that a node has in progress.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_of_the_gateway_that_wait_keep_no_request_out() {
+    let (rig, mut waiting) = (Rig::started(1).await, Vec::new());
+    for _ in 0..2 {
+        let connection = Http2::to(&rig).await;
+        for _ in 0..512 {
+            // Like a lock that is taken, a stream without watches has no first response.
+            waiting.push(
+                connection
+                    .post("/v3/watch", "application/json", b"{}", true)
+                    .await,
+            );
+        }
+        connection.write().await;
+    }
+    assert!(select_all(waiting).now_or_never().is_none());
 }
 
 /// Their requests together are longer than the memory for bodies of this size.

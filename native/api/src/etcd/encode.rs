@@ -31,7 +31,7 @@ pub trait Encode: Send + 'static {
 pub async fn encode(mut response: impl Encode) -> Result<Outgoing, Status> {
     let (memory, mut part) = (response.memory(), response.take_part());
     if !part.is_counted() {
-        part = ANSWERS.wait(memory).await;
+        part = ANSWERS.wait(memory).await.of_write(part.is_of_write());
     }
     // To free the keys of one that is too long takes time, too.
     let make =

@@ -21,7 +21,7 @@ use json::Json;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor};
 use raftwerk_net::background;
-use raftwerk_net::budget::{EVENTS, Part};
+use raftwerk_net::budget::{EVENTS, Part, reading, share};
 use raftwerk_net::grpc::{Code, Head, Messages, Outgoing, Responses, Status, deadline};
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::listener::{Endless, Hangup, UNBUFFERED};
@@ -77,7 +77,7 @@ pub async fn serve(State(etcd): State<Arc<Etcd>>, mut request: Request<Body>) ->
     let call = call.at_port(remote.map_or(0, |remote| remote.port));
     if let Some((response, upgrade)) = socket::accept(&mut request) {
         let socket = socket::serve(call, method, upgrade, most_bytes);
-        tokio::spawn(background::serve(socket));
+        tokio::spawn(background::serve(share::scope(socket)));
         return response;
     }
     let allow = [(header::ALLOW, "POST")];
@@ -313,7 +313,7 @@ async fn line(
     method: &MethodDescriptor,
 ) -> Result<Bytes, Status> {
     let message = message?;
-    let length = message.length();
+    let (length, is_of_write) = (message.length(), message.part.is_of_write());
     let counted = if length > BUDGET_SMALL {
         JSON_GROWTH * length
     } else {
@@ -321,7 +321,8 @@ async fn line(
     };
     let part = EVENTS.wait(counted).await;
     if !matches!(method.name(), "Watch" | "Observe") {
-        return translate(message, method, part).await;
+        let text = translate(message, method, part).await?;
+        return Ok(reading::whole(text, is_of_write));
     }
     let (pieces, part): (Vec<Bytes>, _) = match part.is_counted() {
         true => apart(part, move || message.collect()).await?,
@@ -329,7 +330,8 @@ async fn line(
     };
     let source = Source::Message(method.clone(), pieces.clone());
     let message = Outgoing::in_pieces(length, Box::new(pieces.into_iter()));
-    RECENT.text(source, translate(message, method, part)).await
+    let text = RECENT.text(source, translate(message, method, part));
+    Ok(reading::whole(text.await?, is_of_write))
 }
 
 async fn translate(

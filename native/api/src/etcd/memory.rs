@@ -2,6 +2,8 @@
 
 use super::errors::BUSY;
 use super::{Call, write_size};
+use crate::group::store_of;
+use raftwerk_channels::inbox::Query;
 use raftwerk_kv::{Keys, MAX_OPERATIONS, Operation, Range, Store, Transaction};
 use raftwerk_net::background;
 use raftwerk_net::budget::{ANSWERS, Part};
@@ -55,9 +57,8 @@ async fn for_long_write(
     reads: &[Range],
     is_copy: bool,
 ) -> Result<Part, Status> {
-    let Some(store) = call.group.store_now().await else {
-        return Ok(Part::default());
-    };
+    let found = call.group.read(call.origin(), None, Query::All).await;
+    let store = store_of(found.map_err(|error| call.status(error))?.result)?;
     write_size::check_work(transaction, &store)?;
     let part = for_bytes(bytes_of(reads, &store, is_copy)?).await?;
     let most = write_size::longest_response(is_copy);

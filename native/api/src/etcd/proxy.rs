@@ -21,6 +21,9 @@ use raftwerk_wire::ranges::HEADER_RANGE;
 use std::future::pending;
 use tokio::time::timeout;
 
+/// The methods that may write, and have long responses.
+const WRITES: [&str; 3] = ["/Put", "/DeleteRange", "/Txn"];
+
 /// The responses of the other node.
 pub(super) async fn pass_on(
     call: Call,
@@ -64,8 +67,10 @@ pub(super) async fn pass_on(
         theirs.finish(None);
         pending().await
     });
-    let responses = stream::try_unfold(responses, |mut responses| async {
-        let message = receive(&mut responses).await.map_err(|error| match error {
+    let may_write = WRITES.iter().any(|name| path.ends_with(name));
+    let responses = stream::try_unfold(responses, move |mut responses| async move {
+        let message = receive(&mut responses, may_write).await;
+        let message = message.map_err(|error| match error {
             CallError::Refused(status) => status,
             CallError::Unknown(_) => TIMED_OUT,
         })?;
@@ -85,11 +90,14 @@ pub(super) async fn pass_on(
 }
 
 /// The next response, as soon as there is memory for it. Until then, the other node cannot send it.
-async fn receive(responses: &mut channel::Responses) -> Result<Option<Outgoing>, CallError> {
+async fn receive(
+    responses: &mut channel::Responses,
+    may_write: bool,
+) -> Result<Option<Outgoing>, CallError> {
     let Some(length) = responses.next_length().await? else {
         return Ok(None);
     };
-    let part = ANSWERS.wait(length).await;
+    let part = ANSWERS.wait(length).await.of_write(may_write);
     Ok(responses.next().await?.map(|message| {
         let mut outgoing = Outgoing::from(message);
         outgoing.part = part;

@@ -5,7 +5,7 @@ use crate::groups::old_map;
 use crate::limits::{FORWARDED_QUEUE_WAIT, GRACE};
 use raftwerk_channels::leadership::{self, Leadership};
 use raftwerk_core::Time;
-use raftwerk_net::limits::QUEUE_WAIT;
+use raftwerk_net::grpc::deadline;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::{Effect, End, Executor, Outcome, Policy, Retry, Step};
 use raftwerk_wire::problem::ErrorKind;
@@ -97,7 +97,7 @@ impl Group {
         let arrived = Instant::now();
         let turn = match origin.forwarded {
             true => arrived + FORWARDED_QUEUE_WAIT,
-            false => arrived + QUEUE_WAIT,
+            false => deadline::of_turn(arrived),
         };
         // The clock of the rule stands still while the request waits for its turn at another node.
         let mut zero = arrived;

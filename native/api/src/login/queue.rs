@@ -1,16 +1,16 @@
 //! The order in which passwords are hashed. Addresses take turns, and so do the user names of one address.
 //! So a client that fails again and again, on however many connections, delays another one by a hash or two.
 
-use raftwerk_net::limits::QUEUE_WAIT;
+use raftwerk_net::grpc::deadline;
 use raftwerk_wire::access::AccessError;
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
-/// Passwords of one address that wait: half of the HTTP requests that a node has in progress.
+/// Passwords of one address that wait.
 const OF_ADDRESS: usize = 512;
 
 /// Those of them that are for the same user.
@@ -65,7 +65,8 @@ impl Queue {
             }
             turn
         };
-        timeout(QUEUE_WAIT, passed).await.or(Err(AccessError::Busy))
+        let turn = timeout_at(deadline::of_turn(Instant::now()), passed);
+        turn.await.or(Err(AccessError::Busy))
     }
 }
 

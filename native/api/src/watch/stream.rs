@@ -10,7 +10,7 @@ use crate::recent::{self, RECENT, Source};
 use axum::body::{Body, Bytes};
 use futures_util::stream::try_unfold;
 use raftwerk_kv::{Change, Event, Update};
-use raftwerk_net::budget::EVENTS;
+use raftwerk_net::budget::{EVENTS, reading};
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::watch::WatchChange;
 use std::io;
@@ -54,7 +54,7 @@ impl Stream {
             Err(why) if self.inside_event => return Err(io::Error::other(why.kind().name())),
             Err(why) => end(&why),
         };
-        Ok(Some((piece, self)))
+        Ok(Some((reading::whole(piece, false), self)))
     }
 }
 

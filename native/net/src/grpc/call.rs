@@ -3,7 +3,8 @@
 use super::errors::BUSY;
 use super::{Code, Messages, Outgoing, Responses, Status, deadline};
 use crate::background;
-use crate::budget::{ANSWERS, BODIES, Reading};
+use crate::budget::BODIES;
+use crate::budget::reading::Reading;
 use crate::http2::frames::{CANCEL, END_HEADERS, END_STREAM, HEADERS, INTERNAL_ERROR};
 use crate::http2::hpack;
 use crate::http2::streams::SharedStreams;
@@ -67,7 +68,7 @@ async fn receive_large(streams: &SharedStreams, id: u32, length: usize) -> Resul
     streams.lock().expect(id, length);
     let (mut message, began) = (Vec::with_capacity(length), Instant::now());
     while message.len() < length {
-        if began.elapsed() > SLOW_TIME && BODIES.is_short() {
+        if began.elapsed() > SLOW_TIME && part.is_wanted() {
             return Err(LATE);
         }
         let goal = length.min(message.len() + SLOW_BYTES);
@@ -144,7 +145,7 @@ async fn send(streams: &SharedStreams, id: u32, message: Outgoing) -> bool {
             poll_fn(|context| streams.lock().send(id, &mut data, context.waker())).await;
             continue;
         };
-        if !Box::pin(send_long(streams, id, data, reading, is_counted)).await {
+        if !Box::pin(send_long(streams, id, data, reading)).await {
             return false;
         }
     }
@@ -157,7 +158,6 @@ async fn send_long(
     id: u32,
     mut data: impl Buf,
     reading: &mut Reading,
-    is_counted: bool,
 ) -> bool {
     reading.advance(data.remaining());
     let mut progress = Instant::now();
@@ -169,7 +169,7 @@ async fn send_long(
         }
         if data.remaining() < before {
             progress = Instant::now();
-        } else if (is_counted && ANSWERS.is_short()) || progress.elapsed() > GRPC_STALL {
+        } else if reading.is_urgent() || progress.elapsed() > GRPC_STALL {
             return false;
         }
     }

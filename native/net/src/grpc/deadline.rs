@@ -2,6 +2,7 @@
 //! server ends the call when the client has stopped waiting for it.
 
 use super::{Code, Responses, Status};
+use crate::limits::QUEUE_WAIT;
 use futures_util::{StreamExt, stream};
 use std::task::Poll;
 use std::time::Duration;
@@ -24,6 +25,19 @@ const UNITS: [(u8, u64); 6] = [
 
 /// The number in the header has at most eight digits.
 const LARGEST: u128 = 99_999_999;
+
+tokio::task_local! {
+    /// That of the call that is being polled.
+    static DEADLINE: Instant;
+}
+
+/// Until when the request that calls this may wait in a queue that it has `joined`. If it has a deadline, it
+/// is that deadline which ends it.
+#[must_use]
+pub fn of_turn(joined: Instant) -> Instant {
+    let deadline = DEADLINE.try_with(|deadline| *deadline);
+    deadline.unwrap_or(joined) + QUEUE_WAIT
+}
 
 /// The deadline of a header that has just arrived; `None`: it is malformed, or centuries away.
 #[must_use]
@@ -61,7 +75,7 @@ pub fn limit(deadline: Option<Instant>, mut responses: Responses) -> Responses {
     let limited = stream::poll_fn(move |context| {
         // After this process was paused, the timer may fire later than what the call waits for.
         if Instant::now() < deadline {
-            let response = responses.poll_next_unpin(context);
+            let response = DEADLINE.sync_scope(deadline, || responses.poll_next_unpin(context));
             if response.is_ready() || timer.as_mut().poll(context).is_pending() {
                 return response;
             }
@@ -74,6 +88,18 @@ pub fn limit(deadline: Option<Instant>, mut responses: Responses) -> Responses {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_a_call_without_a_deadline_gives_up_its_turn_early() {
+        let deadline = Instant::now() + 100 * QUEUE_WAIT;
+        for given in [Some(deadline), None] {
+            let call = stream::once(async move {
+                assert_eq!(of_turn(Instant::now()) > deadline, given.is_some());
+                Ok(bytes::Bytes::new().into())
+            });
+            assert!(limit(given, call.boxed()).next().await.unwrap().is_ok());
+        }
+    }
 
     #[test]
     fn every_unit_is_read_and_survives_being_passed_on() {

@@ -5,11 +5,11 @@ use super::frames::{CANCEL, DATA, END_STREAM, INTERNAL_ERROR};
 use super::hpack::{self, Field};
 use super::streams::SharedStreams;
 use super::{Service, is_cancellable};
+use crate::budget::reading::patience;
 use crate::limits::{
     FIRST_REQUEST_TIMEOUT, HTTP2_BODY_WINDOW_BYTES, HTTP2_REQUESTS, HTTP2_REQUESTS_OF_CONNECTION,
     SLOW_BYTES,
 };
-use crate::listener::patience;
 use crate::problem::ApiError;
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::response::Parts;

@@ -3,20 +3,15 @@
 
 use super::hangup::{Hangup, Input};
 use super::permits::{ConnectionPermit, ConnectionState};
-use crate::budget::{ANSWERS, EVENTS};
-use crate::limits::{SLOW_BYTES, SLOW_TIME, SLOW_TIME_SHORT};
+use crate::budget::reading::patience;
+use crate::limits::SLOW_BYTES;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
-use tokio::time::{Instant, sleep};
-
-/// Pause before the next check whether memory is short.
-const LOOK: Duration = Duration::from_millis(100);
 
 /// See the module. A connection that becomes a WebSocket keeps its socket, and with it its permit.
 pub struct Socket {
@@ -31,16 +26,6 @@ pub struct Socket {
 struct Slow {
     end: Pin<Box<dyn Future<Output = ()> + Send>>,
     taken: usize,
-}
-
-/// Returns when the other side has had enough time: less if others are waiting for the memory of
-/// its answer.
-pub async fn patience() {
-    let end = Instant::now() + SLOW_TIME;
-    sleep(SLOW_TIME_SHORT).await;
-    while !ANSWERS.is_short() && !EVENTS.is_short() && Instant::now() < end {
-        sleep(LOOK).await;
-    }
 }
 
 impl Socket {

@@ -15,13 +15,14 @@ use hyper_util::rt::TokioIo;
 use prost_reflect::MethodDescriptor;
 use raftwerk_net::budget::{BODIES, Part};
 use raftwerk_net::limits::{BODY_TIMEOUT, QUEUE_WAIT};
+use std::io::Cursor;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
-use tokio_tungstenite::tungstenite::protocol::frame::Frame;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Data, OpCode};
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Control, Data, OpCode};
+use tokio_tungstenite::tungstenite::protocol::frame::{Frame, FrameHeader};
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
@@ -30,7 +31,7 @@ type Socket = WebSocketStream<TokioIo<Upgraded>>;
 /// The methods whose request may be as long as a body.
 const WITH_VALUES: [&str; 3] = ["Put", "Txn", "Proclaim"];
 
-/// The length of a message is not known beforehand, so each of these counts as the longest body.
+/// A long message may come in fragments, so each of these counts as the longest body.
 static LONG_SOCKETS: Semaphore = Semaphore::const_new(GATEWAY_LONG_SOCKETS);
 
 /// Why a socket is closed.
@@ -75,14 +76,13 @@ pub async fn serve(call: Call, method: MethodDescriptor, upgrade: OnUpgrade, bod
     let Ok(connection) = upgrade.await else {
         return;
     };
-    let is_long = WITH_VALUES.contains(&method.name());
     let (mut connection, mut first) = (TokioIo::new(connection), Vec::new());
-    let memory = match is_long {
-        true => Some(admit(&mut connection, &mut first, body_bytes).await),
-        false => None,
+    let memory = match WITH_VALUES.contains(&method.name()) {
+        true => admit(&mut connection, &mut first, body_bytes).await,
+        false => Ok(None),
     };
     let most = match memory {
-        Some(Ok(_)) => body_bytes,
+        Ok(Some(_)) => body_bytes,
         _ => GATEWAY_FRAME_BYTES,
     };
     let config = WebSocketConfig::default()
@@ -94,8 +94,8 @@ pub async fn serve(call: Call, method: MethodDescriptor, upgrade: OnUpgrade, bod
     let mut socket =
         Socket::from_partially_read(connection, first, Role::Server, Some(config)).await;
     let (code, reason) = match &memory {
-        Some(Err(end)) => *end,
-        _ => converse(call, method, &mut socket, is_long).await,
+        Err(end) => *end,
+        Ok(memory) => converse(call, method, &mut socket, memory.is_some()).await,
     };
     let reason = reason.into();
     let hang_up = async {
@@ -105,23 +105,54 @@ pub async fn serve(call: Call, method: MethodDescriptor, upgrade: OnUpgrade, bod
     let _ = timeout(HEALTH, hang_up).await;
 }
 
-/// Waits for the `first` bytes of a request with values, and then for its memory.
+/// Waits for the `first` bytes of a request with values, and then for its memory, if it is long.
 async fn admit(
     connection: &mut (impl AsyncRead + Unpin),
     first: &mut Vec<u8>,
     body_bytes: usize,
-) -> Result<(SemaphorePermit<'static>, Part), End> {
-    let Ok(Ok(1..)) = timeout(BODY_TIMEOUT, connection.read_buf(first)).await else {
-        return Err(LATE);
-    };
+) -> Result<Option<(SemaphorePermit<'static>, Part)>, End> {
+    let is_long = timeout(BODY_TIMEOUT, begins_long(connection, first)).await;
+    if !is_long.ok().flatten().ok_or(LATE)? {
+        return Ok(None);
+    }
     let in_turn = async {
         let turn = LONG_SOCKETS.acquire().await.expect("it is never closed");
-        (turn, BODIES.wait(body_bytes).await)
+        Some((turn, BODIES.wait(body_bytes).await))
     };
     let busy = "too many large requests are in progress. Nothing was done";
     timeout(QUEUE_WAIT, in_turn)
         .await
         .or(Err((TRY_AGAIN.into(), busy)))
+}
+
+/// Reads into `first` until that has a whole message, or more than a short one. `None`: the connection has ended.
+async fn begins_long(
+    connection: &mut (impl AsyncRead + Unpin),
+    first: &mut Vec<u8>,
+) -> Option<bool> {
+    let mut whole_frames = 0;
+    while first.len() <= GATEWAY_FRAME_BYTES {
+        let mut rest = Cursor::new(&first[whole_frames..]);
+        match FrameHeader::parse(&mut rest) {
+            Ok(Some((head, length))) if length <= rest.get_ref().len() as u64 - rest.position() => {
+                whole_frames += (rest.position() + length) as usize;
+                let is_ping = matches!(head.opcode, OpCode::Control(Control::Ping | Control::Pong));
+                if head.is_final && !is_ping {
+                    return Some(false);
+                }
+            }
+            Ok(_) => {
+                _ = connection
+                    .read_buf(first)
+                    .await
+                    .ok()
+                    .filter(|read| *read > 0)?
+            }
+            // The library reports it.
+            Err(_) => return Some(false),
+        }
+    }
+    Some(true)
 }
 
 /// Returns why the call has ended. If it `holds_memory`, its request has to come soon.
@@ -189,19 +220,34 @@ mod tests {
     use super::*;
     use crate::limits::GATEWAY_BODY_BYTES;
     use futures_util::FutureExt;
+    use tokio::task::unconstrained;
 
     #[tokio::test]
-    async fn silent_sockets_take_no_memory_and_slow_ones_leave_most_to_others() {
-        let silent = async {
-            let (_client, mut connection) = tokio::io::duplex(1);
-            admit(&mut connection, &mut Vec::new(), GATEWAY_BODY_BYTES).await
+    async fn only_long_messages_take_memory_and_slow_ones_leave_most_to_others() {
+        let begin = |sent: &[u8]| {
+            let (_client, silence) = tokio::io::duplex(1);
+            let (mut connection, mut first) = (sent.chain(silence), Vec::new());
+            unconstrained(admit(&mut connection, &mut first, GATEWAY_BODY_BYTES)).now_or_never()
         };
-        let mut silent = Box::pin(silent);
-        assert!(silent.as_mut().now_or_never().is_none());
-        let slow = async || admit(&mut &b"x"[..], &mut Vec::new(), GATEWAY_BODY_BYTES).await;
+        let frame = |bytes, kind, is_final| {
+            let (frame, mut sent) = (
+                Frame::message(vec![7; bytes], OpCode::Data(kind), is_final),
+                Vec::new(),
+            );
+            frame.format(&mut sent).unwrap();
+            sent
+        };
+        let long = frame(GATEWAY_BODY_BYTES, Data::Text, true);
+        assert!(begin(&[]).is_none() && begin(&long[..GATEWAY_FRAME_BYTES]).is_none());
         let admitted: Vec<_> = (0..12)
-            .filter_map(|_| slow().now_or_never()?.ok())
+            .filter_map(|_| begin(&long[..=GATEWAY_FRAME_BYTES])?.ok()?)
             .collect();
+        let short = [
+            frame(9, Data::Text, false),
+            frame(60_000, Data::Continue, true),
+        ];
+        assert!(begin(&short[0]).is_none());
+        assert!(matches!(begin(&short.concat()), Some(Ok(None))));
         assert_eq!(admitted.len(), GATEWAY_LONG_SOCKETS);
         assert!(BODIES.wait(GATEWAY_BODY_BYTES).now_or_never().is_some());
     }

@@ -1,0 +1,180 @@
+//! However steadily a client reads a long answer, it must not keep memory from others for long.
+//!
+//! An answer in pieces is checked before each piece ([`Reading`]). One that is handed over [`whole`] is
+//! checked by its connection, whenever that has to wait for the client ([`patience`]).
+
+use super::{ANSWERS, BodyBytes, EVENTS, Part, share};
+use crate::limits::{BUDGET_SMALL, GRPC_STALL, READING_BYTES, SLOW_TIME, SLOW_TIME_SHORT};
+use bytes::Bytes;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Pause before the next check whether memory is short.
+const LOOK: Duration = Duration::from_millis(100);
+
+/// How long a client may take for so many bytes while others wait. If it lost the response to a write, it
+/// would not learn that the write was executed. That has a limit all the same, or writes could keep a budget.
+fn time_for(bytes: usize, is_of_write: bool) -> Duration {
+    let earned = Duration::from_secs((bytes / READING_BYTES) as u64);
+    earned + if is_of_write { GRPC_STALL } else { SLOW_TIME }
+}
+
+/// A client that reads an answer in pieces.
+#[derive(Debug)]
+pub struct Reading {
+    part: Part,
+    began: Instant,
+    bytes: usize,
+    _answer: Option<Arc<Answer>>,
+}
+
+impl Reading {
+    /// For an answer with this part, whose first byte was ready at that time.
+    #[must_use]
+    pub fn new(part: Part, began: Instant) -> Reading {
+        Reading {
+            _answer: part.is_of_write.then(|| Answer::enter(None, true)),
+            part,
+            began,
+            bytes: 0,
+        }
+    }
+
+    /// The client is offered so many more bytes.
+    pub fn advance(&mut self, bytes: usize) {
+        self.bytes += bytes;
+    }
+
+    /// Whether the client has had its time, and others may be waiting for this very memory.
+    #[must_use]
+    pub fn is_overdue(&self) -> bool {
+        self.part.is_wanted() && self.began.elapsed() > time_for(self.bytes, self.part.is_of_write)
+    }
+
+    /// Whether the client may pause for no more than [`SLOW_TIME_SHORT`].
+    pub(crate) fn is_urgent(&self) -> bool {
+        self.part.is_counted() && !self.part.is_of_write && ANSWERS.is_short()
+    }
+}
+
+/// The same text, which holds memory of a budget and goes to the client of this connection now.
+#[must_use]
+pub fn whole(text: Bytes, is_of_write: bool) -> Bytes {
+    if text.len() <= BUDGET_SMALL {
+        return text;
+    }
+    let due = Instant::now() + time_for(text.len(), is_of_write);
+    Bytes::from_owner(BodyBytes {
+        bytes: text,
+        _held: Answer::enter(Some(due), is_of_write),
+    })
+}
+
+/// What a connection knows of a long answer, for as long as that exists.
+#[derive(Debug)]
+struct Answer {
+    /// `None`: it has a [`Reading`].
+    due: Option<Instant>,
+    is_of_write: bool,
+}
+
+impl Answer {
+    fn enter(due: Option<Instant>, is_of_write: bool) -> Arc<Answer> {
+        let answer = Arc::new(Answer { due, is_of_write });
+        share::with(|share| {
+            let mut all = share.unread.lock();
+            if all.len() == all.capacity() {
+                all.retain(|other| other.strong_count() > 0);
+            }
+            all.push(Arc::downgrade(&answer));
+        });
+        answer
+    }
+}
+
+/// Those of one connection.
+#[derive(Default)]
+pub(super) struct Answers(Mutex<Vec<Weak<Answer>>>);
+
+impl Answers {
+    fn lock(&self) -> MutexGuard<'_, Vec<Weak<Answer>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns when the client of this connection has had enough time to read some more: less if others are
+/// waiting for memory.
+pub async fn patience() {
+    let began = Instant::now();
+    while began.elapsed() < SLOW_TIME {
+        if (ANSWERS.is_short() || EVENTS.is_short()) && has_to_give_way(began, Instant::now()) {
+            return;
+        }
+        sleep(LOOK.max(SLOW_TIME_SHORT.saturating_sub(began.elapsed()))).await;
+    }
+}
+
+/// Whether a client that has paused since then loses its answers to those who wait for memory.
+fn has_to_give_way(paused: Instant, now: Instant) -> bool {
+    let any = |test: &dyn Fn(&Answer) -> bool| {
+        let fits = |one: &Weak<Answer>| one.upgrade().is_some_and(|one| test(&one));
+        share::with(|share| share.unread.lock().iter().any(fits)) == Some(true)
+    };
+    any(&|answer| answer.due.is_some_and(|due| due < now))
+        || (now - paused >= SLOW_TIME_SHORT && !any(&|answer| answer.is_of_write))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::budget::Budget;
+    use futures_util::FutureExt;
+    use std::pin::pin;
+
+    const MIB: usize = 1 << 20;
+
+    #[tokio::test]
+    async fn a_slow_reader_is_overdue_only_while_others_wait_for_its_memory() {
+        let budget = Budget::new(8 * MIB);
+        let long_ago = Instant::now() - 2 * SLOW_TIME;
+        let mut huge = Reading::new(budget.wait(100 * MIB).await, long_ago);
+        let other = Reading::new(budget.wait(MIB).await, long_ago);
+        assert!(!huge.is_overdue());
+        let mut next = pin!(budget.wait(3 * MIB));
+        assert!(next.as_mut().now_or_never().is_none());
+        assert!(huge.is_overdue() && !other.is_overdue());
+        let of_write = Reading::new(huge.part.clone().of_write(true), long_ago);
+        assert!(!of_write.is_overdue());
+        huge.advance(400 * READING_BYTES);
+        assert!(!huge.is_overdue(), "it is a fast one");
+    }
+
+    #[tokio::test]
+    async fn a_whole_answer_has_its_time_however_steadily_it_is_read() {
+        let text = Bytes::from(vec![7; MIB]);
+        share::scope(async {
+            for (is_of_write, time) in [(false, SLOW_TIME), (true, GRPC_STALL)] {
+                let early = Instant::now() + time;
+                let rest = whole(text.clone(), is_of_write).slice(9..);
+                let late = Instant::now() + time + LOOK;
+                assert!(!has_to_give_way(early, early) && has_to_give_way(late, late));
+                drop(rest);
+                assert!(!has_to_give_way(late, late));
+            }
+        })
+        .await;
+    }
+
+    #[tokio::test]
+    async fn a_short_pause_does_not_cost_the_response_to_a_write() {
+        share::scope(async {
+            let (paused, now) = (Instant::now(), Instant::now() + SLOW_TIME_SHORT);
+            let reading = Reading::new(Part::default().of_write(true), paused);
+            assert!(!has_to_give_way(paused, now));
+            drop(reading);
+            assert!(has_to_give_way(paused, now));
+        })
+        .await;
+    }
+}
