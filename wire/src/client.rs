@@ -198,6 +198,9 @@ pub struct Problem {
     /// Revision the key has, for a failed comparison.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
+    /// With `wrong_range`: the range that has the keys, unless the refusal is that of a range which gave them away.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range: Option<String>,
 }
 
 /// Answer of `GET /v1/cluster`: what this node says about itself and its cluster.

@@ -8,9 +8,10 @@ const pause = () => new Promise((wake) => setTimeout(wake, 100 + Math.random() *
 
 /** An answer that another attempt would only repeat. */
 export class Refusal extends Error {
-  constructor({ kind, detail }) {
+  constructor({ kind, detail, range }) {
     super(detail);
     this.kind = kind;
+    this.range = range;
   }
 }
 
@@ -20,7 +21,6 @@ export class Client {
   #token = "none";
   #cluster;
   #session;
-  #sequence;
   #lastWrite = Promise.resolve();
 
   /** `login` is `{user, password}`; it is used only if the cluster asks for it. */
@@ -42,7 +42,7 @@ export class Client {
     });
   }
 
-  /** Executes a transaction once, after all earlier ones, however often it has to be sent. */
+  /** Executes a transaction once, after all earlier ones, however often it is sent. Null: its answer is lost. */
   transact(transaction) {
     const write = () => this.#inSession(transaction);
     return (this.#lastWrite = this.#lastWrite.then(write, write));
@@ -66,7 +66,8 @@ export class Client {
         }
       } catch (error) {
         if (error.kind !== "compacted") throw error;
-        items = null;
+        // The cluster was replaced, or the keys may be in another range, so the session is suspect too.
+        items = this.#session = null;
       } finally {
         showNode(null);
       }
@@ -74,19 +75,35 @@ export class Client {
     });
   }
 
+  /** A session is valid in one range, so it follows the keys when ranges are split or merged. */
   async #inSession(transaction) {
-    if (!this.#session) {
-      this.#session = (await this.ask("/v1/sessions", {})).session;
-      this.#sequence = 0;
+    for (let range; ; await pause()) {
+      let attempts = 0;
+      try {
+        const session = (this.#session ??= await this.#open(range));
+        const headers = { ...session.headers, "Raftwerk-Sequence": ++session.sequence };
+        return await this.#repeat(async (node) => {
+          attempts++;
+          return (await this.#send(node, "/v1/txn", { body: transaction, headers })).json();
+        });
+      } catch (error) {
+        // An attempt was executed before the keys moved, and only its answer is lost.
+        if (error.kind === "stale_sequence") return null;
+        const hasEnded = error.kind === "unknown_session" || error.kind === "no_such_range";
+        if (!hasEnded && error.kind !== "wrong_range") throw error;
+        this.#session = null;
+        // Only the caller knows whether it may risk a second execution.
+        if (hasEnded && attempts > 1) throw new Refusal({ kind: "unknown_session", detail: error.message });
+        range = error.range;
+      }
     }
-    const headers = { "Raftwerk-Session": this.#session, "Raftwerk-Sequence": ++this.#sequence };
-    try {
-      return await this.ask("/v1/txn", transaction, headers);
-    } catch (error) {
-      // Only the caller knows whether it may risk a second execution.
-      if (error.kind === "unknown_session") this.#session = null;
-      throw error;
-    }
+  }
+
+  /** Opens a session in a range, or in main. */
+  async #open(range) {
+    const named = range ? { "Raftwerk-Range": range } : {};
+    const { session } = await this.ask("/v1/sessions", {}, named);
+    return { headers: { ...named, "Raftwerk-Session": session }, sequence: 0 };
   }
 
   /** All pages at the revision of the first. */
@@ -111,7 +128,6 @@ export class Client {
       this.#cluster = cluster ?? known;
       if (known && known !== this.#cluster) {
         // Revisions and sessions of the old cluster mean nothing in this one.
-        this.#session = null;
         throw new Refusal({ kind: "compacted", detail: "the cluster was replaced" });
       }
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();

@@ -21,7 +21,8 @@ pub(super) fn take_sibling_origin(
 
 /// Lets the page read the answer.
 pub fn allow(origin: HeaderValue, answer: &mut HeaderMap) {
-    let names = HeaderValue::from_static("authorization, raftwerk-session, raftwerk-sequence");
+    let names = "authorization, raftwerk-range, raftwerk-session, raftwerk-sequence";
+    let names = HeaderValue::from_static(names);
     answer.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     answer.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, names);
     let shown = HeaderValue::from_static(HEADER_CLUSTER);

@@ -6,11 +6,12 @@
 use super::group::{Group, Rerouting};
 use super::local_node::LocalNode;
 use crate::older_versions::or_relay;
+use crate::sessions::session_of;
 use crate::{Answer, ApiCall};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_kv::{Command, Keys, Operation, Transaction, keys_of};
 use raftwerk_net::problem::ApiError;
-use raftwerk_wire::client::HEADER_SESSION;
+use raftwerk_wire::client::{HEADER_SESSION, Problem};
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN, RangeMap};
 use std::collections::BTreeMap;
@@ -192,7 +193,7 @@ impl Groups {
     /// not be told to make it again in their range.
     async fn check_unanswered(&self, call: &ApiCall) -> Result<(), ApiError> {
         let has_moved_keys = self.node.settings().ranges.hand_overs > 0;
-        let Some(tag) = crate::kv::session(&call.headers)?.filter(|_| has_moved_keys) else {
+        let Some(tag) = session_of(&self.node, call)?.filter(|_| has_moved_keys) else {
             return Ok(());
         };
         let store = self.main.store(false).await?;
@@ -305,7 +306,10 @@ pub fn wrong_range(range: &str) -> ApiError {
         "these keys are in range {range}, which has its own revisions, sessions and leases. Nothing was \
          done; name it with --range {range}, the header Raftwerk-Range, or a port of --etcd-range"
     );
-    ApiError::new(ErrorKind::WrongRange, why)
+    ApiError::from_problem(Problem {
+        range: Some(range.to_string()),
+        ..Problem::new(ErrorKind::WrongRange, why)
+    })
 }
 
 /// The leases under which a transaction may put keys.

@@ -14,7 +14,8 @@ use raftwerk_wire::problem::ErrorKind;
 #[derive(Clone, Debug)]
 pub struct ApiError {
     kind: ErrorKind,
-    problem: Problem,
+    /// Boxed to keep the result of every request small.
+    problem: Box<Problem>,
     retry_after: bool,
     revision: Option<u64>,
 }
@@ -24,7 +25,7 @@ impl ApiError {
     pub fn new(kind: ErrorKind, detail: impl Into<String>) -> ApiError {
         ApiError {
             kind,
-            problem: Problem::new(kind, detail),
+            problem: Box::new(Problem::new(kind, detail)),
             // A node that is outside the cluster needs its operator, not time.
             retry_after: kind.status() == 503 && !kind.is_outside(),
             revision: None,
@@ -45,7 +46,7 @@ impl ApiError {
         let retry_after = problem.status == StatusCode::SERVICE_UNAVAILABLE.as_u16();
         ApiError {
             kind: problem.error_kind(),
-            problem,
+            problem: Box::new(problem),
             retry_after,
             revision: None,
         }

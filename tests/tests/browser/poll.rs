@@ -1,15 +1,19 @@
-//! The poll, with users enabled: the leader is killed, requests are repeated, and each vote counts once.
+//! The poll, with users enabled: the leader is killed, requests are repeated, the keys move between
+//! ranges, and each vote counts once.
 
 use anyhow::{Context, Result, ensure};
 use raftwerk_tests::{Browser, Raftwerk, Viewport, artifact, binary, cluster, free_port};
 use serde_json::Value;
 use std::process::Command;
 
-/// The first answer to each transaction is lost on its way to the phone.
+/// The first answer to each transaction is lost on its way to the phone, which notices that after `held`.
 const LOSE_ANSWERS: &str = "const send = fetch; window.answers = 0;
     window.fetch = async (url, request) => {
         const response = await send(url, request);
-        if (url.endsWith('/txn') && response.ok && answers++ % 2 === 0) throw new Error('lost');
+        if (url.endsWith('/txn') && response.ok && answers++ % 2 === 0) {
+            await window.held;
+            throw new Error('lost');
+        }
         return response;
     };";
 
@@ -20,6 +24,13 @@ const OVERSTEP: &str = "const [id, password] = location.hash.slice(1).split('.')
     const question = `kv/poll/${id}/question`;
     const tries = [['GET', question], ['PUT', question], ['GET', 'kv/x'], ['PUT', 'kv/x'], ['GET', 'access']];
     return Promise.all(tries.map(status)).then(all => all.join())";
+
+/// A client without a watch, which learns of a hand-over only from a refusal. Its key counts for no answer.
+const WRITER: &str = "return import('/poll/poll.js').then(({ Poll }) => {
+    const { student, votes } = new Poll(location.hash.slice(1));
+    window.put = () => student.transact({ then: [{ do: 'put', key: votes + 'blind', value: '9' }] });
+    return student.discover();
+})";
 
 fn as_root(port: u16, line: &str) -> Result<Value> {
     let line = format!("{line} --endpoint :{port} --user root:pw --timeout 60 --json");
@@ -74,6 +85,41 @@ async fn shows(wall: &Browser, node: usize, state: &str) -> Result<()> {
     .map(drop)
 }
 
+/// The second student goes on voting while the keys go to a range, to another one, and back to `main`.
+async fn votes_follow_their_keys(wall: &Browser, phone: &Browser, port: u16) -> Result<()> {
+    phone.script("return put()").await?;
+    // This vote is executed before the split, and repeated after it.
+    phone
+        .script("window.held = new Promise(go => window.release = go)")
+        .await?;
+    phone.tap(".answer:nth-child(4)").await?;
+    counts(wall, "1,0,0,1").await?;
+    for change in [
+        "add low poll/..poll0",
+        "split low poll/0 --new high",
+        "remove high",
+    ] {
+        as_root(port, &format!("range {change}"))?;
+        phone.script("release(); return put()").await?;
+        if change.starts_with("add") {
+            phone.tap(".answer:nth-child(3)").await?;
+            counts(wall, "1,0,1,0").await?;
+        }
+    }
+    phone.tap(".answer:nth-child(1)").await?;
+    counts(wall, "2,0,0,0").await?;
+    counts(phone, "2,0,0,0").await?;
+    ensure!(phone.script("return error.textContent").await? == "");
+    let list = as_root(port, "list poll/")?;
+    let items = list["items"].as_array().context("no keys")?;
+    let writes: u64 = items.iter().filter_map(|it| it["version"].as_u64()).sum();
+    ensure!(
+        writes == 11,
+        "not a question, six votes and four puts: {list}"
+    );
+    Ok(())
+}
+
 #[tokio::test]
 async fn the_poll_outlives_the_leader_that_served_it() -> Result<()> {
     let (mut nodes, ports) = cluster()?;
@@ -86,6 +132,7 @@ async fn the_poll_outlives_the_leader_that_served_it() -> Result<()> {
         .await?;
     phone.wait_for_text("#total", "Tap your answer").await?;
     phone.script(LOSE_ANSWERS).await?;
+    phone.script(WRITER).await?;
     shows(&wall, leader, "leader").await?;
     nodes.kill(leader as u64);
     shows(&wall, leader, "no contact").await?;
@@ -114,6 +161,7 @@ async fn the_poll_outlives_the_leader_that_served_it() -> Result<()> {
         revision == 5,
         "a question and three votes lead to revision 5, not {revision}"
     );
+    votes_follow_their_keys(&wall, &phone, survivor).await?;
 
     wall.click("#next").await?;
     wall.click("#end").await?;
