@@ -212,7 +212,7 @@ impl Call {
         };
         let entry: raftwerk_core::Payload =
             Request::from(command).encode_with(Detail::Revisions).into();
-        let mut rerouting = Rerouting::default();
+        let mut rerouting = Rerouting::until(self.head.deadline);
         let applied = loop {
             let origin = Origin {
                 has_long_answer: part.is_counted(),
@@ -243,7 +243,7 @@ impl Call {
 
     /// The same, if it has these keys. While they are being handed over, it waits for the outcome.
     async fn store_with(&self, keys: &[Keys], fresh: bool) -> Result<Store, Status> {
-        let mut rerouting = Rerouting::default();
+        let mut rerouting = Rerouting::until(self.head.deadline);
         loop {
             let store = self.store(fresh).await?;
             match keys.iter().try_for_each(|keys| store.check_keys(keys)) {

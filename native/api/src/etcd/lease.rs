@@ -101,7 +101,7 @@ pub async fn past_hand_over<T, F>(call: &Call, attempt: impl Fn() -> F) -> Resul
 where
     F: Future<Output = Result<T, ApiError>>,
 {
-    let mut rerouting = Rerouting::default();
+    let mut rerouting = Rerouting::until(call.head.deadline);
     loop {
         match attempt().await {
             Err(why)
