@@ -122,8 +122,10 @@ groups:
           summary: "{{ $labels.instance }} compacts revisions before their time. Raise --history-bytes, or make room if the store is nearly full."
 
       - alert: RaftwerkQuotaNear
-        expr: etcd_mvcc_db_total_size_in_bytes{job=~".*raftwerk.*"} > 0.8 * etcd_server_quota_backend_bytes
+        expr: >-
+          etcd_mvcc_db_total_size_in_bytes{job=~".*raftwerk.*"} > 0.8 * etcd_server_quota_backend_bytes
+          or raftwerk_range_store_bytes > on (job, instance) group_left () (0.8 * etcd_server_quota_backend_bytes)
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} uses over 80 % of --quota-bytes. Delete and compact, or raise it."
+          summary: "{{ $labels.instance }} uses over 80 % of --quota-bytes for {{ or $labels.range \"main\" }}. Delete and compact, split it, or raise the quota."
