@@ -170,14 +170,15 @@ async fn a_restore_that_has_ended_in_only_one_range_is_completed_by_its_own_back
 }
 
 #[test]
-fn backups_of_ranges_work_with_users_and_tls_and_at_an_interval() {
+fn backups_and_recoveries_of_ranges_work_with_users_and_tls() {
     let site = Site::new();
     let ca = "--cacert n1/tls/ca.pem";
     let flags = |id| {
         let backups = format!("--backup-dir saved{id} --backup-interval 1");
-        format!("--listen https://@{id} --tls-dir n1/tls --initial-cluster 1=@1,2=@2 {backups}")
+        let founders = "--initial-cluster 1=@1,2=@2,3=@3";
+        format!("--listen https://@{id} --tls-dir n1/tls {founders} {backups}")
     };
-    let _old = [1, 2].map(|id| site.node(id, &flags(id)));
+    let [_survivor, lost @ ..] = [1, 2, 3].map(|id| site.node(id, &flags(id)));
     let root = |id| format!("{ca} --endpoint https://@{id} --user root:secret");
     for line in ["range add users u..v", "put user/1 Ada"] {
         site.says(&format!("{line} {ca} --endpoint https://@1"), "status: 0");
@@ -211,18 +212,41 @@ fn backups_of_ranges_work_with_users_and_tls_and_at_an_interval() {
         site.says(&format!("{line} {}", root(id)), "status: 0");
     }
     site.says(&format!("get user/1 --range main {}", root(1)), "Ada");
-    let _new = site.node(
-        3,
-        "--listen https://@3 --tls-dir n1/tls --initial-cluster 3=@3",
+
+    // With one voter, `main` outlives the loss of two nodes, but the range does not.
+    for line in [
+        "put u kept",
+        "get u --read follower",
+        "transfer 1",
+        "member demote 2",
+        "member demote 3",
+    ] {
+        site.says(&format!("{line} {}", root(1)), "status: 0");
+    }
+    drop(lost);
+    site.says(&format!("range list {}", root(1)), "range recover users");
+    site.says(
+        &format!("range recover users --yes {ca} --endpoint https://@1"),
+        "users are enabled",
     );
-    let anonymous = format!("{ca} --endpoint https://@3");
+    site.says(
+        &format!("range recover users --yes {}", root(1)),
+        "status: 0",
+    );
+    site.says(&format!("get u {}", root(1)), "kept");
+
+    let _new = site.node(
+        4,
+        "--listen https://@4 --tls-dir n1/tls --initial-cluster 4=@4",
+    );
+    let anonymous = format!("{ca} --endpoint https://@4");
     site.says(
         &format!("restore copy2 {anonymous}"),
         "now asks for the users",
     );
     site.answers(
-        &format!("{ca} --http1.1 https://@3/v1/kv/user/1"),
+        &format!("{ca} --http1.1 https://@4/v1/kv/user/1"),
         "401 Unauthorized",
     );
-    site.says(&format!("get user/1 {}", root(3)), "Ada");
+    site.says(&format!("get user/1 {}", root(4)), "Ada");
 }
