@@ -3,7 +3,7 @@
 
 mod advice;
 
-pub use advice::size;
+pub use advice::{LARGE_MOVE, size};
 
 use serde::{Deserialize, Serialize};
 

@@ -77,7 +77,11 @@ impl Board {
             buttons.push(self.change(["Merge", "Vereinen"], merge(name, &other.name)));
         }
         buttons.push(self.change(["Remove", "Entfernen"], remove));
-        Some(html! { <span class="changes">{ for buttons }</span> })
+        let title = self.words.pick([
+            "The keys that move pause for about 25 seconds per GiB.",
+            "Die Schlüssel, die umziehen, pausieren etwa 25 Sekunden pro GiB.",
+        ]);
+        Some(html! { <span class="changes" {title}>{ for buttons }</span> })
     }
 
     /// The hand-over in progress.

@@ -10,6 +10,9 @@ const NEAR_LIMIT: u64 = 80;
 /// With fewer writes a second, no range is hot: one group takes several times as many.
 const HOT_WRITES: u64 = 2_000;
 
+/// A hand-over copies about so many bytes in the 5 seconds that requests wait.
+pub const LARGE_MOVE: u64 = 200 << 20;
+
 /// A size with two or three digits.
 #[must_use]
 pub fn size(bytes: u64) -> String {
@@ -55,6 +58,13 @@ impl Figures {
             } else {
                 continue;
             };
+            if !range.stopped && range.bytes / 2 > LARGE_MOVE {
+                let seconds = (range.bytes / 2).div_ceil(LARGE_MOVE / 5);
+                range.trouble = format!(
+                    "{} A split in the middle may pause half of its keys for {seconds} seconds.",
+                    range.trouble
+                );
+            }
         }
     }
 }
@@ -108,6 +118,7 @@ mod tests {
         for (nodes, quota, bytes, writes, said) in [
             (5, 0, 8_000, 1_999, ""),
             (5, 0, 8_001, 9_000, "of its limit of 9.7 KiB"),
+            (3, 0, 6_400 << 20, 0, "half of its keys for 80 seconds."),
             (3, 1_000, 801, 0, "has 801 B of its limit of 1000 B"),
             (5, 0, 0, 2_000, "is hot: it takes 2000 of 3000"),
             (4, 0, 0, 2_000, ""),
@@ -124,6 +135,7 @@ mod tests {
                 users.remedy.ends_with("range split users"),
                 !said.is_empty()
             );
+            assert_eq!(users.trouble.contains("pause"), said.contains("seconds"));
             assert_eq!((users.hot, users.stopped), (said.contains("hot"), false));
         }
     }

@@ -10,19 +10,16 @@ use axum::http::Method;
 use bytes::Bytes;
 use clap::Args;
 use raftwerk_wire::client::ListPage;
-use raftwerk_wire::figures::size;
+use raftwerk_wire::figures::{LARGE_MOVE, size};
 use raftwerk_wire::ranges::{MAIN, RangeChange, RangeMap, RangesView};
 use serde_json::json;
 use std::process::ExitCode;
 use tokio::time::{Instant, sleep, timeout};
 
-/// To copy more than this may take longer than requests wait.
-const LARGE: u64 = 200 << 20;
-
 /// The flags of a command that may move keys.
 #[derive(Debug, Args)]
 pub struct HandOverFlags {
-    /// Only say what clients would notice.
+    /// Only say what clients would notice, or why the change would be refused.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -35,9 +32,10 @@ pub fn run(flags: &HandOverFlags, wish: impl FnOnce(&RangeMap) -> RangeChange) -
         let before = look(to).await?;
         let change = wish(&before.map);
         check(&before, &change)?;
-        let notice = notice(to, &change).await?;
+        let notice = notice(to, &before.map, &change).await?;
         if flags.dry_run {
-            let text = notice.unwrap_or_else(|| "No keys exist there, so none move.".to_string());
+            rehearse(&before, &change)?;
+            let text = notice.unwrap_or_else(|| "The range exists, so nothing changes.".into());
             return Ok(Output::line(json!({ "notice": text }), text));
         }
         notice.inspect(|text| complain(text));
@@ -99,7 +97,6 @@ fn check(view: &RangesView, change: &RangeChange) -> Result<(), Failure> {
         RangeChange::Remove { name } => (vec![name], None),
         _ => return Ok(()),
     };
-    let refuse = |kind, why: String| Err(Failure::new(kind, format!("{why}. Nothing was changed")));
     if let Some(new) = new.filter(|new| view.map.named(new).is_some()) {
         return refuse(
             "not_possible",
@@ -117,20 +114,51 @@ fn check(view: &RangesView, change: &RangeChange) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What clients will notice; `None` if no keys move.
-async fn notice(to: &Endpoints, change: &RangeChange) -> Result<Option<String>, Failure> {
+/// Refuses what the server would refuse by this view.
+fn rehearse(view: &RangesView, change: &RangeChange) -> Result<(), Failure> {
+    let why = match change {
+        // Only the server can find the middle.
+        RangeChange::Split { at: None, .. } if view.map.hand_over.is_none() => None,
+        RangeChange::Split { at: None, .. } => Some("keys are being handed over".to_string()),
+        _ => view.request(change).err(),
+    };
+    why.map_or(Ok(()), |why| refuse("not_possible", why))
+}
+
+fn refuse(kind: &str, why: String) -> Result<(), Failure> {
+    Err(Failure::new(kind, format!("{why}. Nothing was changed")))
+}
+
+/// What clients will notice; `None` if nothing changes.
+async fn notice(
+    to: &Endpoints,
+    map: &RangeMap,
+    change: &RangeChange,
+) -> Result<Option<String>, Failure> {
     let (source, target, is_split) = match change {
-        RangeChange::Add {
-            name,
-            from,
-            to: end,
-        } if has_keys(to, from, end).await? => (MAIN, &**name, true),
+        RangeChange::Add { name, .. } if !is_done(map, change) => (MAIN, &**name, true),
         RangeChange::Split { name, new, .. } => (&**name, &**new, true),
         RangeChange::Merge { name, into } => (&**name, &**into, false),
         RangeChange::Remove { name } => (&**name, MAIN, false),
         _ => return Ok(None),
     };
-    let rest = if is_split {
+    let is_empty = match change {
+        RangeChange::Add { from, to: end, .. } => !has_keys(to, from, end).await?,
+        _ => false,
+    };
+    let mut lines = vec![if is_empty {
+        "No keys exist there, so none move. Clients will notice this:\n\
+         - Watches that etcd's clients have in the interval are cancelled."
+            .to_string()
+    } else {
+        format!(
+            "Keys move from {source} to {target}. Clients will notice this:\n\
+             - Requests for these keys wait while they are copied. Over HTTP they fail if that takes over \
+             5 seconds.\n\
+             - Watches of these keys end as compacted, and past revisions of both groups cannot be read."
+        )
+    }];
+    lines.push(if is_split {
         format!(
             "- A transaction cannot cross the new border.\n\
              - To use these keys with a session or a lease, a client has to name {target}. Leases that \
@@ -144,17 +172,20 @@ async fn notice(to: &Endpoints, change: &RangeChange) -> Result<Option<String>, 
              --etcd-range, have to use {target}.\n\
              - The leases of {source} go on in {target}, and have to be renewed there."
         )
-    };
-    let groups = figures(to).await.ranges;
-    let group = groups.iter().find(|group| group.name == source);
-    let warning = group.and_then(|group| size_warning(change, source, group.bytes));
-    let warning = warning.unwrap_or_default();
-    Ok(Some(format!(
-        "Keys move from {source} to {target}. Clients will notice this:\n\
-         - Requests for these keys wait while they are copied, and fail if that takes over 5 seconds.\n\
-         - Watches of these keys end as compacted, and past revisions of both groups cannot be read.\n\
-         {rest}{warning}"
-    )))
+    });
+    if map.ranges.is_empty() {
+        lines.push(
+            "- `etcdctl snapshot save` fails while there are ranges, unless it names one. Use `raftwerk \
+             backup`."
+                .to_string(),
+        );
+    }
+    if !is_empty {
+        let groups = figures(to).await.ranges;
+        let group = groups.iter().find(|group| group.name == source);
+        lines.extend(group.and_then(|group| size_warning(change, source, group.bytes)));
+    }
+    Ok(Some(lines.join("\n")))
 }
 
 /// A last line for the notice, if the interval may be large. Only the size of the whole source is known.
@@ -163,13 +194,13 @@ fn size_warning(change: &RangeChange, source: &str, bytes: u64) -> Option<String
         RangeChange::Split { at: None, .. } => bytes / 2,
         _ => bytes,
     };
-    (moved > LARGE).then(|| {
+    (moved > LARGE_MOVE).then(|| {
         format!(
-            "\nWarning: up to {} move, and more than about {} take over 5 seconds, so requests for these \
+            "Warning: up to {} move, and more than about {} take over 5 seconds, so requests for these \
              keys get 503. To avoid that, split off smaller intervals with `raftwerk range split \
              {source} AT`, and move one at a time.",
             size(moved),
-            size(LARGE)
+            size(LARGE_MOVE)
         )
     })
 }

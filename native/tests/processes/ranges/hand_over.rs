@@ -83,6 +83,9 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
     let before = everything(&fleet, 1).await;
 
     assert!(run("range add all .. --dry-run").contains("Watches of these keys end"));
+    let empty = run("range add none x..y --dry-run");
+    assert!(empty.contains("none move") && empty.contains("new border"));
+    assert!(empty.contains("snapshot save"));
     assert!(run("range add all ..").ends_with("keys 3\n"));
     let split = r#"{"do":"split","name":"all","at":"m","new":"all-2"}"#;
     fleet.begin(1, split).await;
@@ -94,6 +97,9 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
     assert!(saved.iter().map(|(_, keys)| keys.len()).eq([1, 1, 2]));
     assert_eq!(everything(&fleet, 1).await, before);
     assert_eq!(problem(&once().await).kind, "stale_sequence");
+    let next = [session[0].clone(), (HEADER_SEQUENCE, "2".to_string())];
+    let next = fleet.send(1, Method::PUT, "/v1/kv/n", &next, "2").await;
+    assert_eq!(problem(&next.unwrap()).range.unwrap(), "all-2");
     assert!(refusal("put m 2 --range all").contains("handed over"));
     assert!(refusal("get m --range main").contains("are in range all-2"));
     assert!(refusal("watch m --from 2").contains("compacted"));
@@ -102,6 +108,16 @@ async fn keys_keep_their_numbers_and_leases_and_their_clients_are_told() {
         let etcd = fleet.send(1, Method::POST, &path, &[], r#"{"key":"bQ=="}"#);
         assert!(String::from_utf8_lossy(&etcd.await.unwrap().body).contains(why));
     }
+
+    for (line, why) in [
+        ("add more x..y", "overlaps"),
+        ("split all x --new more", "must lie inside"),
+        ("merge all all", "must begin where"),
+    ] {
+        assert!(refusal(&format!("range {line} --dry-run")).contains(why));
+    }
+    assert!(run("range add all ..m --dry-run").contains("nothing changes"));
+    assert!(!run("range split all-2 --dry-run").contains("snapshot save"));
 
     run("put b outside --range all-2");
     assert!(refusal("range merge all-2 all").contains("keys outside its bounds"));
