@@ -29,7 +29,7 @@ macro_rules! planted {
 
 mod backups;
 pub(crate) mod hand_overs;
-mod ledger;
+pub(crate) mod ledger;
 mod losses;
 mod readers;
 mod recoveries;
@@ -58,6 +58,10 @@ pub struct Played {
     pub readers: Readers,
     /// What its operator has done.
     pub rescues: Rescues,
+    /// Revocations that have ended a lease in several groups.
+    pub revocations: u64,
+    /// The events that watches in `main` have got, and how many of those watches had to begin again.
+    pub watched_in_main: (u64, u64),
 }
 
 /// Counts backups and recoveries.
@@ -109,6 +113,8 @@ pub(crate) fn range_storm_with(
         cluster,
         readers,
         rescues: Rescues::default(),
+        revocations: 0,
+        watched_in_main: (0, 0),
     })
 }
 

@@ -16,6 +16,7 @@
 //! | `cut_off`   | at last: no watch may stay open and silent at a node that is cut off    |
 //! | `on_ranges` | the same clients in the storm of ranges                                 |
 //! | `witness`   | the watchers in the storm of hand-overs                                 |
+//! | `in_main`   | the same for the store of `main`                                        |
 //!
 //! These clients are not interventions, so a failing seed replays but has no link.
 
@@ -24,6 +25,7 @@ mod commands;
 mod connections;
 mod cut_off;
 mod forwarding;
+pub(crate) mod in_main;
 mod leases;
 mod lock_calls;
 mod lockers;

@@ -93,14 +93,18 @@ fn every_storm_has_a_move_a_change_of_members_writes_and_reads() {
 }
 
 #[test]
-fn storms_of_hand_overs_have_backups_and_recoveries_of_each_kind() {
-    let mut totals = [0; 4];
+fn storms_of_hand_overs_have_backups_recoveries_revocations_and_watches_in_main() {
+    let mut totals = [0; 7];
     let has_all = (0..200).any(|seed| {
-        let rescues = hand_over_storm(seed).unwrap().rescues;
+        let played = hand_over_storm(seed).unwrap();
+        let rescues = played.rescues;
         totals[0] += rescues.backups_in_hand_overs;
         totals[1] += rescues.recoveries - rescues.recoveries_from_backups;
         totals[2] += rescues.recoveries_from_backups;
         totals[3] += rescues.recoveries_in_hand_overs;
+        totals[4] += played.revocations;
+        totals[5] += played.watched_in_main.0;
+        totals[6] += played.watched_in_main.1;
         !totals.contains(&0)
     });
     assert!(has_all, "{totals:?}");

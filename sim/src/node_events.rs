@@ -44,7 +44,8 @@ pub struct HostState {
 
 impl HostState {
     /// That of a node that starts with this store.
-    pub(crate) fn new(setup: &Setup, store: &Store) -> HostState {
+    #[must_use]
+    pub fn new(setup: &Setup, store: &Store) -> HostState {
         let watches = OpenWatches::new(MAX_WATCHES);
         #[cfg(feature = "sabotage")]
         let watches = watches.with_fault(setup.planted);

@@ -43,7 +43,7 @@ use crate::{Ending, Intervention, MAX_NODES, Op, Purpose, Run, Setup, Stream, Wo
 use group::Group;
 use machine::Machine;
 use maps::Maps;
-use raftwerk_kv::{Answer, Piece, Store};
+use raftwerk_kv::{Answer, Payload, Piece, Store};
 use raftwerk_node::node::Route;
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
@@ -275,6 +275,12 @@ impl Cluster {
     #[must_use]
     pub fn main_stores(&self) -> &[Store] {
         self.maps.stores.peek().map_or(&[], Vec::as_slice)
+    }
+
+    /// The entry that follows each of these stores, with its answer.
+    #[must_use]
+    pub fn main_entries(&self) -> &[(Payload, Answer)] {
+        self.maps.entries.peek().map_or(&[], Vec::as_slice)
     }
 
     /// The piece that the hand-over in progress has read last, and how many keys come before it.

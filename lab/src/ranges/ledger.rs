@@ -72,6 +72,12 @@ impl Ledger {
         items.map(|item| (item.key.clone(), item)).collect()
     }
 
+    /// A key that has this lease, also if it travels.
+    pub fn key_of_lease(&self, lease: i64) -> Option<&KeyValue> {
+        let mut items = self.keys.values().filter_map(|it| it.item.as_ref());
+        items.find(|item| item.lease == lease)
+    }
+
     /// The keys that have left one group, and not yet arrived in another.
     pub fn travelling(&self) -> impl Iterator<Item = &KeyValue> {
         let away = self.keys.values().filter(|it| it.holder.is_none());
@@ -189,7 +195,7 @@ fn is_stray(key: &[u8]) -> bool {
 }
 
 /// What one entry has done to the store of `main`.
-fn changes<'a>(old: &'a Store, new: &'a Store) -> impl Iterator<Item = ModelChange<'a>> {
+pub(crate) fn changes<'a>(old: &'a Store, new: &'a Store) -> impl Iterator<Item = ModelChange<'a>> {
     let items = [old, new].map(all_items);
     let keys: BTreeSet<Payload> = items.into_iter().flatten().map(|item| item.key).collect();
     let all = keys.into_iter().map(|key| ModelChange {

@@ -6,13 +6,12 @@
 use super::backups::Backup;
 use super::ledger::{Ledger, all_items};
 use raftwerk_core::{Index, Raft};
-use raftwerk_disk::backup::{Head, best_survivor};
+use raftwerk_disk::backup::{Head, SavedLeases, best_survivor};
 use raftwerk_kv::{KeyValue, Keys, Lease, Store};
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_sim::World;
 use raftwerk_sim::ranges::Cluster;
 use raftwerk_wire::ranges::{Donor, HandOver, KeyRange, range_keys, without};
-use std::collections::BTreeMap;
 
 /// What a recovered range gets.
 #[derive(Default)]
@@ -129,27 +128,28 @@ impl Stores {
         }
         let (donors, stores): (Vec<Donor>, Vec<Store>) = self.donors.into_iter().unzip();
         let gathering = range.gather(&self.complete, &donors);
-        let mut leases = BTreeMap::from_iter(self.own.leases().map(|it| (it.id, it)));
+        let mut leases = SavedLeases::default();
+        self.own.leases().for_each(|lease| leases.add(&lease));
         let (mut items, mut revision) = (Vec::<KeyValue>::new(), 0);
         for (keys, donor) in gathering.parts {
             let store = donor.map_or(&self.own, |at| &stores[at]);
             revision = revision.max(store.revision());
             for lease in store.leases() {
                 if lease.is_anchored_in(std::slice::from_ref(&keys)) {
-                    leases.entry(lease.id).or_insert(lease);
+                    leases.add(&lease);
                 }
             }
             for item in all_items(store) {
                 if keys.contains(&item.key) && items.last().is_none_or(|last| last.key < item.key) {
                     if let Some(lease) = store.lease(item.lease) {
-                        leases.entry(lease.id).or_insert(lease);
+                        leases.add(&lease);
                     }
                     items.push(item);
                 }
             }
         }
         Ok(Content {
-            leases: leases.into_values().collect(),
+            leases: leases.unite(&copies_for(cluster, range)),
             items,
             revision,
             missing: gathering.missing,
@@ -181,6 +181,25 @@ impl Stores {
         }
         Ok(())
     }
+}
+
+/// The leases of other groups that have an anchor in this range. A group that does not answer is left out.
+fn copies_for(cluster: &Cluster, range: &KeyRange) -> Vec<Lease> {
+    let others = cluster
+        .map()
+        .ranges
+        .iter()
+        .filter(|it| it.group != range.group);
+    let stores =
+        others.filter_map(|other| survivors(cluster, other).next().map(|(_, store)| store));
+    let leases = cluster
+        .main_stores()
+        .last()
+        .into_iter()
+        .chain(stores)
+        .flat_map(Store::leases);
+    let keys = range_keys(&range.from, &range.to);
+    leases.filter(|lease| lease.is_anchored_in(&keys)).collect()
 }
 
 /// The replicas of a range that can be saved.

@@ -2,6 +2,7 @@
 //!
 //! A tenant knows one group of its lease. A renewal there is acknowledged once the server's search has
 //! led it to every copy. The ledger holds the groups to that promise, and until it ends no copy may be missing.
+//! A revocation ends the copies that the same search finds, and must leave no key of the lease behind.
 
 use super::ledger::Ledger;
 use crate::service::witness::witness_of;
@@ -25,6 +26,16 @@ enum Ask {
     Attach(String),
     /// By the map from the beginning of the renewal.
     Renew(CopySearch, Box<RangeMap>),
+    /// The search before a revocation.
+    Find(CopySearch, Box<RangeMap>),
+    /// One copy of a lease, by its group.
+    Revoke(i64, u32),
+    /// No request: the revocation of so many copies has ended. It began when there had been so many hand-overs.
+    Revoked {
+        lease: i64,
+        copies: usize,
+        hand_overs: u64,
+    },
 }
 
 #[derive(Default)]
@@ -33,6 +44,10 @@ struct Tenant {
     lease: i64,
     home: u32,
     keys: Vec<String>,
+    /// How many hand-overs had ended at the last promise.
+    hand_overs: u64,
+    /// The last renewal has found several copies.
+    is_spread: bool,
     /// What it asks for, last first; and when it began with that.
     plan: Vec<Ask>,
     sent: u64,
@@ -44,15 +59,21 @@ struct Tenant {
 
 /// All of them. They do nothing unless the replicas run as servers.
 pub(super) struct Tenants {
+    /// Revocations that have ended several copies, and were judged.
+    pub revocations: u64,
     tenants: [Tenant; TENANTS],
+    /// Their client in `main`.
+    client: u64,
     /// Numbers calls and leases.
     number: u64,
     draw: Stream,
 }
 
 impl Tenants {
-    pub fn new(seed: u64) -> Tenants {
+    pub fn new(seed: u64, client: u64) -> Tenants {
         Tenants {
+            revocations: 0,
+            client,
             tenants: Default::default(),
             number: 0,
             draw: Stream::new(seed, Purpose::Ranges, 5),
@@ -78,22 +99,40 @@ impl Tenants {
                 }
             }
         }
-        for tenant in &mut self.tenants {
+        for (at, tenant) in self.tenants.iter_mut().enumerate() {
             if cluster.now() < tenant.wake {
                 continue;
             }
+            if let Some(&Ask::Revoked {
+                lease,
+                copies,
+                hand_overs,
+            }) = tenant.plan.last()
+            {
+                tenant.plan.clear();
+                // A hand-over that has begun meanwhile may have made another copy.
+                if cluster.map().hand_overs == hand_overs {
+                    if let Some(item) = ledger.key_of_lease(lease) {
+                        return Err(format!(
+                            "a key outlives the revocation of its lease: {item:?}"
+                        ));
+                    }
+                    self.revocations += u64::from(copies > 1);
+                }
+            }
             self.number += 1;
             if tenant.call.take().is_some() || tenant.plan.is_empty() {
-                tenant.choose(cluster, self.number, &mut self.draw);
+                tenant.choose(cluster, self.number, at == 0, &mut self.draw);
             }
-            tenant.ask(cluster, self.number);
+            tenant.ask(cluster, self.number, self.client);
         }
         Ok(())
     }
 }
 
 impl Tenant {
-    fn choose(&mut self, cluster: &Cluster, number: u64, draw: &mut Stream) {
+    /// A steady tenant keeps its lease through many hand-overs. The others revoke theirs soon after the first.
+    fn choose(&mut self, cluster: &Cluster, number: u64, is_steady: bool, draw: &mut Stream) {
         self.sent = cluster.now().saturating_sub(EARLIER);
         if !self.is_at_home(cluster) {
             self.home = self
@@ -102,11 +141,17 @@ impl Tenant {
                 .map_or(0, |key| cluster.map().group_of(key.as_bytes()));
         }
         let map = Box::new(cluster.map().clone());
-        self.plan = vec![Ask::Renew(CopySearch::new(self.home), map)];
+        let search = CopySearch::new(self.home);
+        let (abandons, revokes) = if is_steady { (256, 64) } else { (32, 3) };
         // No leader ends the leases in the simulator's store of `main`.
-        if self.lease != 0 && self.home != 0 && draw.below(32) > 0 {
+        if self.lease != 0 && self.home != 0 && draw.below(abandons) > 0 {
+            self.plan = vec![match self.is_spread && draw.below(revokes) == 0 {
+                true => Ask::Find(search, map),
+                false => Ask::Renew(search, map),
+            }];
             return;
         }
+        self.is_spread = false;
         let all = cluster.storm_keys();
         let key = |_| format!("{}/{number}", all[draw.below(all.len() as u64) as usize]);
         (self.lease, self.keys) = (number.cast_signed(), (0..5).map(key).collect());
@@ -119,19 +164,31 @@ impl Tenant {
         cluster.map().ranges.iter().any(|it| it.group == self.home)
     }
 
-    fn ask(&mut self, cluster: &mut Cluster, number: u64) {
+    fn ask(&mut self, cluster: &mut Cluster, number: u64, client: u64) {
         let is_elsewhere = |ask: &mut Ask| matches!(ask, Ask::Attach(key) if cluster.map().group_of(key.as_bytes()) != self.home);
         while self.plan.pop_if(is_elsewhere).is_some() {}
         let (lease, seconds) = (self.lease, SECONDS);
-        let renewal = Request::Read {
-            path: Some(ReadPath::Leader),
-            subject: Subject::Renewal(lease),
+        let path = Some(ReadPath::Leader);
+        let read = |search: &CopySearch, subject| {
+            (search.due().unwrap_or(0), Request::Read { path, subject })
         };
         let (group, request) = match self.plan.last() {
             Some(Ask::Grant) => (self.home, write(Command::GrantLease { lease, seconds })),
             Some(Ask::Attach(key)) => (self.home, write(attach(key, number, lease))),
-            Some(Ask::Renew(search, _)) => (search.due().unwrap_or(0), renewal),
-            None => return,
+            Some(Ask::Renew(search, _)) => read(search, Subject::Renewal(lease)),
+            Some(Ask::Find(search, _)) => read(search, Subject::Store),
+            Some(&Ask::Revoke(lease, 0)) => {
+                match cluster.main_stores().last().and_then(|it| it.lease(lease)) {
+                    Some(_) => _ = cluster.revoke_in_main(client, lease),
+                    None => _ = self.plan.pop(),
+                }
+                return;
+            }
+            Some(&Ask::Revoke(lease, group)) => {
+                let leases = vec![lease];
+                (group, write(Command::RevokeLeases { leases }))
+            }
+            Some(Ask::Revoked { .. }) | None => return,
         };
         let now = cluster.now();
         let world = cluster.world_mut(group);
@@ -155,21 +212,27 @@ impl Tenant {
             (Some(Ask::Grant), Reply::Write(WriteOutcome::Applied(write)))
                 if matches!(write.answer, Answer::LeaseGranted { .. }) =>
             {
-                self.promise(ledger);
+                self.promise(cluster, ledger);
             }
             (Some(Ask::Attach(_)), _) => {}
             (Some(Ask::Renew(mut search, map)), Reply::Read(Ok(_))) => {
-                search.hear(&map, store.lease(self.lease).as_ref());
-                // The leases of `main` never end here, so it is enough to look at its store.
-                if let (Some(0), Some(main)) = (search.due(), cluster.main_stores().last()) {
-                    search.hear(&map, main.lease(self.lease).as_ref());
-                }
+                self.note(cluster, &mut search, &map, store);
                 if search.due().is_some() {
                     self.plan.push(Ask::Renew(search, map));
                 } else if !search.is_early(&map) {
                     return self.judge(cluster, ledger, &search, &map);
                 }
             }
+            (Some(Ask::Find(mut search, map)), Reply::Read(Ok(_))) => {
+                self.note(cluster, &mut search, &map, store);
+                if search.due().is_some() {
+                    self.plan.push(Ask::Find(search, map));
+                } else if !search.meets_hand_over(&map) {
+                    self.revoke(cluster, ledger, &search, &map);
+                }
+            }
+            (Some(Ask::Revoke(..)), Reply::Write(WriteOutcome::Applied(write)))
+                if matches!(write.answer, Answer::LeasesRevoked { .. }) => {}
             _ => self.plan.clear(),
         }
         Ok(())
@@ -184,8 +247,9 @@ impl Tenant {
         map: &RangeMap,
     ) -> Result<(), String> {
         self.wake = cluster.now() + PATIENCE / 2;
+        self.is_spread = search.found().len() > 1;
         if !search.has_gap() {
-            self.promise(ledger);
+            self.promise(cluster, ledger);
             return Ok(());
         }
         if search.meets_hand_over(map) || cluster.map().hand_overs != map.hand_overs {
@@ -201,9 +265,56 @@ impl Tenant {
         }
     }
 
-    fn promise(&self, ledger: &mut Ledger) {
+    fn promise(&mut self, cluster: &Cluster, ledger: &mut Ledger) {
+        let (map, before) = (cluster.map(), ledger.promised.get(&self.lease));
+        // A copy may have ended alone, and a hand-over may have hidden that. The manual tells clients to give up.
+        if before.is_some_and(|until| *until <= cluster.now()) && map.hand_overs > self.hand_overs {
+            self.lease = 0;
+            return;
+        }
+        self.hand_overs = map.hand_overs - u64::from(map.hand_over.is_some());
         let until = self.sent + SECONDS * 1_000_000;
         ledger.promised.insert(self.lease, until);
+    }
+
+    /// Plans to end the copies that were found, the own one last.
+    fn revoke(
+        &mut self,
+        cluster: &Cluster,
+        ledger: &mut Ledger,
+        search: &CopySearch,
+        map: &RangeMap,
+    ) {
+        let (lease, mut found) = (std::mem::take(&mut self.lease), search.found());
+        let until = ledger.promised.remove(&lease).unwrap_or(0);
+        let is_whole = cluster.now() < until && !found.is_empty();
+        // The first copy of a lease may be made between the search and the revocation.
+        let may_be_sealed = map
+            .hand_over
+            .as_ref()
+            .is_some_and(|it| found.contains(&it.source));
+        if is_whole && !may_be_sealed {
+            let (copies, hand_overs) = (found.len(), map.hand_overs);
+            self.plan.push(Ask::Revoked {
+                lease,
+                copies,
+                hand_overs,
+            });
+        }
+        if found.len() > 1 && planted!(cluster, RevocationMissesCopy) {
+            found = &found[..found.len() - 1];
+        }
+        self.plan
+            .extend(found.iter().map(|group| Ask::Revoke(lease, *group)));
+    }
+
+    /// A group has answered a search.
+    fn note(&self, cluster: &Cluster, search: &mut CopySearch, map: &RangeMap, store: &Store) {
+        search.hear(map, store.lease(self.lease).as_ref());
+        // The leases of `main` never run out here, so it is enough to look at its store.
+        if let (Some(0), Some(main)) = (search.due(), cluster.main_stores().last()) {
+            search.hear(map, main.lease(self.lease).as_ref());
+        }
     }
 }
 

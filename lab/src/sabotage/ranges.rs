@@ -77,7 +77,7 @@ const PLANTED: [Planted; 8] = [
     },
 ];
 
-const IN_HAND_OVERS: [Planted; 13] = [
+const IN_HAND_OVERS: [Planted; 14] = [
     Planted {
         fault: Fault::SealRefusesNothing,
         name: "keys-no-seal",
@@ -90,7 +90,7 @@ const IN_HAND_OVERS: [Planted; 13] = [
         name: "keys-past",
         what: "A revision before the hand-over can still be read, without the keys that have left.",
         noticed: "as it was before its hand-over",
-        seed: 1,
+        seed: 2,
     },
     Planted {
         fault: Fault::SwitchesEarly,
@@ -118,28 +118,35 @@ const IN_HAND_OVERS: [Planted; 13] = [
         name: "keys-abort-late",
         what: "A hand-over is aborted after it has changed the map.",
         noticed: "is in two groups",
-        seed: 3,
+        seed: 14,
     },
     Planted {
         fault: Fault::DropsStrayKeys,
         name: "keys-outside-bounds",
         what: "A range is merged although it has keys outside its bounds.",
         noticed: "is lost in a hand-over",
-        seed: 9,
+        seed: 24,
     },
     Planted {
         fault: Fault::ForgetsLeaseCopies,
         name: "keys-lease-copy",
         what: "A lease is handed over only if it has keys in the interval.",
         noticed: "has lost a copy",
-        seed: 281,
+        seed: 1235,
+    },
+    Planted {
+        fault: Fault::RevocationMissesCopy,
+        name: "keys-lease-revoked",
+        what: "A revocation leaves out one copy of its lease.",
+        noticed: "outlives the revocation",
+        seed: 33,
     },
     Planted {
         fault: Fault::SealBeforeSession,
         name: "keys-session",
         what: "A repeated write is refused by the seal although it was executed before, so its client would make it again.",
         noticed: "Refused(Sealed), not revision",
-        seed: 69,
+        seed: 106,
     },
     Planted {
         fault: Fault::WatchMissesSeal,
@@ -153,7 +160,7 @@ const IN_HAND_OVERS: [Planted; 13] = [
         name: "keys-other-watch",
         what: "A slow watch of other keys is ended by a hand-over and the next compaction.",
         noticed: "is overtaken",
-        seed: 39,
+        seed: 1,
     },
     Planted {
         fault: Fault::RetiresUnknown,
@@ -191,7 +198,7 @@ const IN_RESCUES: [Planted; 12] = [
         name: "backup-stale",
         what: "The rounds read any replica, without asking its leader.",
         noticed: "a value of another time",
-        seed: 9,
+        seed: 11,
     },
     Planted {
         fault: Fault::BackupByOldMap,
@@ -233,7 +240,7 @@ const IN_RESCUES: [Planted; 12] = [
         name: "recover-old-ids",
         what: "The new group numbers its replicas from 1.",
         noticed: "votes in the new group",
-        seed: 15,
+        seed: 16,
     },
     Planted {
         fault: Fault::RecoveryKeepsRevision,
@@ -270,7 +277,8 @@ The test `the_storms_of_ranges_notice_every_planted_fault` replays the seeds.
 
 const HEAD_OF_HAND_OVERS: &str = "
 These break the hand-over of keys (`node/src/node/hand_over.rs`). Their seeds are those of the storm of
-hand-overs (`lab/src/ranges/hand_overs.rs`), in which ranges are also split, merged and removed.
+hand-overs (`lab/src/ranges/hand_overs.rs`), in which ranges are also split, merged and removed. The fault
+of a revocation is planted in the storm's client, who stands in for the server's handler.
 ";
 
 const HEAD_OF_RESCUES: &str = "

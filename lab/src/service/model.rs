@@ -7,7 +7,7 @@
 //! from its store.
 
 use raftwerk_kv::{Change, Event, KeyValue, Keys, Payload, Store, Update, Watch};
-use raftwerk_sim::World;
+use raftwerk_sim::{ModelChange, World};
 use std::collections::BTreeMap;
 
 /// Every change of the run, oldest first.
@@ -22,21 +22,26 @@ impl Model {
     /// Adds the new changes.
     pub fn follow(&mut self, world: &World) {
         while let Some(next) = world.model_change(self.events.len() + self.handed.len()) {
-            let revision = next.revision;
-            if let Some(item) = next.after.or(next.before).filter(|_| next.is_handed) {
-                self.handed.push((revision, item.key.clone()));
-                continue;
-            }
-            let change = match next.after {
-                Some(item) => Change::Put(item.clone()),
-                None => Change::Deleted {
-                    key: next.before.expect("a deleted key existed").key.clone(),
-                    revision,
-                },
-            };
-            let previous = next.before.cloned();
-            self.events.push(Event { change, previous });
+            self.add(next);
         }
+    }
+
+    /// Adds one.
+    pub fn add(&mut self, next: ModelChange) {
+        let revision = next.revision;
+        if let Some(item) = next.after.or(next.before).filter(|_| next.is_handed) {
+            self.handed.push((revision, item.key.clone()));
+            return;
+        }
+        let change = match next.after {
+            Some(item) => Change::Put(item.clone()),
+            None => Change::Deleted {
+                key: next.before.expect("a deleted key existed").key.clone(),
+                revision,
+            },
+        };
+        let previous = next.before.cloned();
+        self.events.push(Event { change, previous });
     }
 
     /// Some keys as they were at a revision, in ascending order.

@@ -159,6 +159,8 @@ pub enum Fault {
     RecoveryWithoutLog,
     /// A recovered range is not told which keys it had handed over.
     RecoveryWithoutFence,
+    /// A revocation leaves out the last copy of its lease that it has found.
+    RevocationMissesCopy,
 }
 
 /// Swaps the callers of the next two committed writes.

@@ -10,7 +10,7 @@ use super::steps::{MAIN_STEP_KEY, step_in};
 use super::writers::Writers;
 use crate::node_events::{LABORATORY, LabOnly};
 use crate::{Op, World};
-use raftwerk_kv::{Answer, Command, Request, Store, StoreError, keys_of};
+use raftwerk_kv::{Answer, Command, Payload, Request, Store, StoreError, keys_of};
 use raftwerk_node::settings::{Effect, admits};
 use raftwerk_wire::ranges::{Phase, RangeMap};
 
@@ -27,6 +27,8 @@ pub(super) struct Maps {
     pub store: Store,
     /// The same after each entry.
     pub stores: LabOnly<Vec<Store>>,
+    /// Those entries, with their answers.
+    pub entries: LabOnly<Vec<(Payload, Answer)>>,
     /// The answer to each change of the world that was applied; `None` for a map.
     answers: Vec<Option<Answer>>,
     /// Moves that began, and hand-overs that switched or were aborted.
@@ -42,6 +44,7 @@ impl Maps {
             generations: vec![(0, 0)],
             store: Store::new(),
             stores: LabOnly::new(|| Some(vec![Store::new()])),
+            entries: LabOnly::default(),
             answers: Vec::new(),
             moves: 0,
             switches: 0,
@@ -103,8 +106,12 @@ impl Maps {
             let command = step.unwrap_or_else(|| Command::put(&item.key, &item.value));
             let mut answer = Answer::Refused(StoreError::Moved);
             if admits(Effect::Keys(&keys_of(&command))) {
-                answer = self.store.apply(index, 0, &Request::from(command).encode());
+                let entry = Request::from(command).encode();
+                answer = self.store.apply(index, 0, &entry);
                 if LABORATORY {
+                    self.entries
+                        .or_default()
+                        .push((entry.into(), answer.clone()));
                     self.stores.or_default().push(self.store.clone());
                 }
             }

@@ -5,6 +5,7 @@
 
 use super::Cluster;
 use super::tasks::CLIENT;
+use crate::node_events::LABORATORY;
 use crate::{Op, seal, unseal};
 use raftwerk_kv::{Command, Request};
 
@@ -36,10 +37,22 @@ pub(super) fn carry(group: u32, step: Command) -> Op {
 /// The step in the value of such a put.
 pub(crate) fn step_in(value: &str) -> Option<Command> {
     let request = Request::decode(&unseal(value).ok()?).ok()?;
-    matches!(request.command, Command::HandOver { .. }).then_some(request.command)
+    let revokes = LABORATORY && matches!(request.command, Command::RevokeLeases { .. });
+    (revokes || matches!(request.command, Command::HandOver { .. })).then_some(request.command)
 }
 
 impl Cluster {
+    /// A client asks the leader of `main` to revoke a lease, which travels like a step. False if it is busy.
+    pub fn revoke_in_main(&mut self, client: u64, lease: i64) -> bool {
+        let (leader, leases) = (self.world(0).newest_leader().unwrap_or(1), vec![lease]);
+        self.ask(
+            0,
+            client,
+            leader,
+            carry(0, Command::RevokeLeases { leases }),
+        )
+    }
+
     /// Sometimes keeps a copy of a step for later. Returns whether only that copy arrives.
     pub(super) fn holds_up(&mut self, group: u32, op: &Op) -> bool {
         if !self.storms_hand_overs() || !self.luck.chance(LATE_PER_MILLION) {

@@ -38,6 +38,8 @@ pub struct RangeTotal {
     clusters: u64,
     totals: Totals,
     rescues: Rescues,
+    revocations: u64,
+    events_in_main: u64,
     reads: u64,
     refused_reads: u64,
     /// The highest id of any replica.
@@ -74,7 +76,11 @@ impl RangeTotal {
                 cluster,
                 readers,
                 rescues,
+                revocations,
+                watched_in_main: (events, _),
             }) => {
+                self.revocations += revocations;
+                self.events_in_main += events;
                 let (all, one) = (&mut self.totals, cluster.totals());
                 all.written += one.written;
                 all.misrouted += one.misrouted;
@@ -126,8 +132,15 @@ impl RangeTotal {
                  of members, {switches} hand-overs and {aborts} aborted ones, {backups} backups \
                  ({backups_in_hand_overs} during a hand-over), {recoveries} recoveries \
                  ({recoveries_from_backups} from a backup, {recoveries_in_hand_overs} during a hand-over), \
+                 {} revocations in several groups, {} events of watches in main, \
                  {written} writes, {} reads; refused for an old map: {misrouted} writes, {} reads",
-                self.clusters, self.seconds, self.last_replica, self.reads, self.refused_reads
+                self.clusters,
+                self.seconds,
+                self.last_replica,
+                self.revocations,
+                self.events_in_main,
+                self.reads,
+                self.refused_reads
             );
         }
     }
