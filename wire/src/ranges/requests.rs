@@ -96,18 +96,16 @@ impl RangesView {
             ));
         }
         let (placement, mut fewest) = (Placement::new(self), usize::MAX);
-        // While the third node is only down, two voters of `main` take the range. With one replica, its
-        // keys would be on fewer disks than those of `main`.
-        let third = |host: &Host| {
-            if host.is_voter {
-                Health::Dead
-            } else {
-                Health::Alive
-            }
+        // While the third node is only down or drained, two voters of `main` take the range. With one
+        // replica, its keys would be on fewer disks than those of `main`.
+        let labels = self.nodes.iter().map(|node| self.map.label(node.id));
+        let has_third = labels.filter(|label| !label.leaving).count() >= REPLICAS;
+        let may_join = |host: &Host| {
+            (host.is_voter && has_third) || placement.has_nodes_for_all(Health::Alive)
         };
         while range.replicas.len() < REPLICAS
             && let Some(host) = placement.best(&range, None, Health::Alive)
-            && (range.replicas.is_empty() || placement.has_nodes_for_all(third(host)))
+            && (range.replicas.is_empty() || may_join(host))
         {
             let id = range.founders + 1;
             (range.founders, range.last_replica) = (id, id);

@@ -197,6 +197,14 @@ fn a_range_that_begins_while_one_of_three_nodes_is_down_is_on_two_disks() {
 }
 
 #[test]
+fn a_range_that_begins_while_one_of_three_nodes_is_drained_is_on_two_disks() {
+    let mut view = cluster(3);
+    ask(&mut view, &RangeChange::Drain { node: 1 });
+    add(&mut view, "a", "b");
+    assert_eq!(sizes(&view), [2]);
+}
+
+#[test]
 fn ranges_take_turns_in_moving() {
     let mut view = cluster(3);
     for from in ["a", "b", "c", "d"] {
