@@ -32,7 +32,27 @@ impl Group {
         path: Option<ReadPath>,
         what: Query,
     ) -> Result<Served<QueryResult>, ApiError> {
-        let what = &what;
+        match self.read_by(origin, path, &what).await {
+            // Splits and moves begin replicas on nodes that keep running, which no client should notice.
+            Err(error)
+                if error.kind() == ErrorKind::Starting
+                    && path.is_none()
+                    && self.range.is_some() =>
+            {
+                let fresh = Box::pin(self.read_by(origin, Some(ReadPath::Follower), &what));
+                fresh.await.map_err(|_| error)
+            }
+            found => found,
+        }
+    }
+
+    /// Makes the attempts of a read.
+    async fn read_by(
+        &self,
+        origin: Origin<'_>,
+        path: Option<ReadPath>,
+        what: &Query,
+    ) -> Result<Served<QueryResult>, ApiError> {
         let here = |limits| async move {
             match what {
                 Query::Range(range)
