@@ -81,10 +81,14 @@ fn are_voters_again(world: &mut World, watch: &mut impl Watch) -> bool {
 }
 
 fn all_are_voters(world: &World) -> bool {
-    // Before anything is committed, the members are the initial ones: all nodes.
     let members = world.members();
+    if members.is_empty() {
+        // Nothing is committed, so the members are the initial ones, unless a disk was wiped since.
+        let first = world.setup().first_members();
+        return world.present().all(|node| first.contains(NodeId(node)));
+    }
     let all = world.present().all(|node| members.is_voter(NodeId(node)));
-    members.is_empty() || (all && members.voters.len() == world.present().count())
+    all && members.voters.len() == world.present().count()
 }
 
 /// Every node becomes a voter again, and the cluster comes to rest.

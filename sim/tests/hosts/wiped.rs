@@ -40,6 +40,16 @@ fn d9_a_machine_whose_disk_was_wiped_comes_back_as_a_new_node() {
 }
 
 #[test]
+fn healing_adds_a_node_that_came_back_before_anything_was_committed() {
+    let mut world = World::traced(&setup());
+    world.act(&Intervention::Wipe(3)).expect("two are left");
+    assert_eq!(world.committed(), 0);
+    heal(&mut world);
+    assert_eq!(world.violation(), None);
+    assert_eq!(world.members().voters, [1, 2, 4].map(NodeId));
+}
+
+#[test]
 fn x5_what_no_cluster_could_survive_is_not_done() {
     let mut world = World::traced(&setup());
     run(&mut world, 3_000_000);
