@@ -280,10 +280,13 @@ impl Store {
             return recalled;
         }
         // After the session, since the write may have been executed before its keys were sealed.
-        if let Err(refusal) = self.check_command(&request.command) {
-            return Answer::Refused(refusal);
-        }
-        let answer = self.execute(index, request.command).with(detail);
+        let answer = match self.check_command(&request.command) {
+            Ok(()) => self.execute(index, request.command).with(detail),
+            // The session keeps this refusal. The client makes the write in another store, so a late
+            // copy must not be executed here when the keys have come back.
+            Err(StoreError::Moved) => Answer::Refused(StoreError::Moved),
+            Err(refusal) => return Answer::Refused(refusal),
+        };
         let Some(tag) = request.session else {
             return answer;
         };

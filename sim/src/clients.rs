@@ -13,7 +13,7 @@ use crate::setup::Setup;
 use crate::transact;
 use crate::workload::OperationSource;
 use raftwerk_core::{Payload, Refusal};
-use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag, StoreError};
+use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag};
 use raftwerk_wire::client::ReadMode;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -278,8 +278,7 @@ impl Client {
                     command,
                     floor: current.floor,
                 });
-                let has_moved = matches!(answer, Answer::Refused(StoreError::Moved));
-                if is_turned_away(command, &answer) && !has_moved {
+                if is_turned_away(command, &answer) {
                     // The key may come back, so the request is repeated in its session.
                     self.is_held |= newest;
                     return newest.then(|| self.pause(env, reply.node))?;

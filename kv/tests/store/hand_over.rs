@@ -264,6 +264,21 @@ fn a_session_answers_for_a_write_before_the_seal_and_forgets_a_refused_one() {
 }
 
 #[test]
+fn a_write_that_was_refused_as_moved_is_not_executed_when_its_key_returns() {
+    let (mut one, mut other) = (source(), Log::default());
+    let session = one.open();
+    let write = |sequence| Request::tagged(session, sequence, Command::put("m2", "once"));
+    let moved = Answer::Refused(StoreError::Moved);
+    hand_over(1, &mut one, &mut other, &seal()).unwrap();
+    assert_eq!(one.submit(write(1)), moved);
+    other.put("m2", "once");
+    hand_over(2, &mut other, &mut one, &last_seal()).unwrap();
+    let before = one.all();
+    assert_eq!((one.submit(write(1)), one.all()), (moved, before));
+    assert!(matches!(one.submit(write(2)), Answer::Put { .. }));
+}
+
+#[test]
 fn watches_of_the_interval_end_and_others_go_on() {
     let (mut one, mut other) = (source(), Log::default());
     let revisions = [one.store.revision(), other.store.revision()];

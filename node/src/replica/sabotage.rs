@@ -5,7 +5,9 @@ use crate::request::{ReadPermit, Reply, Subject};
 use crate::waiting::Stage;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Index, Payload, Ticket, Time};
-use raftwerk_kv::{Answer, Change, Request, SessionTag, Store, Watch, Watchers, keys_of};
+use raftwerk_kv::{
+    Answer, Change, Request, SessionTag, Store, StoreError, Watch, Watchers, keys_of,
+};
 use std::collections::VecDeque;
 
 /// A broken rule. `lab/SABOTAGE.md` says which check notices each.
@@ -277,7 +279,8 @@ impl<C> Replica<C> {
             Some(Fault::NoSessions) => true,
             Some(Fault::SealBeforeSession) => {
                 let all = keys_of(&request.command);
-                all.iter().any(|keys| self.store.check_keys(keys).is_err())
+                all.iter()
+                    .any(|keys| self.store.check_keys(keys) == Err(StoreError::Sealed))
             }
             Some(Fault::StaleSequence) => request.session.is_some_and(is_older),
             _ => false,

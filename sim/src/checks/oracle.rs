@@ -144,6 +144,9 @@ impl Oracle {
     fn perform(&mut self, index: u64, command: &Command, given: &Answer) -> Answer {
         let next = self.revision + 1;
         match command {
+            _ if self.last_step > 0 && matches!(given, Answer::Refused(StoreError::Moved)) => {
+                given.clone()
+            }
             Command::Put { key, value } => {
                 let previous = self.change(index, next, key, Some(value), 0);
                 let revision = self.revision;

@@ -8,11 +8,11 @@ use crate::checks::Checks;
 use crate::node_events::LABORATORY;
 use raftwerk_kv::{Answer, Command, Payload, Store, StoreError};
 
-/// Whether a request was refused because a hand-over has its keys, or an import all. Its session forgets
-/// such an answer.
+/// Whether a request was refused because a hand-over has sealed its keys, or an import all. Its session
+/// forgets such an answer.
 pub(crate) fn is_turned_away(command: &Command, answer: &Answer) -> bool {
     match answer {
-        Answer::Refused(StoreError::Sealed | StoreError::Moved) => true,
+        Answer::Refused(StoreError::Sealed) => true,
         Answer::Refused(StoreError::Importing) => {
             LABORATORY && !matches!(command, Command::HandOver { .. })
         }
