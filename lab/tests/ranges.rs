@@ -123,3 +123,12 @@ fn a_cluster_that_is_stopped_as_a_whole_heals() {
 fn a_request_outlives_the_node_that_was_asked() {
     assert_eq!(range_storm(1177).err(), None);
 }
+
+/// A range that still waits for its keys refuses a write, and executes the next attempt. It is merged away
+/// before that answer arrives.
+#[test]
+fn an_old_refusal_does_not_send_a_write_to_another_group() {
+    for seed in [70_176, 75_326] {
+        assert_eq!(hand_over_storm(seed).err(), None);
+    }
+}

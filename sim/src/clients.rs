@@ -105,8 +105,9 @@ pub(crate) struct Client {
     pub unknown: u64,
     /// The index that the node had applied when it served the last read. Not part of the hash either.
     pub read_at: u64,
-    /// The last attempt that has ended found its key sealed by a hand-over. Nor is this part of the hash.
-    pub is_held: bool,
+    /// The index at which the last attempt that has ended was turned away; 0 if it was not. Nor is this part
+    /// of the hash.
+    pub held_at: u64,
     session: Option<u64>,
     sequence: u64,
     attempt: u64,
@@ -126,7 +127,7 @@ impl Client {
             answered: 0,
             unknown: 0,
             read_at: 0,
-            is_held: false,
+            held_at: 0,
             session: None,
             sequence: 0,
             attempt: 0,
@@ -174,7 +175,7 @@ impl Client {
     ) -> NextRequest {
         assert!(self.current.is_none(), "a client does one thing at a time");
         let opening = command.is_some() && self.session.is_none();
-        self.is_held = false;
+        self.held_at = 0;
         self.current = Some(Operation {
             op,
             command,
@@ -202,7 +203,7 @@ impl Client {
         if current.asked {
             // The node may be down, or its answer lost: the client asks the next one.
             self.leader.take_if(|leader| *leader == current.node);
-            (current.asked, self.is_held) = (false, false);
+            (current.asked, self.held_at) = (false, 0);
             current.maybe |= !current.opening && current.payload.is_some();
             current.node = env.setup.node_after(current.node);
         }
@@ -280,7 +281,9 @@ impl Client {
                 });
                 if is_turned_away(command, &answer) {
                     // The key may come back, so the request is repeated in its session.
-                    self.is_held |= newest;
+                    if newest {
+                        self.held_at = id.index.0;
+                    }
                     return newest.then(|| self.pause(env, reply.node))?;
                 }
                 current.node = reply.node;

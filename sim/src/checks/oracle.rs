@@ -81,6 +81,8 @@ pub(super) struct Oracle {
     settings: u64,
     /// Index of the last step of a hand-over; 0 if there was none.
     last_step: u64,
+    /// The id of the newest hand-over, and the index of its first step.
+    hand_over: (u64, u64),
     after_steps: LabOnly<Vec<Store>>,
 }
 
@@ -95,6 +97,7 @@ impl Default for Oracle {
             compacted: None,
             settings: 0,
             last_step: 0,
+            hand_over: (0, 0),
             after_steps: LabOnly::default(),
         }
     }

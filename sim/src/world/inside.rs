@@ -141,9 +141,12 @@ impl World {
         self.client(client).map_or(0, |client| client.read_at)
     }
 
-    /// Whether a client repeats a write whose key is sealed by a hand-over.
+    /// Whether the newest hand-over has turned away the write of a client. An older refusal proves nothing:
+    /// another attempt may have been executed since.
     pub(crate) fn is_held(&self, client: u64) -> bool {
-        self.client(client).is_some_and(|client| client.is_held)
+        let began = self.checks.hand_over_began();
+        self.client(client)
+            .is_some_and(|client| client.held_at > began)
     }
 
     /// The operation that a client waits for, and when it began.

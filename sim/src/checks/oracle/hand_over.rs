@@ -28,6 +28,11 @@ impl Checks {
         }
     }
 
+    /// The index of the first step of the newest hand-over; 0 if there was none.
+    pub fn hand_over_began(&self) -> u64 {
+        self.oracle.hand_over.1
+    }
+
     /// The store after the last step of a hand-over up to an index.
     pub fn store_after_step(&self, index: u64) -> Option<&Store> {
         let stores = self.oracle.after_steps.peek()?;
@@ -38,6 +43,9 @@ impl Checks {
 impl Oracle {
     fn follow(&mut self, store: &Store) {
         (self.last_step, self.revision) = (store.applied(), store.revision());
+        if store.last_hand_over() > self.hand_over.0 {
+            self.hand_over = (store.last_hand_over(), self.last_step);
+        }
         let mut keys: Vec<Payload> = self.newest.keys().cloned().collect();
         for item in store.range(b"", None, usize::MAX).items {
             keys.push(item.key);
