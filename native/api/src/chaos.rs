@@ -46,17 +46,17 @@ pub async fn chaos(
 }
 
 fn carry_out(main: &Group, fault: &Chaos) -> Result<(), ApiError> {
-    let me = main.node.id;
+    let (me, links) = (main.node.id, &main.node.peers.links);
     match fault {
         Chaos::Cut { from, to } => {
             check_link(main, *from, *to)?;
-            main.node.peers.cut(|cuts| {
+            links.cut(|cuts| {
                 cuts.insert(*to);
             });
         }
         Chaos::Restore { from, to } => {
             check_link(main, *from, *to)?;
-            main.node.peers.cut(|cuts| {
+            links.cut(|cuts| {
                 cuts.remove(to);
             });
         }
@@ -69,17 +69,10 @@ fn carry_out(main: &Group, fault: &Chaos) -> Result<(), ApiError> {
                 return Err(ApiError::new(ErrorKind::BadFault, why));
             }
             let mine = |id: &u64| groups.iter().position(|group| group.contains(id));
-            let others: Vec<u64> = main
-                .node
-                .peers
-                .ids()
-                .filter(|id| mine(id) != mine(&me))
-                .collect();
-            main.node
-                .peers
-                .cut(|cuts| *cuts = others.into_iter().collect());
+            let others: Vec<u64> = links.ids().filter(|id| mine(id) != mine(&me)).collect();
+            links.cut(|cuts| *cuts = others.into_iter().collect());
         }
-        Chaos::Heal {} => main.node.peers.cut(BTreeSet::clear),
+        Chaos::Heal {} => links.cut(BTreeSet::clear),
         Chaos::TimeOut { node } => {
             check_own(main, *node)?;
             main.local().inbox.urgent(Urgent::TimeOut);

@@ -118,7 +118,7 @@ impl Group {
                 was_recovered: range.recoveries > 0,
                 main: Arc::clone(main),
             }),
-            leader: main.node.peers.group(range.group).leader.subscribe(),
+            leader: main.node.peers.groups.get(range.group).leader.subscribe(),
             replica: replica.map(|own| Replica {
                 id: own.id,
                 inbox: Arc::clone(&own.inbox),

@@ -95,7 +95,8 @@ impl Groups {
         let replica = self
             .node
             .peers
-            .group(range.group)
+            .groups
+            .get(range.group)
             .replica()
             .filter(|_| stays || forwarded);
         let key = (range.group, replica.is_some());

@@ -443,7 +443,7 @@ async fn peer(State(main): State<Arc<Group>>, headers: HeaderMap, upgrade: Upgra
             () = reached(main.node.phases.clone(), ShutdownPhase::Over) => {}
         }
     });
-    peers.add_level(response.headers_mut());
+    peers.levels.add_to(response.headers_mut());
     Ok(response)
 }
 

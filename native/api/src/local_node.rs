@@ -80,7 +80,7 @@ impl LocalNode {
         if node == self.id {
             Some(self.own_url.clone())
         } else {
-            self.peers.url(node)
+            self.peers.links.url(node)
         }
     }
 
@@ -91,7 +91,7 @@ impl LocalNode {
 
     /// Every known node, with its URL.
     pub fn known_nodes(&self) -> Vec<(u64, String)> {
-        let mut ids: Vec<u64> = self.peers.ids().chain([self.id]).collect();
+        let mut ids: Vec<u64> = self.peers.links.ids().chain([self.id]).collect();
         ids.sort_unstable();
         let known = ids.into_iter().filter_map(|id| Some((id, self.url(id)?)));
         known.collect()
@@ -106,7 +106,7 @@ impl LocalNode {
     pub fn fill_in(&self, members: &mut [MemberStatus]) {
         for member in members {
             member.url = self.url(member.id).unwrap_or_default();
-            member.level = self.peers.level(member.id).unwrap_or_default();
+            member.level = self.peers.levels.of(member.id).unwrap_or_default();
             let (connected, error) = if member.id == self.id {
                 (true, None)
             } else {
@@ -127,7 +127,7 @@ impl LocalNode {
     /// # Errors
     /// Why it does not. A node that took this one for the leader gets 421, and looks for another.
     pub fn takes_part(&self, forwarded: bool) -> Result<(), ApiError> {
-        match self.peers.outside() {
+        match self.peers.disks.outside() {
             None => Ok(()),
             Some(_) if forwarded => Err(ApiError::not_leader()),
             Some(why) => Err(outside_error(&why)),

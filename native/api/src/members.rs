@@ -146,7 +146,7 @@ pub async fn hand_over(
         let Outcome::HandedOver(to) = ended.outcome else {
             return Err(words::not_transferred(ended.outcome).into());
         };
-        let leader = group.node.peers.node_of(group.number(), to);
+        let leader = group.node.peers.groups.node_of(group.number(), to);
         Ok(served(group, ended.term, Transferred { leader }))
     };
     let operation = Operation::Transfer(to);
@@ -231,7 +231,8 @@ async fn examine(main: &Group, wish: &ChangeRequest, asked: Instant) -> Result<(
     let timer = leader.check_quorum.unwrap_or_default();
     let election = Duration::from_micros(timer.due.saturating_sub(timer.set)).min(HEALTH);
     loop {
-        let Err(why) = outlook::examine(&leader, &wish.change, &main.node.peers.used(), since)
+        let Err(why) =
+            outlook::examine(&leader, &wish.change, &main.node.peers.roster.used(), since)
         else {
             return Ok(());
         };
@@ -315,7 +316,7 @@ fn check(main: &Group, change: &MemberChange) -> Result<(), ApiError> {
         );
         return Err(ApiError::new(ErrorKind::IdInUse, why));
     }
-    let room = main.node.peers.has_room_for(*id);
+    let room = main.node.peers.links.has_room_for(*id);
     room.map_err(|why| ApiError::new(ErrorKind::Overloaded, why))
 }
 

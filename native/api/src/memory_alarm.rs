@@ -25,7 +25,7 @@ async fn measure(main: &Group) {
     };
     let mut gauge = MemoryGauge::new(limit);
     while let Some(resident) = resident_memory() {
-        let ranges = node.peers.replicas();
+        let ranges = node.peers.groups.replicas();
         let ranges: u64 = ranges.map(|own| own.inbox.progress().bytes()).sum();
         let is_full = gauge.update(resident, main.local().inbox.progress().bytes() + ranges);
         match (node.memory_full.swap(is_full, Relaxed), is_full) {

@@ -169,7 +169,7 @@ pub(super) async fn opening(group: &Group, console: &Console) -> Vec<ReportKind>
     if let Some(view) = group.ask(Urgent::View).await {
         kinds.push(ReportKind::View(view));
     }
-    let mut to = group.node.peers.cuts();
+    let mut to = group.node.peers.links.cuts();
     if let Some(range) = group.node.settings().ranges.group(group.number()) {
         to = to
             .iter()

@@ -28,7 +28,7 @@ pub const FORWARD_ROUTE: &str = "forward";
 
 /// Checks that a node can execute this write.
 pub fn check_write(group: &Group, node: u64, request: &[u8]) -> Attempt<()> {
-    if group.node.peers.level(node) < Some(WRITES.max(Request::version_of(request))) {
+    if group.node.peers.levels.of(node) < Some(WRITES.max(Request::version_of(request))) {
         // The clients of etcd wait for a while, as they do for a member that is too old.
         return Err((*too_old(group, node).error).into());
     }
@@ -37,7 +37,7 @@ pub fn check_write(group: &Group, node: u64, request: &[u8]) -> Attempt<()> {
 
 /// Checks that a node can execute an operation.
 pub fn check_operation(group: &Group, node: u64) -> Attempt<()> {
-    if group.node.peers.level(node) < Some(OPERATIONS) {
+    if group.node.peers.levels.of(node) < Some(OPERATIONS) {
         return Err(too_old(group, node));
     }
     Ok(())

@@ -88,7 +88,7 @@ pub async fn answer(text: Vec<u8>) -> Answer {
 /// Asks every other node that is known for what it kept.
 fn ask_others(main: &Arc<Group>, call: &ApiCall) -> JoinSet<Option<Vec<PastItem>>> {
     let mut asked = JoinSet::new();
-    for node in main.node.peers.ids() {
+    for node in main.node.peers.links.ids() {
         let Some(url) = main.node.url(node) else {
             continue;
         };

@@ -63,7 +63,7 @@ pub async fn change(State(ranges): State<Arc<Ranges>>, request: Request<Body>) -
     if let RangeChange::Add { name, .. } = &change
         && let Some(range) = ranges.node.settings().ranges.named(name)
     {
-        let mut news = ranges.node.peers.group(range.group).leader.subscribe();
+        let mut news = ranges.node.peers.groups.get(range.group).leader.subscribe();
         let _ =
             tokio::time::timeout(REQUEST / 2, raftwerk_channels::leadership::any(&mut news)).await;
     }
@@ -111,14 +111,14 @@ pub fn leader_of(node: &LocalNode, range: &KeyRange) -> u64 {
         let mut reports = node.reports(now).iter();
         reports.any(|report| report.group == range.group)
     });
-    let leader = node.peers.group(range.group).leader.borrow().leader;
+    let leader = node.peers.groups.get(range.group).leader.borrow().leader;
     leader.filter(|_| is_heard).unwrap_or(0)
 }
 
 /// The metrics of each range.
 pub fn range_metrics(node: &LocalNode) -> Vec<RangeScrape> {
     let of = |range: &KeyRange| {
-        let replica = node.peers.group(range.group).replica();
+        let replica = node.peers.groups.get(range.group).replica();
         RangeScrape {
             name: range.name.clone(),
             leader: leader_of(node, range),
@@ -150,7 +150,7 @@ pub fn range_gauges(node: &LocalNode) -> Vec<(&'static str, &'static str, usize)
         (
             "replicas",
             "Replicas of ranges on this node",
-            node.peers.replicas().count(),
+            node.peers.groups.replicas().count(),
         ),
     ]
 }

@@ -75,7 +75,7 @@ async fn dial(
     position: Position,
     headers: &HeaderMap,
 ) -> Result<Theirs, ApiError> {
-    let Some(url) = group.node.peers.url(node) else {
+    let Some(url) = group.node.peers.links.url(node) else {
         let known: Vec<String> = group
             .node
             .known_nodes()

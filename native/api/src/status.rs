@@ -22,7 +22,7 @@ use tokio::time::timeout;
 /// `GET /v1/cluster`.
 pub async fn cluster(State(main): State<Arc<Group>>) -> Answer {
     let mut status = main.status().await?;
-    status.outside = main.node.peers.outside().map(|why| why.to_string());
+    status.outside = main.node.peers.disks.outside().map(|why| why.to_string());
     status.disk_full = main.local().inbox.progress().is_disk_full();
     status.memory_full = main.node.is_memory_full();
     status.unguarded = main.node.unguarded();
@@ -30,7 +30,7 @@ pub async fn cluster(State(main): State<Arc<Group>>) -> Answer {
     status.expiring = tls.map(Tls::expiring).unwrap_or_default();
     status.leaderless_ranges = leaderless_ranges(&main.node);
     status.range_advice = range_advice(&main.node);
-    status.used_ids = main.node.peers.used().0;
+    status.used_ids = main.node.peers.roster.used().0;
     let levels = status.members.iter().map(|member| member.level);
     let known = levels.filter(|level| *level > 0);
     status.level = known.min().unwrap_or(LEVEL);

@@ -6,10 +6,9 @@
 //! Silence for two election timeouts closes the connection too, since the dialing side pings twice
 //! in each.
 
-use super::Peers;
-use super::contacts::Presence;
-use super::greet::{REFUSED, close_code, read_hello, short};
-use crate::limits::PEER_CONNECT;
+use crate::greet::{REFUSED, close_code, handle_close, hello_to, judge_sender, read_hello, short};
+use crate::limits::{PEER_CONNECT, PEER_CONNECTIONS};
+use crate::{Peers, lock};
 use axum::extract::ws::{CloseFrame, Message as Ws, WebSocket};
 use axum::http::HeaderMap;
 use raftwerk_core::Body;
@@ -17,70 +16,106 @@ use raftwerk_node::admission::Refusal;
 use raftwerk_wire::entries::damaged;
 use raftwerk_wire::frame::{self, Chunk, Frame, Got, Incoming, PeerHello};
 use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
-use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 use tracing::{error, warn};
 
+/// What all incoming connections share.
+pub(crate) struct Acceptor {
+    /// One for each connection that may still be opened.
+    permits: Semaphore,
+    /// The last refusal that was logged.
+    last_refusal: Mutex<String>,
+}
+
+impl Default for Acceptor {
+    fn default() -> Acceptor {
+        Acceptor {
+            permits: Semaphore::new(PEER_CONNECTIONS),
+            last_refusal: Mutex::default(),
+        }
+    }
+}
+
+/// Keeps a connection among the contacts until this is dropped.
+struct Presence<'a> {
+    peers: &'a Peers,
+    node: u64,
+    number: u64,
+    /// Completes when the connection has to be closed.
+    closed: oneshot::Receiver<()>,
+}
+
+impl Drop for Presence<'_> {
+    fn drop(&mut self) {
+        if self.peers.contacts.ended(self.node, self.number) {
+            self.peers.drop_links(&[self.node]);
+        }
+    }
+}
+
 /// Serves one incoming connection until it ends. `headers` are those of its request.
 pub async fn serve(peers: &Arc<Peers>, headers: HeaderMap, mut socket: WebSocket) {
-    let Ok(_permit) = peers.incoming.try_acquire() else {
-        return refuse(&mut socket, REFUSED, "too many connections").await;
+    let Ok(_permit) = peers.acceptor.permits.try_acquire() else {
+        return close(&mut socket, REFUSED, "too many connections").await;
     };
     let theirs = match timeout(PEER_CONNECT, read_greeting(&mut socket)).await {
         Ok(Some(Ok(theirs))) => theirs,
         Ok(Some(Err(why))) => {
             warn!(parent: &peers.span, "refused a connection to /v1/peer: {why}");
-            return refuse(&mut socket, REFUSED, &why).await;
+            return close(&mut socket, REFUSED, &why).await;
         }
         Ok(None) | Err(_) => return,
     };
-    let presence = peers.register(theirs.node.0);
-    let accepted = peers.judge_sender(&theirs).await;
-    let accepted = accepted.and_then(|()| peers.note_level(theirs.node.0, &headers));
+    let (node, (closer, closed)) = (theirs.node.0, oneshot::channel());
+    let presence = Presence {
+        peers,
+        node,
+        number: peers.contacts.opened(node, closer),
+        closed,
+    };
+    let accepted = judge_sender(peers, &theirs).await;
+    let accepted = accepted.and_then(|()| peers.levels.note(node, &headers));
     if let Err(why) = accepted {
-        peers.log_refusal(theirs.node.0, &why);
+        log_refusal(peers, node, &why);
         if theirs.founders != peers.hello.founders {
             await_refusal(peers, &theirs, &headers, &mut socket).await;
         }
-        return refuse(&mut socket, close_code(&why, &headers), &why.to_string()).await;
+        return close(&mut socket, close_code(&why, &headers), &why.to_string()).await;
     }
-    presence.greeted(theirs.boot);
-    peers.compare_flags(theirs.node.0, &headers);
-    let hello = peers.hello_to(theirs.node.0).encode();
+    peers.contacts.greeted(&theirs, presence.number);
+    if let Some(link) = peers.links.find(node) {
+        link.note_flags(peers.flags.difference(&headers));
+    }
+    let hello = hello_to(peers, theirs.node.0).encode();
     if socket.send(Ws::Binary(hello.into())).await.is_err() {
         return;
     }
     listen(peers, &theirs, &headers, presence, &mut socket).await;
 }
 
-impl Peers {
-    /// Notes why an incoming connection was refused, and logs each reason once. If the node with
-    /// that id is connected, the reason does not concern it: another process has greeted with its
-    /// id.
-    fn log_refusal(&self, node: u64, why: &Refusal) {
-        let link = self.find(node).filter(|link| !link.up.load(SeqCst));
-        if let Some(link) = link {
-            return self.refuse(&link, &why.to_string());
-        }
-        let line = if self.find(node).is_some() && matches!(why, Refusal::OtherDisk(_)) {
-            // The usual advice would have the user remove a healthy node.
-            format!(
-                "refused a process that claims to be node {node}, which is connected: the process \
-                 was started with an empty data directory. Stop it"
-            )
-        } else {
-            format!("refused a connection of node {node}: {why}")
-        };
-        let mut last = self
-            .last_refusal
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        if *last != line {
-            warn!(parent: &self.span, "{line}");
-            *last = line;
-        }
+/// Notes why an incoming connection was refused, and logs each reason once. If the node with that id
+/// is connected, the reason does not concern it: another process has greeted with its id.
+fn log_refusal(peers: &Peers, node: u64, why: &Refusal) {
+    let link = peers.links.find(node).filter(|link| !link.is_up());
+    if let Some(link) = link {
+        return link.note_error(&why.to_string());
+    }
+    let line = if peers.links.find(node).is_some() && matches!(why, Refusal::OtherDisk(_)) {
+        // The usual advice would have the user remove a healthy node.
+        format!(
+            "refused a process that claims to be node {node}, which is connected: the process \
+             was started with an empty data directory. Stop it"
+        )
+    } else {
+        format!("refused a connection of node {node}: {why}")
+    };
+    let mut last = lock(&peers.acceptor.last_refusal);
+    if *last != line {
+        warn!(parent: &peers.span, "{line}");
+        *last = line;
     }
 }
 
@@ -93,25 +128,13 @@ async fn await_refusal(
     headers: &HeaderMap,
     socket: &mut WebSocket,
 ) {
-    let hello = peers.hello_to(theirs.node.0).encode();
+    let hello = hello_to(peers, theirs.node.0).encode();
     let answer = async {
         socket.send(Ws::Binary(hello.into())).await.ok()?;
         socket.recv().await?.ok()
     };
-    if let Ok(Some(Ws::Close(close))) = timeout(PEER_CONNECT, answer).await {
-        peer_closed(peers, theirs, headers, close);
-    }
-}
-
-/// Handles the close frame of a peer, which may say that the peer refuses this node.
-fn peer_closed(
-    peers: &Arc<Peers>,
-    theirs: &PeerHello,
-    headers: &HeaderMap,
-    close: Option<CloseFrame>,
-) {
-    if let Some(close) = close {
-        peers.handle_close(theirs.node.0, close.code, &close.reason, headers);
+    if let Ok(Some(Ws::Close(Some(close)))) = timeout(PEER_CONNECT, answer).await {
+        handle_close(peers, theirs.node.0, close.code, &close.reason, headers);
     }
 }
 
@@ -128,11 +151,11 @@ async fn listen(
     peers: &Arc<Peers>,
     theirs: &PeerHello,
     headers: &HeaderMap,
-    mut presence: Presence,
+    mut presence: Presence<'_>,
     socket: &mut WebSocket,
 ) {
     let silence = Duration::from_micros(peers.timing.election_max.0) * 2;
-    let mut receiver = Receiver::default();
+    let (node, mut receiver) = (theirs.node.0, Receiver::default());
     let why = loop {
         let received = tokio::select! {
             received = timeout(silence, socket.recv()) => received,
@@ -140,42 +163,30 @@ async fn listen(
         };
         match received {
             Err(_) => break "silence".to_string(),
-            Ok(None | Some(Err(_))) => return,
+            Ok(None | Some(Err(_) | Ok(Ws::Close(None)))) => return,
             Ok(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, theirs) {
-                Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, theirs.node.0, frame),
-                Ok(_) if !peers.is_open() => {}
+                Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, node, frame),
+                Ok(_) if !peers.disks.is_open() => {}
                 Ok(PeerFrame::Leaders(reports)) => {
                     for report in reports {
-                        peers.note_report(theirs.node.0, report);
+                        peers.groups.note_report(node, report);
                     }
                 }
-                Ok(PeerFrame::Chunk(chunk)) if chunk.group != 0 => {
-                    if let Some(replica) = peers.group(chunk.group).replica() {
-                        replica.chunks.chunk(theirs.node.0, *chunk);
-                    }
-                }
-                Ok(PeerFrame::Chunk(chunk)) => {
-                    if let Some(queue) = peers.chunks.get() {
-                        queue.chunk(theirs.node.0, *chunk);
-                    }
-                }
-                Ok(PeerFrame::Got(got)) => peers.got(theirs.node.0, got),
+                Ok(PeerFrame::Chunk(chunk)) => peers.groups.pass_chunk(node, *chunk),
+                Ok(PeerFrame::Got(got)) => peers.streams.got(node, got),
                 Err(why) => break why,
             },
             // The library answers pings.
             Ok(Some(Ok(Ws::Ping(_) | Ws::Pong(_)))) => {}
-            Ok(Some(Ok(Ws::Close(close)))) => return peer_closed(peers, theirs, headers, close),
+            Ok(Some(Ok(Ws::Close(Some(close))))) => {
+                return handle_close(peers, node, close.code, &close.reason, headers);
+            }
             Ok(Some(Ok(Ws::Text(_)))) => break "it sent text".to_string(),
         }
     };
-    let node = theirs.node.0;
     warn!(parent: &peers.span, "closed the connection of node {node}: {why}");
     // This is not a refusal: the peer may dial again at once.
-    let close = CloseFrame {
-        code: 1_002,
-        reason: short(&why).into(),
-    };
-    let _ = timeout(PEER_CONNECT, socket.send(Ws::Close(Some(close)))).await;
+    close(socket, 1_002, &why).await;
 }
 
 /// A frame that a peer may send after its greeting.
@@ -228,7 +239,7 @@ impl Receiver {
     /// its commands is damaged, or if this node does not take part in the cluster yet.
     fn deliver(&mut self, peers: &Peers, node: u64, frame: Box<Frame>) {
         let kind = frame.message.body.name();
-        if !peers.is_open() {
+        if !peers.disks.is_open() {
             peers
                 .disks
                 .update(|admission| admission.note_dropped(frame.message.term));
@@ -247,23 +258,13 @@ impl Receiver {
             }
             return;
         }
-        let delivered = if frame.group == 0 {
-            peers.inbox.message(frame).is_ok()
-        } else {
-            let group = peers.group(frame.group);
-            group.locate(frame.message.from.0, node);
-            let replica = group
-                .replica()
-                .filter(|replica| replica.id == frame.message.to.0);
-            replica.is_some_and(|replica| replica.inbox.message(frame).is_ok())
-        };
-        if !delivered {
+        if !peers.groups.pass_message(node, frame) {
             peers.metrics.dropped.count_name(kind);
         }
     }
 }
 
-async fn refuse(socket: &mut WebSocket, code: u16, why: &str) {
+async fn close(socket: &mut WebSocket, code: u16, why: &str) {
     let close = CloseFrame {
         code,
         reason: short(why).into(),
@@ -314,10 +315,11 @@ mod tests {
     async fn who_uses_the_id_of_a_connected_node_is_no_trouble_of_that_node() {
         let rig = rig();
         let (before, why) = (rig.peers.state(2), &Refusal::OtherDisk(2));
-        rig.peers.log_refusal(2, why);
+        log_refusal(&rig.peers, 2, why);
         assert_eq!(rig.peers.state(2), before);
-        rig.peers.find(2).expect("known").up.store(false, SeqCst);
-        rig.peers.log_refusal(2, why);
+        let link = rig.peers.links.find(2).expect("known");
+        rig.peers.links.went_down(&link, "it has ended");
+        log_refusal(&rig.peers, 2, why);
         assert_eq!(rig.peers.state(2), (false, Some(why.to_string())));
     }
 

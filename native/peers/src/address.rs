@@ -7,11 +7,8 @@
 //! useless from here does no harm. The disk of the peer proves that it is the same node (`greet`).
 //! Learned addresses are kept; at the next start the ones from the flags are tried first.
 
-use super::{Link, Peers};
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::VecDeque;
-use std::sync::{Arc, MutexGuard, PoisonError};
-use tracing::info;
 
 /// How many other addresses are tried for one peer. A new one replaces the oldest.
 const MAX_OTHERS: usize = 4;
@@ -20,7 +17,7 @@ const MAX_OTHERS: usize = 4;
 #[derive(Clone, Debug)]
 pub(super) struct PeerAddress {
     /// The address that worked last, or should.
-    known: PeerUrl,
+    pub known: PeerUrl,
     /// Other addresses that may work; the next one to try comes first.
     others: VecDeque<PeerUrl>,
 }
@@ -33,7 +30,7 @@ impl PeerAddress {
     }
 
     /// Notes the address that the peer claims. Returns whether it is new.
-    fn claims(&mut self, url: &PeerUrl) -> bool {
+    pub fn claims(&mut self, url: &PeerUrl) -> bool {
         if *url == self.known {
             // The peer knows best, so other addresses are outdated.
             self.others.clear();
@@ -43,7 +40,7 @@ impl PeerAddress {
     }
 
     /// Notes an address that may work. Returns whether it is new.
-    fn may_be(&mut self, url: &PeerUrl) -> bool {
+    pub fn may_be(&mut self, url: &PeerUrl) -> bool {
         let news = *url != self.known && !self.others.contains(url);
         if news {
             self.others.truncate(MAX_OTHERS - 1);
@@ -53,7 +50,7 @@ impl PeerAddress {
     }
 
     /// The address to try after this one. Every second try is for the known one.
-    fn after(&mut self, tried: &PeerUrl) -> PeerUrl {
+    pub fn after(&mut self, tried: &PeerUrl) -> PeerUrl {
         if *tried != self.known {
             return self.known.clone();
         }
@@ -65,7 +62,7 @@ impl PeerAddress {
     }
 
     /// Notes the address that worked. Returns whether the peer has moved.
-    fn reached(&mut self, url: &PeerUrl) -> bool {
+    pub fn reached(&mut self, url: &PeerUrl) -> bool {
         let moved = *url != self.known;
         if moved {
             let before = std::mem::replace(&mut self.known, url.clone());
@@ -73,62 +70,6 @@ impl PeerAddress {
             self.others = VecDeque::from([before]);
         }
         moved
-    }
-}
-
-impl Link {
-    /// The known address.
-    pub(super) fn url(&self) -> PeerUrl {
-        self.place().known.clone()
-    }
-
-    /// The address to try after this one has failed, or the connection there has ended.
-    pub(super) fn url_after(&self, tried: &PeerUrl) -> PeerUrl {
-        self.place().after(tried)
-    }
-
-    fn place(&self) -> MutexGuard<'_, PeerAddress> {
-        self.place.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Peers {
-    /// Notes the address that a peer claims in its greeting.
-    pub(super) fn claims(&self, id: u64, url: &PeerUrl) {
-        let Some(link) = self.find(id) else {
-            return;
-        };
-        let (news, known) = {
-            let mut place = link.place();
-            (place.claims(url), place.known.clone())
-        };
-        if news {
-            info!(parent: &self.span, "node {id} says that its address is {url}; it is known at {known}, and both are \
-                 tried");
-        }
-    }
-
-    /// Notes an address that another member knows for a peer, so that it is tried.
-    pub(super) fn may_be(&self, link: &Link, url: &PeerUrl) {
-        if link.place().may_be(url) {
-            let (id, known) = (link.id, link.url());
-            info!(parent: &self.span, "the address of node {id} may be {url}; it is known at {known}, and both are \
-                 tried");
-        }
-    }
-
-    /// Notes the address at which a peer was reached.
-    pub(super) fn reached(self: &Arc<Self>, link: &Link, url: &PeerUrl) {
-        if link.place().reached(url) {
-            info!(parent: &self.span, "node {} has moved to {url}", link.id);
-            self.keep_addresses();
-        }
-    }
-
-    /// Records the addresses of the peers that are served, for the next start.
-    pub(super) fn keep_addresses(self: &Arc<Self>) {
-        let peers = Arc::clone(self);
-        self.in_background(move || peers.disks.keep_urls(|| peers.addresses()));
     }
 }
 
@@ -170,7 +111,7 @@ mod tests {
         let peers = &crate::bulk::tests::rig().peers;
         peers.serve_only([1, 2].into());
         peers.learn(4, &url(1)).expect("there is room");
-        assert_eq!(peers.url(4), Some(url(1)));
+        assert_eq!(peers.links.url(4), Some(url(1)));
         assert_eq!(peers.addresses().into_keys().collect::<Vec<_>>(), [2]);
     }
 

@@ -1,4 +1,4 @@
-//! Sends snapshots to peers, and answers theirs (paper 7, thesis 5.3; traps S7, C8).
+//! Sends snapshots to peers (paper 7, thesis 5.3; traps S7, C8).
 //!
 //! Chunks share the connection with messages and yield to them: a chunk goes out only when no
 //! message waits, and only a few are in flight (`window`). The task of a stream asks the peer how
@@ -8,38 +8,46 @@
 
 mod window;
 
-use super::{Link, Peers};
-use crate::limits::{PEER_BULK_FRAMES, SNAPSHOT_PATIENCE, SNAPSHOT_RESTARTS};
+use crate::groups::Groups;
+use crate::limits::{SNAPSHOT_PATIENCE, SNAPSHOT_RESTARTS};
+use crate::tasks::Tasks;
+use crate::{Links, lock};
 use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Lane, NodeId, SnapshotMeta, Streamed};
 use raftwerk_disk::wal::open_shared;
 use raftwerk_wire::frame::{Chunk, Got};
 use raftwerk_wire::snapshot::{Bad, Hash, Head, MAX_HEAD_BYTES};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::{JoinHandle, spawn_blocking};
-use tracing::{info, warn};
+use tracing::{Span, info, warn};
 use window::{Progress, Window};
 
 /// Answers that may wait for a stream: one for each chunk, and a few more after a break.
 const ANSWERS: usize = 16;
 
-/// Frames that wait behind the messages to a peer.
-pub(super) type Bulk = VecDeque<Vec<u8>>;
-
-/// Streams under way, by group and peer.
-pub(super) type Streams = BTreeMap<(u32, u64), Stream>;
+/// The snapshots that this node is sending.
+pub struct Streams {
+    /// By group and peer.
+    under_way: Mutex<BTreeMap<(u32, u64), Stream>>,
+    links: Arc<Links>,
+    groups: Arc<Groups>,
+    /// Has the names of the ranges.
+    settings: Arc<LocalSettings>,
+    tasks: Arc<Tasks>,
+    span: Span,
+}
 
 /// A stream under way. When this is dropped, the stream ends without a report.
-pub(super) struct Stream {
+struct Stream {
     lane: Lane,
     answers: Sender<Got>,
     task: JoinHandle<()>,
@@ -77,10 +85,26 @@ enum SourceError {
     Damaged(String),
 }
 
-impl Peers {
+impl Streams {
+    pub(crate) fn new(
+        links: Arc<Links>,
+        groups: Arc<Groups>,
+        settings: Arc<LocalSettings>,
+        tasks: Arc<Tasks>,
+    ) -> Streams {
+        Streams {
+            under_way: Mutex::default(),
+            links,
+            groups,
+            settings,
+            tasks,
+            span: Span::current(),
+        }
+    }
+
     /// Sends a snapshot to a peer, and ends an earlier stream to it. Its file has one of these
     /// paths. The loop receives a report at the end.
-    pub fn stream(
+    pub fn start(
         self: &Arc<Self>,
         group: u32,
         member: NodeId,
@@ -88,11 +112,11 @@ impl Peers {
         meta: SnapshotMeta,
         paths: [PathBuf; 2],
     ) {
-        let Some(runtime) = self.dialers().runtime.clone() else {
+        let Some(runtime) = self.tasks.runtime() else {
             return;
         };
         let (answers, received) = channel(ANSWERS);
-        let (peers, to) = (Arc::clone(self), self.node_of(group, member));
+        let (this, to) = (Arc::clone(self), self.groups.node_of(group, member));
         let transfer = Transfer {
             group,
             member,
@@ -100,49 +124,32 @@ impl Peers {
             lane,
             meta,
         };
-        let task = runtime.spawn(async move { peers.send_all(transfer, paths, received).await });
+        let task = runtime.spawn(async move { this.send_all(transfer, paths, received).await });
         let stream = Stream {
             lane,
             answers,
             task,
         };
-        self.streams().insert((group, to), stream);
+        lock(&self.under_way).insert((group, to), stream);
     }
 
     /// Ends the streams of a group that this node no longer leads.
-    pub fn end_streams(&self, group: u32) {
-        self.streams().retain(|(of, _), _| *of != group);
+    pub fn end(&self, group: u32) {
+        lock(&self.under_way).retain(|(of, _), _| *of != group);
+    }
+
+    pub(crate) fn end_all(&self) {
+        lock(&self.under_way).clear();
     }
 
     /// Passes the answer of a peer, which says how much it has, to the stream.
-    pub(super) fn got(&self, from: u64, got: Got) {
-        if let Some(stream) = self.streams().get(&(got.group, from))
+    pub(crate) fn got(&self, from: u64, got: Got) {
+        if let Some(stream) = lock(&self.under_way).get(&(got.group, from))
             && stream.lane == got.lane
         {
             // If the queue of the stream is full, the peer will repeat this.
             let _ = stream.answers.try_send(got);
         }
-    }
-
-    /// Answers a chunk of a peer.
-    pub fn answer(&self, to: u64, got: Got) {
-        self.send_bulk(to, got.encode());
-    }
-
-    /// Queues a frame behind the messages to a peer. Without a connection it is dropped.
-    fn send_bulk(&self, to: u64, frame: Vec<u8>) {
-        let Some(link) = self.find(to) else { return };
-        if self.lock_cuts().contains(&to) || !link.up.load(SeqCst) {
-            return;
-        }
-        {
-            let mut bulk = link.bulk();
-            if bulk.len() >= PEER_BULK_FRAMES {
-                bulk.pop_front();
-            }
-            bulk.push_back(frame);
-        }
-        link.filled.notify_one();
     }
 
     async fn send_all(
@@ -155,7 +162,7 @@ impl Peers {
         let (group, member, meta) = (transfer.group, transfer.member, transfer.meta.clone());
         let range = self.settings.get().ranges.group(group).cloned();
         let of = range.map_or_else(String::new, |range| format!(" of range {}", range.name));
-        let link = self.find(to);
+        let link = self.links.find(to);
         let _turn = match &link {
             Some(link) => Some(link.sending.lock().await),
             None => None,
@@ -184,11 +191,7 @@ impl Peers {
             outcome,
             damaged,
         };
-        if group == 0 {
-            self.inbox.urgent(report);
-        } else if let Some(replica) = self.group(group).replica() {
-            replica.inbox.urgent(report);
-        }
+        self.groups.report(group, report);
     }
 
     /// Sends what the peer lacks, chunk by chunk.
@@ -205,7 +208,7 @@ impl Peers {
             while let Some((offset, length)) = window.chunk(total) {
                 let chunk = Source::chunk(&source, &transfer, offset, length).await?;
                 window.sent(chunk.bytes.len(), Instant::now());
-                self.send_bulk(transfer.to, chunk.encode());
+                self.links.send_bulk(transfer.to, chunk.encode());
             }
             let Some(got) = next_answer(&mut received, &transfer, window.patience()).await else {
                 window.lost();
@@ -228,10 +231,6 @@ impl Peers {
             progress = Instant::now();
         }
         Err("it does not answer".to_string())
-    }
-
-    pub(super) fn streams(&self) -> MutexGuard<'_, Streams> {
-        self.streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -320,18 +319,6 @@ impl Source {
             offset,
             bytes: read.map_err(|error| error.to_string())?,
         })
-    }
-}
-
-impl Link {
-    /// The next queued frame, and whether there are more.
-    pub(super) fn next_bulk(&self) -> (Option<Vec<u8>>, bool) {
-        let mut bulk = self.bulk();
-        (bulk.pop_front(), !bulk.is_empty())
-    }
-
-    pub(super) fn bulk(&self) -> MutexGuard<'_, Bulk> {
-        self.bulk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,11 +7,8 @@
 //! possible to change the flags of a cluster node by node. The difference is shown in the log, in
 //! `/v1/cluster` and by `raftwerk status`, until that node comes back with the same flags.
 
-use super::{Link, Peers};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_core::{Config, Span};
-use std::sync::PoisonError;
-use tracing::{info, warn};
 
 /// The header with all these flags.
 const FLAGS: &str = "raftwerk-all-flags";
@@ -48,9 +45,15 @@ fn first(flags: &str) -> &str {
     flags.split(SINCE).next().unwrap_or_default()
 }
 
-impl Peers {
+/// The [`flags`] of node `me`.
+pub(crate) struct ClusterFlags {
+    pub me: u64,
+    pub flags: String,
+}
+
+impl ClusterFlags {
     /// Adds this node's flags to a request.
-    pub(super) fn add_flags(&self, headers: &mut HeaderMap) {
+    pub fn add_to(&self, headers: &mut HeaderMap) {
         for (name, flags) in [(FLAGS, &*self.flags), (FIRST_FLAGS, first(&self.flags))] {
             if let Ok(value) = HeaderValue::from_str(flags) {
                 headers.insert(name, value);
@@ -58,47 +61,21 @@ impl Peers {
         }
     }
 
-    /// Compares the flags of a peer, which sent these headers. A peer of an earlier version sends
+    /// How the flags of a peer differ, which sent these headers. A peer of an earlier version sends
     /// some of them or none.
-    pub(super) fn compare_flags(&self, id: u64, headers: &HeaderMap) {
-        let Some(link) = self.find(id) else {
-            return;
-        };
+    pub fn difference(&self, headers: &HeaderMap) -> Option<String> {
         let sent = |name| headers.get(name)?.to_str().ok();
         let (theirs, ours) = match sent(FLAGS) {
             Some(all) => (Some(all), &*self.flags),
             None => (sent(FIRST_FLAGS), first(&self.flags)),
         };
-        let other_flags = theirs.filter(|theirs| *theirs != ours).map(|theirs| {
+        theirs.filter(|theirs| *theirs != ours).map(|theirs| {
             format!(
                 "it was started with other flags than node {}, but they must be the same at all \
                  nodes: {theirs}, not {ours}",
-                self.hello.node.0
+                self.me
             )
-        });
-        let mut previous = link
-            .other_flags
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        if *previous == other_flags {
-            return;
-        }
-        match &other_flags {
-            Some(why) => warn!(parent: &self.span, "node {id}: {why}"),
-            None => info!(parent: &self.span, "node {id} has the same flags again"),
-        }
-        *previous = other_flags;
-    }
-}
-
-impl Link {
-    /// How its flags differ from this node's, if they do.
-    pub(super) fn other_flags(&self) -> Option<String> {
-        let other_flags = self
-            .other_flags
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        other_flags.clone()
+        })
     }
 }
 
@@ -107,7 +84,6 @@ mod tests {
     use super::*;
     use crate::bulk::tests::rig;
     use raftwerk_core::{ClusterId, NodeId};
-    use std::sync::Arc;
 
     fn started(lease_reads: bool, election_ms_min: u64) -> String {
         let mut config = Config::server(NodeId(1), ClusterId(1), 1);
@@ -119,12 +95,10 @@ mod tests {
     /// A voter with a shorter election timeout would vote while a leader still trusts its lease.
     #[tokio::test]
     async fn leases_need_the_same_election_timeout() {
-        let mut rig = rig();
-        let mut says = |ours: String, theirs: &HeaderMap| {
-            let peers = Arc::get_mut(&mut rig.peers).expect("nobody else has them");
-            peers.flags = ours;
-            peers.compare_flags(2, theirs);
-            peers.find(2).expect("known").other_flags()
+        let link = rig().peers.links.find(2).expect("known");
+        let says = |flags: String, theirs: &HeaderMap| {
+            link.note_flags(ClusterFlags { me: 1, flags }.difference(theirs));
+            link.other_flags()
         };
         let of = |name, flags: &str| {
             HeaderMap::from_iter([(name, HeaderValue::from_str(flags).expect("text"))])

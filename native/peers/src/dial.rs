@@ -5,10 +5,11 @@
 //! TCP itself may take many minutes to notice a dead one, and its retries then lie up to two
 //! minutes apart, even after the network works again.
 
-use super::greet::{OTHER_DISK, REFUSED, close_code, read_hello, short};
-use super::queue::Outgoing;
-use super::{Link, Peers};
+use crate::greet::{self, OTHER_DISK, REFUSED, close_code, read_hello, short};
 use crate::limits::{PEER_CONNECT, PEER_REFUSED_PAUSE, PEER_WRITE_BATCH};
+use crate::link::Link;
+use crate::queue::Outgoing;
+use crate::{Peers, lock};
 use futures_util::{SinkExt, StreamExt};
 use hyper::http::HeaderMap;
 use raftwerk_core::{Span, Timing};
@@ -23,7 +24,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Bytes, Message as Ws};
-use tracing::warn;
+use tracing::{info, warn};
 
 type Socket = WebSocketStream<Stream>;
 
@@ -113,25 +114,28 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
         let end = match open(peers, link, &url, patience).await {
             Err(end) => end,
             Ok(socket) => {
-                peers.reached(link, &url);
-                peers.went_up(link);
+                if link.address().reached(&url) {
+                    info!(parent: &peers.span, "node {} has moved to {url}", link.id);
+                    peers.keep_addresses();
+                }
+                peers.links.went_up(link);
                 pause = Pause::new(&peers.timing);
                 let end = converse(peers, link, socket).await;
-                peers.went_down(link, &end.why());
+                peers.links.went_down(link, &end.why());
                 end
             }
         };
         let at_known = url == link.url();
         let why = end.why();
         if let End::Refused(code, reason) = &end {
-            peers.handle_close(link.id, *code, reason, &HeaderMap::new());
+            greet::handle_close(peers, link.id, *code, reason, &HeaderMap::new());
         }
         if at_known {
             match &end {
-                End::Lost(why) if peers.level(link.id).is_none() => {
-                    peers.refuse(link, &format!("not met yet: {why}"));
+                End::Lost(why) if peers.levels.of(link.id).is_none() => {
+                    link.note_error(&format!("not met yet: {why}"));
                 }
-                _ => peers.refuse(link, &why),
+                _ => link.note_error(&why),
             }
         } else if elsewhere != why {
             // Each problem is logged once, although the two addresses fail in turn, for different
@@ -140,7 +144,7 @@ pub async fn keep_connected(peers: &Arc<Peers>, link: &Link) {
             elsewhere = why;
         }
         tokio::time::sleep(pause.after(&end, at_known)).await;
-        url = link.url_after(&url);
+        url = link.address().after(&url);
     }
 }
 
@@ -185,7 +189,7 @@ async fn admit(
     place: &PeerUrl,
     mut answer: Handshake,
 ) -> Result<Socket, End> {
-    if let Err(refusal) = peers.judge(&answer.theirs).await {
+    if let Err(refusal) = greet::judge(peers, &answer.theirs).await {
         let why = refusal.to_string();
         let reason = CloseFrame {
             code: close_code(&refusal, &answer.headers).into(),
@@ -199,7 +203,7 @@ async fn admit(
         let why = format!("node {node} answers at {place}");
         return Err(End::Unfit(why));
     }
-    let noted = peers.note_level(link.id, &answer.headers);
+    let noted = peers.levels.note(link.id, &answer.headers);
     noted.map_err(|why| End::Unfit(why.to_string()))?;
     Ok(answer.socket)
 }
@@ -219,12 +223,12 @@ async fn greet(
         .max_message_size(Some(MAX_FRAME_BYTES))
         .max_frame_size(Some(MAX_FRAME_BYTES));
     let mut request = url.into_client_request().map_err(|error| lost(&error))?;
-    peers.add_flags(request.headers_mut());
-    peers.add_level(request.headers_mut());
-    peers.add_leads(request.headers_mut());
+    peers.flags.add_to(request.headers_mut());
+    peers.levels.add_to(request.headers_mut());
+    greet::add_leads(peers, request.headers_mut());
     let opened = tokio_tungstenite::client_async_with_config(request, stream, Some(config)).await;
     let (mut socket, response) = opened.map_err(|error| lost(&error))?;
-    let hello = peers.hello_to(link.id).encode();
+    let hello = greet::hello_to(peers, link.id).encode();
     socket
         .send(Ws::binary(hello))
         .await
@@ -296,14 +300,16 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
     let more = batch.len() == PEER_WRITE_BATCH;
     let (bulk, more) = if more { (None, true) } else { link.next_bulk() };
     // The level of the log may have risen since the peer greeted.
-    let readable = peers.levels().check(link.id);
+    let readable = lock(&peers.levels.known).check(link.id);
     readable.map_err(|why| End::Unfit(why.to_string()))?;
     if more {
         link.filled.notify_one();
     }
     for outgoing in batch {
         if outgoing.older_than(too_old) {
-            peers.dropped(&outgoing, "it waited too long to be useful");
+            peers
+                .links
+                .dropped(&outgoing, "it waited too long to be useful");
             continue;
         }
         match frame::encode(
@@ -316,7 +322,7 @@ async fn send_queued(peers: &Peers, link: &Link, socket: &mut Socket) -> Result<
                 let sent = socket.feed(Ws::binary(bytes)).await;
                 sent.map_err(|error| End::Lost(error.to_string()))?;
             }
-            Err(error) => peers.dropped(&outgoing, &error.to_string()),
+            Err(error) => peers.links.dropped(&outgoing, &error.to_string()),
         }
     }
     let leaders = link.queue().leaders.take();
@@ -359,10 +365,10 @@ mod tests {
         let stream = peers.client.dial(&url, Patience { name, connect }).await;
         let role = tokio_tungstenite::tungstenite::protocol::Role::Client;
         let mut socket = Socket::from_raw_socket(stream.unwrap(), role, None).await;
-        let link = peers.find(2).unwrap();
-        peers.levels().note(2, 2);
+        let link = peers.links.find(2).unwrap();
+        lock(&peers.levels.known).note(2, 2);
         assert!(send_queued(peers, &link, &mut socket).await.is_ok());
-        peers.levels().hold(3);
+        lock(&peers.levels.known).hold(3);
         let ended = send_queued(peers, &link, &mut socket).await;
         assert!(ended.is_err_and(|end| end.why().starts_with("upgrade node 2")));
     }

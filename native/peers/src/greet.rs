@@ -4,12 +4,13 @@
 //! in `/v1/cluster`.
 
 use super::Peers;
+use crate::records::PeerDisks;
 use crate::{level, older_versions};
 use hyper::http::{HeaderMap, HeaderValue};
 use raftwerk_channels::clock;
 use raftwerk_channels::inbox::Urgent;
 use raftwerk_core::NodeId;
-use raftwerk_node::admission::{Outside, Refusal, check_greeting};
+use raftwerk_node::admission::{Refusal, check_greeting};
 use raftwerk_wire::frame::{self, Incoming, PeerHello};
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
@@ -27,105 +28,76 @@ const MAX_REASON: usize = 120;
 /// The header that a leader adds to its requests.
 const LEADS: &str = "raftwerk-leads";
 
-impl Peers {
-    /// This node's greeting for a peer.
-    #[must_use]
-    pub(crate) fn hello_to(&self, to: u64) -> PeerHello {
-        PeerHello {
-            to: NodeId(to),
-            ..self.hello.clone()
-        }
+/// This node's greeting for a peer.
+pub fn hello_to(peers: &Peers, to: u64) -> PeerHello {
+    PeerHello {
+        to: NodeId(to),
+        ..peers.hello.clone()
     }
+}
 
-    /// Checks that this node may talk to a node that has answered its greeting.
-    pub async fn judge(self: &Arc<Self>, theirs: &PeerHello) -> Result<(), Refusal> {
-        self.judge_sender(theirs).await?;
-        // It would not have answered if it remembered this node with another disk.
-        if self
+/// Checks that this node may talk to a node that has answered its greeting.
+pub async fn judge(peers: &Arc<Peers>, theirs: &PeerHello) -> Result<(), Refusal> {
+    judge_sender(peers, theirs).await?;
+    // It would not have answered if it remembered this node with another disk.
+    if peers
+        .disks
+        .update(|admission| admission.greeted(theirs.node.0))
+    {
+        info!(parent: &peers.span, "takes part in the cluster: every other first member has greeted it");
+    }
+    Ok(())
+}
+
+/// Checks that this node may talk to the sender of a greeting.
+pub async fn judge_sender(peers: &Arc<Peers>, theirs: &PeerHello) -> Result<(), Refusal> {
+    let (node, url) = (theirs.node.0, check_greeting(&peers.hello, theirs)?);
+    if !peers.contacts.is_only(theirs).await {
+        return Err(Refusal::AlreadyConnected(node));
+    }
+    // The disk of a stranger is recorded only if there is room for it: strangers must not be
+    // able to fill this node's memory.
+    peers.links.has_room_for(node).map_err(Refusal::Failed)?;
+    // The first greeting of a peer is written to disk, which may take its time. Nothing else in
+    // the network may wait for that.
+    let (shared, known) = (Arc::clone(peers), theirs.clone());
+    let met = spawn_blocking(move || {
+        let needed = |id| shared.contacts.serves(id);
+        shared.disks.meet(&shared.hello, &known, needed)
+    });
+    met.await
+        .map_err(|error| Refusal::Failed(error.to_string()))??;
+    peers.learn(node, &url).map_err(Refusal::Failed)?;
+    if let Some(link) = peers.links.find(node) {
+        link.claims(&url);
+    }
+    Ok(())
+}
+
+/// Adds a header to a request if this node leads.
+pub fn add_leads(peers: &Peers, headers: &mut HeaderMap) {
+    if peers.groups.main.progress().leads() {
+        headers.insert(LEADS, HeaderValue::from(1));
+    }
+}
+
+/// Handles the close frame of a peer; `headers` are those of its request. If the peer remembers
+/// this node with another disk, this node stops taking part.
+pub fn handle_close(peers: &Peers, peer: u64, code: u16, reason: &str, headers: &HeaderMap) {
+    let says_forgot = code == OTHER_DISK
+        || (code == REFUSED && older_versions::says_forgot(reason, peers.hello.node.0));
+    let (now, leads) = (clock::now(), headers.contains_key(LEADS));
+    if !says_forgot
+        || !peers
             .disks
-            .update(|admission| admission.greeted(theirs.node.0))
-        {
-            info!(parent: &self.span, "takes part in the cluster: every other first member has greeted it");
-        }
-        Ok(())
+            .update(|admission| admission.note_forgot(now, peer, leads))
+    {
+        return;
     }
-
-    /// Checks that this node may talk to the sender of a greeting.
-    pub(crate) async fn judge_sender(self: &Arc<Self>, theirs: &PeerHello) -> Result<(), Refusal> {
-        let (node, url) = (theirs.node.0, check_greeting(&self.hello, theirs)?);
-        if !self.is_only(theirs).await {
-            return Err(Refusal::AlreadyConnected(node));
-        }
-        // The disk of a stranger is recorded only if there is room for it: strangers must not be
-        // able to fill this node's memory.
-        self.has_room_for(node).map_err(Refusal::Failed)?;
-        // The first greeting of a peer is written to disk, which may take its time. Nothing else in
-        // the network may wait for that.
-        let (peers, known) = (Arc::clone(self), theirs.clone());
-        let met = spawn_blocking(move || {
-            peers
-                .disks
-                .meet(&peers.hello, &known, |id| peers.serves(id))
-        });
-        met.await
-            .map_err(|error| Refusal::Failed(error.to_string()))??;
-        self.learn(node, &url).map_err(Refusal::Failed)?;
-        self.claims(node, &url);
-        Ok(())
-    }
-
-    /// Whether this node accepts Raft messages.
-    pub(super) fn is_open(&self) -> bool {
-        self.disks.takes_part() || self.disks.admission().is_open()
-    }
-
-    /// Why this node does not take part in its cluster; `None` if it does.
-    #[must_use]
-    pub fn outside(&self) -> Option<Outside> {
-        if self.disks.takes_part() {
-            return None;
-        }
-        self.disks.admission().outside(|| self.disks.forgot_path())
-    }
-
-    /// Whether this node stays out because it has lost its data.
-    #[must_use]
-    pub fn has_forgotten(&self) -> bool {
-        !self.disks.takes_part() && self.disks.admission().has_forgotten()
-    }
-
-    /// Adds a header to a request if this node leads.
-    pub(super) fn add_leads(&self, headers: &mut HeaderMap) {
-        if self.inbox.progress().leads() {
-            headers.insert(LEADS, HeaderValue::from(1));
-        }
-    }
-
-    /// Handles the close frame of a peer; `headers` are those of its request. If the peer remembers
-    /// this node with another disk, this node stops taking part.
-    pub(super) fn handle_close(
-        self: &Arc<Self>,
-        peer: u64,
-        code: u16,
-        reason: &str,
-        headers: &HeaderMap,
-    ) {
-        let says_forgot = code == OTHER_DISK
-            || (code == REFUSED && older_versions::says_forgot(reason, self.hello.node.0));
-        let (now, leads) = (clock::now(), headers.contains_key(LEADS));
-        if !says_forgot
-            || !self
-                .disks
-                .update(|admission| admission.note_forgot(now, peer, leads))
-        {
-            return;
-        }
-        self.inbox.urgent(Urgent::Forgot);
-        // Nodes that say so may not be among its members, but must stay connected.
-        self.contacts().served = None;
-        let peers = Arc::clone(self);
-        self.in_background(move || peers.disks.keep_forgot());
-    }
+    peers.groups.main.urgent(Urgent::Forgot);
+    // Nodes that say so may not be among its members, but must stay connected.
+    peers.contacts.serve_all();
+    peers.tasks.record(PeerDisks::keep_forgot);
 }
 
 /// The code of the close frame for a refusal of the peer that sent these headers.
@@ -177,11 +149,10 @@ mod tests {
             headers.insert(LEADS, HeaderValue::from(1));
             assert_eq!(close_code(&refusal, &headers), code);
             assert_eq!(close_code(&Refusal::SameId(1), &headers), REFUSED);
-            rig.peers
-                .handle_close(2, REFUSED, "two nodes have the id 1", &headers);
-            assert!(!rig.peers.has_forgotten());
-            rig.peers.handle_close(2, code, reason, &headers);
-            assert!(rig.peers.has_forgotten() && !rig.peers.is_open());
+            handle_close(&rig.peers, 2, REFUSED, "two nodes have the id 1", &headers);
+            assert!(!rig.peers.disks.has_forgotten());
+            handle_close(&rig.peers, 2, code, reason, &headers);
+            assert!(rig.peers.disks.has_forgotten() && !rig.peers.disks.is_open());
         }
     }
 
@@ -207,7 +178,7 @@ mod tests {
         });
         hangs.recv().expect("it hangs");
         let peers = Arc::clone(&rig.peers);
-        let greeting = tokio::spawn(async move { peers.judge(&theirs).await });
+        let greeting = tokio::spawn(async move { judge(&peers, &theirs).await });
         // This test has one thread for all tasks, so it would hang if a task blocked.
         for _ in 0..100 {
             tokio::task::yield_now().await;

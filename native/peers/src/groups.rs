@@ -1,34 +1,35 @@
-//! The groups of the ranges on the connections of the node: where their messages go, and who leads them.
+//! The groups that share the connections of the node: where their messages go, and who leads them.
 //!
-//! Inside a group, ids are those of replicas. A message for a replica that this node does not have, yet or
+//! Inside a range, ids are those of replicas. A message for a replica that this node does not have, yet or
 //! any more, is dropped as a network would drop it.
 
-use super::Peers;
+use crate::lock;
 use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::NodeId;
 use raftwerk_disk::snapshots::ChunkQueue;
-use raftwerk_wire::frame;
+use raftwerk_wire::frame::{Chunk, Frame};
 use raftwerk_wire::ranges::{LeaderReport, MAX_GROUPS};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::watch;
 
-/// What this node knows about all groups but `main`.
-pub(super) struct Groups {
-    /// By number, each from its first use on.
-    all: Vec<OnceLock<Box<Group>>>,
+/// The groups, as the connections see them.
+pub struct Groups {
+    /// The input of the event loop of `main`.
+    pub(crate) main: Arc<Inbox>,
+    /// Where the chunks of its snapshots go, once its snapshot thread runs.
+    main_chunks: OnceLock<ChunkQueue>,
+    /// All but `main`, by number, each from its first use on.
+    ranges: Vec<OnceLock<Box<Group>>>,
+    /// Receives the reports of the leaders of ranges.
+    node: Arc<SharedNode>,
 }
 
-impl Groups {
-    fn used(&self) -> impl Iterator<Item = &Group> {
-        self.all.iter().filter_map(|group| Some(&**group.get()?))
-    }
-}
-
-/// What this node knows about one.
+/// What this node knows about the group of a range.
 #[derive(Default)]
 pub struct Group {
     /// The node that leads it.
@@ -59,28 +60,20 @@ pub struct LocalReplica {
     pub ended: watch::Receiver<()>,
 }
 
-impl Default for Groups {
-    fn default() -> Groups {
-        Groups {
-            all: (0..MAX_GROUPS).map(|_| OnceLock::new()).collect(),
-        }
-    }
-}
-
 impl Group {
     /// The replica on this node.
     pub fn replica(&self) -> Option<Arc<LocalReplica>> {
-        self.state().replica.clone()
+        lock(&self.state).replica.clone()
     }
 
     /// Returns the one before.
     pub fn set_replica(&self, replica: Option<Arc<LocalReplica>>) -> Option<Arc<LocalReplica>> {
-        std::mem::replace(&mut self.state().replica, replica)
+        std::mem::replace(&mut lock(&self.state).replica, replica)
     }
 
     /// Notes the node of a replica.
     pub fn locate(&self, replica: u64, node: u64) {
-        let mut state = self.state();
+        let mut state = lock(&self.state);
         let newest = state.replicas.entry(node).or_default();
         *newest = replica.max(*newest);
     }
@@ -91,24 +84,38 @@ impl Group {
             new.term >= known.term && std::mem::replace(known, new) != new
         });
     }
-
-    fn state(&self) -> MutexGuard<'_, GroupState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
-impl Peers {
+impl Groups {
+    pub(crate) fn new(main: Arc<Inbox>, node: Arc<SharedNode>) -> Groups {
+        Groups {
+            main,
+            main_chunks: OnceLock::new(),
+            ranges: (0..MAX_GROUPS).map(|_| OnceLock::new()).collect(),
+            node,
+        }
+    }
+
+    /// From now on, the chunks of the snapshots of `main` go here.
+    pub fn take_chunks(&self, queue: ChunkQueue) {
+        let _ = self.main_chunks.set(queue);
+    }
+
+    fn used(&self) -> impl Iterator<Item = &Group> {
+        self.ranges.iter().filter_map(|one| Some(&**one.get()?))
+    }
+
     /// The group of a range.
     ///
     /// # Panics
     /// If no range can have this number.
-    pub fn group(&self, group: u32) -> &Group {
-        self.groups.all[group as usize - 1].get_or_init(Box::default)
+    pub fn get(&self, group: u32) -> &Group {
+        self.ranges[group as usize - 1].get_or_init(Box::default)
     }
 
     /// The replicas on this node.
     pub fn replicas(&self) -> impl Iterator<Item = Arc<LocalReplica>> {
-        self.groups.used().filter_map(Group::replica)
+        self.used().filter_map(Group::replica)
     }
 
     /// The node of a member of any group; 0 if it is not known.
@@ -116,7 +123,7 @@ impl Peers {
         if group == 0 {
             return member.0;
         }
-        let state = self.group(group).state();
+        let state = lock(&self.get(group).state);
         let found = state
             .replicas
             .iter()
@@ -126,37 +133,54 @@ impl Peers {
 
     /// Notes the report of a leader on this node or another.
     pub fn note_report(&self, node: u64, report: LeaderReport) {
-        let (group, term) = (self.group(report.group), report.term);
+        let (group, term) = (self.get(report.group), report.term);
         if self.node.with(|own, now| own.hear(now, node, report)) {
             let leader = Some(node);
             group.believe(Leadership { term, leader });
         }
     }
 
-    /// Sends the reports of this node's leaders to all others.
-    pub fn send_reports(&self, reports: &[LeaderReport]) {
-        let frame = frame::encode_leaders(reports);
-        self.ids().for_each(|to| self.send_leaders(to, &frame));
+    /// Passes a message from a node to its receiver. Returns whether that exists and has room.
+    pub(crate) fn pass_message(&self, node: u64, frame: Box<Frame>) -> bool {
+        if frame.group == 0 {
+            return self.main.message(frame).is_ok();
+        }
+        let group = self.get(frame.group);
+        group.locate(frame.message.from.0, node);
+        let replica = group
+            .replica()
+            .filter(|replica| replica.id == frame.message.to.0);
+        replica.is_some_and(|replica| replica.inbox.message(frame).is_ok())
     }
 
-    /// Only the newest reports wait for a connection.
-    fn send_leaders(&self, to: u64, frame: &[u8]) {
-        if let Some(link) = self.find(to)
-            && !self.lock_cuts().contains(&to)
-        {
-            link.queue().leaders = Some(frame.to_vec());
-            link.filled.notify_one();
+    /// Passes a chunk from a node to the snapshot thread of its group.
+    pub(crate) fn pass_chunk(&self, node: u64, chunk: Chunk) {
+        if chunk.group == 0 {
+            if let Some(queue) = self.main_chunks.get() {
+                queue.chunk(node, chunk);
+            }
+        } else if let Some(replica) = self.get(chunk.group).replica() {
+            replica.chunks.chunk(node, chunk);
+        }
+    }
+
+    /// Reports something to the event loop of a group.
+    pub(crate) fn report(&self, group: u32, report: Urgent) {
+        if group == 0 {
+            self.main.urgent(report);
+        } else if let Some(replica) = self.get(group).replica() {
+            replica.inbox.urgent(report);
         }
     }
 
     /// Reports to every group that the connection to a node went up or down.
-    pub(super) fn report_link(&self, node: u64, up: bool) {
-        self.inbox.urgent(Urgent::Link {
+    pub(crate) fn report_link(&self, node: u64, up: bool) {
+        self.main.urgent(Urgent::Link {
             peer: NodeId(node),
             up,
         });
-        for group in self.groups.used() {
-            let state = group.state();
+        for group in self.used() {
+            let state = lock(&group.state);
             if let (Some(own), Some(peer)) = (&state.replica, state.replicas.get(&node)) {
                 own.inbox.urgent(Urgent::Link {
                     peer: NodeId(*peer),

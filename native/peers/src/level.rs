@@ -3,15 +3,19 @@
 //! Each node sends its level in a header when a connection is opened, in the request and in the
 //! response.
 
-use super::Peers;
+use crate::link::Link;
 use crate::older_versions::UNNAMED_LEVEL;
+use crate::records::PeerDisks;
+use crate::tasks::Tasks;
+use crate::{Links, lock};
 use axum::http::{HeaderMap, HeaderValue};
+use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Entry, Members, NodeId, Payload};
 use raftwerk_kv::Store;
 use raftwerk_node::admission::{FIRST_LEVEL, Levels, Refusal, level_of};
 use raftwerk_wire::newer::LEVEL;
-use std::sync::{Arc, MutexGuard, PoisonError};
-use tracing::info;
+use std::sync::{Arc, Mutex};
+use tracing::{Span, info};
 
 /// The header that contains the level.
 const HEADER: &str = "raftwerk-level";
@@ -28,9 +32,43 @@ pub(crate) fn named_in(headers: &HeaderMap) -> u8 {
         .unwrap_or(UNNAMED_LEVEL)
 }
 
-impl Peers {
+/// The feature levels of the nodes to which there is a link, and that of the log.
+pub struct PeerLevels {
+    /// Locked before the links, and held while links are removed, so that no level outlives its link.
+    pub(crate) known: Mutex<Levels>,
+    links: Arc<Links>,
+    /// A handshake says whether users are enabled.
+    settings: Arc<LocalSettings>,
+    disks: Arc<PeerDisks>,
+    tasks: Arc<Tasks>,
+    span: Span,
+}
+
+impl PeerLevels {
+    /// The levels that node `me` has on record.
+    pub(crate) fn new(
+        me: u64,
+        links: Arc<Links>,
+        settings: Arc<LocalSettings>,
+        disks: Arc<PeerDisks>,
+        tasks: Arc<Tasks>,
+    ) -> PeerLevels {
+        let mut known = disks.levels();
+        known.retain(|id, _| links.find(*id).is_some());
+        // The layout of a directory is the level of the entries in its log.
+        let held = u8::try_from(disks.layout()).unwrap_or(LEVEL);
+        PeerLevels {
+            known: Mutex::new(Levels::new(me, LEVEL, known, held)),
+            links,
+            settings,
+            disks,
+            tasks,
+            span: Span::current(),
+        }
+    }
+
     /// Adds this node's level to the headers for a peer.
-    pub fn add_level(&self, headers: &mut HeaderMap) {
+    pub fn add_to(&self, headers: &mut HeaderMap) {
         headers.insert(HEADER, HeaderValue::from(u16::from(LEVEL)));
         let settings = self.settings.get();
         if settings.access.enabled {
@@ -42,13 +80,9 @@ impl Peers {
     ///
     /// # Errors
     /// The peer is too old for the entries in the log.
-    pub(super) fn note_level(
-        self: &Arc<Self>,
-        id: u64,
-        headers: &HeaderMap,
-    ) -> Result<(), Refusal> {
-        let mut levels = self.levels();
-        if self.find(id).is_none() {
+    pub(crate) fn note(self: &Arc<Self>, id: u64, headers: &HeaderMap) -> Result<(), Refusal> {
+        let mut levels = lock(&self.known);
+        if self.links.find(id).is_none() {
             return Ok(());
         }
         let guarded = headers
@@ -56,24 +90,24 @@ impl Peers {
             .and_then(|value| value.to_str().ok()?.parse().ok());
         self.settings.note_guarded(guarded.unwrap_or(0));
         if levels.note(id, named_in(headers)) {
-            let peers = Arc::clone(self);
-            self.in_background(move || peers.disks.keep_levels(|| peers.levels().peers().clone()));
+            let this = Arc::clone(self);
+            let all = move || lock(&this.known).peers().clone();
+            self.tasks.record(|disks| disks.keep_levels(all));
         }
         levels.check(id)
     }
 
-    /// The level of this node, or the last known one of a peer; `None` if the peer was never met.
-    #[must_use]
-    pub fn level(&self, id: u64) -> Option<u8> {
-        self.levels().of(id)
+    /// Forgets the levels of these nodes together with their links, which it returns.
+    pub(crate) fn forget(&self, ids: &[u64]) -> Vec<Arc<Link>> {
+        let mut levels = lock(&self.known);
+        ids.iter().for_each(|id| levels.forget(*id));
+        self.links.remove(ids)
     }
 
-    /// The members of the cluster, or all known nodes while this one has not learned them.
+    /// The level of this node, or the last known one of a peer; `None` if the peer was never met.
     #[must_use]
-    pub fn nodes(&self) -> Members {
-        let members = self.contacts().members.clone();
-        let ids = members.unwrap_or_else(|| self.ids().chain([self.hello.node.0]).collect());
-        Members::of_voters(ids.into_iter().map(NodeId))
+    pub fn of(&self, id: u64) -> Option<u8> {
+        lock(&self.known).of(id)
     }
 
     /// See [`Levels::in_common_form`].
@@ -86,18 +120,18 @@ impl Peers {
         members: &Members,
         store_format: u8,
     ) -> Result<Payload, u64> {
-        self.levels().in_common_form(request, members, store_format)
+        lock(&self.known).in_common_form(request, members, store_format)
     }
 
     /// Notes the level of a store that comes from a snapshot.
     pub fn note_store(&self, store: &Store) {
-        self.levels().note_store(store);
+        lock(&self.known).note_store(store);
     }
 
     /// Whether a node is known to be too old for the entries in the log.
     #[must_use]
     pub fn is_too_old(&self, node: NodeId) -> bool {
-        self.levels().check(node.0).is_err()
+        lock(&self.known).check(node.0).is_err()
     }
 
     /// Notes that these entries are in the log, so that older versions no longer open the data
@@ -110,16 +144,11 @@ impl Peers {
         if level <= FIRST_LEVEL || !self.disks.raise_layout(level.into())? {
             return Ok(());
         }
-        self.levels().hold(level);
+        lock(&self.known).hold(level);
         info!(parent: &self.span, "the log now contains entries of feature level {level}: versions of raftwerk that do \
              not understand them can no longer take part in the cluster or open this data \
              directory");
         Ok(())
-    }
-
-    /// Must be locked before the links, if both are.
-    pub(super) fn levels(&self) -> MutexGuard<'_, Levels> {
-        self.levels.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -134,23 +163,24 @@ mod tests {
     #[tokio::test]
     async fn a_peer_that_names_no_level_has_the_first() {
         let rig = rig();
-        assert_eq!(rig.peers.level(2), None);
+        let levels = &rig.peers.levels;
+        assert_eq!(levels.of(2), None);
         let mut headers = HeaderMap::new();
-        assert_eq!(rig.peers.note_level(2, &headers), Ok(()));
-        assert_eq!(rig.peers.level(2), Some(FIRST_LEVEL));
-        rig.peers.levels().hold(3);
-        let refused = rig.peers.note_level(2, &headers).unwrap_err().to_string();
+        assert_eq!(levels.note(2, &headers), Ok(()));
+        assert_eq!(levels.of(2), Some(FIRST_LEVEL));
+        lock(&levels.known).hold(3);
+        let refused = levels.note(2, &headers).unwrap_err().to_string();
         assert_eq!(crate::greet::short(&refused), refused, "it fits");
-        rig.peers.add_level(&mut headers);
-        assert_eq!(rig.peers.note_level(2, &headers), Ok(()));
-        assert_eq!(rig.peers.level(2), Some(LEVEL));
+        levels.add_to(&mut headers);
+        assert_eq!(levels.note(2, &headers), Ok(()));
+        assert_eq!(levels.of(2), Some(LEVEL));
     }
 
     #[test]
     fn the_layout_of_the_directory_rises_to_the_level_of_its_entries() {
         let place = tempfile::tempdir().unwrap();
         let lock = || DataDir::lock(place.path()).unwrap();
-        let open = || crate::records::PeerDisks::new(lock()).unwrap();
+        let open = || PeerDisks::new(lock()).unwrap();
         let identity = Identity {
             format: FORMAT,
             cluster: "ab".to_string(),

@@ -35,16 +35,14 @@ impl PeerDisks {
         let _ = self.keep_used(|| used.clone());
         used
     }
-}
 
-impl crate::Peers {
     /// Keeps 698b3da from opening the data directory, before a range raises the format of the log.
     /// Entries have done that already, unless the map came in a snapshot.
     ///
     /// # Errors
     /// The file cannot be written.
     pub fn note_ranges(&self) -> std::io::Result<()> {
-        self.disks.raise_layout(FORMAT).map(drop)
+        self.raise_layout(FORMAT).map(drop)
     }
 }
 

@@ -3,15 +3,16 @@
 //!
 //! There is one write at a time, and each file is replaced as a whole.
 
+use crate::lock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::Membership;
-use raftwerk_disk::identity::{Addresses, DataDir, FORGOT, FORMAT, Identity, Levels};
-use raftwerk_node::admission::{Admission, Refusal, UsedIds};
+use raftwerk_disk::identity::{Addresses, DataDir, DataError, FORGOT, FORMAT, Identity, Levels};
+use raftwerk_node::admission::{Admission, Outside, Refusal, UsedIds};
 use raftwerk_wire::frame::PeerHello;
 use std::io;
 use std::ops::Deref;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// What is recorded about the peers, above all the disk on which each was first met (`peers.json`).
 #[derive(Debug)]
@@ -45,23 +46,42 @@ impl PeerDisks {
     }
 
     /// Whether this node is open, and was not removed.
-    pub(crate) fn takes_part(&self) -> bool {
+    fn takes_part(&self) -> bool {
         self.takes_part.load(SeqCst)
+    }
+
+    /// Whether this node accepts Raft messages.
+    pub(crate) fn is_open(&self) -> bool {
+        self.takes_part() || self.admission().is_open()
+    }
+
+    /// Why this node does not take part in its cluster; `None` if it does.
+    #[must_use]
+    pub fn outside(&self) -> Option<Outside> {
+        if self.takes_part() {
+            return None;
+        }
+        self.admission().outside(|| {
+            let path = self.dir.path().join(FORGOT);
+            let path = std::path::absolute(&path).unwrap_or(path);
+            path.display().to_string()
+        })
+    }
+
+    /// Whether this node stays out because it has lost its data.
+    #[must_use]
+    pub fn has_forgotten(&self) -> bool {
+        !self.takes_part() && self.admission().has_forgotten()
     }
 
     /// The admission of this node, to read it.
     pub(crate) fn admission(&self) -> impl Deref<Target = Admission> {
-        self.admission
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.admission)
     }
 
     /// Passes something to the admission of this node.
     pub fn update<T>(&self, change: impl FnOnce(&mut Admission) -> T) -> T {
-        let mut admission = self
-            .admission
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut admission = lock(&self.admission);
         let result = change(&mut admission);
         self.takes_part.store(admission.takes_part(), SeqCst);
         result
@@ -72,21 +92,22 @@ impl PeerDisks {
         self.dir.unlock();
     }
 
-    /// Writes the addresses of the peers. `urls` is called when no other write is under way, so
+    /// Calls `write` when no other write is under way. It must read only then what it writes, so
     /// that an older state never replaces a newer one.
-    ///
-    /// # Errors
-    /// The file cannot be written.
-    pub(crate) fn keep_urls(&self, urls: impl FnOnce() -> Addresses) -> Result<(), String> {
+    fn keep(&self, write: impl FnOnce(&DataDir) -> Result<(), DataError>) -> Result<(), String> {
         let _one_at_a_time = self.writing.lock();
-        let kept = self.dir.write("addresses.json", &urls());
-        kept.map_err(|error| error.to_string())
+        write(&self.dir).map_err(|error| error.to_string())
+    }
+
+    /// Writes the addresses of the peers.
+    pub(crate) fn keep_urls(&self, urls: impl FnOnce() -> Addresses) -> Result<(), String> {
+        self.keep(|dir| dir.write("addresses.json", &urls()))
     }
 
     /// Version of the directory's layout.
     #[must_use]
     pub fn layout(&self) -> u32 {
-        let identity = self.identity();
+        let identity = lock(&self.identity);
         identity.as_ref().map_or(FORMAT, |identity| identity.format)
     }
 
@@ -95,19 +116,15 @@ impl PeerDisks {
     /// # Errors
     /// The file cannot be written.
     pub(crate) fn raise_layout(&self, to: u32) -> io::Result<bool> {
-        match self.identity().as_mut() {
+        match lock(&self.identity).as_mut() {
             Some(identity) => self.dir.raise_layout(identity, to),
             None => Ok(false),
         }
     }
 
-    fn identity(&self) -> MutexGuard<'_, Option<Identity>> {
-        self.identity.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The first members.
     pub(crate) fn founders(&self) -> Vec<u64> {
-        let identity = self.identity();
+        let identity = lock(&self.identity);
         identity
             .as_ref()
             .map_or_else(Vec::new, |of| of.founders.clone())
@@ -119,14 +136,9 @@ impl PeerDisks {
         noted.unwrap_or_else(|| self.unrecorded_ids())
     }
 
-    /// Writes the used ids. `used` is called when no other write is under way.
-    ///
-    /// # Errors
-    /// The file cannot be written.
+    /// Writes the used ids.
     pub(crate) fn keep_used(&self, used: impl FnOnce() -> UsedIds) -> Result<(), String> {
-        let _one_at_a_time = self.writing.lock();
-        let kept = self.dir.write("used.json", &used());
-        kept.map_err(|error| error.to_string())
+        self.keep(|dir| dir.write("used.json", &used()))
     }
 
     /// The last known feature level of each peer that was met.
@@ -135,59 +147,31 @@ impl PeerDisks {
         noted.unwrap_or_else(|| self.unrecorded_levels())
     }
 
-    /// Writes the last known feature level of each peer. `levels` is called when no other write is
-    /// under way.
-    ///
-    /// # Errors
-    /// The file cannot be written.
+    /// Writes the last known feature level of each peer.
     pub(crate) fn keep_levels(&self, levels: impl FnOnce() -> Levels) -> Result<(), String> {
-        let _one_at_a_time = self.writing.lock();
-        let kept = self.dir.write("levels.json", &levels());
-        kept.map_err(|error| error.to_string())
+        self.keep(|dir| dir.write("levels.json", &levels()))
     }
 
     /// Records whether this node was removed from the cluster.
-    ///
-    /// # Errors
-    /// The file cannot be written.
     pub(crate) fn keep_removed(&self, removed: bool) -> Result<(), String> {
         self.update(|admission| admission.note_removed(removed));
-        let _one_at_a_time = self.writing.lock();
-        let kept = self.dir.write("removed.json", &removed);
-        kept.map_err(|error| error.to_string())
+        self.keep(|dir| dir.write("removed.json", &removed))
     }
 
     /// Records the nodes that say that this one lost its data.
-    ///
-    /// # Errors
-    /// The file cannot be written.
     pub(crate) fn keep_forgot(&self) -> Result<(), String> {
-        let _one_at_a_time = self.writing.lock();
-        let forgot = self.admission().forgot();
-        let kept = self.dir.write_forgot(&forgot);
-        kept.map_err(|error| error.to_string())
-    }
-
-    /// The file that names them.
-    #[must_use]
-    pub(crate) fn forgot_path(&self) -> String {
-        let path = self.dir.path().join(FORGOT);
-        let path = std::path::absolute(&path).unwrap_or(path);
-        path.display().to_string()
+        self.keep(|dir| {
+            let forgot = self.admission().forgot();
+            dir.write_forgot(&forgot)
+        })
     }
 
     /// Records the members, unless newer ones are on record.
-    ///
-    /// # Errors
-    /// The file cannot be written.
     pub(crate) fn keep_members(&self, members: &Membership) -> Result<(), String> {
-        let _one_at_a_time = self.writing.lock();
-        let noted = self.dir.members();
-        if noted.is_some_and(|noted| noted.index() >= members.index()) {
-            return Ok(());
-        }
-        let kept = self.dir.write("members.json", members);
-        kept.map_err(|error| error.to_string())
+        self.keep(|dir| match dir.members() {
+            Some(noted) if noted.index() >= members.index() => Ok(()),
+            _ => dir.write("members.json", members),
+        })
     }
 
     /// Checks a peer by [`Admission::meet`]. A new one is on record, durably, when this returns.
@@ -245,9 +229,8 @@ mod tests {
 
     #[test]
     fn the_newest_members_are_noted_and_a_damaged_note_is_none() {
-        let path = std::env::temp_dir().join(format!("raftwerk-members-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&path);
-        let disks = PeerDisks::new(DataDir::lock(&path).expect("free")).expect("readable");
+        let place = tempfile::tempdir().unwrap();
+        let disks = PeerDisks::new(DataDir::lock(place.path()).expect("free")).expect("readable");
         assert_eq!(disks.dir.members(), None);
         let members = |index, voters: &[u64]| Membership {
             id: LogId::new(1, index),
@@ -258,23 +241,20 @@ mod tests {
             disks.keep_members(noted).expect("writable");
         }
         assert_eq!(disks.dir.members(), Some(newer.clone()));
-        std::fs::write(path.join("members.json"), "{").expect("writable");
+        std::fs::write(place.path().join("members.json"), "{").expect("writable");
         assert_eq!(disks.dir.members(), None);
         disks.keep_members(&older).expect("writable");
         assert_eq!(disks.dir.members(), Some(older));
-        std::fs::remove_dir_all(&path).expect("clean up");
     }
 
     #[test]
     fn a_removal_is_remembered_until_it_is_taken_back() {
-        let path = std::env::temp_dir().join(format!("raftwerk-removed-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&path);
-        let disks = PeerDisks::new(DataDir::lock(&path).expect("free")).expect("readable");
+        let place = tempfile::tempdir().unwrap();
+        let disks = PeerDisks::new(DataDir::lock(place.path()).expect("free")).expect("readable");
         assert_eq!(disks.dir.removed().ok(), Some(false));
         for removed in [true, false] {
             disks.keep_removed(removed).expect("writable");
             assert_eq!(disks.dir.removed().ok(), Some(removed));
         }
-        std::fs::remove_dir_all(&path).expect("clean up");
     }
 }

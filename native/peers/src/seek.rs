@@ -15,7 +15,6 @@ use raftwerk_wire::client::Status;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -33,14 +32,15 @@ pub(super) async fn seek(peers: Arc<Peers>, join: Vec<String>) {
     let (mut lost, mut asked) = (BTreeSet::new(), 0);
     let (mut pause, mut due) = (SEEK_PAUSE, Instant::now());
     loop {
-        let before = std::mem::replace(&mut lost, peers.lost());
+        let before = std::mem::replace(&mut lost, lost_members(&peers));
         if !lost.is_subset(&before) {
             // Most members are connected within a moment, without any question.
             (pause, due) = (SEEK_PAUSE, Instant::now() + SEEK_PAUSE);
         }
-        let asks = !lost.is_empty() || peers.misses_ids();
+        let asks = !lost.is_empty() || peers.roster.misses_ids();
         if asks && Instant::now() >= due {
-            let places = peers.connected().into_iter().chain(join.iter().cloned());
+            let connected = peers.links.connected().map(|link| link.url().to_string());
+            let places = connected.chain(join.iter().cloned());
             let places: Vec<String> = places.filter(|url| *url != peers.hello.url).collect();
             let round = places.iter().cycle().skip(asked % places.len().max(1));
             let round = round.take(places.len().min(SEEK_ASKED));
@@ -59,7 +59,7 @@ async fn ask(peers: &Arc<Peers>, url: &str, lost: &BTreeSet<u64>) {
     let (seeds, _) = seeds::resolve(&[url.to_string()], tls).await;
     let questions = seeds.iter().map(|seed| async move {
         if let Ok(status) = seed.status(&peers.client).await {
-            peers.learn_from(&url_of(seed, &status), status, lost);
+            learn_from(peers, &url_of(seed, &status), status, lost);
         }
     });
     join_all(questions).await;
@@ -76,68 +76,37 @@ fn url_of(seed: &Seed, status: &Status) -> String {
     }
 }
 
-impl Peers {
-    /// Members to which this node has no connection. Before it knows the members, these are the
-    /// nodes that it was given.
-    fn lost(&self) -> BTreeSet<u64> {
-        let me = self.hello.node.0;
-        let members = self.contacts().members.clone();
-        if members.as_ref().is_some_and(|all| !all.contains(&me)) {
-            return BTreeSet::new();
-        }
-        let mut lost = members.unwrap_or_else(|| self.ids().collect());
-        lost.remove(&me);
-        for link in self.all() {
-            if link.up.load(SeqCst) {
-                lost.remove(&link.id);
-            }
-        }
-        lost
+/// Members to which this node has no connection. Before it knows the members, these are the nodes
+/// that it was given.
+fn lost_members(peers: &Peers) -> BTreeSet<u64> {
+    let (me, members) = (peers.hello.node.0, peers.roster.members());
+    if members.as_ref().is_some_and(|all| !all.contains(&me)) {
+        return BTreeSet::new();
     }
-
-    /// Whether this node knows the members.
-    #[must_use]
-    pub fn knows_members(&self) -> bool {
-        self.contacts().members.is_some()
+    let mut lost = members.unwrap_or_else(|| peers.links.ids().collect());
+    lost.remove(&me);
+    for link in peers.links.connected() {
+        lost.remove(&link.id);
     }
+    lost
+}
 
-    /// Whether the newest committed members that this node knows include it.
-    #[must_use]
-    pub fn is_member(&self) -> bool {
-        let (me, contacts) = (self.hello.node.0, self.contacts());
-        contacts
-            .members
-            .as_ref()
-            .is_some_and(|all| all.contains(&me))
+/// Learns addresses and used ids from the status of the node at a URL.
+fn learn_from(peers: &Arc<Peers>, url: &str, status: Status, lost: &BTreeSet<u64>) {
+    if status.cluster != peers.hello.cluster.to_string() {
+        return;
     }
-
-    /// URLs of the peers that are connected.
-    fn connected(&self) -> Vec<String> {
-        let up = self.all().into_iter().filter(|link| link.up.load(SeqCst));
-        up.map(|link| link.url().to_string()).collect()
-    }
-
-    /// Learns addresses and used ids from the status of the node at a URL.
-    fn learn_from(self: &Arc<Self>, url: &str, status: Status, lost: &BTreeSet<u64>) {
-        if status.cluster != self.hello.cluster.to_string() {
-            return;
-        }
-        // A node of the first release does not know them.
-        if !status.used_ids.is_empty() {
-            self.contacts().reported.insert(status.node);
-        }
-        self.add_used(status.used_ids);
-        let members = status.members.into_iter();
-        let members = members.map(|member| (member.id, member.url));
-        // The address at which it answered works, whatever it says itself.
-        for (id, url) in members.chain([(status.node, url.to_string())]) {
-            let Some(url) = PeerUrl::parse(&url).ok().filter(|_| lost.contains(&id)) else {
-                continue;
-            };
-            match self.find(id) {
-                Some(link) => self.may_be(&link, &url),
-                None => drop(self.learn(id, &url)),
-            }
+    peers.roster.note_reported(status.node, status.used_ids);
+    let members = status.members.into_iter();
+    let members = members.map(|member| (member.id, member.url));
+    // The address at which it answered works, whatever it says itpeers.
+    for (id, url) in members.chain([(status.node, url.to_string())]) {
+        let Some(url) = PeerUrl::parse(&url).ok().filter(|_| lost.contains(&id)) else {
+            continue;
+        };
+        match peers.links.find(id) {
+            Some(link) => link.may_be(&url),
+            None => drop(peers.learn(id, &url)),
         }
     }
 }
@@ -146,12 +115,16 @@ impl Peers {
 mod tests {
     use super::*;
     use crate::bulk::tests::rig;
+    use raftwerk_core::{LogId, Members, Membership, NodeId};
 
     #[tokio::test]
     async fn every_member_is_asked_which_ids_were_used() {
         let rig = rig();
         let peers = &rig.peers;
-        peers.contacts().members = Some(BTreeSet::from([1, 2, 3]));
+        peers.roster.note_members(Membership {
+            id: LogId::new(1, 1),
+            members: Members::of_voters([1, 2, 3].map(NodeId)),
+        });
         let says = |node: u64, used_ids: &[[u64; 2]]| {
             let status = Status {
                 cluster: peers.hello.cluster.to_string(),
@@ -159,14 +132,14 @@ mod tests {
                 used_ids: used_ids.to_vec(),
                 ..Status::default()
             };
-            peers.learn_from("http://127.0.0.1:1", status, &BTreeSet::new());
-            peers.misses_ids()
+            learn_from(peers, "http://127.0.0.1:1", status, &BTreeSet::new());
+            peers.roster.misses_ids()
         };
         assert!(says(2, &[[1, 3]]));
         assert!(says(3, &[]), "it knows nothing");
         assert!(!says(3, &[[1, 3], [5, 5]]));
-        assert_eq!(peers.used().0, [[1, 3], [5, 5]]);
-        peers.note_missed();
-        assert!(peers.misses_ids());
+        assert_eq!(peers.roster.used().0, [[1, 3], [5, 5]]);
+        peers.roster.note_missed();
+        assert!(peers.roster.misses_ids());
     }
 }

@@ -84,12 +84,12 @@ impl Driver {
                 step,
             } => self.steer(group, replica, step),
             Output::Campaign(group) => {
-                let own = self.peers.group(group).replica();
+                let own = self.peers.groups.get(group).replica();
                 if let Some(own) = own.filter(|own| own.inbox.progress().term() == 0) {
                     own.inbox.urgent(Urgent::TimeOut);
                 }
             }
-            Output::Reports(reports) => self.peers.send_reports(&reports),
+            Output::Reports(reports) => self.peers.links.send_reports(&reports),
             Output::Reply(job, outcome) => {
                 let outcome = outcome.map_err(|refusal| match refusal {
                     Refusal::Impossible(why) => {
@@ -111,7 +111,7 @@ impl Driver {
     }
 
     fn steer(&self, group: u32, replica: u64, step: Step) {
-        let own = self.peers.group(group).replica();
+        let own = self.peers.groups.get(group).replica();
         let Some(own) = own.filter(|own| own.id == replica) else {
             return;
         };

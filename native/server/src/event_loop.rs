@@ -122,7 +122,7 @@ impl EventLoop {
         let host = ServerHost::new(&parts);
         if let Some(settings) = &host.settings {
             parts.settings.publish(settings);
-            parts.peers.note_store(&parts.store);
+            parts.peers.levels.note_store(&parts.store);
         }
         let options = Options {
             node: parts.status.node,
@@ -229,7 +229,7 @@ impl EventLoop {
         self.stay_in_touch(now);
         let generation = || self.settings.get().ranges.generation;
         if let Some(report) = self.replica.report(now, generation) {
-            self.peers.note_report(self.status.node, report);
+            self.peers.groups.note_report(self.status.node, report);
         }
         self.note_losses();
         self.publish(now);
@@ -378,7 +378,7 @@ impl EventLoop {
             }
             Output::Send(message) => {
                 let serial = self.publisher.sent(&message);
-                self.peers.send(self.group, serial, message);
+                self.peers.links.send(self.group, serial, message);
             }
             Output::Apply { to, .. } => self.publisher.applying(&mut self.replica, to),
             Output::Leader { term, id } => self.leader(term, id),
@@ -404,7 +404,7 @@ impl EventLoop {
             Output::Install { meta } => self.installing = Some(self.take_staged(&meta)),
             Output::Stream { to, meta, lane } => {
                 let paths = self.snapshots.paths(meta.last);
-                self.peers.stream(self.group, to, lane, *meta, paths);
+                self.peers.streams.start(self.group, to, lane, *meta, paths);
             }
             Output::Discard { meta } => {
                 self.forget_staged(&meta);

@@ -127,7 +127,7 @@ pub async fn enter(options: NodeOptions, peers: &Peers, joining: Joining) -> Res
     };
     let body = serde_json::to_vec(&change).unwrap_or_default();
     loop {
-        if joining == Joining::Unconfirmed && peers.is_member() {
+        if joining == Joining::Unconfirmed && peers.roster.is_member() {
             return Ok(());
         }
         // All at once: a node that hangs delays nothing, and a second request changes nothing.
@@ -232,7 +232,8 @@ async fn add(client: &Client, seed: &Seed, id: u64, body: Vec<u8>) -> Result<(),
 /// disk may refuse this node for good.
 async fn wait_for_leader(options: &NodeOptions, peers: &Peers) -> Result<(), NodeError> {
     let (late, mut warned) = (Instant::now() + UNREACHED, false);
-    while !peers.knows_members() {
+    let disks = &peers.disks;
+    while peers.roster.members().is_none() {
         if !warned && Instant::now() >= late {
             let url = options.advertise.as_deref().unwrap_or_default();
             warn!(
@@ -241,7 +242,7 @@ async fn wait_for_leader(options: &NodeOptions, peers: &Peers) -> Result<(), Nod
             );
             warned = true;
         }
-        if let Some(why) = peers.outside().filter(|_| peers.has_forgotten()) {
+        if let Some(why) = disks.outside().filter(|_| disks.has_forgotten()) {
             return Err(NodeError::Data(why.to_string()));
         }
         sleep(JOIN_PAUSE).await;

@@ -115,7 +115,7 @@ impl Replicas {
 
     /// Tells the connections where the replicas of a range are.
     fn locate(&self, range: &KeyRange) {
-        let group = self.host.peers.group(range.group);
+        let group = self.host.peers.groups.get(range.group);
         for replica in &range.replicas {
             group.locate(replica.id, replica.node);
         }
@@ -143,7 +143,7 @@ impl Replicas {
         entries: Vec<Entry>,
     ) -> Result<(), NodeError> {
         let set = self.blocking(move |host| {
-            let noted = host.peers.note_ranges();
+            let noted = host.peers.disks.note_ranges();
             noted.map_err(|why| NodeError::disk(&why.to_string()))?;
             let log = &host.writers.log;
             let set = log.call(move |wal| wal.set_replica(group, replica, entries));
@@ -154,13 +154,13 @@ impl Replicas {
 
     /// Returns when nothing of the replica runs, so that no snapshot can arrive in its folder any more.
     async fn stop(&mut self, group: u32) {
-        if let Some(replica) = self.host.peers.group(group).set_replica(None) {
+        if let Some(replica) = self.host.peers.groups.get(group).set_replica(None) {
             replica.inbox.urgent(Urgent::Stop);
         }
         if let Some((_, event_loop)) = self.event_loops.remove(&group) {
             let _ = event_loop.await;
         }
-        self.host.peers.end_streams(group);
+        self.host.peers.streams.end(group);
     }
 
     /// Does work that waits for the disk.

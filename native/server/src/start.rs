@@ -102,7 +102,7 @@ impl Node {
         // An earlier run may have ended right after it synced these entries.
         let entries = &disk.main.loaded.durable.entries;
         common.settings.note_logged(entries);
-        let noted = peers.note_entries(entries);
+        let noted = peers.levels.note_entries(entries);
         noted.map_err(|error| NodeError::Data(format!("cannot write identity.json: {error}")))?;
         let mut config = checked.config.clone();
         config.seed = seed;
@@ -114,7 +114,7 @@ impl Node {
         let host = common.host(&options, boot, &peers, writers);
         let (leader, leaderships) = watch::channel(Leadership::default());
         let parts = common.parts(main, &peers, leader, status);
-        if peers.has_forgotten() {
+        if peers.disks.has_forgotten() {
             common.inbox.urgent(Urgent::Forgot);
         }
         // Before the loop runs, because what it records in the data directory at once needs the
@@ -235,7 +235,7 @@ impl Common {
         leader: watch::Sender<Leadership>,
         status: Status,
     ) -> Parts {
-        peers.take_chunks(main.snapshots.chunks());
+        peers.groups.take_chunks(main.snapshots.chunks());
         Parts {
             raft: main.raft,
             store: main.store,

@@ -49,7 +49,7 @@ pub async fn add(
         Ok::<_, Status>(())
     };
     call.group.change_settings(begin).await?;
-    let used = call.group.node.peers.used();
+    let used = call.group.node.peers.roster.used();
     let free = |id: &u64| !used.contains(*id) && call.group.node.url(*id).is_none();
     let (id, url) = ((1..).find(free).unwrap_or_default(), peer_urls[0].clone());
     change(&call, MemberChange::Add { id, url }).await?;

@@ -51,6 +51,7 @@ pub async fn status(call: Call, _: pb::StatusRequest) -> Result<pb::StatusRespon
             call.group
                 .node
                 .peers
+                .groups
                 .node_of(call.group.number(), raftwerk_core::NodeId(id))
         }),
         raft_index: status.commit,

@@ -99,7 +99,7 @@ pub async fn keep_copy(State(sampler): State<Arc<Sampler>>, request: Request<Bod
         )
     })?;
     part.set_to_own_clock();
-    let is_of_peer = |sample: &Sample| sampler.node.peers.ids().any(|id| id == sample.node);
+    let is_of_peer = |sample: &Sample| sampler.node.peers.links.ids().any(|id| id == sample.node);
     for mut sample in part.samples.into_iter().filter(is_of_peer) {
         sample.groups.truncate(MAX_RANGES + 1);
         sampler.history().keep(sample);
@@ -137,7 +137,7 @@ impl Sampler {
     fn sample(&self, counters: &mut BTreeMap<u32, [u64; 3]>) -> Sample {
         let (settings, before) = (self.node.settings(), std::mem::take(counters));
         let replicas = settings.ranges.ranges.iter().filter_map(|range| {
-            let replica = self.node.peers.group(range.group).replica()?;
+            let replica = self.node.peers.groups.get(range.group).replica()?;
             Some((range.group, Arc::clone(&replica.metrics)))
         });
         let all = [(0, Arc::clone(&self.groups.main.local().metrics))]
@@ -178,6 +178,7 @@ impl Sampler {
         let mut others = Vec::from_iter(
             self.node
                 .peers
+                .links
                 .ids()
                 .filter(|id| self.node.peers.state(*id).0),
         );

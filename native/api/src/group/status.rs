@@ -20,8 +20,8 @@ impl Group {
     /// The status of this node, if it knows the members of its cluster.
     pub async fn status_with_members(&self) -> Result<Status, ApiError> {
         let status = self.status().await?;
-        if let Some(why) = self.node.peers.outside()
-            && self.node.peers.has_forgotten()
+        if let Some(why) = self.node.peers.disks.outside()
+            && self.node.peers.disks.has_forgotten()
         {
             // It would list the members of a new cluster.
             return Err(crate::local_node::outside_error(&why));

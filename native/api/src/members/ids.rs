@@ -17,9 +17,9 @@ use std::sync::Arc;
 pub async fn reserve(State(main): State<Arc<Group>>) -> Answer {
     let members = main.status_with_members().await?.members;
     let next = |settings: &mut Settings| {
-        let peers = &main.node.peers;
-        let known = members.iter().map(|member| member.id).chain(peers.ids());
-        settings.last_id = peers.used().next_free(known, settings.last_id);
+        let (links, roster) = (&main.node.peers.links, &main.node.peers.roster);
+        let known = members.iter().map(|member| member.id).chain(links.ids());
+        settings.last_id = roster.used().next_free(known, settings.last_id);
         if settings.last_id > MAX_NODE_ID {
             return Err(ApiError::new(ErrorKind::NotPossible, "all ids were used"));
         }

@@ -38,7 +38,7 @@ pub async fn keep_map_confirmed(main: &Group, election_max: Span) {
         }
         let until = settings.confirmed_until();
         let has_ended = until > Time(0) && clock::now() >= until;
-        let has_replicas = main.node.peers.replicas().next().is_some();
+        let has_replicas = main.node.peers.groups.replicas().next().is_some();
         if has_ended && has_replicas && !std::mem::replace(&mut has_warned, true) {
             warn!(
                 "the replicas of ranges pause: this node has not reached a leader of main lately"

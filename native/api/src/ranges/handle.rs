@@ -111,6 +111,7 @@ impl Ranges {
         let members: Vec<MemberState> = members.collect();
         let is_full = self.main.local().inbox.progress().is_disk_full()
             || peers
+                .groups
                 .replicas()
                 .any(|own| own.inbox.progress().is_disk_full());
         self.node.machine.with(|node, now| {

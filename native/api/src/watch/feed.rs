@@ -105,7 +105,7 @@ impl Feed {
 
     /// Checks that this node still learns of changes.
     async fn check_node(&self) -> Result<(), ApiError> {
-        if let Some(why) = self.group.node.peers.outside() {
+        if let Some(why) = self.group.node.peers.disks.outside() {
             return Err(crate::local_node::outside_error(&why));
         }
         if self.until == Until::LeaderIsLost {

@@ -1,9 +1,9 @@
 //! Streams of snapshots. The test plays the peer.
 
 use super::*;
-use crate::Parts;
 use crate::limits::SNAPSHOT_CHUNK_BYTES;
 use crate::records::PeerDisks;
+use crate::{Parts, Peers};
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
@@ -50,8 +50,8 @@ pub fn rig() -> Rig {
         observer: Arc::new(Observer::new(1, 7, Arc::clone(&metrics))),
         metrics,
     }));
-    peers.dialers().runtime = Some(tokio::runtime::Handle::current());
-    peers.find(2).expect("known").up.store(true, SeqCst);
+    peers.tasks.start(async {});
+    peers.links.find(2).expect("known").begin();
     Rig {
         peers,
         inbox,
@@ -83,7 +83,7 @@ impl Rig {
 
     /// The next chunk that would be sent.
     async fn next(&self) -> Chunk {
-        let link = self.peers.find(2).expect("known");
+        let link = self.peers.links.find(2).expect("known");
         let end = Instant::now() + Duration::from_secs(20);
         loop {
             if let (Some(frame), _) = link.next_bulk() {
@@ -105,7 +105,7 @@ impl Rig {
             upto,
             staged,
         };
-        self.peers.got(2, got);
+        self.peers.streams.got(2, got);
     }
 
     /// How the stream ended, and whether its own file was damaged.
@@ -132,7 +132,9 @@ async fn s7_a_stream_sends_what_is_lacking_and_again_what_is_lost() {
     let rig = rig();
     let (meta, state, paths) = rig.file(500_000);
     let mut there = state[..200_000].to_vec();
-    rig.peers.stream(0, NodeId(2), lane(), meta.clone(), paths);
+    rig.peers
+        .streams
+        .start(0, NodeId(2), lane(), meta.clone(), paths);
     let first = rig.next().await;
     assert_eq!((first.offset, first.bytes.len()), (0, 0), "it asks first");
     assert_eq!((first.lane, &first.meta), (lane(), &meta));
@@ -163,7 +165,9 @@ async fn s7_a_stream_sends_what_is_lacking_and_again_what_is_lost() {
 async fn a_stream_is_given_up_when_its_peer_throws_everything_away() {
     let rig = rig();
     let (meta, _, paths) = rig.file(1_000);
-    rig.peers.stream(0, NodeId(2), lane(), meta.clone(), paths);
+    rig.peers
+        .streams
+        .start(0, NodeId(2), lane(), meta.clone(), paths);
     rig.next().await;
     rig.answer(meta.last, 0, false);
     for _ in 0..=SNAPSHOT_RESTARTS {
@@ -184,18 +188,21 @@ async fn a_damaged_file_is_not_sent() {
     bytes[250_000] ^= 1;
     std::fs::write(&paths[1], bytes).expect("writable");
     rig.peers
-        .stream(0, NodeId(2), lane(), meta.clone(), paths.clone());
+        .streams
+        .start(0, NodeId(2), lane(), meta.clone(), paths.clone());
     assert_eq!(rig.end().await, (Streamed::Failed, true));
     let other = SnapshotMeta {
         last: LogId::new(2, 91),
         ..meta
     };
     rig.peers
-        .stream(0, NodeId(2), lane(), other.clone(), paths.clone());
+        .streams
+        .start(0, NodeId(2), lane(), other.clone(), paths.clone());
     assert_eq!(rig.end().await, (Streamed::Failed, true));
     // A file that was removed because there is a newer one is not damage.
     std::fs::remove_file(&paths[1]).expect("it is there");
-    rig.peers.stream(0, NodeId(2), lane(), other, paths);
+    rig.peers.streams.start(0, NodeId(2), lane(), other, paths);
     assert_eq!(rig.end().await, (Streamed::Failed, false));
-    assert!(rig.peers.find(2).expect("known").bulk().is_empty());
+    let link = rig.peers.links.find(2).expect("known");
+    assert!(link.bulk().is_empty());
 }

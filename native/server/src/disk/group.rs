@@ -19,7 +19,7 @@ use raftwerk_disk::snapshots::folder::Folder;
 use raftwerk_disk::snapshots::{Hears, Report, SnapshotDisk, Snapshots};
 use raftwerk_disk::wal::{DirFiles, MAIN, Repair, State, TornTail, Wal, WalError};
 use raftwerk_kv::Store;
-use raftwerk_peers::Peers;
+use raftwerk_peers::{Links, Peers};
 use raftwerk_wire::frame::Got;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -106,7 +106,7 @@ impl GroupDisk {
         config: Config,
         writers: &Writers,
         inbox: &Arc<Inbox>,
-        peers: &Arc<Peers>,
+        peers: &Peers,
         settings: &Arc<LocalSettings>,
     ) -> Result<Booted, NodeError> {
         let GroupDisk { group, loaded, .. } = self;
@@ -119,12 +119,12 @@ impl GroupDisk {
             }
             warn!("does not vote until it has recovered everything that its log has lost");
         }
-        let (folder, noting) = (self.snapshots.folder.clone(), Arc::clone(peers));
+        let (folder, levels) = (self.snapshots.folder.clone(), Arc::clone(&peers.levels));
         let settings = Arc::clone(settings);
         let complete = move |write: &Write| {
             if group == MAIN {
                 settings.note_logged(&write.append);
-                noting.note_entries(&write.append)?;
+                levels.note_entries(&write.append)?;
             }
             let installed = write.install.as_ref();
             installed.map_or(Ok(()), |meta| folder.install(meta.last))
@@ -133,7 +133,7 @@ impl GroupDisk {
         let report = move |report| reported.urgent(Urgent::Disk(report));
         let listener = SnapshotListener {
             inbox: Arc::clone(inbox),
-            peers: Arc::clone(peers),
+            links: Arc::clone(&peers.links),
         };
         Ok(Booted {
             applied: writers.applied.keeper(group, |entry| raft.recall(entry)),
@@ -148,7 +148,7 @@ impl GroupDisk {
 /// Passes the reports of the snapshot thread to the loop, and its answers to the peers.
 struct SnapshotListener {
     inbox: Arc<Inbox>,
-    peers: Arc<Peers>,
+    links: Arc<Links>,
 }
 
 impl Hears for SnapshotListener {
@@ -157,7 +157,7 @@ impl Hears for SnapshotListener {
     }
 
     fn answer(&self, to: u64, got: Got) {
-        self.peers.answer(to, got);
+        self.links.send_bulk(to, got.encode());
     }
 
     fn store(&self) -> Store {

@@ -39,7 +39,7 @@ impl EventLoop {
         };
         if let Some(is_removed) = peer_set.observe(now, raft.view(), output) {
             self.status.removed = is_removed;
-            self.peers.note_removed(is_removed);
+            self.peers.roster.note_removed(is_removed);
             if is_removed {
                 warn!("{REMOVED}");
             } else {
@@ -50,7 +50,7 @@ impl EventLoop {
             Output::Apply { from, to } => {
                 for entry in raft.entries(*from, *to) {
                     if let EntryBody::Membership(members) = &entry.body {
-                        self.peers.note_used(members);
+                        self.peers.roster.note_used(members);
                     }
                 }
             }
@@ -58,8 +58,9 @@ impl EventLoop {
                 membership,
                 committed: true,
             } => {
-                self.peers.note_members(Membership::clone(membership));
-                self.peers.note_used(&membership.members);
+                let roster = &self.peers.roster;
+                roster.note_members(Membership::clone(membership));
+                roster.note_used(&membership.members);
             }
             _ => {}
         }
@@ -67,7 +68,7 @@ impl EventLoop {
 
     /// The nodes of these members, for the log. The map may not know a replica that is gone or new.
     pub(super) fn nodes_of(&self, members: &[NodeId]) -> String {
-        let node = |member: &NodeId| match self.peers.node_of(self.group, *member) {
+        let node = |member: &NodeId| match self.peers.groups.node_of(self.group, *member) {
             0 => format!("replica {}", member.0),
             node => node.to_string(),
         };
@@ -79,11 +80,11 @@ impl EventLoop {
         let Some(peer_set) = &mut self.peer_set else {
             return;
         };
-        let outside = self.peers.outside();
+        let outside = self.peers.disks.outside();
         self.publisher
             .note_outside(outside.map(|why| why.to_string()));
         // Its own members are not those of the cluster whose data it has lost.
-        if !self.peers.has_forgotten()
+        if !self.peers.disks.has_forgotten()
             && let Some(nodes) = peer_set.update(now, self.replica.raft().view())
         {
             self.peers.serve_only(nodes);
@@ -108,7 +109,8 @@ impl EventLoop {
         let broken = self.replica.raft().view().broken();
         if broken != self.broken {
             for id in broken.iter().filter(|id| !self.broken.contains(id)) {
-                warn!("node {}: {BROKEN}", self.peers.node_of(self.group, *id));
+                let node = self.peers.groups.node_of(self.group, *id);
+                warn!("node {node}: {BROKEN}");
             }
             self.broken = broken;
         }
@@ -120,8 +122,8 @@ impl EventLoop {
 
     /// The core believes in another leader, or in none.
     pub(super) fn leader(&mut self, term: Term, id: Option<NodeId>) {
-        let (peers, group) = (&self.peers, self.group);
-        let leader = id.map(|id| peers.node_of(group, id));
+        let (groups, group) = (&self.peers.groups, self.group);
+        let leader = id.map(|id| groups.node_of(group, id));
         let belief = Leadership {
             term: term.0,
             leader,
@@ -129,7 +131,7 @@ impl EventLoop {
         if self.is_main() {
             self.leader.send_replace(belief);
         } else {
-            peers.group(group).believe(belief);
+            groups.get(group).believe(belief);
             // If this replica leads, it reports again at the end of the turn.
             self.node.with(|node, _| node.stop_reporting(group));
         }
@@ -139,11 +141,11 @@ impl EventLoop {
             self.metrics.leaders.inc();
         }
         if id != Some(me) {
-            self.peers.end_streams(group);
+            self.peers.streams.end(group);
         }
         match id {
             Some(id) if id == me => info!("leads in term {term}"),
-            Some(id) => info!("follows node {} in term {term}", peers.node_of(group, id)),
+            Some(id) => info!("follows node {} in term {term}", groups.node_of(group, id)),
             None => info!("knows no leader in term {term}"),
         }
     }
@@ -153,7 +155,7 @@ impl EventLoop {
         self.metrics.fenced.set(1);
         if why == Fence::Forgot {
             // The process keeps running: it has to tell clients and operators why it takes no part.
-            let outside = self.peers.outside();
+            let outside = self.peers.disks.outside();
             let outside = outside.map(|why| why.to_string()).unwrap_or_default();
             error!("{outside}");
             return;

@@ -81,15 +81,16 @@ impl Host for ServerHost {
     }
 
     fn is_connected(&self, member: NodeId) -> bool {
-        self.peers.state(self.peers.node_of(self.group, member)).0
+        let node = self.peers.groups.node_of(self.group, member);
+        self.peers.state(node).0
     }
 
     fn is_used(&self, id: u64) -> bool {
-        self.peers.used().contains(id)
+        self.peers.roster.used().contains(id)
     }
 
     fn is_too_old(&self, node: NodeId) -> bool {
-        self.peers.is_too_old(node)
+        self.peers.levels.is_too_old(node)
     }
 
     fn in_common_form(
@@ -104,11 +105,10 @@ impl Host for ServerHost {
         let may_be_newer =
             format < REQUEST_VERSION || Request::version_of(&command) > SETTINGS_VERSION;
         if self.group != 0 && may_be_newer {
-            return self
-                .peers
-                .in_common_form(command, &self.peers.nodes(), format);
+            let nodes = self.peers.nodes();
+            return self.peers.levels.in_common_form(command, &nodes, format);
         }
-        self.peers.in_common_form(command, members, format)
+        self.peers.levels.in_common_form(command, members, format)
     }
 
     fn can_execute(

@@ -53,8 +53,8 @@ impl EventLoop {
     /// A staged snapshot is in force on disk: its state replaces the store.
     pub(super) fn install(&mut self, now: Time, last: LogId, store: Store) {
         if self.is_main() {
-            self.peers.note_store(&store);
-            self.peers.note_missed();
+            self.peers.levels.note_store(&store);
+            self.peers.roster.note_missed();
         }
         let revision = store.revision();
         self.host.revision = revision;

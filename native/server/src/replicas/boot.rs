@@ -49,7 +49,8 @@ impl Host {
         )?;
         let (running, ended) = watch::channel(());
         self.peers
-            .group(group)
+            .groups
+            .get(group)
             .set_replica(Some(Arc::new(LocalReplica {
                 id,
                 inbox: Arc::clone(&inbox),

@@ -30,7 +30,7 @@ impl Node {
     pub async fn leave(&self) {
         let removed = async {
             // A driver that has failed answers no request any more.
-            while self.peers.outside().is_none() && !self.driver.is_finished() {
+            while self.peers.disks.outside().is_none() && !self.driver.is_finished() {
                 sleep(PAUSE).await;
             }
         };
@@ -60,7 +60,7 @@ impl Node {
         match timeout(STOP, join(&mut self.event_loop, &mut self.driver)).await {
             Ok(_) => {
                 // A client that does not hang up holds on to the node for a moment.
-                self.peers.unlock();
+                self.peers.disks.unlock();
                 info!(parent: &self.span, "has stopped");
             }
             Err(_) => {
@@ -72,7 +72,7 @@ impl Node {
 
     /// Hands over `main` and all ranges at once.
     async fn hand_over(&self) {
-        let replicas: Vec<_> = self.peers.replicas().collect();
+        let replicas: Vec<_> = self.peers.groups.replicas().collect();
         let ranges = join_all(replicas.iter().map(|replica| self.transfer(&replica.inbox)));
         if let (Some(next), _) = join(self.transfer(&self.inbox), ranges).await {
             info!(parent: &self.span, "transferred leadership to node {next}");
@@ -114,7 +114,7 @@ impl Node {
 
     /// Returns when no other node is connected: all may have been stopped at the same moment.
     async fn alone(&self) {
-        while self.peers.ids().any(|id| self.peers.state(id).0) {
+        while self.peers.links.ids().any(|id| self.peers.state(id).0) {
             sleep(PAUSE).await;
         }
     }

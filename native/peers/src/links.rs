@@ -1,0 +1,215 @@
+//! The links to all peers, and sending on them. Sending never waits: a message is queued or dropped
+//! at once. A link can be cut on purpose, to show what a partition does.
+
+use crate::address::PeerAddress;
+use crate::groups::Groups;
+use crate::link::Link;
+use crate::lock;
+use crate::queue::Outgoing;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::observe::Observer;
+use raftwerk_core::Message;
+use raftwerk_wire::frame;
+use raftwerk_wire::observe::ReportKind;
+use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::ranges::LeaderReport;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use tracing::{Span, info};
+
+/// The most peers that a node knows at a time, members or not.
+const MAX_PEERS: usize = 64;
+
+type ById = BTreeMap<u64, Arc<Link>>;
+
+/// The outgoing connections of a node.
+pub struct Links {
+    by_id: RwLock<ById>,
+    /// The peers to which this node sends nothing. Must be locked before the links, if both are.
+    cuts: Mutex<BTreeSet<u64>>,
+    groups: Arc<Groups>,
+    observer: Arc<Observer>,
+    metrics: Arc<Metrics>,
+    span: Span,
+}
+
+impl Links {
+    pub(crate) fn new(
+        addresses: impl Iterator<Item = (u64, PeerAddress)>,
+        groups: Arc<Groups>,
+        observer: Arc<Observer>,
+        metrics: Arc<Metrics>,
+    ) -> Links {
+        let link = |(id, address)| (id, Arc::new(Link::new(id, address, Span::current())));
+        Links {
+            by_id: RwLock::new(addresses.map(link).collect()),
+            cuts: Mutex::default(),
+            groups,
+            observer,
+            metrics,
+            span: Span::current(),
+        }
+    }
+
+    fn by_id(&self) -> RwLockReadGuard<'_, ById> {
+        self.by_id.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn find(&self, id: u64) -> Option<Arc<Link>> {
+        self.by_id().get(&id).cloned()
+    }
+
+    pub(crate) fn all(&self) -> Vec<Arc<Link>> {
+        self.by_id().values().cloned().collect()
+    }
+
+    pub(crate) fn connected(&self) -> impl Iterator<Item = Arc<Link>> {
+        self.all().into_iter().filter(|link| link.is_up())
+    }
+
+    /// Ids of all peers.
+    pub fn ids(&self) -> impl Iterator<Item = u64> {
+        self.all().into_iter().map(|link| link.id)
+    }
+
+    /// URL of a peer.
+    #[must_use]
+    pub fn url(&self, id: u64) -> Option<PeerUrl> {
+        self.find(id).map(|link| link.url())
+    }
+
+    /// Checks that there is room for this node.
+    ///
+    /// # Errors
+    /// This node knows too many others.
+    pub fn has_room_for(&self, id: u64) -> Result<(), String> {
+        room_in(&self.by_id(), id)
+    }
+
+    /// The link to a peer, which is added if there is none.
+    pub(crate) fn add(&self, id: u64, url: &PeerUrl) -> Result<Arc<Link>, String> {
+        let mut links = self.by_id.write().unwrap_or_else(PoisonError::into_inner);
+        room_in(&links, id)?;
+        let new = Link::new(id, PeerAddress::new(url.clone(), None), self.span.clone());
+        Ok(Arc::clone(links.entry(id).or_insert(Arc::new(new))))
+    }
+
+    /// Removes the links to these nodes, and returns them.
+    pub(crate) fn remove(&self, ids: &[u64]) -> Vec<Arc<Link>> {
+        let mut links = self.by_id.write().unwrap_or_else(PoisonError::into_inner);
+        ids.iter().filter_map(|id| links.remove(id)).collect()
+    }
+
+    /// Sends a message, best effort: it is queued or dropped at once.
+    pub fn send(&self, group: u32, serial: u64, message: Message) {
+        let to = self.groups.node_of(group, message.to);
+        let outgoing = Outgoing::new(group, serial, message);
+        let Some(link) = self.find(to) else {
+            return self.dropped(
+                &outgoing,
+                "this node does not know the address of the receiver",
+            );
+        };
+        if self.is_cut(to) {
+            return self.dropped(&outgoing, "cut");
+        }
+        if !link.is_up() {
+            return self.dropped(&outgoing, "not connected");
+        }
+        self.metrics.sent.count(&outgoing.message.body);
+        let pushed_out = link.queue().push(outgoing);
+        link.filled.notify_one();
+        for outgoing in pushed_out {
+            self.dropped(&outgoing, "the queue to the receiver is full");
+        }
+    }
+
+    /// Queues a frame behind the messages to a peer. Without a connection it is dropped.
+    pub fn send_bulk(&self, to: u64, frame: Vec<u8>) {
+        let Some(link) = self.find(to) else { return };
+        if !self.is_cut(to) && link.is_up() {
+            link.push_bulk(frame);
+            link.filled.notify_one();
+        }
+    }
+
+    /// Sends the reports of this node's leaders to all others. Only the newest reports wait for a
+    /// connection.
+    pub fn send_reports(&self, reports: &[LeaderReport]) {
+        let frame = frame::encode_leaders(reports);
+        for link in self.all().iter().filter(|link| !self.is_cut(link.id)) {
+            link.queue().leaders = Some(frame.clone());
+            link.filled.notify_one();
+        }
+    }
+
+    /// Counts and reports a message that is not sent.
+    pub(crate) fn dropped(&self, outgoing: &Outgoing, why: &str) {
+        self.metrics.dropped.count(&outgoing.message.body);
+        if outgoing.group != 0 {
+            return;
+        }
+        let (serial, to, why) = (outgoing.serial, outgoing.message.to.0, why.to_string());
+        self.observer
+            .push_now(ReportKind::Dropped { serial, to, why });
+    }
+
+    pub(crate) fn went_up(&self, link: &Link) {
+        link.begin();
+        self.metrics.connected.set(self.connected().count() as u64);
+        info!(parent: &self.span, "connected to node {} at {}", link.id, link.url());
+        self.groups.report_link(link.id, true);
+    }
+
+    pub(crate) fn went_down(&self, link: &Link, why: &str) {
+        link.up.store(false, SeqCst);
+        self.metrics.connected.set(self.connected().count() as u64);
+        info!(parent: &self.span, "connection to node {} ended: {why}", link.id);
+        *lock(&link.error) = Some(why.to_string());
+        for outgoing in link.queue().clear() {
+            self.dropped(&outgoing, "the connection ended");
+        }
+        self.groups.report_link(link.id, false);
+    }
+
+    /// Changes the set of peers to which this node sends nothing.
+    pub fn cut(&self, change: impl FnOnce(&mut BTreeSet<u64>)) {
+        let to: Vec<u64> = {
+            let mut cuts = lock(&self.cuts);
+            change(&mut cuts);
+            cuts.retain(|peer| self.find(*peer).is_some());
+            cuts.iter().copied().collect()
+        };
+        for link in to.iter().filter_map(|peer| self.find(*peer)) {
+            let waiting = link.queue().clear();
+            link.bulk().clear();
+            for outgoing in waiting {
+                self.dropped(&outgoing, "cut");
+            }
+        }
+        info!(parent: &self.span, "chaos: sends nothing to {to:?}");
+        self.observer.keep(ReportKind::Cuts { to: to.clone() });
+        self.observer.push_now(ReportKind::Cuts { to });
+    }
+
+    /// The peers to which this node sends nothing.
+    #[must_use]
+    pub fn cuts(&self) -> Vec<u64> {
+        lock(&self.cuts).iter().copied().collect()
+    }
+
+    fn is_cut(&self, to: u64) -> bool {
+        lock(&self.cuts).contains(&to)
+    }
+}
+
+/// Checks that there is room for one more node, or that it is known.
+fn room_in(links: &ById, id: u64) -> Result<(), String> {
+    if links.contains_key(&id) || links.len() < MAX_PEERS {
+        return Ok(());
+    }
+    Err(format!(
+        "this node knows {MAX_PEERS} other nodes already, which is the limit"
+    ))
+}
