@@ -40,8 +40,11 @@ pub const SLOW_TIME_SHORT: Duration = Duration::from_secs(1);
 pub const GRPC_STALL: Duration = Duration::from_secs(60);
 
 /// While others wait for the memory of an answer, its client has [`SLOW_TIME`] to read it, and a second
-/// more for each so many bytes. For the response to a write it has [`GRPC_STALL`] to begin with.
+/// more for each so many bytes. For the response to a write it has [`SLOW_TIME_OF_WRITE`] to begin with.
 pub const READING_BYTES: usize = 8 << 20;
+
+/// See [`READING_BYTES`]. It is below [`QUEUE_WAIT`], so that those who wait get their turn.
+pub const SLOW_TIME_OF_WRITE: Duration = Duration::from_secs(20);
 
 /// See [`SLOW_TIME`].
 pub const SLOW_BYTES: usize = 64 << 10;

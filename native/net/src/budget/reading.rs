@@ -4,7 +4,7 @@
 //! checked by its connection, whenever that has to wait for the client ([`patience`]).
 
 use super::{ANSWERS, BodyBytes, EVENTS, Part, share};
-use crate::limits::{BUDGET_SMALL, GRPC_STALL, READING_BYTES, SLOW_TIME, SLOW_TIME_SHORT};
+use crate::limits::{BUDGET_SMALL, READING_BYTES, SLOW_TIME, SLOW_TIME_OF_WRITE, SLOW_TIME_SHORT};
 use bytes::Bytes;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -17,7 +17,12 @@ const LOOK: Duration = Duration::from_millis(100);
 /// would not learn that the write was executed. That has a limit all the same, or writes could keep a budget.
 fn time_for(bytes: usize, is_of_write: bool) -> Duration {
     let earned = Duration::from_secs((bytes / READING_BYTES) as u64);
-    earned + if is_of_write { GRPC_STALL } else { SLOW_TIME }
+    earned
+        + if is_of_write {
+            SLOW_TIME_OF_WRITE
+        } else {
+            SLOW_TIME
+        }
 }
 
 /// A client that reads an answer in pieces.
@@ -129,6 +134,7 @@ fn has_to_give_way(paused: Instant, now: Instant) -> bool {
 mod tests {
     use super::*;
     use crate::budget::Budget;
+    use crate::limits::{ANSWERS_BYTES, QUEUE_WAIT};
     use futures_util::FutureExt;
     use std::pin::pin;
 
@@ -137,7 +143,7 @@ mod tests {
     #[tokio::test]
     async fn a_slow_reader_is_overdue_only_while_others_wait_for_its_memory() {
         let budget = Budget::new(8 * MIB);
-        let long_ago = Instant::now() - 2 * SLOW_TIME;
+        let long_ago = Instant::now() - SLOW_TIME - LOOK;
         let mut huge = Reading::new(budget.wait(100 * MIB).await, long_ago);
         let other = Reading::new(budget.wait(MIB).await, long_ago);
         assert!(!huge.is_overdue());
@@ -150,11 +156,16 @@ mod tests {
         assert!(!huge.is_overdue(), "it is a fast one");
     }
 
+    #[test]
+    fn the_largest_part_is_given_up_before_those_who_wait_for_it_are_refused() {
+        assert!(time_for(ANSWERS_BYTES / 4, true) < QUEUE_WAIT);
+    }
+
     #[tokio::test]
     async fn a_whole_answer_has_its_time_however_steadily_it_is_read() {
         let text = Bytes::from(vec![7; MIB]);
         share::scope(async {
-            for (is_of_write, time) in [(false, SLOW_TIME), (true, GRPC_STALL)] {
+            for (is_of_write, time) in [(false, SLOW_TIME), (true, SLOW_TIME_OF_WRITE)] {
                 let early = Instant::now() + time;
                 let rest = whole(text.clone(), is_of_write).slice(9..);
                 let late = Instant::now() + time + LOOK;
