@@ -171,11 +171,11 @@ impl Part {
         self.permits.is_some()
     }
 
-    /// Whether others may be waiting for this very memory now.
+    /// Whether others may be waiting for this very memory now. Requests of the same connection do not
+    /// count: on a slow link they would gain nothing.
     pub(crate) fn is_wanted(&self) -> bool {
         self.permits.as_ref().is_some_and(|permits| {
-            let held = [&permits.own, &permits.excess].into_iter().flatten();
-            let mut held = held.chain([&permits.units]);
+            let mut held = permits.excess.iter().chain([&permits.units]);
             held.any(|permit| permit.semaphore().available_permits() == 0)
         })
     }
@@ -287,7 +287,7 @@ mod tests {
                 assert_eq!(parts.len(), half);
                 let mut next = pin!(budget.wait(bytes));
                 assert!(next.as_mut().now_or_never().is_none());
-                assert!(parts[0].is_wanted() && !budget.is_short());
+                assert!(!parts[0].is_wanted() && !budget.is_short());
                 let polite = share::scope(budget.wait(bytes.min(2 * MIB)));
                 assert!(polite.now_or_never().is_some());
                 parts[0].shrink(0);
