@@ -210,6 +210,10 @@ impl Call {
             Command::Transaction(transaction) => memory::for_write(self, transaction).await?,
             _ => Part::default(),
         };
+        // The caller may have lost its rights while it waited for that memory.
+        if part.is_counted() {
+            Box::pin(group.check_command::<Status>(caller, &command)).await?;
+        }
         let entry: raftwerk_core::Payload =
             Request::from(command).encode_with(Detail::Revisions).into();
         let mut rerouting = Rerouting::until(self.head.deadline);

@@ -21,6 +21,8 @@ use raftwerk_net::listener::is_reserved_for;
 use raftwerk_net::problem::ApiError;
 use raftwerk_wire::client::{HEADER_CLUSTER, HEADER_NODE};
 use raftwerk_wire::problem::ErrorKind;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
@@ -156,16 +158,23 @@ fn check_cluster(node: &LocalNode, request: &Request<Body>) -> Result<(), ApiErr
 /// Gives a request to its route, if its caller may use that, when it has its turn, and if the route uses all of it.
 async fn route(front: &Front, mut request: Request<Body>, next: Next) -> Answer {
     // Before the permit, since a password may wait for long.
-    if front.node.local_settings.may_need_users()
-        || supervisor::is_from_supervisor(request.headers())
-    {
+    if front.has_to_admit(&request) {
         request = Box::pin(front.users.admit(request)).await?;
     }
-    let (permits, version) = (front.turnstile(&request), request.version());
-    let _turn = match permits {
-        Some(permits) => Some(turn(permits, version).await.ok_or_else(overloaded)?),
-        None => None,
-    };
+    let (mut _turn, mut has_waited) = (None, false);
+    if let Some(permits) = front.turnstile(&request) {
+        let mut turn = pin!(turn(permits, request.version()));
+        let turn = poll_fn(|context| {
+            let polled = turn.as_mut().poll(context);
+            has_waited |= polled.is_pending();
+            polled
+        });
+        _turn = Some(turn.await.ok_or_else(overloaded)?);
+    }
+    // The caller may have lost its rights meanwhile.
+    if has_waited && front.has_to_admit(&request) {
+        request = Box::pin(front.users.admit(request)).await?;
+    }
     let request = accepted::check(request).await?;
     match chosen::other_node(&front.node, &request)? {
         None => Ok(next.run(request).await),
@@ -185,6 +194,11 @@ impl Front {
             page: options.page,
             lease_reads: options.lease_reads,
         }
+    }
+
+    fn has_to_admit(&self, request: &Request<Body>) -> bool {
+        self.node.local_settings.may_need_users()
+            || supervisor::is_from_supervisor(request.headers())
     }
 
     /// Busy clients must not keep peers, probes and operators waiting.
