@@ -194,6 +194,32 @@ async fn stalled_uploads_of_one_connection_keep_no_other_waiting() {
     Grpc::to(&rig, 1).put("key".into(), 500_000).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_that_has_waited_needs_the_rights_of_its_turn() {
+    let rig = Rig::started(1).await;
+    let change = async |change: Value| {
+        let body = change.to_string();
+        let answer = rig.send(1, Method::POST, "/v1/access", &[], body.as_bytes());
+        assert_eq!(answer.await.expect("it answers").status, 204);
+    };
+    change(json!({"do": "add_user", "user": "root", "password": "pw"})).await;
+    change(json!({"do": "grant", "user": "root", "role": "root"})).await;
+    let (connection, mut stalled, json) = (Http2::to(&rig).await, Vec::new(), "application/json");
+    // Three times as many as a connection may have in progress.
+    for _ in 0..768 {
+        stalled.push(connection.post("/v1/txn", json, b"{}", false).await);
+    }
+    let add = br#"{"do":"add","name":"a","from":"a","to":"b"}"#;
+    let waiting = connection.post("/v1/ranges", json, add, true).await;
+    // This one needs no turn, so its answer shows that the others have arrived.
+    let later = connection.post("/v3/lease/leases", json, b"{}", true).await;
+    assert_eq!(later.await.expect("it answers").status(), 200);
+    change(json!({"do": "enable"})).await;
+    drop(stalled);
+    let answer = timeout(BOUND, waiting).await.expect("it ends");
+    assert_eq!(answer.expect("it answers").status(), 401);
+}
+
 /// They are as many as the HTTP requests that a node has in progress.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_of_the_gateway_that_wait_keep_no_request_out() {
