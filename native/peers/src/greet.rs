@@ -44,7 +44,7 @@ pub async fn judge(peers: &Arc<Peers>, theirs: &PeerHello) -> Result<(), Refusal
         .disks
         .update(|admission| admission.greeted(theirs.node.0))
     {
-        info!(parent: &peers.span, "takes part in the cluster: every other first member has greeted it");
+        info!(parent: &peers.span, "takes part in the cluster: all initial members have connected");
     }
     Ok(())
 }
