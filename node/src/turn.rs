@@ -8,7 +8,7 @@ use raftwerk_kv::{DecodedEntry, Store};
 
 /// When and where a command is executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Execution {
     /// In this turn.
     Now,
     /// In the next turn, which the driver begins without waiting for input.
@@ -58,20 +58,20 @@ impl Turn {
         self.is_over
     }
 
-    /// Places the next command. [`Place::Now`] uses up its share of the turn.
-    pub fn place(&mut self, store: &Store, entry: &DecodedEntry) -> Place {
+    /// Places the next command. [`Execution::Now`] uses up its share of the turn.
+    pub fn place(&mut self, store: &Store, entry: &DecodedEntry) -> Execution {
         let keys = store.keys_touched(entry, self.limit).max(1);
         if keys > self.limit {
-            return Place::Aside;
+            return Execution::Aside;
         }
         if keys > self.left {
             self.is_over = true;
-            return Place::NextTurn;
+            return Execution::NextTurn;
         }
         if !broken!(self.fault, EndlessTurn) {
             self.left -= keys;
         }
-        Place::Now
+        Execution::Now
     }
 }
 
@@ -97,10 +97,13 @@ mod tests {
 
         let mut turn = Turn::new(7);
         let places = [(); 3].map(|()| turn.place(&store, &delete));
-        assert_eq!(places, [Place::Now, Place::Now, Place::NextTurn]);
+        assert_eq!(
+            places,
+            [Execution::Now, Execution::Now, Execution::NextTurn]
+        );
         assert!(turn.is_over());
         turn.begin();
-        assert_eq!(turn.place(&store, &delete), Place::Now);
-        assert_eq!(Turn::new(2).place(&store, &delete), Place::Aside);
+        assert_eq!(turn.place(&store, &delete), Execution::Now);
+        assert_eq!(Turn::new(2).place(&store, &delete), Execution::Aside);
     }
 }

@@ -121,7 +121,7 @@ use raftwerk_net::budget::{ANSWERS, Part};
 use raftwerk_net::grpc::{Head, Messages, Responses};
 use raftwerk_net::listener;
 use raftwerk_net::problem::ApiError;
-use raftwerk_net::shutdown::{ShutdownPhase, Stages, reached};
+use raftwerk_net::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use raftwerk_net::tls::Remote;
 use raftwerk_node::access::Caller;
 use raftwerk_peers::Peers;
@@ -148,7 +148,7 @@ pub struct Shared {
     /// The leader, as the event loop reports it.
     pub leader: Leaderships,
     /// How far the shutdown has come.
-    pub phases: Stages,
+    pub phases: ShutdownPhases,
 }
 
 /// The parts that serve the clients of one node. A handler names those that it needs as its `State`.

@@ -7,7 +7,7 @@ use crate::backup::pins::Pins;
 use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::problem::ApiError;
-use raftwerk_net::shutdown::Stages;
+use raftwerk_net::shutdown::ShutdownPhases;
 use raftwerk_node::access::{Caller, Rights};
 use raftwerk_node::admission::Outside;
 use raftwerk_node::settings::Settings;
@@ -34,7 +34,7 @@ pub struct LocalNode {
     pub local_settings: Arc<LocalSettings>,
     /// What this node knows about ranges and their leaders.
     pub machine: Arc<SharedNode>,
-    pub phases: Stages,
+    pub phases: ShutdownPhases,
     pub quota_bytes: Option<u64>,
     /// The memory that it may use, and whether that is full.
     pub memory_bytes: Option<u64>,

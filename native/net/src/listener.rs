@@ -13,7 +13,7 @@ pub use policy::ListenerPolicy;
 
 use crate::grpc::{Head, Messages, Responses};
 use crate::open_files::Shares;
-use crate::shutdown::{ShutdownPhase, Stages, reached};
+use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use crate::tls::Remote;
 use axum::Router;
 use connection::connection;
@@ -53,7 +53,7 @@ pub async fn serve(
     listeners: Vec<Listener>,
     routes: Router,
     node: Option<Arc<dyn Protocols>>,
-    phases: Stages,
+    phases: ShutdownPhases,
 ) {
     let permits = Arc::new(Permits::new(Shares::now()));
     let accept = |listener| accept(listener, &permits, &routes, node.as_ref(), &phases);
@@ -65,7 +65,7 @@ async fn accept(
     permits: &Arc<Permits>,
     routes: &Router,
     node: Option<&Arc<dyn Protocols>>,
-    phases: &Stages,
+    phases: &ShutdownPhases,
 ) {
     let serve = |stream, permit| {
         let (policy, routes) = (policy.clone(), routes.clone());

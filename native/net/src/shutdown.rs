@@ -17,10 +17,10 @@ pub enum ShutdownPhase {
 }
 
 /// Receives the current phase.
-pub type Stages = watch::Receiver<ShutdownPhase>;
+pub type ShutdownPhases = watch::Receiver<ShutdownPhase>;
 
 /// Returns when the shutdown has reached this phase.
-pub async fn reached(mut phases: Stages, phase: ShutdownPhase) {
+pub async fn reached(mut phases: ShutdownPhases, phase: ShutdownPhase) {
     // An error means that the server has already ended.
     let _ = phases.wait_for(|now| *now >= phase).await;
 }

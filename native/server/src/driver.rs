@@ -6,7 +6,7 @@ use raftwerk_api::Ranges;
 use raftwerk_channels::inbox::{Request, Urgent};
 use raftwerk_channels::node::SharedNode;
 use raftwerk_net::problem::ApiError;
-use raftwerk_net::shutdown::Stages;
+use raftwerk_net::shutdown::ShutdownPhases;
 use raftwerk_node::AdminRequest;
 use raftwerk_node::node::{Ending, JobId, Output, Refusal};
 use raftwerk_peers::Peers;
@@ -20,7 +20,7 @@ use tokio::time::sleep;
 use tracing::{Instrument, info, warn};
 
 /// Runs until the node stops. If a replica cannot go on, neither does the node.
-pub async fn run(host: Host, ranges: Arc<Ranges>, phases: Stages) {
+pub async fn run(host: Host, ranges: Arc<Ranges>, phases: ShutdownPhases) {
     let main = Arc::clone(&host.main);
     let mut driver = Driver {
         machine: Arc::clone(&host.node),

@@ -13,7 +13,7 @@ use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::Entry;
 use raftwerk_disk::identity::snapshots_folder;
-use raftwerk_net::shutdown::{ShutdownPhase, Stages, reached};
+use raftwerk_net::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use raftwerk_node::node::ReplicaStep;
 use raftwerk_peers::Peers;
 use raftwerk_wire::ranges::KeyRange;
@@ -51,7 +51,7 @@ impl Replicas {
     }
 
     /// Passes each map to the machine and carries out its steps, until the node stops.
-    pub async fn follow_map(&mut self, phases: Stages) -> Result<(), NodeError> {
+    pub async fn follow_map(&mut self, phases: ShutdownPhases) -> Result<(), NodeError> {
         let machine = Arc::clone(&self.host.node);
         let mut changes = self.host.settings.changes();
         loop {

@@ -28,7 +28,7 @@ use raftwerk_disk::identity::new_id;
 use raftwerk_disk::wal::MAIN;
 use raftwerk_net::client::Client;
 use raftwerk_net::listener::Listener;
-use raftwerk_net::shutdown::{ShutdownPhase, Stages};
+use raftwerk_net::shutdown::{ShutdownPhase, ShutdownPhases};
 use raftwerk_node::Retention;
 use raftwerk_node::admission::{REMOVED, asks_to_join};
 use raftwerk_peers::Peers;
@@ -273,7 +273,7 @@ impl Common {
         &self,
         peers: &Arc<Peers>,
         leader: watch::Receiver<Leadership>,
-        phases: Stages,
+        phases: ShutdownPhases,
     ) -> Shared {
         Shared {
             inbox: Arc::clone(&self.inbox),

@@ -28,18 +28,18 @@ impl Writers {
     /// Starts them; they write at all nodes.
     pub fn start(fleet: &Fleet) -> Writers {
         let load = Arc::new(Load::default());
-        let door = Arc::new(Door {
+        let endpoints = Arc::new(Endpoints {
             urls: fleet.ids().iter().map(|id| fleet.url(*id)).collect(),
             client: raftwerk_net::client::Client::default(),
         });
-        let both = || (Arc::clone(&door), Arc::clone(&load));
+        let both = || (Arc::clone(&endpoints), Arc::clone(&load));
         let plain = (1..=WRITERS).map(|writer| {
-            let (door, load) = both();
-            tokio::spawn(write(door, load, writer))
+            let (endpoints, load) = both();
+            tokio::spawn(write(endpoints, load, writer))
         });
         let sessions = (1..=SESSIONS).map(|writer| {
-            let (door, load) = both();
-            tokio::spawn(write_once_each(door, load, writer))
+            let (endpoints, load) = both();
+            tokio::spawn(write_once_each(endpoints, load, writer))
         });
         let (plain, sessions) = (plain.collect(), sessions.collect());
         Writers {
@@ -110,7 +110,7 @@ struct Load {
 }
 
 /// Writes keys that nobody else writes, at any node; gives those that were acknowledged.
-async fn write(to: Arc<Door>, load: Arc<Load>, writer: u64) -> Vec<(String, String)> {
+async fn write(to: Arc<Endpoints>, load: Arc<Load>, writer: u64) -> Vec<(String, String)> {
     let (mut random, mut kept) = (Rng::new(SEED ^ writer), Vec::new());
     for number in 0.. {
         if load.enough.load(SeqCst) {
@@ -136,7 +136,7 @@ async fn write(to: Arc<Door>, load: Arc<Load>, writer: u64) -> Vec<(String, Stri
 }
 
 /// Writes one key in a session, each write until it is acknowledged; gives how many there were.
-async fn write_once_each(to: Arc<Door>, load: Arc<Load>, writer: u64) -> u64 {
+async fn write_once_each(to: Arc<Endpoints>, load: Arc<Load>, writer: u64) -> u64 {
     let mut random = Rng::new(SEED ^ (100 + writer));
     let session = loop {
         match to
@@ -169,13 +169,13 @@ async fn write_once_each(to: Arc<Door>, load: Arc<Load>, writer: u64) -> u64 {
     done
 }
 
-/// Who sends requests while nodes come and go.
-struct Door {
+/// Where requests are sent while nodes come and go.
+struct Endpoints {
     urls: Vec<String>,
     client: raftwerk_net::client::Client,
 }
 
-impl Door {
+impl Endpoints {
     async fn ask(
         &self,
         node: u64,

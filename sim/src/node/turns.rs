@@ -3,7 +3,7 @@
 //! A turn is one batch of the state machine. A command that is executed aside takes a batch of its own.
 
 use raftwerk_kv::{Answer, DecodedEntry, Store};
-use raftwerk_node::turn::{Place, Turn};
+use raftwerk_node::turn::{Execution, Turn};
 
 /// So few keys that the small commands of a storm fill a turn, or fit in none.
 const KEYS_IN_A_TURN: u64 = 8;
@@ -41,8 +41,8 @@ impl Turns {
             return true;
         }
         let place = self.turn.place(store, entry);
-        self.aside = (place == Place::Aside).then_some(index);
-        place == Place::Now
+        self.aside = (place == Execution::Aside).then_some(index);
+        place == Execution::Now
     }
 
     pub fn is_executing(&self) -> bool {

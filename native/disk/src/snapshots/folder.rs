@@ -155,7 +155,7 @@ impl<F: Files> Folder<F> {
         Ok((file, head.len() as u64))
     }
 
-    /// Stages a received snapshot, which is complete, synced and verified.
+    /// ShutdownPhases a received snapshot, which is complete, synced and verified.
     ///
     /// # Errors
     /// See [`Folder::in_force`].

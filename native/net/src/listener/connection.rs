@@ -15,7 +15,7 @@ use crate::limits::{
     REQUEST_HEAD_BYTES,
 };
 use crate::problem::ApiError;
-use crate::shutdown::{ShutdownPhase, Stages, reached};
+use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use crate::tls::Remote;
 use axum::Router;
 use axum::body::Body;
@@ -166,7 +166,7 @@ struct Context {
     crowded: bool,
     probes_only: bool,
     routes: Router,
-    phases: Stages,
+    phases: ShutdownPhases,
     /// Another node has upgraded this connection, to forward requests over it.
     forwards: Mutex<Option<OnUpgrade>>,
 }
@@ -178,7 +178,7 @@ pub async fn connection(
     policy: ListenerPolicy,
     routes: Router,
     node: Option<Arc<dyn Protocols>>,
-    phases: Stages,
+    phases: ShutdownPhases,
 ) {
     let activity = Arc::clone(permit.activity());
     let permits = Arc::clone(permit.permits());

@@ -4,7 +4,7 @@ use super::parse_errors::last_answer;
 use super::permits::ConnectionPermit;
 use super::socket::Socket;
 use crate::limits::{FIRST_REQUEST_TIMEOUT, LAST_REQUEST, TLS_HANDSHAKE};
-use crate::shutdown::{ShutdownPhase, Stages, reached};
+use crate::shutdown::{ShutdownPhase, ShutdownPhases, reached};
 use crate::tls::{Holder, NODE_PROTOCOL, Remote, Tls, common_name, explain};
 use raftwerk_wire::problem::ErrorKind;
 use std::io;
@@ -50,7 +50,7 @@ impl ListenerPolicy {
         &self,
         stream: TcpStream,
         permit: ConnectionPermit,
-        phases: &Stages,
+        phases: &ShutdownPhases,
     ) -> Option<(Stream, Arc<Remote>)> {
         // Frames and answers are flushed whole; waiting for more would only add delay.
         stream.set_nodelay(true).ok()?;

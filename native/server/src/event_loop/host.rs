@@ -9,7 +9,7 @@ use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
 use raftwerk_kv::{Answer, DecodedEntry, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
 use raftwerk_node::settings::Settings;
-use raftwerk_node::turn::{Place, Turn};
+use raftwerk_node::turn::{Execution, Turn};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{Accepted, CompactionCause, Host};
 use raftwerk_peers::Peers;
@@ -122,10 +122,10 @@ impl Host for ServerHost {
             return true;
         }
         let place = self.turn.place(store, entry);
-        if place == Place::Aside {
+        if place == Execution::Aside {
             self.long_command.begin(store, index, command, &self.inbox);
         }
-        place == Place::Now
+        place == Execution::Now
     }
 
     fn is_executing(&self) -> bool {
