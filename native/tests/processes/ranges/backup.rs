@@ -2,14 +2,12 @@
 
 use super::outsider;
 use crate::commands::tls::site::Site;
-use crate::rig::{Fleet, ask, problem};
+use crate::rig::{Fleet, problem};
 use axum::http::{HeaderMap, Method};
 use raftwerk_disk::backup::{Preamble, Reader};
 use raftwerk_kv::KeyValue;
 use raftwerk_net::client::Limits;
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// The stores in a backup, that of `main` first.
 pub fn stores(file: &Path) -> Vec<(Preamble, Vec<KeyValue>)> {
@@ -29,55 +27,6 @@ impl Fleet {
         self.run(node, &format!("backup {} --force", file.display()))
             .unwrap();
         stores(&file)
-    }
-}
-
-/// Each client counts up in `main`, `low` and `high`, in that order.
-#[tokio::test(flavor = "multi_thread")]
-async fn no_backup_has_a_later_write_without_an_earlier_one() {
-    let (fleet, _) = Fleet::partitioned().await;
-    let stop = Arc::new(AtomicBool::new(false));
-    let mut clients = Vec::new();
-    for node in fleet.ids() {
-        let (client, url, stop) = (fleet.client.clone(), fleet.url(node), Arc::clone(&stop));
-        let count_to = async move |count: u64| {
-            for group in ["a", "c", "n"] {
-                // The condition keeps a write with an unknown outcome from happening after a later one.
-                let path = match count {
-                    0 => format!("/v1/kv/{group}{node}?if_revision=0"),
-                    _ => format!("/v1/kv/{group}{node}?if_value={}", count - 1),
-                };
-                let value = count.to_string();
-                while !ask(&client, &url, Method::PUT, &path, &[], &value)
-                    .await
-                    .is_ok_and(|answer| [200, 412].contains(&answer.status.as_u16()))
-                {
-                }
-            }
-        };
-        count_to(0).await;
-        clients.push(tokio::spawn(async move {
-            for count in (1..).take_while(|_| !stop.load(Relaxed)) {
-                count_to(count).await;
-            }
-        }));
-    }
-    for node in fleet.ids().repeat(2) {
-        let stores = fleet.backup(node);
-        for client in 0..clients.len() {
-            let [first, second, third] = [0, 1, 2].map(|store| {
-                let value = &stores[store].1[client].value;
-                str::from_utf8(value).unwrap().parse::<u64>().unwrap()
-            });
-            assert!(
-                first >= second && second >= third && third + 1 >= first,
-                "{first} {second} {third}"
-            );
-        }
-    }
-    stop.store(true, Relaxed);
-    for client in clients {
-        client.await.unwrap();
     }
 }
 

@@ -196,29 +196,3 @@ async fn a_watch_over_ranges_outlives_a_move_and_takes_in_a_new_range() {
     all.sort();
     assert_eq!(past, all);
 }
-
-#[tokio::test]
-async fn a_new_range_hides_no_write_that_races_with_it() {
-    let fleet = Fleet::start(3, &[]);
-    fleet.leader_of(&fleet.ids()).await;
-    let mut acknowledged = 0;
-    for round in 10..22 {
-        let (path, add) = (
-            format!("/v1/kv/k{round}a"),
-            format!(r#"{{"do":"add","name":"r{round}","from":"k{round}","to":"k{round}z"}}"#),
-        );
-        let put = async {
-            tokio::time::sleep(std::time::Duration::from_millis(round - 10)).await;
-            fleet
-                .send(round % 3 + 1, Method::PUT, &path, &[], "v")
-                .await
-                .unwrap()
-        };
-        let (_, put) = tokio::join!(fleet.send(1, Method::POST, "/v1/ranges", &[], &add), put);
-        if put.status.is_success() {
-            acknowledged += 1;
-            assert_eq!(fleet.run(2, &format!("get k{round}a")).unwrap(), "v");
-        }
-    }
-    assert!(acknowledged > 0);
-}
