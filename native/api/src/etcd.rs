@@ -40,6 +40,7 @@ use super::checks::Users;
 use super::group::{Group, Origin, Rerouting, Served, store_of};
 use super::groups::Groups;
 use crate::limits::LEADERLESS;
+use errors::RequestError;
 use proto::etcdserverpb as pb;
 use raftwerk_channels::inbox::Query;
 use raftwerk_channels::inbox::answer::QueryResult;
@@ -192,18 +193,20 @@ impl Call {
     }
 
     /// Executes a command. What the store refuses is an error.
-    async fn write(&self, command: Command) -> Result<Answer, Status> {
+    async fn write(&self, command: Command) -> Result<Answer, RequestError> {
         Ok(self.write_counted(command).await?.0)
     }
 
     /// The same, with the memory for a response that has the keys of the answer.
-    async fn write_counted(&self, command: Command) -> Result<(Answer, Part), Status> {
+    async fn write_counted(&self, command: Command) -> Result<(Answer, Part), RequestError> {
         command
             .validate_within(self.etcd.limits)
             .map_err(errors::invalid)?;
         self.group.check_claims(|| keys_of(&command))?;
         let (group, caller) = (&self.group, &self.caller);
-        group.check_command::<Status>(caller, &command).await?;
+        group
+            .check_command::<RequestError>(caller, &command)
+            .await?;
         let check = || self.etcd.groups.check_copies(group, caller, &command);
         lease::past_hand_over(self, check).await?;
         let part = match &command {
@@ -212,7 +215,7 @@ impl Call {
         };
         // The caller may have lost its rights while it waited for that memory.
         if part.is_counted() {
-            Box::pin(group.check_command::<Status>(caller, &command)).await?;
+            Box::pin(group.check_command::<RequestError>(caller, &command)).await?;
         }
         let entry: raftwerk_core::Payload =
             Request::from(command).encode_with(Detail::Revisions).into();
@@ -232,8 +235,8 @@ impl Call {
             let keys = || Request::decode(&entry).map_or(Vec::new(), |it| keys_of(&it.command));
             self.group.check_claims(keys)?;
         };
-        match applied.map_err(|error| self.status(error))?.answer {
-            Answer::Refused(error) => Err(errors::refused(error)),
+        match applied.map_err(|error| self.error(error))?.answer {
+            Answer::Refused(error) => Err(RequestError::Refused(error)),
             answer => Ok((answer, part.of_write(true))),
         }
     }
@@ -280,7 +283,9 @@ impl Call {
         fresh: bool,
     ) -> Result<(Answer, Part), Status> {
         if !transaction.only_reads() {
-            return self.write_counted(Command::Transaction(transaction)).await;
+            return Ok(self
+                .write_counted(Command::Transaction(transaction))
+                .await?);
         }
         transaction
             .validate_within(self.etcd.limits)
@@ -338,12 +343,17 @@ impl Call {
         }
     }
 
-    /// An error in the words of etcd. A client that has asked not to wait for a leader is told if there
-    /// is none.
-    fn status(&self, error: ApiError) -> Status {
+    /// The same error, except that a client that has asked not to wait for a leader is told if there is
+    /// none.
+    fn error(&self, error: ApiError) -> RequestError {
         if self.head.needs_leader && error.kind().is_transient() && !self.has_leader() {
-            return errors::NO_LEADER;
+            return errors::NO_LEADER.into();
         }
         error.into()
+    }
+
+    /// [`Call::error`] in the words of etcd.
+    fn status(&self, error: ApiError) -> Status {
+        self.error(error).into()
     }
 }

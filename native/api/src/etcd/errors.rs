@@ -6,13 +6,53 @@ use raftwerk_net::grpc::Code::{
     FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange, Unavailable,
 };
 use raftwerk_net::grpc::Status;
-pub use raftwerk_net::grpc::errors::{BUSY, STOPPED, TIMED_OUT, TOO_LARGE};
+pub use raftwerk_net::grpc::errors::{BUSY, STOPPED, TIMED_OUT, TOO_LARGE, is_timeout};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::access::AccessError;
 
 pub const COMPACTED: Status =
     OutOfRange.says("etcdserver: mvcc: required revision has been compacted");
 pub const LEARNER: Status = FailedPrecondition.says("etcdserver: rpc not supported for learner");
 pub const NO_LEADER: Status = Unavailable.says("etcdserver: no leader");
 pub const WRONG_ANSWER: Status = Internal.says("a bug: the answer does not fit the request");
+
+/// Why a request failed, for code that decides by the cause. A [`Status`] has only a code and a text.
+pub enum RequestError {
+    /// The store has refused the command.
+    Refused(StoreError),
+    /// This node or the leader could not serve it.
+    Node(ApiError),
+    /// A cause by which nothing is decided.
+    Other(Status),
+}
+
+impl From<ApiError> for RequestError {
+    fn from(error: ApiError) -> RequestError {
+        RequestError::Node(error)
+    }
+}
+
+impl From<AccessError> for RequestError {
+    fn from(error: AccessError) -> RequestError {
+        RequestError::Other(error.into())
+    }
+}
+
+impl From<Status> for RequestError {
+    fn from(status: Status) -> RequestError {
+        RequestError::Other(status)
+    }
+}
+
+impl From<RequestError> for Status {
+    fn from(error: RequestError) -> Status {
+        match error {
+            RequestError::Refused(error) => refused(error),
+            RequestError::Node(error) => error.into(),
+            RequestError::Other(status) => status,
+        }
+    }
+}
 
 /// A command that breaks a limit.
 pub fn invalid(error: CommandError) -> Status {

@@ -1,11 +1,10 @@
 //! The service `KV`, except for `Range` (`list`).
 
 use super::encode::{Counted, Shared};
-use super::errors::{COMPACTED, WRONG_ANSWER};
+use super::errors::{COMPACTED, RequestError, WRONG_ANSWER, refused};
 use super::memory::apart_if_counted;
 use super::pb::{self, request_op::Request, response_op::Response};
 use super::{Call, lease, requests, responses};
-use crate::etcd::errors::refused;
 use raftwerk_kv::{
     Answer, COMPACTION_STEP, Command, Operation, Put, Store, StoreError, Transaction,
 };
@@ -29,7 +28,7 @@ pub async fn put(
     let written = call.write_counted(command).await;
     // If both are missing, etcd reports the key in a transaction, but the lease here.
     if request.lease != 0
-        && written.as_ref().err() == Some(&refused(StoreError::NoSuchKey))
+        && matches!(written, Err(RequestError::Refused(StoreError::NoSuchKey)))
         && lease::seconds(&call, request.lease).await?.1.is_none()
     {
         return Err(refused(StoreError::NoSuchLease));
@@ -83,9 +82,9 @@ pub async fn compact(
     let store = call.store(true).await?;
     for step in background::run(move || steps_before(&store, revision)).await? {
         match call.write(Command::Compact { revision: step }).await {
-            // Otherwise the leader or another client has got there first.
-            Err(status) if status != COMPACTED => return Err(status),
-            _ => {}
+            // The leader or another client may have got there first.
+            Ok(_) | Err(RequestError::Refused(StoreError::Compacted { .. })) => {}
+            Err(error) => return Err(error.into()),
         }
     }
     let Answer::Compacted { revision } = call.write(Command::Compact { revision }).await? else {

@@ -1,7 +1,7 @@
 //! The service `Lease`. The time of leases is counted in `node/src/leases.rs`.
 
 use super::encode::Counted;
-use super::errors::{NO_LEADER, WRONG_ANSWER};
+use super::errors::{NO_LEADER, RequestError, WRONG_ANSWER};
 use super::memory::{self, KEY_BYTES};
 use super::methods::Requests;
 use super::{Call, pb};
@@ -97,7 +97,7 @@ async fn renew(
 }
 
 /// Makes an attempt again while a hand-over is in its way.
-pub async fn past_hand_over<T, F>(call: &Call, attempt: impl Fn() -> F) -> Result<T, Status>
+pub async fn past_hand_over<T, F>(call: &Call, attempt: impl Fn() -> F) -> Result<T, RequestError>
 where
     F: Future<Output = Result<T, ApiError>>,
 {
@@ -180,11 +180,11 @@ pub async fn seconds(call: &Call, id: i64) -> Result<(u64, Option<u64>), Status>
     Ok((time.revision, time.seconds))
 }
 
-/// The error of a question to the leader, in the words of etcd.
-fn failed(call: &Call, error: ApiError) -> Status {
+/// The error of a question to the leader.
+fn failed(call: &Call, error: ApiError) -> RequestError {
     if call.has_leader() {
         error.into()
     } else {
-        NO_LEADER
+        NO_LEADER.into()
     }
 }

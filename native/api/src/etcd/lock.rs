@@ -131,9 +131,9 @@ async fn next_change(call: &Call, keys: Keys, after: u64) -> Result<Option<Chang
 }
 
 /// In these services, etcd keeps only the text of an error.
-fn unknown(status: Status) -> Status {
+fn unknown(error: impl Into<Status>) -> Status {
     Status {
         code: Code::Unknown,
-        ..status
+        ..error.into()
     }
 }

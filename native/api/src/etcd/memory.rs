@@ -1,6 +1,6 @@
 //! Waits for the memory of a response before its keys are read, by how many there can be.
 
-use super::errors::BUSY;
+use super::errors::{BUSY, RequestError};
 use super::{Call, write_size};
 use crate::group::store_of;
 use raftwerk_channels::inbox::Query;
@@ -38,7 +38,7 @@ pub async fn for_transaction(
 }
 
 /// For a transaction that goes into the log. Afterwards it would be too late to wait.
-pub async fn for_write(call: &Call, transaction: &Transaction) -> Result<Part, Status> {
+pub async fn for_write(call: &Call, transaction: &Transaction) -> Result<Part, RequestError> {
     let is_copy = call.group.leader.borrow().leader != Some(call.group.node.id);
     let may_be_long = |range: &Range| is_copy || !matches!(range.keys, Keys::One(_));
     let reads = reads(transaction);
@@ -56,9 +56,9 @@ async fn for_long_write(
     transaction: &Transaction,
     reads: &[Range],
     is_copy: bool,
-) -> Result<Part, Status> {
+) -> Result<Part, RequestError> {
     let found = call.group.read(call.origin(), None, Query::All).await;
-    let store = store_of(found.map_err(|error| call.status(error))?.result)?;
+    let store = store_of(found.map_err(|error| call.error(error))?.result)?;
     write_size::check_work(transaction, &store)?;
     let part = for_bytes(bytes_of(reads, &store, is_copy)?).await?;
     let most = write_size::longest_response(is_copy);
@@ -68,7 +68,8 @@ async fn for_long_write(
     let transaction = transaction.clone();
     let check = move || write_size::check_response(&transaction, &store, most);
     let (checked, part) = apart(part, check).await?;
-    checked.map(|()| part)
+    checked?;
+    Ok(part)
 }
 
 /// Runs work on another thread, which keeps its memory even if the call is cancelled.

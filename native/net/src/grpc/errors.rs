@@ -21,13 +21,17 @@ pub const TIMED_OUT: Status = Unavailable.says("etcdserver: request timed out");
 /// The request is too long.
 pub const TOO_LARGE: Status = InvalidArgument.says("etcdserver: request is too large");
 
+/// Whether no answer came in time, which etcd reports as [`TIMED_OUT`].
+#[must_use]
+pub fn is_timeout(kind: ErrorKind) -> bool {
+    use ErrorKind::{NoLeader, NoMajority, OutcomeUnknown, Timeout};
+    matches!(kind, NoLeader | NoMajority | OutcomeUnknown | Timeout)
+}
+
 impl From<ApiError> for Status {
     fn from(error: ApiError) -> Status {
         match error.kind() {
-            ErrorKind::NoLeader
-            | ErrorKind::NoMajority
-            | ErrorKind::OutcomeUnknown
-            | ErrorKind::Timeout => TIMED_OUT,
+            kind if is_timeout(kind) => TIMED_OUT,
             ErrorKind::LeaderLost | ErrorKind::Lost | ErrorKind::Transferring => {
                 Unavailable.says("etcdserver: leader changed")
             }

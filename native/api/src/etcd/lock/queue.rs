@@ -2,7 +2,7 @@
 
 use super::cleanup::Guard;
 use super::{next_change, unknown};
-use crate::etcd::errors::TIMED_OUT;
+use crate::etcd::errors::{RequestError, is_timeout};
 use crate::etcd::proto::v3electionpb::{CampaignRequest, LeaderKey};
 use crate::etcd::{Call, lease, pb};
 use bytes::Bytes;
@@ -76,8 +76,8 @@ pub async fn wait_for_turn(
 async fn write(call: Call, mut guard: Guard, command: Command) -> Result<Guard, Status> {
     match call.write(command).await {
         Ok(answer) => guard.waiter.wrote(revision_of(&answer)),
-        Err(status) if status == TIMED_OUT => guard.waiter.wrote(None),
-        Err(status) => return Err(unknown(status)),
+        Err(RequestError::Node(error)) if is_timeout(error.kind()) => guard.waiter.wrote(None),
+        Err(error) => return Err(unknown(error)),
     }
     Ok(guard)
 }
