@@ -64,7 +64,7 @@ pub async fn page(groups: &Groups, call: &ApiCall, listing: &Listing, parts: &[S
             let found = list::read(&group, &part, listing).await;
             found.map(|found| list::shown(&found.result))
         };
-        let page = value_or_relay(&group, &part, read).await?;
+        let page = value_or_relay(&group, || part.clone(), read).await?;
         revisions.push(RangeRevision {
             range: name.clone(),
             revision: page.revision,

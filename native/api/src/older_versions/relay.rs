@@ -45,10 +45,11 @@ pub async fn or_relay<F: Future<Output = Answer>>(
     Box::pin(relay(group, call, handle)).await
 }
 
-/// The same for a caller that needs the body of the answer as a value.
+/// The same for a caller that needs the body of the answer as a value. `call` makes the request, which
+/// only such a leader needs.
 pub async fn value_or_relay<T, F>(
     group: &Group,
-    call: &ApiCall,
+    call: impl FnOnce() -> ApiCall,
     handle: impl Fn() -> F,
 ) -> Result<T, ApiError>
 where
@@ -59,6 +60,7 @@ where
         Err(error) if error.kind() == ErrorKind::TooOld => {}
         value => return value,
     }
+    let call = &call();
     let answer = || async { handle().await.map(|value| json(StatusCode::OK, &value)) };
     let (head, body) = Box::pin(relay(group, call, answer)).await?.into_parts();
     // It is in memory already, within the limit of a relayed request.
