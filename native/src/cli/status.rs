@@ -11,6 +11,7 @@ use super::output::{Failure, Output};
 use raftwerk_wire::client::{MemberStatus, Status};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -22,10 +23,23 @@ const LAG: Duration = Duration::from_millis(700);
 /// Pause before all are asked again when none answered.
 const PAUSE: Duration = Duration::from_millis(100);
 
-const NEEDS_USER: &str = "it needs a valid user: use --user NAME:PASSWORD";
-
 /// The status of a node, or why there is none.
-type Report = Result<Status, String>;
+type Report = Result<Status, NoStatus>;
+
+#[derive(Clone)]
+enum NoStatus {
+    NeedsUser,
+    Other(String),
+}
+
+impl fmt::Display for NoStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            NoStatus::NeedsUser => "it needs a valid user: use --user NAME:PASSWORD",
+            NoStatus::Other(why) => why,
+        })
+    }
+}
 
 /// One member, and its own report.
 struct Row {
@@ -113,12 +127,10 @@ async fn endpoints(to: &Endpoints) -> Result<BTreeMap<String, Report>, Failure> 
         if answers.values().any(Result::is_ok) {
             return Ok(answers);
         }
-        let refuses = |report: &Report| report.as_ref().is_err_and(|why| why == NEEDS_USER);
-        if let Some((url, _)) = answers.iter().find(|(_, report)| refuses(report)) {
-            return Err(Failure::new(
-                "unauthenticated",
-                format!("{url}: {NEEDS_USER}"),
-            ));
+        for (url, report) in &answers {
+            if let Err(why @ NoStatus::NeedsUser) = report {
+                return Err(Failure::new("unauthenticated", format!("{url}: {why}")));
+            }
         }
         if Instant::now() + PAUSE >= until {
             let reasons = answers.iter().filter_map(|(url, report)| {
@@ -141,7 +153,10 @@ async fn ask_all(to: &Endpoints, urls: impl Iterator<Item = String>) -> BTreeMap
     let mut until = Instant::now() + patience;
     let (mut answers, mut asking) = (BTreeMap::new(), JoinSet::new());
     for url in urls {
-        answers.insert(url.clone(), Err("it does not answer".to_string()));
+        answers.insert(
+            url.clone(),
+            Err(NoStatus::Other("it does not answer".into())),
+        );
         let to = to.clone();
         asking.spawn(async move { (ask(&to, &url, patience).await, url) });
     }
@@ -157,15 +172,16 @@ async fn ask_all(to: &Endpoints, urls: impl Iterator<Item = String>) -> BTreeMap
 async fn ask(to: &Endpoints, url: &str, patience: Duration) -> Report {
     let url = format!("{url}/v1/cluster");
     let answer = to.ask_one(&url, patience).await;
-    let answer = answer.map_err(|why| why.to_string())?;
+    let answer = answer.map_err(|why| NoStatus::Other(why.to_string()))?;
     if answer.status == 401 {
-        return Err(NEEDS_USER.to_string());
+        return Err(NoStatus::NeedsUser);
     }
     if !answer.status.is_success() {
-        return Err(format!("it answered {}", answer.status));
+        return Err(NoStatus::Other(format!("it answered {}", answer.status)));
     }
     let status = serde_json::from_slice(&answer.body);
-    status.map_err(|why| format!("its answer is not that of a Raftwerk node: {why}"))
+    status
+        .map_err(|why| NoStatus::Other(format!("its answer is not that of a Raftwerk node: {why}")))
 }
 
 /// How much a node knows about the current cluster.
@@ -216,7 +232,8 @@ impl Overview {
         }
         let row = |member: &MemberStatus| {
             let report = answers.get(&place(member)).cloned();
-            let report = report.unwrap_or_else(|| Err("its address is unknown".into()));
+            let report =
+                report.unwrap_or_else(|| Err(NoStatus::Other("its address is unknown".into())));
             let report = report.and_then(|status| {
                 let (node, cluster) = (status.node, &status.cluster);
                 match (node == member.id, *cluster == best.cluster) {
@@ -226,6 +243,7 @@ impl Overview {
                         "node {node} of cluster {cluster} answers at this address"
                     )),
                 }
+                .map_err(NoStatus::Other)
             });
             let member = member.clone();
             Row { member, report }

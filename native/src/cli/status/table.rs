@@ -92,7 +92,7 @@ impl Row {
                 "trouble": self.remarks(),
             }),
             Err(why) => json!({
-                "id": id, "url": url, "kind": kind, "level": level, "reachable": false, "error": why,
+                "id": id, "url": url, "kind": kind, "level": level, "reachable": false, "error": why.to_string(),
             }),
         }
     }

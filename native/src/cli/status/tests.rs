@@ -43,7 +43,7 @@ fn a_member_that_is_silent_is_marked() {
         },
         Row {
             member: member(2),
-            report: Err("refused".to_string()),
+            report: Err(NoStatus::Other("refused".into())),
         },
     ];
     let text = table(&rows);
@@ -111,7 +111,7 @@ async fn a_majority_that_runs_out_of_disk_space_is_warned_of() {
             own.members.push(member(3));
             own.disk_full = full.contains(&id);
             let answer = if down == Some(id) {
-                Err("refused".to_string())
+                Err(NoStatus::Other("refused".into()))
             } else {
                 Ok(own)
             };
