@@ -16,6 +16,7 @@ mod lease;
 mod lock;
 mod member;
 mod node;
+mod older_versions;
 mod output;
 mod progress;
 mod range;

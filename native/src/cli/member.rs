@@ -1,19 +1,15 @@
 //! `member` and `transfer`: the members of the cluster, and its leader.
 
-use super::ClientFlags;
 use super::endpoints::{Endpoints, read, url};
 use super::output::{Failure, Output};
+use super::{ClientFlags, older_versions};
 use clap::{Args, Subcommand};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_wire::client::ChangeRequest;
-use raftwerk_wire::client::{MemberChange, MemberList, Status, TransferTo, Transferred};
-use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
+use raftwerk_wire::client::{MemberChange, MemberList, TransferTo, Transferred};
 use serde::Serialize;
 use serde_json::json;
-
-/// The feature level from which a node heeds the range of a transfer.
-const TRANSFERS_OF_RANGES: u8 = 6;
 
 /// What `member` can do.
 #[derive(Debug, Subcommand)]
@@ -141,18 +137,7 @@ pub async fn member(to: &Endpoints, change: Option<ChangeRequest>) -> Result<Out
 
 /// `transfer`.
 pub async fn transfer(to: &Endpoints, node: Option<u64>) -> Result<Output, Failure> {
-    if to
-        .credentials
-        .get(HEADER_RANGE)
-        .is_some_and(|name| name != MAIN)
-    {
-        let status: Status = read(&to.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)?;
-        if status.level < TRANSFERS_OF_RANGES {
-            let why = "a member runs an older version, which would transfer main instead. Nothing was \
-                       done: upgrade it first";
-            return Err(Failure::new("too_old", why));
-        }
-    }
+    older_versions::check_transfer(to).await?;
     let wish = body(&TransferTo { to: node })?;
     let (_, answer) = to.ask(Method::POST, "/v1/cluster/transfer", wish).await?;
     let done: Transferred = read(&answer)?;

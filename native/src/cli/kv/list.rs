@@ -4,7 +4,7 @@ use super::age;
 use crate::cli::endpoints::{Endpoints, encode, read};
 use crate::cli::output::{Failure, Output};
 use crate::cli::words::{bytes, from_json, quoted, shown};
-use crate::cli::{ClientFlags, read_mode};
+use crate::cli::{ClientFlags, older_versions, read_mode};
 use clap::{ArgGroup, Args};
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -99,7 +99,7 @@ pub async fn list(to: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> 
 /// How to continue after this page, quoted for a shell.
 fn more(page: &ListPage) -> Option<String> {
     let last = page.items.last().filter(|_| page.more)?;
-    // Nodes of earlier versions have no cursors.
+    // A node of 698b3da has no cursors.
     let (flag, word) = match &page.next {
         Some(next) => ("--next", quoted(next.as_bytes())),
         None => ("--after", quoted(last.key.as_bytes())),
@@ -115,11 +115,7 @@ fn more(page: &ListPage) -> Option<String> {
 /// # Errors
 /// A node of an earlier version has replaced some of its bytes.
 pub(super) fn key(item: &Item) -> Result<Vec<u8>, Failure> {
-    if item.lossy && item.key_base64.is_none() && item.key.contains('\u{fffd}') {
-        let why = "a key is not text, and the version of this node cannot send it; upgrade the \
-                   node";
-        return Err(Failure::new("bad_answer", why));
-    }
+    older_versions::check_key(item)?;
     from_json(&item.key, item.key_base64.as_deref())
 }
 

@@ -5,6 +5,7 @@
 
 use super::path;
 use crate::cli::endpoints::{Endpoints, PAUSE, read};
+use crate::cli::older_versions;
 use crate::cli::output::Failure;
 use hyper::body::Bytes;
 use hyper::http::Method;
@@ -36,19 +37,15 @@ impl<'a> Keeper<'a> {
     /// Renews a lease once.
     pub async fn start(to: &'a Endpoints, id: i64) -> Result<Keeper<'a>, Failure> {
         let (repeating, path) = (to.repeating(), path(id));
-        let ask = |method| repeating.ask(method, &path, Bytes::new());
         loop {
             let renewed = Cell::new(clock::now());
-            match ask(Method::POST).await {
+            match repeating.ask(Method::POST, &path, Bytes::new()).await {
                 Ok((_, answer)) => {
                     let lease = read(&answer)?;
                     return Ok(Keeper { to, lease, renewed });
                 }
-                // A leader of an earlier version also reports the end when it has just stepped
-                // down. It does show the lease then.
                 Err(failure)
-                    if failure.answer == Some(ErrorKind::UnknownLease)
-                        && ask(Method::GET).await.is_ok() =>
+                    if older_versions::lease_still_exists(&repeating, &path, &failure).await =>
                 {
                     sleep(PAUSE).await;
                 }

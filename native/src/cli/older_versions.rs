@@ -1,0 +1,45 @@
+//! What the commands need only for nodes of an earlier release. Each piece names the last release that
+//! needs it.
+
+use super::endpoints::{Endpoints, read};
+use super::output::Failure;
+use hyper::body::Bytes;
+use hyper::http::Method;
+use raftwerk_wire::client::{Item, Status};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
+
+/// The feature level from which a node heeds the range of a transfer; e3c4c09 has a lower one.
+const TRANSFERS_OF_RANGES: u8 = 6;
+
+/// For e3c4c09, which would transfer `main` whichever range is named.
+pub async fn check_transfer(to: &Endpoints) -> Result<(), Failure> {
+    let range = to.credentials.get(HEADER_RANGE);
+    if range.is_none_or(|name| name == MAIN) {
+        return Ok(());
+    }
+    let status: Status = read(&to.ask(Method::GET, "/v1/cluster", Bytes::new()).await?.1)?;
+    if status.level < TRANSFERS_OF_RANGES {
+        let why = "a member runs an older version, which would transfer main instead. Nothing was \
+                   done: upgrade it first";
+        return Err(Failure::new("too_old", why));
+    }
+    Ok(())
+}
+
+/// For e3c4c09, whose leader also answers a renewal with the end of the lease when it has just stepped
+/// down. It still shows the lease at `path` then.
+pub async fn lease_still_exists(to: &Endpoints, path: &str, renewal: &Failure) -> bool {
+    renewal.answer == Some(ErrorKind::UnknownLease)
+        && to.ask(Method::GET, path, Bytes::new()).await.is_ok()
+}
+
+/// For 698b3da, which replaces the bytes of a key that are not text, and sends no base64 beside it.
+pub fn check_key(item: &Item) -> Result<(), Failure> {
+    if item.lossy && item.key_base64.is_none() && item.key.contains('\u{fffd}') {
+        let why = "a key is not text, and the version of this node cannot send it; upgrade the \
+                   node";
+        return Err(Failure::new("bad_answer", why));
+    }
+    Ok(())
+}
