@@ -13,6 +13,12 @@ use super::{Action, Decision, KeyRange, MAIN, RangeMap, RangesView, range_keys};
 use raftwerk_kv::Keys;
 use serde::{Deserialize, Serialize};
 
+/// The beginning of every decision that records a step. Decisions are stored as sentences, also by
+/// e3c4c09, so they can only be found by their words.
+const STEP: &str = "The hand-over";
+/// The word in every decision that aborts a hand-over.
+pub(super) const ABORTED: &str = "aborted";
+
 /// A hand-over in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -126,7 +132,7 @@ impl RangeMap {
             Progress::Begin(_) => "begins: an operator asked for it".to_string(),
             Progress::Copied { copied, keys } => format!("has copied {copied} of {keys} keys"),
             Progress::Switch { keys, .. } => format!("changes the map: all {keys} keys are copied"),
-            Progress::Abort(why) => format!("is aborted: {why}"),
+            Progress::Abort(why) => format!("is {ABORTED}: {why}"),
             Progress::End => "has ended".to_string(),
         };
         let name = |group| match &state.spare {
@@ -135,8 +141,24 @@ impl RangeMap {
         };
         let (source, target) = (name(state.source), name(state.target));
         let (from, to) = (&state.from, &state.to);
-        let reason = format!("The hand-over of {from}..{to} from {source} to {target} {what}.");
+        let reason = format!("{STEP} of {from}..{to} from {source} to {target} {what}.");
         Action::HandOverKeys(progress).because(reason)
+    }
+
+    /// The last decision that records a step of a hand-over.
+    #[must_use]
+    pub fn last_hand_over_step(&self) -> Option<&String> {
+        self.decisions
+            .iter()
+            .rfind(|reason| reason.starts_with(STEP))
+    }
+
+    /// The last decision that aborts a hand-over.
+    #[must_use]
+    pub fn last_abort(&self) -> Option<&String> {
+        self.decisions
+            .iter()
+            .rfind(|reason| reason.contains(ABORTED))
     }
 
     /// The number of the next new group. None is used again: a node with an old map would send it the

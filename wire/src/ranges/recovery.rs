@@ -5,6 +5,7 @@
 //! The group begins in the middle of an import: it serves no client until a restore has given it keys, and
 //! a revision far above the old ones.
 
+use super::hand_over::ABORTED;
 use super::{Action, Decision, KeyRange, Phase, RangeMap, RangesView, Replica};
 use raftwerk_core::{Durable, Entry, EntryBody, LogId, Members, NodeId};
 use raftwerk_kv::{Command, HandOverStep, ImportStep, Request};
@@ -192,7 +193,7 @@ impl RangesView {
         {
             state.phase = Phase::Aborting;
             if let Some(reason) = view.map.decisions.last_mut() {
-                reason.push_str(" So its hand-over is aborted.");
+                reason.push_str(&format!(" So its hand-over is {ABORTED}."));
             }
         }
         Ok(view.map)

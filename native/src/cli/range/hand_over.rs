@@ -45,8 +45,7 @@ pub fn run(flags: &HandOverFlags, wish: impl FnOnce(&RangeMap) -> RangeChange) -
             let fresh = fresh.ok().and_then(Result::ok);
             return Ok(table(&fresh.unwrap_or(view), &[]));
         }
-        let mut reasons = view.map.decisions.iter();
-        let why = reasons.rfind(|reason| reason.contains("aborted"));
+        let why = view.map.last_abort();
         let why = why.map_or("The hand-over was aborted.", String::as_str);
         Err(Failure::new(
             "aborted",
@@ -78,15 +77,13 @@ pub fn next_name(map: &RangeMap, name: &str) -> String {
 /// The hand-over in progress, as a line for people.
 pub fn describe(map: &RangeMap) -> Option<String> {
     let state = map.hand_over.as_ref()?;
-    let mut reasons = map.decisions.iter();
-    let last = reasons.rfind(|reason| reason.starts_with("The hand-over"));
     let plain = || {
         format!(
             "The keys {}..{} are being handed over.",
             state.from, state.to
         )
     };
-    Some(last.cloned().unwrap_or_else(plain))
+    Some(map.last_hand_over_step().cloned().unwrap_or_else(plain))
 }
 
 /// Refuses what the server would take for a repeated request, and what could not end.
