@@ -6,8 +6,9 @@
 use super::bytes::decode;
 use crate::driver::real_now;
 use crate::live::http::send_to_range;
-use crate::live::requests::{Reply, Request, encode_bytes, words};
+use crate::live::requests::{Reply, Request, encode_bytes, problem, words};
 use raftwerk_wire::json;
+use raftwerk_wire::problem::ErrorKind;
 use serde::Deserialize;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -208,13 +209,12 @@ impl Question {
         let reply = loop {
             let read = if is_stale { "&read=stale" } else { "" };
             let reply = self.get(format!("{path}{cursor}{read}")).await?;
+            let is_busy = || problem(&reply).kind == ErrorKind::Overloaded.name();
             match (reply.status, &self.plain) {
                 (200, _) => break reply,
                 (404 | 409, Some(plain)) if !is_plain => (path, is_plain) = (plain, true),
                 // A node that is busy says nothing about a majority.
-                (503 | 504, Some(_)) if !is_stale && !reply.body.contains("\"overloaded\"") => {
-                    is_stale = true;
-                }
+                (503 | 504, Some(_)) if !is_stale && !is_busy() => is_stale = true,
                 (status, _) => {
                     let why = words(&reply);
                     return Err(Failure { status, why });

@@ -294,7 +294,9 @@ pub fn words(reply: &Reply) -> String {
     }
 }
 
-fn problem(reply: &Reply) -> Problem {
+/// The problem in a reply; an empty one if its body is something else.
+#[must_use]
+pub fn problem(reply: &Reply) -> Problem {
     raftwerk_wire::json::from_str(&reply.body).unwrap_or_default()
 }
 
