@@ -99,6 +99,8 @@ pub struct EventLoop {
     metrics: Arc<Metrics>,
     leader: watch::Sender<Leadership>,
     status: Status,
+    /// Whether the log had lost something at the start.
+    was_suspect: bool,
     /// Received snapshots that the core has neither installed nor discarded yet.
     staged: Vec<(SnapshotMeta, Store)>,
     /// The one that replaces the store at the end of this drain, with its last entry.
@@ -135,6 +137,7 @@ impl EventLoop {
         };
         EventLoop {
             host,
+            was_suspect: parts.raft.view().suspect().is_some(),
             peer_set: (parts.group == 0).then(|| PeerSet::new(parts.status.removed)),
             replica: Replica::new(parts.raft, parts.store, options),
             group: parts.group,
@@ -293,7 +296,8 @@ impl EventLoop {
                 let _ = reply.send(Box::new(self.publisher.view(raft, store, now)));
             }
             Urgent::Status(reply) => {
-                let _ = reply.send(Box::new(report::status(&self.status, raft, store)));
+                let status = report::status(&self.status, self.was_suspect, raft, store);
+                let _ = reply.send(Box::new(status));
             }
             Urgent::TimeOut => self.input(now, Input::Fire(Timer::Election)),
             Urgent::Fail(why) => self.end(why),

@@ -10,12 +10,12 @@ use raftwerk_wire::explain::{role_name, suspicion};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The status of a node. `constant` holds the fields that never change; the caller fills in the
-/// connections.
+/// connections. `was_suspect`: its log had lost something when it started.
 #[must_use]
-pub fn status(constant: &Status, raft: &Raft, store: &Store) -> Status {
+pub fn status(constant: &Status, was_suspect: bool, raft: &Raft, store: &Store) -> Status {
     let view = raft.view();
     let suspect = view.suspect().map(suspicion);
-    let disk = if constant.disk.starts_with("suspect") && suspect.is_none() {
+    let disk = if was_suspect && suspect.is_none() {
         format!("{}. It has recovered everything since", constant.disk)
     } else {
         constant.disk.clone()
