@@ -103,7 +103,7 @@ pub async fn layer(
     front.metrics.answered(response.status().as_u16());
     if let Some(began) = began {
         let failed = response.status().is_server_error();
-        front.metrics.served(began.elapsed(), failed);
+        front.node.activity.served(began.elapsed(), failed);
     }
     response
 }

@@ -110,6 +110,7 @@ use groups::Groups;
 use hyper::upgrade::OnUpgrade;
 use layer::Front;
 use local_node::LocalNode;
+use raftwerk_channels::figures::Activity;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::leadership::Leaderships;
 use raftwerk_channels::metrics::Metrics;
@@ -145,6 +146,8 @@ pub struct Shared {
     pub observer: Arc<Observer>,
     /// Numbers.
     pub metrics: Arc<Metrics>,
+    /// What the next sample for a console reports.
+    pub activity: Arc<Activity>,
     /// The leader, as the event loop reports it.
     pub leader: Leaderships,
     /// How far the shutdown has come.

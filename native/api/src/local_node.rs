@@ -4,6 +4,7 @@ use super::connection_pool::{ConnectionPool, Connections};
 use super::{ApiOptions, Shared};
 use crate::backup::Backups;
 use crate::backup::pins::Pins;
+use raftwerk_channels::figures::Activity;
 use raftwerk_channels::node::SharedNode;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::problem::ApiError;
@@ -34,6 +35,8 @@ pub struct LocalNode {
     pub local_settings: Arc<LocalSettings>,
     /// What this node knows about ranges and their leaders.
     pub machine: Arc<SharedNode>,
+    /// What it has done since its last sample for a console.
+    pub activity: Arc<Activity>,
     pub phases: ShutdownPhases,
     pub quota_bytes: Option<u64>,
     /// The memory that it may use, and whether that is full.
@@ -66,6 +69,7 @@ impl LocalNode {
             peers: Arc::clone(&shared.peers),
             local_settings: Arc::clone(&shared.settings),
             machine: Arc::clone(&shared.node),
+            activity: Arc::clone(&shared.activity),
             phases: shared.phases.clone(),
         }
     }

@@ -14,6 +14,28 @@ use std::time::Duration;
 /// Most nodes whose samples one node keeps.
 const NODES: usize = 16;
 
+/// What a node has done since its last [`Sample`], which resets it.
+#[derive(Debug, Default)]
+pub struct Activity {
+    /// Requests of clients that were answered.
+    pub requests: Timer,
+    /// Those that failed.
+    pub failed: AtomicU64,
+    /// Syncs of the log.
+    pub syncs: Timer,
+}
+
+impl Activity {
+    /// Counts one request of a client about keys or leases.
+    pub fn served(&self, took: Duration, failed: bool) {
+        if failed {
+            self.failed.fetch_add(1, Relaxed);
+        } else {
+            self.requests.add(took);
+        }
+    }
+}
+
 /// Counts and times something until it is taken.
 #[derive(Debug, Default)]
 pub struct Timer {

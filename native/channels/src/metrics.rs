@@ -12,10 +12,9 @@ pub use durations::Durations;
 pub use etcd::CallCounts;
 pub use text::{RangeScrape, Scrape};
 
-use crate::figures::Timer;
 use prometheus_client::metrics::counter::Counter;
 use raftwerk_core::Body;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tally::Tally;
 
@@ -135,12 +134,6 @@ pub struct Metrics {
     pub installed: Counter,
     /// Voters and learners.
     pub members: Gauge,
-    /// Requests of clients that were answered since the last sample for a console.
-    pub requests: Timer,
-    /// Those that failed.
-    pub failed: AtomicU64,
-    /// Syncs of the log since that sample.
-    pub syncs: Timer,
     /// Reads that a console does not want to see: its own, and those that confirm the map.
     pub console_reads: Counter,
     /// Terms whose leader this node has seen.
@@ -157,16 +150,6 @@ impl Metrics {
     pub fn synced(&self, took: Duration, writes: usize) {
         self.sync_seconds.add(took);
         self.writes.inc_by(writes as u64);
-        self.syncs.add(took);
-    }
-
-    /// Counts one request of a client about keys or leases.
-    pub fn served(&self, took: Duration, failed: bool) {
-        if failed {
-            self.failed.fetch_add(1, Relaxed);
-        } else {
-            self.requests.add(took);
-        }
     }
 
     /// Counts one HTTP answer.

@@ -17,6 +17,7 @@ pub struct Progress {
     term: AtomicU64,
     applied: AtomicU64,
     revision: AtomicU64,
+    keys: AtomicU64,
     bytes: AtomicU64,
     leads: AtomicBool,
     campaigns: AtomicBool,
@@ -36,6 +37,7 @@ impl Progress {
         self.term.store(view.term().0, Relaxed);
         self.applied.store(view.applied().0, Relaxed);
         self.revision.store(store.revision(), Relaxed);
+        self.keys.store(store.keys() as u64, Relaxed);
         self.bytes.store(store.bytes(), Relaxed);
         self.leads.store(view.role() == Role::Leader, Relaxed);
         self.campaigns.store(campaigns, Relaxed);
@@ -60,6 +62,11 @@ impl Progress {
     /// The revision of the store.
     pub fn revision(&self) -> u64 {
         self.revision.load(Relaxed)
+    }
+
+    /// The number of keys in the store.
+    pub fn keys(&self) -> u64 {
+        self.keys.load(Relaxed)
     }
 
     /// The size of the keys and values, with their past versions.

@@ -18,6 +18,7 @@ use crate::replicas::Host;
 use raftwerk_api::{Api, Shared};
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
+use raftwerk_channels::figures::Activity;
 use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
@@ -106,7 +107,8 @@ impl Node {
         noted.map_err(|error| NodeError::Data(format!("cannot write identity.json: {error}")))?;
         let mut config = checked.config.clone();
         config.seed = seed;
-        let writers = Writers::start(&options, disk.wal, Arc::clone(&common.metrics));
+        let (metrics, activity) = (Arc::clone(&common.metrics), Arc::clone(&common.activity));
+        let writers = Writers::start(&options, disk.wal, metrics, activity);
         let main = disk
             .main
             .boot(config, &writers, &common.inbox, &peers, &common.settings)?;
@@ -185,6 +187,7 @@ struct Common {
     inbox: Arc<Inbox>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
+    activity: Arc<Activity>,
     retention: Retention,
 }
 
@@ -198,6 +201,7 @@ impl Common {
             inbox: Arc::new(Inbox::default()),
             observer: Arc::new(Observer::new(options.id, boot, Arc::clone(&metrics))),
             metrics,
+            activity: Arc::default(),
             retention: options.bounds.retention(options.quota_bytes),
         }
     }
@@ -282,6 +286,7 @@ impl Common {
             node: Arc::clone(&self.node),
             observer: Arc::clone(&self.observer),
             metrics: Arc::clone(&self.metrics),
+            activity: Arc::clone(&self.activity),
             leader,
             phases,
         }

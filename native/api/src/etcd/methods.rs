@@ -6,12 +6,12 @@ use super::proto::grpc::health::v1::health_check_response::ServingStatus;
 use super::proto::grpc::health::v1::{HealthCheckRequest, HealthCheckResponse};
 use super::{Call, auth, cluster, kv, lease, list, lock, maintenance, range_stream, watch};
 use crate::decoding;
+use crate::group::Group;
 use crate::limits::{ETCD_CALLS, ETCD_LEADERLESS};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt, TryStreamExt};
 use prost::Message;
-use raftwerk_channels::metrics::Metrics;
 use raftwerk_net::grpc::{Code, Messages, Responses, Status, deadline};
 use std::sync::Arc;
 use std::task::{Poll, ready};
@@ -118,7 +118,7 @@ static CALLS: Semaphore = Semaphore::const_new(ETCD_CALLS);
 
 /// Counts a call when it is dropped, since a call that its client cancels never reaches its end.
 struct RunningCall {
-    metrics: Arc<Metrics>,
+    main: Arc<Group>,
     path: &'static str,
     code: Option<Code>,
     /// When it began, if it counts in the curves of a console.
@@ -128,12 +128,13 @@ struct RunningCall {
 
 impl Drop for RunningCall {
     fn drop(&mut self) {
-        self.metrics.calls.count(self.path, self.code);
+        let calls = &self.main.local().metrics.calls;
+        calls.count(self.path, self.code);
         if let Some(began) = self.began {
             let failed = self.code.is_some_and(|code| FAILURES.contains(&code));
             let took = began.elapsed();
-            self.metrics.served(took, failed);
-            self.metrics.calls.time(self.path, took);
+            self.main.node.activity.served(took, failed);
+            calls.time(self.path, took);
         }
     }
 }
@@ -145,7 +146,7 @@ pub fn run(call: Call, requests: Messages) -> Responses {
         let path = call.head.path.escape_ascii();
         return refuse(Code::Unimplemented.because(format!("unknown method {path}")));
     };
-    let (metrics, permit) = (Arc::clone(&call.group.local().metrics), CALLS.try_acquire());
+    let (main, permit) = (Arc::clone(&call.etcd.groups.main), CALLS.try_acquire());
     let deadline = call.head.deadline;
     let is_timed = method.gateway.starts_with("kv/")
         || method.gateway.starts_with("lease/") && method.gateway != "lease/keepalive";
@@ -172,7 +173,7 @@ pub fn run(call: Call, requests: Messages) -> Responses {
     };
     let mut responses = deadline::limit(deadline, responses);
     let mut running = Some(RunningCall {
-        metrics,
+        main,
         path: method.path,
         code: Some(Code::Canceled),
         began,

@@ -138,13 +138,19 @@ impl Sampler {
         let (settings, before) = (self.node.settings(), std::mem::take(counters));
         let replicas = settings.ranges.ranges.iter().filter_map(|range| {
             let replica = self.node.peers.groups.get(range.group).replica()?;
-            Some((range.group, Arc::clone(&replica.metrics)))
+            Some((
+                range.group,
+                Arc::clone(&replica.inbox),
+                Arc::clone(&replica.metrics),
+            ))
         });
-        let all = [(0, Arc::clone(&self.groups.main.local().metrics))]
+        let main = self.groups.main.local();
+        let all = [(0, Arc::clone(&main.inbox), Arc::clone(&main.metrics))]
             .into_iter()
             .chain(replicas);
-        let groups = all.map(|(group, metrics)| {
-            let (revision, applied) = (metrics.revision.get(), metrics.applied.get());
+        let groups = all.map(|(group, inbox, metrics)| {
+            let progress = inbox.progress();
+            let (revision, applied) = (progress.revision(), progress.applied());
             let reads = metrics
                 .reads
                 .get()
@@ -157,8 +163,8 @@ impl Sampler {
             let entries = applied.saturating_sub(old_applied);
             GroupSample {
                 group,
-                keys: metrics.keys.get(),
-                bytes: metrics.bytes.get(),
+                keys: progress.keys(),
+                bytes: progress.bytes(),
                 writes: revision.saturating_sub(old_revision).min(entries),
                 reads: reads.saturating_sub(old_reads),
             }
@@ -166,9 +172,9 @@ impl Sampler {
         Sample {
             node: self.node.id,
             at: ((End::now().date + 100) / 1_000).saturating_sub(1),
-            requests: self.groups.main.local().metrics.requests.take(),
-            failed: self.groups.main.local().metrics.failed.swap(0, Relaxed),
-            syncs: self.groups.main.local().metrics.syncs.take(),
+            requests: self.node.activity.requests.take(),
+            failed: self.node.activity.failed.swap(0, Relaxed),
+            syncs: self.node.activity.syncs.take(),
             groups: groups.collect(),
         }
     }

@@ -6,6 +6,7 @@ use super::words::{beyond_help, describe};
 use crate::options::NodeOptions;
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
+use raftwerk_channels::figures::Activity;
 use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::settings::LocalSettings;
@@ -35,8 +36,16 @@ pub struct Writers {
 
 impl Writers {
     /// Starts them.
-    pub fn start(options: &NodeOptions, wal: Wal<DirFiles>, metrics: Arc<Metrics>) -> Writers {
-        let timed = move |took, writes| metrics.synced(took, writes);
+    pub fn start(
+        options: &NodeOptions,
+        wal: Wal<DirFiles>,
+        metrics: Arc<Metrics>,
+        activity: Arc<Activity>,
+    ) -> Writers {
+        let timed = move |took, writes| {
+            metrics.synced(took, writes);
+            activity.syncs.add(took);
+        };
         Writers {
             log: Flusher::start(wal, reserve(options), timed),
             applied: Recorder::start(&options.data.join(APPLIED)),
