@@ -3,7 +3,6 @@
 use super::faults::metric;
 use super::rig::{Rig, number};
 use super::wait::wait_for;
-use axum::http::Method;
 
 /// A full disk is the leader's reason to refuse a write, and nobody else's: a follower passes it on
 /// (trap D7). This one wants more in reserve than its disk has, so it is full to it.
@@ -47,7 +46,9 @@ async fn a_node_without_memory_makes_all_refuse_data_but_not_deletions() {
     assert_eq!(refused.status, 503);
     assert!(String::from_utf8_lossy(&refused.body).contains("memory of a node is full"));
     let deletes = async || {
-        let deleted = rig.send(1, Method::DELETE, "/v1/kv/key", &[], b"").await;
+        let deleted = rig
+            .send(1, axum::http::Method::DELETE, "/v1/kv/key", &[], b"")
+            .await;
         deleted.is_ok_and(|deleted| deleted.status == 200)
     };
     wait_for("a deletion is executed", deletes).await;
