@@ -19,6 +19,7 @@ use raftwerk_wire::client::ListPage;
 use raftwerk_wire::peer_url::PeerUrl;
 use serde_json::{Value, json};
 use std::pin::pin;
+use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message as SocketMessage;
@@ -85,10 +86,13 @@ async fn writes_wait_for_room_in_the_log_for_longer_than_an_attempt_takes() {
         (options.election_ms_min, options.election_ms_max) = (Some(50_000), Some(60_000));
         rig.start_with(options).expect("it starts");
     }
-    let has_met = async || rig.status(1).await.members.iter().all(|one| one.connected);
-    wait_for("the nodes are connected", has_met).await;
-    rig.chaos(1, r#"{"fault":"time_out","node":1}"#).await;
-    let nodes = [rig.leader().await, 2].map(|id| Grpc::to(&rig, id));
+    // An election fails until both nodes take part, and node 2 must not win a later one.
+    wait_for("node 1 leads", async || {
+        rig.chaos(1, r#"{"fault":"time_out","node":1}"#).await;
+        timeout(Duration::from_secs(1), rig.leader()).await == Ok(1)
+    })
+    .await;
+    let nodes = [1, 2].map(|id| Grpc::to(&rig, id));
     nodes[1].put("first".into(), 1).await;
 
     // The leader commits nothing, and small writes fill the 16 MiB that it keeps uncommitted.
