@@ -141,7 +141,8 @@ impl Clients {
                     continue;
                 }
                 NodeEvent::Replied(call, reply) => {
-                    self.forwarding.replied(world, *call, reply.clone(), store);
+                    self.forwarding
+                        .replied(world, node, *call, reply.clone(), store);
                     continue;
                 }
                 NodeEvent::Applied(entry, answer) => {

@@ -1,7 +1,7 @@
 //! Where a request is tried, and when it is tried again (traps C3, C6).
 //!
-//! Each request has a [`Retry`]. Its driver asks for the [next](Retry::next) [`Step`], does what that
-//! says, and reports an attempt that has [failed](Retry::failed). An answer ends the request.
+//! Each call of a [`Node`](crate::Node) has a `Retry`. The node asks for the next `Step`, does what that
+//! says, and reports an attempt that has failed. An answer ends the request.
 //!
 //! **Requests for the leader** are tried at the leader that this node knows: at its own replica, or by
 //! forwarding. What follows depends on the [`Outcome`] of the attempt and the [`Effect`] of the request:
@@ -106,6 +106,8 @@ pub enum Executor {
     LeaderHere,
     /// The replica on this node, whether it leads or not.
     Here,
+    /// Any replica on another node, since this one has none. It is tried like a leader.
+    Any,
 }
 
 /// What the rule has to know about a request.
@@ -119,9 +121,9 @@ pub struct Policy {
     pub patience: Patience,
 }
 
-/// What the driver does next.
+/// What the node does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step<E> {
+pub(crate) enum Step<E> {
     /// Try the replica on this node.
     Here {
         /// Without a reply by then, the outcome is unknown.
@@ -161,7 +163,7 @@ pub enum End<E> {
 
 /// The attempts of one request. `E` is the driver's description of a failure, which is only kept.
 #[derive(Clone, Debug)]
-pub struct Retry<E> {
+pub(crate) struct Retry<E> {
     policy: Policy,
     /// This node, unless it has no replica of the group.
     own: Option<u64>,
@@ -223,10 +225,16 @@ impl<E> Retry<E> {
         self.is_elsewhere = false;
         let time = match self.policy.executor {
             Executor::Here => FORWARD,
-            Executor::Leader | Executor::LeaderHere => REQUEST,
+            Executor::Leader | Executor::LeaderHere | Executor::Any => REQUEST,
         };
         let until = self.counted_from + time;
         Step::Here { until }
+    }
+
+    /// The step after an attempt that has only waited for its turn, for so long. That time does not count.
+    pub fn waited(&mut self, now: Time, known: Leadership, took: Span) -> Step<E> {
+        (self.arrived, self.counted_from) = (self.arrived + took, self.counted_from + took);
+        self.next(now, known)
     }
 
     /// The step after an attempt without an answer.

@@ -1,9 +1,9 @@
 //! What a replica needs to know from its driver, and what the driver may observe.
 
 use crate::retention::{CompactionCause, Retention};
-use crate::settings::Settings;
+
 use crate::watches::OpenWatches;
-use raftwerk_core::{Members, NodeId, Payload, Raft, Span, Ticket};
+use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
 use raftwerk_kv::{Answer, DecodedEntry, Store};
 use std::ops::DerefMut;
 use std::sync::Arc;
@@ -16,8 +16,6 @@ pub struct Options {
     pub node: u64,
     /// Its group: 0 for `main`, or that of a range.
     pub group: u32,
-    /// How often the leader of a range renews its report.
-    pub report_interval: Span,
     /// It takes part in its range only while its node's map is confirmed: see
     /// [`Replica::confirm_map`](crate::Replica::confirm_map).
     pub needs_confirmed_map: bool,
@@ -75,9 +73,8 @@ pub enum Accepted {
 /// The node around a replica. No method may block. The defaults describe a cluster of one group
 /// whose nodes all run this version.
 ///
-/// The replica keeps the settings and the watches of its group up to date, but it borrows both from its
-/// host. The readers of watches share them, and a program that has neither, such as the page, need not
-/// contain their code.
+/// The replica keeps the watches of its group up to date, but it borrows them from its host. Their readers
+/// share them, and a program that has none, such as the page, need not contain their code.
 pub trait Host {
     /// What the host needs to wake the reader of a watch.
     type Reader: Clone;
@@ -127,10 +124,10 @@ pub trait Host {
     /// The core has accepted a request under this ticket.
     fn accepted(&mut self, _raft: &Raft, _ticket: Ticket, _what: Accepted) {}
 
-    /// In `main`: the settings, which begin as those of the store. They decide which commands the store
-    /// executes.
-    fn settings(&mut self) -> Option<&mut Arc<Settings>> {
-        None
+    /// Whether a replica may [keep the settings](crate::Replica::keep_settings). This, too, lets a program
+    /// leave out the code.
+    fn has_settings(&self) -> bool {
+        true
     }
 
     /// The open watches.

@@ -1,16 +1,17 @@
 //! What a node does around the Raft core, as a machine of the same kind: it has no I/O, clock or
 //! threads, and it can be cloned. The server drives it, and so does the simulator.
 //!
-//! A [`Replica`] is one member of one Raft group: the core, the store, and the callers that wait for
-//! them. Its documentation has the loop that a driver runs. A [`node::Node`] is what a node does
-//! beside its replicas: it follows the map of ranges, and carries out their placement.
+//! A [`Node`] has one [`Replica`] for each Raft group that it is a member of, takes each request to a
+//! replica that can serve it, and carries out the placement of ranges. Begin with its documentation, which
+//! has the loop that a driver runs.
 //!
 //! | file        | content                                                            |
 //! |-------------|--------------------------------------------------------------------|
 //! | `request`   | what callers ask for, and what they get back                       |
 //! | `host`      | what a replica needs to know from its driver, and its options      |
-//! | `replica`   | the machine; beside it writes, reads, admin requests and snapshots |
-//! | `node`      | the other machine: which replicas a node has, and where they move  |
+//! | `node`      | the machine: its groups, its calls, and the tasks of placement     |
+//! | `replica`   | one member of one group: writes, reads, admin requests, snapshots  |
+//! | `placement` | which replicas a node has, and where they move                     |
 //! | `waiting`   | the callers that wait, by ticket                                   |
 //! | `forward`   | where a request is tried, and when it is tried again               |
 //! | `gathering` | writes that wait in order to share a round                         |
@@ -51,6 +52,7 @@ mod leases;
 pub mod locks;
 pub mod members;
 pub mod node;
+pub mod placement;
 mod replica;
 mod request;
 mod retention;
@@ -62,6 +64,7 @@ mod waiting;
 pub mod watches;
 
 pub use host::{Accepted, Host, Options};
+pub use node::Node;
 #[cfg(feature = "sabotage")]
 pub use replica::Fault;
 pub use replica::{Halt, Input, Replica};

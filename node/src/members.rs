@@ -3,6 +3,8 @@
 //! Each change is one step for a person; the core finds the way (direct, joint, with rounds of
 //! catching up). If the same change is requested twice, the second request changes nothing.
 
+pub mod outlook;
+
 use raftwerk_core::{Members, NodeId};
 use raftwerk_wire::client::MemberChange;
 

@@ -1,139 +1,298 @@
-//! One node beside its replicas: what it knows about the cluster, which replicas it keeps, and what
-//! it does for placement and scaling. The rules that decide are in `raftwerk_wire::ranges`.
+//! One node: its replicas, the requests that are on their way to one, and the placement of ranges.
 //!
-//! Every node watches the health of the others, keeps its own label true, and steers the ranges
-//! that it leads; the leader of `main` also decides. Whatever fails is tried again in the next round.
-//!
-//! | file       | content                                                         |
-//! |------------|-----------------------------------------------------------------|
-//! | `io`       | its options, and what it asks of its driver                     |
-//! | `view`     | the map, the health of the members, and the reports of leaders  |
-//! | `replicas` | which replicas it creates, starts and destroys                  |
-//! | `jobs`     | changes of the map: confirm it, decide, propose                 |
-//! | `hand_over`| the steps by which one group gives keys to another              |
-//! | `steering` | the steps of the ranges that it leads                           |
-//! | `leaving`  | how long a node that is stopped tries to leave                  |
+//! | file           | content                                                              |
+//! |----------------|----------------------------------------------------------------------|
+//! | `io`           | its options, what callers ask for, and what the driver has to do     |
+//! | `groups`       | its replicas, and the leader of each group                           |
+//! | `calls`        | each request goes to a replica that can serve it, here or elsewhere  |
+//! | `tasks`        | what placement asks of `main` and of the ranges                      |
+//! | `members`      | a change of the members is examined before it is made                |
+//! | `confirmation` | `main` confirms the map again and again, or the ranges pause         |
 
-mod hand_over;
+mod calls;
+mod confirmation;
+mod groups;
 mod io;
-mod jobs;
-mod leaving;
-mod replicas;
-mod steering;
+mod members;
+mod tasks;
 #[cfg(test)]
 mod tests;
-mod view;
 
-pub use io::{Ending, JobId, MemberState, Options, Output, Refusal, Task, Timing};
-pub use replicas::ReplicaStep;
-pub use view::Route;
+pub use calls::holder;
+pub use groups::Recipient;
+pub use io::{
+    Attempt, AttemptId, Call, Caller, ChangeError, Environment, Failure, Options, Output,
+    OwnReplica,
+};
 
-use jobs::{Job, Purpose};
-use leaving::Leaving;
-use raftwerk_core::Time;
-use raftwerk_wire::ranges::{HealthTracker, RangesView};
-use raftwerk_wire::record::Replica;
-use replicas::Held;
-use view::Heard;
+use crate::admission::PeerSet;
+use crate::placement::{self, MemberState, Placement};
+use crate::settings::Settings;
+use calls::Calls;
+use confirmation::Confirmation;
+use groups::Group;
+use members::Examination;
+use raftwerk_core::{NodeId, Time};
+use raftwerk_wire::ranges::RangesView;
+use raftwerk_wire::record;
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::Arc;
+use tasks::Tasks;
 
-/// See the module. Its driver runs this loop:
+/// The number of the group that has the settings, and all keys outside the ranges.
+pub const MAIN: u32 = 0;
+
+/// See the module. `C` is whatever the driver needs to deliver a reply to a caller.
 ///
-/// 1. Pass on what has happened: [`set_map`](Self::set_map), [`hear`](Self::hear),
-///    [`ended`](Self::ended), [`request`](Self::request), [`leave`](Self::leave).
-/// 2. Call [`advance`](Self::advance), and carry out every output of [`poll`](Self::poll).
-/// 3. Wait for more input, or until the [`deadline`](Self::deadline).
+/// The driver [`start`](Self::start)s the replica of `main`, and then repeats these steps. Between two
+/// rounds it sleeps until new input, the [`deadline`](Self::deadline), or that of a replica.
 ///
-/// Beside that loop, it carries out each [`next_replica_step`](Self::next_replica_step) in turn.
-#[derive(Clone, Default)]
-pub struct Node {
-    options: Options,
-    view: RangesView,
-    /// The members of the view were read after its map.
-    knows_members: bool,
-    health: Vec<(u64, HealthTracker)>,
-    is_disk_full: bool,
-    /// The newest report of each range, group 1 first.
-    heard: Vec<Heard>,
-    /// The last replica of each range on this node, group 1 first.
-    held: Vec<Held>,
-    has_caught_up: bool,
-    jobs: Vec<Job>,
-    last_job: u64,
-    /// After a full disk has made this node hand over `main`, it does not do so again before this.
-    next_hand_over: Time,
-    /// Since when each of these groups has wanted to return to its preferred leader.
-    returning: Vec<(u32, Time)>,
-    leaving: Option<Leaving>,
-    next_round: Time,
-    outputs: Vec<Output>,
+/// 1. Pass on what has happened to the node: a [`call`](Self::call), the end of an attempt, a
+///    [report](Self::hear).
+/// 2. [`advance`](Self::advance), and carry out every output of [`poll`](Self::poll).
+/// 3. Give a turn to each replica that has input, as [`Replica`](crate::Replica) describes. The driver
+///    reaches it as `node[group]`, except for [`request`](Self::request),
+///    [`advance_replica`](Self::advance_replica), [`poll_replica`](Self::poll_replica) and
+///    [`poll_reply`](Self::poll_reply), which the node has to see. Then go back to 2.
+#[derive(Clone)]
+pub struct Node<C> {
+    id: u64,
+    /// By their numbers, `main` first.
+    groups: Vec<Group<C>>,
+    calls: Calls<C>,
+    placement: Placement,
+    tasks: Tasks<C>,
+    examinations: Vec<Examination<C>>,
+    confirmation: Confirmation,
+    /// Which nodes it stays in touch with, and what the driver was last told about a removal.
+    peer_set: PeerSet,
+    is_removed: bool,
+    /// The revision of the settings whose map placement has.
+    settings_revision: u64,
+    replica_steps: ReplicaSteps,
+    /// Something has happened that [`advance`](Self::advance) has yet to see.
+    has_news: bool,
+    view_has_changed: bool,
+    outputs: VecDeque<Output<C>>,
+    #[cfg(feature = "sabotage")]
+    fault: Option<crate::Fault>,
 }
 
-impl Node {
-    /// A node that has just started, and knows no map yet.
+impl<C: fmt::Debug> fmt::Debug for Node<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list()
+            .entries(self.groups.iter().map(|group| &group.replica))
+            .finish()
+    }
+}
+
+/// Whether the replicas of this node match its map.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ReplicaSteps {
+    Done,
+    Due,
+    /// The driver is carrying one out.
+    Running,
+}
+
+impl<C: Caller> Node<C> {
+    /// A node that has just started, and runs no replica yet.
     #[must_use]
-    pub fn new(options: Options) -> Node {
+    pub fn new(options: Options) -> Node<C> {
         Node {
-            options,
-            ..Node::default()
+            id: options.placement.id,
+            groups: vec![Group::default()],
+            calls: Calls::default(),
+            tasks: Tasks::new(&options),
+            examinations: Vec::new(),
+            confirmation: Confirmation::new(options.confirmed_for),
+            peer_set: PeerSet::new(options.is_removed),
+            is_removed: options.is_removed,
+            settings_revision: 0,
+            replica_steps: ReplicaSteps::Done,
+            has_news: false,
+            view_has_changed: false,
+            outputs: VecDeque::new(),
+            #[cfg(feature = "sabotage")]
+            fault: options.placement.fault,
+            placement: Placement::new(options.placement),
         }
     }
 
-    /// Before the first map: the log holds this replica of a range, or the note that it was destroyed.
-    pub fn restore(&mut self, group: u32, replica: Replica) {
-        if broken!(self.options.fault, BornAgain) {
-            return;
-        }
-        let held = of_group(&mut self.held, group);
-        (held.id, held.is_live) = (replica.id, !replica.destroyed);
-        if broken!(self.options.fault, ForgetsDestroyed) && replica.destroyed {
-            held.id = 0;
-        }
+    /// Before the first round: the log holds this replica of a range, or the note that it was destroyed.
+    pub fn restore(&mut self, group: u32, replica: record::Replica) {
+        self.placement.restore(group, replica);
     }
 
-    /// When [`advance`](Self::advance) is due. A cluster that does not use the map costs nothing.
-    #[must_use]
-    pub fn deadline(&self) -> Time {
-        let campaigns = self.held.iter().filter_map(Held::campaign_due);
-        if self.has_rounds() {
-            campaigns.fold(self.next_round, Time::min)
-        } else {
-            Time::NEVER
-        }
+    /// The step of the last [`Output::Replica`] is done.
+    pub fn replica_step_done(&mut self) {
+        (self.replica_steps, self.has_news) = (ReplicaSteps::Due, true);
+        self.pass_confirmation_on();
     }
 
-    /// Does what is due.
-    pub fn advance(&mut self, now: Time) {
-        self.campaign(now);
-        if now < self.next_round || !self.has_rounds() {
-            return;
+    /// Does what is due. Call it after every turn of a replica, too.
+    pub fn advance(&mut self, now: Time, world: &impl Environment) {
+        self.follow_map();
+        self.stay_in_touch(now, world);
+        // Each part may give work to those before it.
+        while self.deadline() <= now {
+            self.has_news = false;
+            self.next_replica_step(now);
+            self.announce_leaders(now);
+            self.advance_calls(now, world);
+            self.examine_changes(now, world);
+            self.confirm_map(now);
+            self.advance_placement(now, world);
+            // A round may be due at once again, if only because no time passes in here.
+            if !self.has_news {
+                break;
+            }
         }
-        self.next_round = now + self.options.timing.round;
-        self.send_reports(now);
-        self.watch_leaving(now);
-        if !self.has_job(|purpose| matches!(purpose, Purpose::Round)) {
-            self.begin(now, Purpose::Round, Task::Look);
+        if std::mem::take(&mut self.view_has_changed) {
+            self.outputs.push_back(Output::View);
         }
     }
 
     /// The next thing to do.
-    pub fn poll(&mut self) -> Option<Output> {
-        (!self.outputs.is_empty()).then(|| self.outputs.remove(0))
+    pub fn poll(&mut self) -> Option<Output<C>> {
+        self.outputs.pop_front()
     }
 
-    fn has_rounds(&self) -> bool {
-        let options = &self.options;
-        !self.view.map.is_unused()
-            || options.floor.is_some()
-            || !options.zone.is_empty()
-            || !options.ranges.is_empty()
-            || self.leaving.is_some()
+    /// When [`advance`](Self::advance) is due. An idle cluster that does not use the map costs nothing.
+    #[must_use]
+    pub fn deadline(&self) -> Time {
+        if self.has_news {
+            return Time(0);
+        }
+        let examinations = self.examinations.iter().map(Examination::due);
+        let due = self.calls.deadline().min(self.placement.deadline());
+        examinations.fold(due.min(self.confirmation.due()), Time::min)
     }
-}
 
-/// The entry of a range in a list that begins with group 1.
-fn of_group<T: Default>(all: &mut Vec<T>, group: u32) -> &mut T {
-    while all.len() < group as usize {
-        all.push(T::default());
+    /// The cluster as this node saw it last.
+    #[must_use]
+    pub fn view(&self) -> &RangesView {
+        self.placement.view()
     }
-    &mut all[group as usize - 1]
+
+    /// Brings the [`view`](Self::view) up to date. False if this node knows no members yet.
+    pub fn look(&mut self, now: Time, world: &impl Environment) -> bool {
+        self.follow_map();
+        self.report_own_ranges(now);
+        let main = self[MAIN].raft().view();
+        let Some(in_force) = main.membership() else {
+            return false;
+        };
+        let state = |member: NodeId| MemberState {
+            id: member.0,
+            voter: in_force.members.voters.contains(&member),
+            answers: member.0 == self.id || world.answers(member.0),
+        };
+        let members: Vec<MemberState> = in_force.members.all().into_iter().map(state).collect();
+        let (leader, generation) = (main.leader().map(|id| id.0), self.view().map.generation);
+        self.placement
+            .set_members(now, generation, leader, &members);
+        self.placement.set_disk_full(world.is_disk_full());
+        self.view_has_changed = true;
+        true
+    }
+
+    /// Whether no leader has waited for a replica of this node, at some time since its start.
+    pub fn has_caught_up(&mut self, now: Time) -> bool {
+        self.follow_map();
+        self.placement.has_caught_up(now)
+    }
+
+    /// The settings, as far as `main` has applied them here.
+    fn settings(&self) -> Arc<Settings> {
+        self[MAIN].settings().cloned().unwrap_or_default()
+    }
+
+    /// Gives placement the map that `main` has applied.
+    fn follow_map(&mut self) {
+        let revision = self[MAIN].settings().map_or(0, |now| now.revision);
+        if std::mem::replace(&mut self.settings_revision, revision) == revision {
+            return;
+        }
+        let settings = self.settings();
+        self.placement.set_map(&settings.ranges);
+        if !settings.ranges.is_unused() {
+            self.confirmation.begin();
+        }
+        if self.replica_steps == ReplicaSteps::Done {
+            self.replica_steps = ReplicaSteps::Due;
+        }
+        (self.has_news, self.view_has_changed) = (true, true);
+    }
+
+    fn next_replica_step(&mut self, now: Time) {
+        if self.replica_steps != ReplicaSteps::Due {
+            return;
+        }
+        self.replica_steps = match self.placement.next_replica_step(now) {
+            Some((range, step)) => {
+                self.outputs.push_back(Output::Replica(range.into(), step));
+                ReplicaSteps::Running
+            }
+            None => ReplicaSteps::Done,
+        };
+    }
+
+    fn advance_placement(&mut self, now: Time, world: &impl Environment) {
+        if now >= self.placement.next_round() {
+            self.report_own_ranges(now);
+            self.view_has_changed = true;
+        }
+        self.placement.advance(now);
+        while let Some(output) = self.placement.poll() {
+            let output = match output {
+                placement::Output::Task(job, task) => {
+                    self.begin_task(now, job, task, world);
+                    continue;
+                }
+                placement::Output::Steer {
+                    group,
+                    replica,
+                    step,
+                } => {
+                    self.steer(group, replica, step);
+                    continue;
+                }
+                placement::Output::Campaign(group) => {
+                    self.campaign(group);
+                    continue;
+                }
+                placement::Output::Reply(job, outcome) => {
+                    self.answer_operator(job, outcome);
+                    continue;
+                }
+                placement::Output::CannotLeave(job, why) => {
+                    self.answer_operator(job, Ok(()));
+                    Output::Warning(format!("stops without leaving the cluster: {why}"))
+                }
+                placement::Output::Reports(reports) => Output::Reports(reports),
+                placement::Output::Info(line) => Output::Info(line),
+                placement::Output::RangeNotAdded(why) => {
+                    Output::Warning(format!("--ranges: {why}. Nothing was changed"))
+                }
+            };
+            self.outputs.push_back(output);
+        }
+    }
+
+    /// Reports a removal of this node, and which nodes it has to stay in touch with.
+    fn stay_in_touch(&mut self, now: Time, world: &impl Environment) {
+        let is_removed = self.peer_set.is_removed();
+        if std::mem::replace(&mut self.is_removed, is_removed) != is_removed {
+            self.outputs.push_back(Output::Removed(is_removed));
+        }
+        // Its own members are not those of the cluster whose data it has lost.
+        if !world.has_lost_data()
+            && let Some(main) = &self.groups[MAIN as usize].replica
+            && let Some(nodes) = self.peer_set.update(now, main.raft().view())
+        {
+            self.outputs.push_back(Output::Peers(nodes));
+        }
+    }
 }

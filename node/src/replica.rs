@@ -16,6 +16,7 @@ use crate::host::{Accepted, Host, Options};
 use crate::leases::Deadlines;
 use crate::request::{ReadPermit, ReadRefusal, Reply, Request};
 use crate::retention::Compactor;
+use crate::settings::Settings;
 use crate::waiting::{Stage, Waiting};
 use raftwerk_core::trace::{Event, Role, Timer};
 use raftwerk_core::{
@@ -26,6 +27,7 @@ use raftwerk_kv::Store;
 #[cfg(feature = "sabotage")]
 pub use sabotage::Fault;
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 /// What happens to a replica, apart from requests.
 #[derive(Clone, Debug)]
@@ -71,6 +73,8 @@ pub enum Halt {
 
 /// One member of one Raft group. `C` is whatever the driver needs to deliver a reply to a caller.
 ///
+/// Its [`Node`](crate::Node) takes over `request`, `advance`, `poll` and `poll_reply`.
+///
 /// A driver repeats these steps, and then sleeps until [`deadline`](Self::deadline) or new input:
 ///
 /// 1. Any number of [`input`](Self::input)s and [`request`](Self::request)s, then
@@ -79,7 +83,7 @@ pub enum Halt {
 /// 3. [`apply`](Self::apply) what is committed, or [`install`](Self::install) a snapshot. This may
 ///    also happen later, or in parts. It is an input, so go back to 2.
 /// 4. [`serve`](Self::serve), and deliver every [`poll_reply`](Self::poll_reply).
-/// 5. [`publish`](Self::publish), [`begin_snapshot`](Self::begin_snapshot), and [`report`](Self::report).
+/// 5. [`publish`](Self::publish), and [`begin_snapshot`](Self::begin_snapshot).
 #[derive(Clone, Debug)]
 pub struct Replica<C> {
     options: Options,
@@ -105,8 +109,8 @@ pub struct Replica<C> {
     compacting: Index,
     sent: applying::LastSent,
     snapshots: snapshots::SnapshotWork,
-    /// When the leader of a range renews its report.
-    report_due: Time,
+    /// In `main`: the settings of the store, which decide which commands it executes.
+    settings: Option<Arc<Settings>>,
     /// It pauses from this time on, unless the map is confirmed again.
     confirmed_until: Time,
     /// The store has not caught up yet with what it held before the last restart.
@@ -145,7 +149,7 @@ impl<C> Replica<C> {
             compacting: Index(0),
             sent: applying::LastSent::default(),
             snapshots: snapshots::SnapshotWork::default(),
-            report_due: Time(0),
+            settings: None,
             confirmed_until: if options.needs_confirmed_map {
                 Time(0)
             } else {
@@ -156,6 +160,11 @@ impl<C> Replica<C> {
             #[cfg(feature = "sabotage")]
             unsynced: None,
         }
+    }
+
+    /// Makes it follow the settings in its store, as the replica of `main` does.
+    pub fn keep_settings(&mut self) {
+        self.settings = Some(Arc::new(Settings::of(&self.store)));
     }
 
     // ------------------------------------------------------------------ input
@@ -286,10 +295,7 @@ impl<C> Replica<C> {
                 self.sent.forget();
                 return self.poll();
             }
-            Output::Leader { .. } => {
-                self.sent.forget();
-                self.report_due = Time(0);
-            }
+            Output::Leader { .. } => self.sent.forget(),
             Output::TakeSnapshot { at_least } => self.snapshot_is_due(*at_least),
             Output::Write(_)
             | Output::Stream { .. }
@@ -381,6 +387,12 @@ impl<C> Replica<C> {
     #[must_use]
     pub fn store(&self) -> &Store {
         &self.store
+    }
+
+    /// The settings as far as they are applied, if it [keeps them](Self::keep_settings).
+    #[must_use]
+    pub fn settings(&self) -> Option<&Arc<Settings>> {
+        self.settings.as_ref()
     }
 
     /// Why the replica has stopped. From then on it sends, applies and serves nothing.

@@ -19,7 +19,7 @@
 //! | `snapshot`     | a serialized state machine; hosts send it in chunks               |
 //! | `cache`        | writes that a lying disk has only reported                        |
 //! | `clock`        | a node's own time                                                 |
-//! | `node`         | one host: a replica of `raftwerk-node` and its disk               |
+//! | `node`         | one host: the machine of `raftwerk-node` and its disk             |
 //! | `node_events`  | what replicas do, for the clients of a laboratory                 |
 //! | `clients`      | sessions, timeouts, retries, hints; `workload`: random operations |
 //! | `faults`       | random faults and when they end                                   |
@@ -93,4 +93,4 @@ pub use shrink::{SmallerRun, shrink};
 pub use timeline::{Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, Span, Timeline};
 pub use trail::{hash_trail, hash_trail_digest};
 pub use watch::{Onlooker, Watch};
-pub use world::{Counts, SnapshotFiles, World};
+pub use world::{CallNews, Counts, SnapshotFiles, World};

@@ -1,6 +1,6 @@
-//! One simulated host: a replica of `raftwerk_node`, with a clock and a disk.
+//! One simulated host: the machine `Node` of `raftwerk_node` with one replica, a clock and a disk.
 //!
-//! The host drives the replica as the server does. It drains everything after its inputs and
+//! The host drives the machine as the server does. It drains everything after its inputs and
 //! performs writes in order, but it applies entries in batches that take time. A crash leaves only
 //! the disk: the store is rebuilt from the snapshot in force and the log after it.
 
@@ -19,10 +19,11 @@ use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{DiskModel, HostModel, Setup};
 use crate::snapshot::Snapshot;
-pub(crate) use clients::Attempt;
-use clients::SimReplica;
+pub(crate) use clients::Caller;
+use clients::{Machine, SimReplica};
 use raftwerk_core::{Durable, Raft, Span, Time};
 use raftwerk_kv::Store;
+use raftwerk_node::node::{self as machine, MAIN};
 use raftwerk_node::{Input, Options, Replica, Retention};
 use raftwerk_wire::view::NodeCondition;
 pub(crate) use snapshots::{ChunkOutcome, Sending, Snapshots, StreamStart};
@@ -54,7 +55,7 @@ pub(crate) struct Node {
     /// The clock that its core gets its time from.
     pub clock: Clock,
     /// `None` while crashed.
-    pub replica: Option<Box<SimReplica>>,
+    pub machine: Option<Box<Machine>>,
     /// Only a node that runs as a server has one.
     pub host_state: LabOnly<Box<HostState>>,
     pub disk: Disk,
@@ -116,7 +117,7 @@ impl Node {
             condition: NodeCondition::Crashed,
             presence,
             clock: Clock::default(),
-            replica: None,
+            machine: None,
             host_state: LabOnly::default(),
             disk: Disk::new(durable).lying(setup.disk.lies),
             applying: 0,
@@ -164,11 +165,20 @@ impl Node {
         if LABORATORY && let Some(applied) = self.disk.applied.take() {
             options.starting &= !raft.recall(applied);
         }
-        let replica = Replica::new(raft, store.unwrap_or_default(), options);
-        let host_state = || Box::new(HostState::new(setup, replica.store()));
+        let mut replica = Replica::new(raft, store.unwrap_or_default(), options);
+        if LABORATORY && setup.as_server {
+            replica.keep_settings();
+        }
+        let host_state = || Box::new(HostState::new(setup));
         self.host_state = LabOnly::new(|| setup.as_server.then(host_state));
         self.applying = replica.applied().0;
-        self.replica = Some(Box::new(replica));
+        let mut options = machine::Options::default();
+        options.placement.id = self.id;
+        #[cfg(feature = "sabotage")]
+        options.placement.fault.clone_from(&setup.planted);
+        // A world has one group, so each of its nodes takes that for `main`.
+        let machine = self.machine.insert(Box::new(Machine::new(options)));
+        machine.start(MAIN, replica);
         self.condition = NodeCondition::Up;
         (self.timer, self.timer_cause) = (Time::NEVER, 0);
         Ok(())
@@ -177,7 +187,7 @@ impl Node {
     /// Stops at once: only the disk remains, with few or none of the unsynced writes.
     pub fn crash(&mut self, model: &DiskModel) {
         self.last_ticket = self.last_ticket();
-        self.replica = None;
+        self.machine = None;
         self.condition = NodeCondition::Crashed;
         (self.applying, self.apply_at) = (0, NEVER);
         // The log comes last: a lying disk lies about everything written after a certain point.
@@ -218,31 +228,41 @@ impl Node {
     }
 
     fn last_ticket(&self) -> u64 {
-        let replica = self.replica.as_ref();
+        let replica = self.replica();
         replica.map_or(self.last_ticket, |replica| replica.last_ticket())
+    }
+
+    /// Its replica, while it runs.
+    pub fn replica(&self) -> Option<&SimReplica> {
+        self.machine.as_ref().map(|machine| &machine[MAIN])
+    }
+
+    /// The same, to change it.
+    pub fn replica_mut(&mut self) -> Option<&mut SimReplica> {
+        self.machine.as_mut().map(|machine| &mut machine[MAIN])
     }
 
     /// Its core, while it runs.
     pub fn raft(&self) -> Option<&Raft> {
-        self.replica.as_ref().map(|replica| replica.raft())
+        self.replica().map(|replica| replica.raft())
     }
 
     /// Its store, while it runs.
     pub fn store(&self) -> Option<&Store> {
-        self.replica.as_ref().map(|replica| replica.store())
+        self.replica().map(|replica| replica.store())
     }
 
     /// Gives an input to the replica, if it runs, at a moment of the world.
     pub fn input(&mut self, now: u64, input: Input) {
-        if let Some(replica) = &mut self.replica {
-            replica.input(self.clock.at(now), input);
+        if let Some(machine) = &mut self.machine {
+            machine[MAIN].input(self.clock.at(now), input);
         }
     }
 
     /// Whether its replica drops the messages of its peers, at a moment of the world.
     pub fn is_paused(&self, now: u64) -> bool {
         let is_paused = |replica: &SimReplica| replica.is_paused(self.time(now));
-        LABORATORY && self.replica.as_deref().is_some_and(is_paused)
+        LABORATORY && self.replica().is_some_and(is_paused)
     }
 
     /// The time on its own clock at a moment of the world.
@@ -270,7 +290,7 @@ impl Node {
 
     /// The same on the node's own clock.
     pub fn timer_by_its_clock(&self) -> Time {
-        match (&self.replica, self.condition) {
+        match (self.replica(), self.condition) {
             (Some(replica), NodeCondition::Up) => replica.deadline(),
             _ => Time::NEVER,
         }
@@ -360,7 +380,10 @@ impl Node {
         });
         let entry = size_of::<raftwerk_core::Entry>() as u64;
         let disk = self.disk.device().entries.len() as u64;
-        log * entry + disk * 2 + STORE + (size_of::<SimReplica>() + size_of::<Node>()) as u64
+        log * entry
+            + disk * 2
+            + STORE
+            + (size_of::<SimReplica>() + size_of::<Machine>() + size_of::<Node>()) as u64
     }
 
     /// Hashes everything that determines the future.
@@ -377,7 +400,7 @@ impl Node {
         self.disk.hash(to);
         self.hash_waiting(to);
         to.write_u64(self.last_ticket());
-        let replica = self.replica.as_ref();
+        let replica = self.replica();
         replica.is_some_and(|one| one.wants_snapshot()).hash(to);
         (&self.snapshots, &self.loading).hash(to);
         self.inbox

@@ -5,9 +5,8 @@ use crate::node::Turns;
 use crate::setup::Setup;
 use raftwerk_kv::{Answer, Payload, Store};
 use raftwerk_node::Reply;
-use raftwerk_node::settings::Settings;
+
 use raftwerk_node::watches::OpenWatches;
-use std::sync::Arc;
 
 /// The page has no laboratory, so it need not contain what only that uses.
 pub(crate) const LABORATORY: bool = cfg!(not(target_family = "wasm"));
@@ -33,8 +32,6 @@ pub enum NodeEvent {
 /// What the host of a replica keeps for it.
 #[derive(Clone, Debug)]
 pub struct HostState {
-    /// The settings, as far as the replica has applied them.
-    pub settings: Arc<Settings>,
     /// The open watches. A reader is a number that the laboratory chooses.
     pub watches: OpenWatches<usize>,
     /// The readers that the replica has woken, until the laboratory takes them.
@@ -43,14 +40,13 @@ pub struct HostState {
 }
 
 impl HostState {
-    /// That of a node that starts with this store.
+    /// That of a node that starts.
     #[must_use]
-    pub fn new(setup: &Setup, store: &Store) -> HostState {
+    pub fn new(setup: &Setup) -> HostState {
         let watches = OpenWatches::new(MAX_WATCHES);
         #[cfg(feature = "sabotage")]
         let watches = watches.with_fault(setup.planted);
         HostState {
-            settings: Arc::new(Settings::of(store)),
             watches,
             woken: Vec::new(),
             turns: Turns::of(setup),

@@ -1,6 +1,6 @@
 //! A partitioned store: machines that come and go, and one [`World`] for each Raft group on them.
 //!
-//! The worlds run in lock step, with all their checks. Between two ticks each machine drives the `Node`
+//! The worlds run in lock step, with all their checks. Between two ticks each machine drives the `Placement`
 //! that a server drives, which acts by what it knows itself: its map may be old, and reports get lost. A
 //! fault of a machine strikes all its replicas at once. Unlike in the server, each replica has a disk of
 //! its own, and a group has only so many ids in its life ([`Cluster::with_more_ids`]).
@@ -8,8 +8,8 @@
 //! | file      | content                                                  |
 //! |-----------|----------------------------------------------------------|
 //! | `event`   | what a person can do to the cluster                      |
-//! | `machine` | one computer, with its `Node`                            |
-//! | `driver`  | the inputs and outputs of that `Node`                    |
+//! | `machine` | one computer, with its `Placement`                            |
+//! | `driver`  | the inputs and outputs of that `Placement`                    |
 //! | `tasks`   | what it asks of `main` and of the ranges                 |
 //! | `steps`   | how the steps of hand-overs reach a store                |
 //! | `group`   | one world, whose replicas share the fate of machines     |
@@ -44,7 +44,7 @@ use group::Group;
 use machine::Machine;
 use maps::Maps;
 use raftwerk_kv::{Answer, Payload, Piece, Store};
-use raftwerk_node::node::Route;
+use raftwerk_node::placement::Route;
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
 use recovery::LostGroup;

@@ -8,6 +8,7 @@
 
 mod act;
 mod admin;
+mod calls;
 mod drain;
 mod host;
 mod inflict;
@@ -34,6 +35,7 @@ use crate::watch::Onlooker;
 use raftwerk_wire::view::EventView;
 use std::sync::Arc;
 
+pub use calls::CallNews;
 pub use look::Counts;
 pub use real_files::SnapshotFiles;
 

@@ -6,7 +6,7 @@
 //! name groups or replicas that are gone: their numbers are never used again, so nobody answers for them.
 //!
 //! The leader of `main` changes the map (`placement`, `scaling`), and the leader of each range follows
-//! it (`steps`). These are only the rules; `raftwerk_node::node` applies them.
+//! it (`steps`). These are only the rules; `raftwerk_node::placement` applies them.
 
 mod copies;
 mod decision;

@@ -38,7 +38,7 @@ const PLANTED: [Planted; 8] = [
         name: "map-unconfirmed",
         what: "The leader of a range takes steps by a map that was not confirmed.",
         noticed: "by an old map",
-        seed: 37,
+        seed: 39,
     },
     Planted {
         fault: Fault::BornAgain,
@@ -73,7 +73,7 @@ const PLANTED: [Planted; 8] = [
         name: "move-wakes-no-watch",
         what: "The changes in the snapshot of a replica wake none of its watches.",
         noticed: "Complete watches",
-        seed: 2,
+        seed: 16,
     },
 ];
 
@@ -269,14 +269,14 @@ const HEAD: &str = "
 ## Rules of ranges
 
 These faults lie in the machine that keeps the replicas of a node and carries out placement
-(`node/src/node.rs`), in the rule by which `main` refuses entries (`node/src/settings.rs`), and in the
+(`node/src/placement.rs`), in the rule by which `main` refuses entries (`node/src/settings.rs`), and in the
 replica. Each is planted in every node of a storm of ranges (`lab/src/ranges.rs`), in which replicas
 move while nodes join, leave and fail.
 The test `the_storms_of_ranges_notice_every_planted_fault` replays the seeds.
 ";
 
 const HEAD_OF_HAND_OVERS: &str = "
-These break the hand-over of keys (`node/src/node/hand_over.rs`). Their seeds are those of the storm of
+These break the hand-over of keys (`node/src/placement/hand_over.rs`). Their seeds are those of the storm of
 hand-overs (`lab/src/ranges/hand_overs.rs`), in which ranges are also split, merged and removed. The fault
 of a revocation is planted in the storm's client, who stands in for the server's handler.
 ";

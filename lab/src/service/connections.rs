@@ -6,20 +6,22 @@
 
 use raftwerk_kv::Store;
 use raftwerk_node::forward::Pending;
+use raftwerk_node::node::AttemptId;
 use raftwerk_node::{Reply, Request};
 use raftwerk_sim::World;
+use raftwerk_wire::view::NodeCondition;
 use std::collections::VecDeque;
 
-/// See the module. The callers are the numbers of attempts.
+/// See the module.
 #[derive(Clone, Debug)]
 pub(super) struct Connection {
     pub from: u64,
     pub to: u64,
     pub is_broken: bool,
-    pub pending: Pending<u64>,
-    /// Behind the time of arrival and the id: the attempt, and its request.
+    pub pending: Pending<AttemptId>,
+    /// Behind the time of arrival and the id: a request, with its number at the other node.
     requests: VecDeque<(u64, u64, u64, Request)>,
-    /// The attempts that the other node works on, with their ids.
+    /// The numbers of those that the other node works on, with their ids.
     served: Vec<(u64, u64)>,
     /// Behind the time of arrival and the id: the reply, and the store that a read is answered from.
     replies: VecDeque<(u64, u64, Reply, Store)>,
@@ -44,10 +46,10 @@ impl Connection {
     }
 
     /// Sends a request, which arrives at a time or is lost.
-    pub fn send(&mut self, due: Option<u64>, attempt: u64, request: Request) {
+    pub fn send(&mut self, due: Option<u64>, attempt: AttemptId, number: u64, request: Request) {
         let id = self.pending.sent(attempt);
         match due {
-            Some(due) => self.requests.push_back((due, id, attempt, request)),
+            Some(due) => self.requests.push_back((due, id, number, request)),
             None => self.is_broken = true,
         }
     }
@@ -55,21 +57,21 @@ impl Connection {
     /// Gives the other node the requests that have arrived. Returns how many.
     pub fn deliver(&mut self, world: &mut World) -> u64 {
         let mut count = 0;
-        while let Some((due, id, attempt, request)) = self.requests.front()
+        while let Some((due, id, number, request)) = self.requests.front()
             && *due <= world.now()
             && world.reaches(self.from, self.to)
-            && world.call(self.to, *attempt, request.clone())
+            && world.call(self.to, *number, request.clone())
         {
-            self.served.push((*attempt, *id));
+            self.served.push((*number, *id));
             self.requests.pop_front();
             count += 1;
         }
         count
     }
 
-    /// The id of an attempt to which the other node has replied, if it came over this connection.
-    pub fn take_served(&mut self, attempt: u64) -> Option<u64> {
-        let at = self.served.iter().position(|(one, _)| *one == attempt)?;
+    /// The id of a request to which the other node has replied, if it came over this connection.
+    pub fn take_served(&mut self, number: u64) -> Option<u64> {
+        let at = self.served.iter().position(|(one, _)| *one == number)?;
         Some(self.served.swap_remove(at).1)
     }
 
@@ -82,8 +84,9 @@ impl Connection {
     }
 
     /// The next reply that has arrived, behind the attempt that gets it.
-    pub fn receive(&mut self, world: &World) -> Option<(u64, Reply, Store)> {
-        let has_arrived = self.replies.front()?.0 <= world.now();
+    pub fn receive(&mut self, world: &World) -> Option<(AttemptId, Reply, Store)> {
+        let has_arrived = self.replies.front()?.0 <= world.now()
+            && world.glance(self.from)?.2 == NodeCondition::Up;
         if self.is_broken || !has_arrived || !world.reaches(self.to, self.from) {
             return None;
         }
@@ -94,6 +97,10 @@ impl Connection {
     /// One of the nodes has crashed.
     pub fn crashed(&mut self, node: u64) {
         self.is_broken |= node == self.from || node == self.to;
+        if node == self.from {
+            // Its next life numbers its attempts anew.
+            self.pending.ended().for_each(drop);
+        }
         if node == self.to {
             self.requests.clear();
         }

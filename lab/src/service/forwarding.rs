@@ -1,15 +1,14 @@
-//! What nodes do with the requests of clients: as in the server, each request has a [`Retry`], which
-//! sends it to the node's own replica or over a [`Connection`] to the leader.
+//! Brings the requests of clients to the nodes, and what those forward over a [`Connection`] to each other.
+//! Where a request goes, and when it is tried again, is up to the nodes.
 
 use super::connections::Connection;
-use raftwerk_core::{ReadPath, Time};
 use raftwerk_kv::Store;
-use raftwerk_node::forward::{
-    Effect, End, Executor, GRACE, Leadership, Outcome, Patience, Policy, Retry, Step,
-};
-use raftwerk_node::{Reply, Request};
-use raftwerk_sim::{Purpose, Stream, World};
-use raftwerk_wire::view::NodeCondition;
+use raftwerk_node::forward::{Effect, End, Outcome, Patience};
+use raftwerk_node::node::{Attempt, Call, Failure, MAIN};
+use raftwerk_node::{Reply, Request, WriteOutcome};
+use raftwerk_sim::{CallNews, Purpose, Stream, World};
+use raftwerk_wire::client::Problem;
+use raftwerk_wire::problem::ErrorKind;
 
 /// A client, with the number of its request.
 #[derive(Clone, Copy, Debug)]
@@ -50,20 +49,9 @@ pub(super) struct ForwardCounts {
     pub forwarded: u64,
     /// Times that several requests arrived together.
     pub batches: u64,
-    /// Waits before another attempt.
-    pub waits: u64,
-    /// Attempts that may have been executed.
+    /// Requests that have ended with "nothing was done", and with an open outcome.
+    pub refused: u64,
     pub unknown: u64,
-}
-
-/// A request in progress.
-#[derive(Clone, Debug)]
-struct Open {
-    asked: Asked,
-    retry: Retry<Outcome>,
-    step: Step<Outcome>,
-    /// The attempt of this step, once it has begun.
-    attempt: Option<u64>,
 }
 
 /// The requests in progress at all nodes, and their connections.
@@ -74,9 +62,10 @@ pub(super) struct Forwarding {
     pub is_calm: bool,
     /// Those that their clients have not taken yet.
     pub responses: Vec<(Client, Response)>,
-    open: Vec<Open>,
+    /// Behind their numbers.
+    open: Vec<(u64, Asked)>,
     connections: Vec<Connection>,
-    last_attempt: u64,
+    last_number: u64,
     draw: Stream,
 }
 
@@ -88,69 +77,60 @@ impl Forwarding {
             responses: Vec::new(),
             open: Vec::new(),
             connections: Vec::new(),
-            last_attempt: 0,
+            last_number: 0,
             draw: Stream::new(seed, Purpose::Course, 22),
         }
     }
 
     /// A node gets a request. False if it does not run.
-    pub fn ask(&mut self, world: &World, asked: Asked) -> bool {
-        let Some(known) = known(world, asked.node) else {
-            return false;
-        };
-        let executor = if needs_leader(&asked.request) {
-            Executor::Leader
-        } else {
-            Executor::Here
-        };
-        let policy = Policy {
-            executor,
-            effect: asked.effect,
-            patience: asked.patience,
-        };
-        let now = asked.now(world);
-        let mut retry = Retry::new(now, Some(asked.node), policy);
-        #[cfg(feature = "sabotage")]
-        {
-            retry = retry.with_fault(world.setup().planted);
-        }
-        let step = retry.next(now, known);
-        self.open.push(Open {
-            asked,
-            retry,
-            step,
-            attempt: None,
-        });
-        true
+    pub fn ask(&mut self, world: &mut World, asked: Asked) -> bool {
+        let mut call = Call::new(MAIN, asked.request.clone(), asked.patience);
+        (call.policy.effect, call.pace) = (asked.effect, asked.pace);
+        self.last_number += 1;
+        let has_begun = world.begin_call(asked.node, self.last_number, call, asked.give_up);
+        self.open
+            .extend(has_begun.then_some((self.last_number, asked)));
+        has_begun
     }
 
     /// A node has started, so it has forgotten its requests and its connections.
     pub fn started(&mut self, node: u64) {
-        self.open.retain(|open| open.asked.node != node);
+        self.open.retain(|(_, asked)| asked.node != node);
         for connection in &mut self.connections {
             connection.crashed(node);
         }
     }
 
-    /// A replica replies to an attempt.
-    pub fn replied(&mut self, world: &mut World, attempt: u64, reply: Reply, store: Store) {
+    /// The replica of a node replies: to another node, or with the answer to a call of its own.
+    pub fn replied(
+        &mut self,
+        world: &mut World,
+        node: u64,
+        number: u64,
+        reply: Reply,
+        store: Store,
+    ) {
         let mut all = self.connections.iter_mut().enumerate();
-        match all.find_map(|(at, one)| Some((at, one.take_served(attempt)?))) {
+        match all.find_map(|(at, one)| Some((at, one.take_served(number)?))) {
             Some((at, id)) => {
                 let due = self.arrival(world);
                 self.connections[at].reply(due, id, reply, store);
             }
-            None => self.receive(world, attempt, reply, store),
+            None => self.answer(world, number, node, reply, store),
         }
     }
 
     /// Does what is due. Returns whether a replica got a request.
     pub fn look(&mut self, world: &mut World) -> bool {
-        let events = world.events();
-        let now = world.now();
-        self.open.retain(|open| now < open.asked.give_up);
-        for at in (0..self.open.len()).rev() {
-            self.advance(world, at);
+        let (events, now) = (world.events(), world.now());
+        self.open.retain(|(_, asked)| now < asked.give_up);
+        for node in 1..=world.setup().nodes {
+            for news in world.advance_calls(node) {
+                match news {
+                    CallNews::Forwards(attempt) => self.forward(world, node, attempt),
+                    CallNews::Ended(number, end) => self.end(number, &end),
+                }
+            }
         }
         for at in 0..self.connections.len() {
             self.carry(world, at);
@@ -159,124 +139,80 @@ impl Forwarding {
         world.events() > events
     }
 
-    /// Does what the step of a request says.
-    fn advance(&mut self, world: &mut World, at: usize) {
-        let open = &mut self.open[at];
-        let Some(known) = known(world, open.asked.node) else {
-            return;
-        };
-        let now = open.asked.now(world);
-        match &mut open.step {
-            Step::Wait { until, term } if now >= *until || known.is_after(*term) => {
-                self.counts.waits += 1;
-                open.step = open.retry.next(now, known);
-            }
-            Step::Wait { .. } => {}
-            Step::Here { until } | Step::At { until, .. } if now >= *until => {
-                self.fail(world, at, Outcome::Unknown);
-            }
-            Step::Here { .. } if open.attempt.is_some() => {}
-            Step::Here { .. } => {
-                let attempt = self.last_attempt + 1;
-                if world.call(open.asked.node, attempt, open.asked.request.clone()) {
-                    (self.last_attempt, open.attempt) = (attempt, Some(attempt));
-                }
-            }
-            Step::At { term, until, .. } if open.attempt.is_some() => {
-                if known.is_after(*term) {
-                    *until = (now + GRACE).min(*until);
-                }
-            }
-            Step::At { node, .. } => {
-                let to = *node;
-                self.forward(world, at, to);
-            }
-            Step::End(end) => {
-                let response = match end {
-                    End::Failed(Outcome::Unknown) => Response::Unknown,
-                    _ => Response::NothingDone,
-                };
-                self.respond(at, response);
-            }
-        }
-    }
-
-    fn forward(&mut self, world: &World, at: usize, to: u64) {
-        let from = self.open[at].asked.node;
+    fn forward(&mut self, world: &mut World, from: u64, attempt: Attempt) {
+        let (to, request) = attempt
+            .node
+            .zip(attempt.request)
+            .expect("the node knows the request");
         let fits = |one: &Connection| (one.from, one.to, one.is_broken) == (from, to, false);
         if !self.connections.iter().any(fits) {
             self.connections.extend(Connection::open(world, from, to));
         }
         let due = self.arrival(world);
         let Some(connection) = self.connections.iter_mut().find(|one| fits(one)) else {
-            return self.fail(world, at, Outcome::NotExecuted);
+            let why = Problem::new(ErrorKind::NoLeader, "the leader cannot be reached");
+            return world.forwarding_failed(from, attempt.id, Outcome::NotExecuted, why);
         };
         self.counts.forwarded += 1;
-        self.last_attempt += 1;
-        self.open[at].attempt = Some(self.last_attempt);
-        connection.send(due, self.last_attempt, self.open[at].asked.request.clone());
+        self.last_number += 1;
+        connection.send(due, attempt.id, self.last_number, request);
     }
 
     /// Delivers what has arrived at either end of a connection.
     fn carry(&mut self, world: &mut World, at: usize) {
         let connection = &mut self.connections[at];
-        if world.raft(connection.to).is_none() {
-            connection.crashed(connection.to);
+        let (from, to) = (connection.from, connection.to);
+        for node in [from, to]
+            .into_iter()
+            .filter(|node| world.raft(*node).is_none())
+        {
+            connection.crashed(node);
         }
         self.counts.batches += u64::from(connection.deliver(world) > 1);
         while let Some((attempt, reply, store)) = self.connections[at].receive(world) {
-            self.receive(world, attempt, reply, store);
+            if let Some(number) = world.forwarding_replied(from, attempt, &reply) {
+                self.answer(world, number, to, reply, store);
+            }
         }
         if self.connections[at].is_broken {
             for attempt in self.connections[at].pending.ended() {
-                if let Some(open) = self.find(attempt) {
-                    self.fail(world, open, Outcome::Unknown);
-                }
+                let why = Problem::new(ErrorKind::OutcomeUnknown, "the connection broke");
+                world.forwarding_failed(from, attempt, Outcome::Unknown, why);
             }
         }
     }
 
-    /// The reply to an attempt reaches the node that was asked, which may not wait for it any more.
-    fn receive(&mut self, world: &mut World, attempt: u64, reply: Reply, store: Store) {
-        let Some(at) = self.find(attempt) else {
+    /// A call has the answer of this node.
+    fn answer(&mut self, world: &mut World, number: u64, node: u64, reply: Reply, store: Store) {
+        let Some(asked) = self.take(number) else {
             return;
         };
-        let Open { asked, step, .. } = &self.open[at];
-        let failure = match (&asked.request, &reply) {
-            (Request::Write(_), Reply::Write(outcome)) => Outcome::of_write(outcome),
-            (Request::Read { .. }, Reply::Read(permit)) => permit
-                .err()
-                .map(|why| Outcome::of_read(why, needs_leader(&asked.request))),
-            (request, _) => {
-                return world.report_history(format!("{request:?} is answered with {reply:?}"));
+        match (&asked.request, &reply) {
+            (Request::Write(_), Reply::Write(_)) | (Request::Read { .. }, Reply::Read(_)) => {
+                let response = Response::Served(node, reply, Box::new(store));
+                self.responses.push((asked.client, response));
             }
-        };
-        let node = match step {
-            Step::At { node, .. } => *node,
-            _ => asked.node,
-        };
-        match failure {
-            Some(outcome) => self.fail(world, at, outcome),
-            None => self.respond(at, Response::Served(node, reply, Box::new(store))),
+            (request, _) => world.report_history(format!("{request:?} is answered with {reply:?}")),
         }
     }
 
-    fn fail(&mut self, world: &World, at: usize, outcome: Outcome) {
-        self.counts.unknown += u64::from(outcome == Outcome::Unknown);
-        let open = &mut self.open[at];
-        let known = known(world, open.asked.node).unwrap_or_default();
-        let now = open.asked.now(world);
-        (open.step, open.attempt) = (open.retry.failed(now, known, outcome, outcome), None);
+    fn end(&mut self, number: u64, end: &End<Box<Failure>>) {
+        let (count, response) = match end {
+            End::Failed(why) if leaves_outcome_open(why) => {
+                (&mut self.counts.unknown, Response::Unknown)
+            }
+            _ => (&mut self.counts.refused, Response::NothingDone),
+        };
+        *count += 1;
+        let asked = self.take(number);
+        self.responses
+            .extend(asked.map(|asked| (asked.client, response)));
     }
 
-    fn respond(&mut self, at: usize, response: Response) {
-        let client = self.open.remove(at).asked.client;
-        self.responses.push((client, response));
-    }
-
-    fn find(&self, attempt: u64) -> Option<usize> {
-        let mut all = self.open.iter();
-        all.position(|open| open.attempt == Some(attempt))
+    /// The request of a call that has ended, unless its client has left.
+    fn take(&mut self, number: u64) -> Option<Asked> {
+        let at = self.open.iter().position(|(own, _)| *own == number)?;
+        Some(self.open.remove(at).1)
     }
 
     /// When a message between nodes arrives; `None` if it is lost.
@@ -287,25 +223,13 @@ impl Forwarding {
     }
 }
 
-impl Asked {
-    fn now(&self, world: &World) -> Time {
-        Time(world.now() * self.pace)
+/// Whether the server would word a failure as "outcome unknown".
+fn leaves_outcome_open(failure: &Failure) -> bool {
+    match failure {
+        Failure::Replied(reply) => *reply == Reply::Write(WriteOutcome::Unknown),
+        Failure::Reported(problem) => problem.error_kind().may_have_executed(),
+        Failure::TimedOut | Failure::Silent | Failure::Replaced => true,
+        Failure::Stopped(has_begun) => *has_begun,
+        Failure::Retired | Failure::Outside => false,
     }
-}
-
-fn needs_leader(request: &Request) -> bool {
-    match request {
-        Request::Read { path, .. } => matches!(path, Some(ReadPath::Leader | ReadPath::Lease)),
-        Request::Write(_) | Request::Admin(_) => true,
-    }
-}
-
-/// The leader as a node knows it; `None` while that node does not run.
-fn known(world: &World, node: u64) -> Option<Leadership> {
-    let (.., condition) = world.glance(node)?;
-    let view = world.raft(node)?.view();
-    (condition == NodeCondition::Up).then(|| Leadership {
-        term: view.term().0,
-        leader: view.leader().map(|leader| leader.0),
-    })
 }

@@ -81,7 +81,7 @@ impl MainWatchers {
         let stores = cluster.main_stores();
         let at = stores.partition_point(|it| it.applied() <= applied) - 1;
         if let NodeEvent::Started = event {
-            let host = HostState::new(cluster.world(0).setup(), &stores[at]);
+            let host = HostState::new(cluster.world(0).setup());
             self.replicas.insert(node, Replica { at, host });
         }
         let replica = self.replicas.get_mut(&node).expect("it has started");

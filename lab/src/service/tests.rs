@@ -5,7 +5,8 @@ use super::*;
 #[test]
 fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
     let mut totals = [0; 22];
-    for seed in 0..20 {
+    // Leaders compact only in one seed of five.
+    for seed in (0..20).chain((22..60).step_by(5)) {
         let mut world = World::new(&setup(seed));
         let mut clients = Clients::new(&world);
         clients.play(&mut world, 8_000);
@@ -16,7 +17,7 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
         let counts = [
             forwards.forwarded,
             forwards.batches,
-            forwards.waits,
+            forwards.refused,
             forwards.unknown,
             leases.promises,
             leases.expired,

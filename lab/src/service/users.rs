@@ -58,7 +58,7 @@ impl Users {
     }
 
     /// Now and then, the administrator or the user sends a request to any node.
-    pub fn look(&mut self, world: &World, forwarding: &mut Forwarding) {
+    pub fn look(&mut self, world: &mut World, forwarding: &mut Forwarding) {
         if world.now() >= self.next_change {
             self.next_change = world.now() + self.draw.within(20_000, 600_000);
             let node = self.draw.within(1, world.setup().nodes);
@@ -207,14 +207,20 @@ fn revocations() -> [Change; 4] {
 }
 
 /// Whether the user passes a check by the settings of a running node.
-fn may(world: &mut World, node: u64, check: impl Fn(Rights) -> Result<(), AccessError>) -> bool {
-    let access: &Access = &world.host_state(node).expect("it runs").settings.access;
+fn may(world: &World, node: u64, check: impl Fn(Rights) -> Result<(), AccessError>) -> bool {
+    let access: &Access = &world.settings_of(node).expect("it runs").access;
     let since = access.users.get(USER).map_or(0, |user| user.since);
     let rights = access.rights(&Caller::User(USER.into(), since));
     rights.and_then(check).is_ok()
 }
 
-fn ask(world: &World, forwarding: &mut Forwarding, client: Client, node: u64, request: Request) {
+fn ask(
+    world: &mut World,
+    forwarding: &mut Forwarding,
+    client: Client,
+    node: u64,
+    request: Request,
+) {
     let asked = Asked {
         client,
         node,

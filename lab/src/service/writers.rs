@@ -47,7 +47,7 @@ impl Writers {
     }
 
     /// Now and then, a few of them write through the same node.
-    pub fn look(&mut self, world: &World, forwarding: &mut Forwarding) {
+    pub fn look(&mut self, world: &mut World, forwarding: &mut Forwarding) {
         if world.now() < self.wake {
             return;
         }

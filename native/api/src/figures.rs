@@ -88,7 +88,7 @@ pub async fn figures(State(sampler): State<Arc<Sampler>>, request: Request<Body>
     samples.retain(|sample| sample.at < end);
     let mut samples = by_second(samples);
     figures.ranges = sampler.range_figures(&settings, &samples);
-    let view = sampler.node.machine.with(|node, _| node.view().clone());
+    let view = raftwerk_wire::ranges::RangesView::clone(&sampler.node.machine.view());
     figures.advise(&view, SNAPSHOT_BYTES);
     let samples = samples.split_off(&end.saturating_sub(wanted));
     figures.seconds = seconds(&samples, figures.nodes.iter().any(|node| node.older));

@@ -1,7 +1,7 @@
 //! The handle through which handlers use one Raft group, wherever its leader and its replicas are.
 //!
 //! A handler says what it wants: [`Group::write`], [`Group::read_checked`] (which also opens watches),
-//! [`Group::store`] or [`Group::status`]. Finding the leader, forwarding and retries happen behind these,
+//! [`Group::store`] or [`Group::status`]. Behind these, the machine `Node` finds the leader and tries again,
 //! for HTTP and etcd alike.
 //!
 //! | file                 | is                                                        |
@@ -9,7 +9,7 @@
 //! | `writes`, `reads`, `leases`, `status`, `settings` | what a handler can ask for   |
 //! | `origin`             | who asks, and who has answered                            |
 //! | `rights`, `keys`, `alarms` | what is checked on the way                          |
-//! | `retry`              | where an attempt is made, and when another one follows    |
+//! | `retry`              | a call of the node, and the attempts that it hands back   |
 //! | `rerouting`          | how long a request waits for another map                  |
 //! | `local`, `refusal`   | an attempt at the replica on this node                    |
 //! | `remote`             | an attempt at another node                                |
@@ -39,6 +39,7 @@ pub use reads::store_of;
 pub use refusal::error;
 pub use rerouting::Rerouting;
 pub use retry::{Attempt, Failure, Kind, TimeLimits};
+pub use settings::settings_too_large;
 pub use status::silent;
 
 use super::local_node::LocalNode;
@@ -82,7 +83,7 @@ pub struct RangeScope {
     main: Arc<Group>,
 }
 
-/// The event loop of a group on this node.
+/// The replica of a group on this node.
 pub struct Replica {
     /// Its id in the group.
     pub id: u64,
@@ -147,12 +148,12 @@ impl Group {
         **from == *range.from.as_bytes() && to == range.to.as_bytes()
     }
 
-    /// Whether it has an event loop on this node.
+    /// Whether it has a replica on this node.
     pub fn has_store(&self) -> bool {
         self.replica.is_some()
     }
 
-    /// Its event loop on this node.
+    /// Its replica on this node.
     ///
     /// # Panics
     /// Unless it [has one](Group::has_store), as `main` always does.

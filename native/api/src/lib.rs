@@ -114,10 +114,10 @@ use raftwerk_channels::figures::Activity;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::leadership::Leaderships;
 use raftwerk_channels::metrics::Metrics;
-use raftwerk_channels::node::SharedNode;
+use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::Span;
+
 use raftwerk_net::budget::{ANSWERS, Part};
 use raftwerk_net::grpc::{Head, Messages, Responses};
 use raftwerk_net::listener;
@@ -140,8 +140,8 @@ pub struct Shared {
     pub peers: Arc<Peers>,
     /// The settings of the cluster, as the event loop publishes them.
     pub settings: Arc<LocalSettings>,
-    /// The machine that knows the ranges and their leaders.
-    pub node: Arc<SharedNode>,
+    /// The node as a whole.
+    pub node: Arc<NodeHandle>,
     /// The observe stream.
     pub observer: Arc<Observer>,
     /// Numbers.
@@ -164,7 +164,6 @@ pub struct Api {
     ranges: Arc<Ranges>,
     sampler: Arc<Sampler>,
     profile: etcd::Profile,
-    election_max: Span,
 }
 
 /// The state of the router.
@@ -263,7 +262,6 @@ impl Api {
         let groups = Arc::new(Groups::new(Arc::clone(&main)));
         let users = Arc::new(Users::new(&main, options.token_seconds));
         Api {
-            election_max: options.election_max,
             etcd: Arc::new(Etcd::new(groups.clone(), users.clone(), &options)),
             console: Arc::new(Console::new(&options)),
             ranges: Arc::new(Ranges::new(&groups)),
@@ -293,7 +291,7 @@ impl Api {
             () = self.sampler.keep_figures() => {}
             () = backup::keep_schedule(&self.groups) => {}
             () = memory_alarm::keep(main) => {}
-            () = ranges::keep_map_confirmed(main, self.election_max) => {}
+
             () = dns::serve(main, dns) => {}
         }
     }

@@ -56,7 +56,7 @@ pub(crate) const ROUTINGS: u32 = 8;
 pub(crate) const HAND_OVER_PAUSE: Duration = Duration::from_millis(250);
 
 /// Bytes of keys and values in one entry of a hand-over, unless one key has more.
-pub(crate) const HAND_OVER_PIECE_BYTES: u64 = 2 << 20;
+pub const HAND_OVER_PIECE_BYTES: u64 = 2 << 20;
 
 /// See [`forward::RETRY_DELAY`].
 pub(crate) const RETRY_DELAY: Duration = Duration::from_micros(forward::RETRY_DELAY.0);

@@ -5,7 +5,7 @@ use super::{ApiOptions, Shared};
 use crate::backup::Backups;
 use crate::backup::pins::Pins;
 use raftwerk_channels::figures::Activity;
-use raftwerk_channels::node::SharedNode;
+use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_net::problem::ApiError;
 use raftwerk_net::shutdown::ShutdownPhases;
@@ -33,8 +33,8 @@ pub struct LocalNode {
     pub peers: Arc<Peers>,
     /// The settings of the cluster, as far as this node knows them.
     pub local_settings: Arc<LocalSettings>,
-    /// What this node knows about ranges and their leaders.
-    pub machine: Arc<SharedNode>,
+    /// The machine `Node` in the event loop.
+    pub machine: Arc<NodeHandle>,
     /// What it has done since its last sample for a console.
     pub activity: Arc<Activity>,
     pub phases: ShutdownPhases,
@@ -146,7 +146,7 @@ impl LocalNode {
 
     /// The reports of the leaders of ranges that were heard lately.
     pub fn reports(&self) -> Vec<LeaderReport> {
-        self.machine.with(|node, now| node.reports(now).to_vec())
+        self.machine.view().reports.clone()
     }
 
     /// Checks the rights that a caller has now.

@@ -1,11 +1,11 @@
 //! `/v1/cluster/members` and `/v1/cluster/transfer`: the members and their leader.
 //!
-//! Changes go to the leader by the rule of `raftwerk_node::forward`. The leader refuses a change that would stop
-//! the cluster (`outlook`), unless it is forced. A new node joins as a learner. A repeated request
+//! Changes go to the leader like any call. The leader refuses a change that would stop the cluster
+//! (`raftwerk_node::members::outlook`), unless it is forced. A new node joins as a learner. A repeated request
 //! changes nothing, and gets the same answer as the first.
 
 pub mod ids;
-mod outlook;
+
 mod own;
 mod words;
 
@@ -18,32 +18,23 @@ use super::groups::Groups;
 use super::older_versions::or_relay;
 use super::ranges::{Ranges, check_removal, successor};
 use super::{Answer, ApiCall, body, json, stamped};
-use crate::limits::MAX_NODE_ID;
-use crate::limits::{HEALTH, JSON_BODY_BYTES};
+use crate::limits::{JSON_BODY_BYTES, MAX_NODE_ID};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{Request, Response, StatusCode};
 use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::node::NodeInput;
 use raftwerk_core::trace::Role;
-use raftwerk_core::{Members, Outcome, Refusal};
+use raftwerk_core::{Members, Outcome};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::members::Objection;
-use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest};
+use raftwerk_node::{AdminEnd, AdminRequest};
 use raftwerk_wire::client::{ChangeRequest, MemberChange, MemberList, TransferTo, Transferred};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::view::NodeView;
 use serde::Serialize;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
-
-/// Pause before a change that was refused is examined again.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
-
-/// A change waits this long for an earlier one to end, and for a learner that was just started. The
-/// rest of the time of a request is for the change itself.
-const PATIENCE: Duration = Duration::from_secs(3);
+use tokio::time::timeout;
 
 /// `GET /v1/cluster/members`: the members as this node knows them.
 pub async fn list(State(main): State<Arc<Group>>) -> Answer {
@@ -198,60 +189,13 @@ fn learn_address(main: &Group, change: &MemberChange) {
     }
 }
 
-/// An attempt at this node's core, which refuses the change if this node does not lead.
+/// An attempt at this node, which refuses the change if it does not lead.
 async fn try_change(main: &Group, wish: &ChangeRequest, limits: TimeLimits) -> Attempt<AdminEnd> {
-    let asked = Instant::now();
-    loop {
-        examine(main, wish, asked).await.map_err(words::objection)?;
-        let what = AdminRequest::Change(wish.change.clone());
-        let answer = limits.answer.saturating_sub(asked.elapsed());
-        let outcome = main
-            .administer(what, TimeLimits { answer, ..limits })
-            .await?;
-        // Another change came first, or this leader has only just been elected.
-        let passes = matches!(
-            outcome,
-            AdminOutcome::Refused(Refusal::ChangePending | Refusal::NotReady)
-        );
-        if !passes || asked.elapsed() >= PATIENCE {
-            return ordered(outcome);
-        }
-        sleep(LOOK_AGAIN).await;
-    }
-}
-
-/// At the leader: whether the change is possible, and the cluster keeps working after it. An
-/// objection may pass, so this waits for a while: for silent voters one election timeout, since
-/// every live voter answers a leader within that time.
-async fn examine(main: &Group, wish: &ChangeRequest, asked: Instant) -> Result<(), Objection> {
-    let Some(mut leader) = leading(main).await else {
-        return Ok(());
-    };
-    let since = leader.clock;
-    let timer = leader.check_quorum.unwrap_or_default();
-    let election = Duration::from_micros(timer.due.saturating_sub(timer.set)).min(HEALTH);
-    loop {
-        let Err(why) =
-            outlook::examine(&leader, &wish.change, &main.node.peers.roster.used(), since)
-        else {
-            return Ok(());
-        };
-        let patience = match why {
-            Objection::SilentVoter(_) | Objection::NoMajority { .. } if wish.force => {
-                return Ok(());
-            }
-            Objection::NoMajority { .. } => election,
-            Objection::SilentVoter(_) | Objection::Pending(_) => PATIENCE,
-            _ => return Err(why),
-        };
-        if asked.elapsed() >= patience {
-            return Err(why);
-        }
-        sleep(LOOK_AGAIN).await;
-        match leading(main).await {
-            Some(now) => leader = now,
-            None => return Ok(()),
-        }
+    let change = |reply| NodeInput::ChangeMembers(Box::new(wish.clone()), reply);
+    match timeout(limits.answer, main.node.machine.ask(change)).await {
+        Ok(Some(outcome)) => ordered(outcome),
+        Ok(None) => Err(ApiError::change_unknown("this node stopped").into()),
+        Err(_) => Err(Kind::Change.timed_out()),
     }
 }
 

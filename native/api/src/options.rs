@@ -2,7 +2,7 @@
 
 use axum::http::HeaderMap;
 use axum::response::Response;
-use raftwerk_core::{ClusterId, Span};
+use raftwerk_core::ClusterId;
 use raftwerk_net::guard::Guard;
 use raftwerk_wire::peer_url::PeerUrl;
 use std::path::PathBuf;
@@ -29,8 +29,6 @@ pub struct ApiOptions {
     pub page: Option<PageFn>,
     /// `--lease-reads`.
     pub lease_reads: bool,
-    /// `--election-ms-max`.
-    pub election_max: Span,
     /// `--enable-chaos`.
     pub enable_chaos: bool,
     /// `--quota-bytes`.

@@ -1,11 +1,9 @@
 //! `/v1/ranges`: shows and changes the map. The rules are in `raftwerk_wire::ranges`.
 
-mod confirmation;
 mod handle;
 mod middle;
 mod transfer;
 
-pub(crate) use confirmation::keep_map_confirmed;
 pub use handle::Ranges;
 pub(crate) use middle::middle;
 pub(crate) use transfer::successor;
@@ -79,10 +77,8 @@ pub fn check_removal(node: &LocalNode, wish: &ChangeRequest) -> Result<(), ApiEr
         return Ok(());
     }
     // A range that has lost its majority cannot be drained.
-    let advice = node.machine.with(|node, _| {
-        let view = node.view();
-        view.map.held_by(id).find_map(|range| view.advice(range))
-    });
+    let view = node.machine.view();
+    let advice = view.map.held_by(id).find_map(|range| view.advice(range));
     let remedy = advice.unwrap_or_else(|| format!("run `raftwerk drain {id}` first"));
     let why = format!("node {id} holds replicas of ranges. Nothing was changed; {remedy}");
     Err(ApiError::new(ErrorKind::NotPossible, why))
@@ -98,19 +94,16 @@ pub fn leaderless_ranges(node: &LocalNode) -> Vec<String> {
 
 /// What an operator has to do for the ranges that cannot work.
 pub fn range_advice(node: &LocalNode) -> Vec<String> {
-    node.machine.with(|node, now| {
-        node.reports(now);
-        let (view, ranges) = (node.view(), node.view().map.groups());
-        ranges.filter_map(|range| view.advice(range)).collect()
-    })
+    let view = node.machine.view();
+    view.map
+        .groups()
+        .filter_map(|range| view.advice(range))
+        .collect()
 }
 
 /// The node that leads a range; 0 if none was heard lately.
 pub fn leader_of(node: &LocalNode, range: &KeyRange) -> u64 {
-    let is_heard = node.machine.with(|node, now| {
-        let mut reports = node.reports(now).iter();
-        reports.any(|report| report.group == range.group)
-    });
+    let is_heard = node.machine.view().report(range.group).is_some();
     let leader = node.peers.groups.get(range.group).leader.borrow().leader;
     leader.filter(|_| is_heard).unwrap_or(0)
 }

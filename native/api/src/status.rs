@@ -63,7 +63,7 @@ pub async fn readyz(
     timeout(READY, read)
         .await
         .map_err(|_| ApiError::new(ErrorKind::NotReady, why))??;
-    if !ranges.replicas_have_caught_up() {
+    if !ranges.replicas_have_caught_up().await {
         return Err(ApiError::new(ErrorKind::NotReady, why));
     }
     Ok(text("ok\n".to_string()))

@@ -1,4 +1,4 @@
-//! The queue in front of the event loop: bounded, with peers and disk before clients (trap C9).
+//! The queue of one replica in front of the event loop: bounded, with peers and disk before clients (trap C9).
 //!
 //! Any thread may add to it; only the loop takes from it. A request of a client waits for room, in
 //! turn. Nothing else ever waits: a message that does not fit is lost, as on a network.
@@ -9,16 +9,19 @@ use crate::limits::{
     INBOX_MESSAGE_BYTES, INBOX_MESSAGES, INBOX_QUESTIONS, INBOX_REQUEST_BYTES, INBOX_REQUESTS,
     REQUESTS_PER_TURN,
 };
+use crate::node::{CallStep, NodeInput};
 use crate::progress::Progress;
 use answer::{AdminReply, ReadReply, StatusReply, ViewReply, WriteReply};
 use raftwerk_core::{Body, Entry, Lane, Message, NodeId, Payload, ReadPath, Streamed};
 use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::Report;
 use raftwerk_kv::Keys;
-use raftwerk_node::AdminRequest;
+use raftwerk_node::node::Call;
+use raftwerk_node::{AdminRequest, Subject};
 use raftwerk_wire::frame::Frame;
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Notify, oneshot};
 
 /// Input from peers, from the disk and from the node itself.
@@ -62,6 +65,8 @@ pub enum Urgent {
     Status(StatusReply),
     /// Fire the election timer now.
     TimeOut,
+    /// For the node as a whole, in the inbox of `main`.
+    Node(NodeInput),
     /// Another part of the node cannot go on.
     Fail(crate::error::NodeError),
     /// Stop the loop.
@@ -69,11 +74,17 @@ pub enum Urgent {
 }
 
 impl Urgent {
-    /// Whether it comes from people and probes, whose number nothing else limits.
+    /// Whether it comes from people, probes or peers, whose number nothing else limits.
     fn is_question(&self) -> bool {
         matches!(
             self,
-            Urgent::Ping(_) | Urgent::View(_) | Urgent::Status(_) | Urgent::TimeOut
+            Urgent::Ping(_)
+                | Urgent::View(_)
+                | Urgent::Status(_)
+                | Urgent::TimeOut
+                | Urgent::Node(
+                    NodeInput::Look(_) | NodeInput::HasCaughtUp(_) | NodeInput::Reports(..)
+                )
         )
     }
 }
@@ -81,6 +92,15 @@ impl Urgent {
 /// A request of a client.
 #[derive(Debug)]
 pub enum Request {
+    /// In the inbox of `main`: the node takes this to a replica of its group, wherever that is.
+    Call {
+        /// What it is, and how it may be repeated.
+        call: Call,
+        /// What a read looks up.
+        what: Option<Query>,
+        /// Where its next step goes.
+        reply: oneshot::Sender<CallStep>,
+    },
     /// Put this command into the log.
     Write {
         /// An encoded `kv` request.
@@ -144,6 +164,16 @@ pub enum Query {
 }
 
 impl Query {
+    /// What the replica has to know about it.
+    #[must_use]
+    pub fn subject(&self) -> Subject {
+        match self {
+            Query::KeepAlive(lease) => Subject::Renewal(*lease),
+            Query::Lease(_) | Query::LeasesAfter(_) => Subject::LeaseTimes,
+            _ => Subject::Store,
+        }
+    }
+
     /// The keys that it names.
     #[must_use]
     pub fn keys(&self) -> Option<Keys> {
@@ -161,11 +191,14 @@ impl Query {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Full;
 
-/// The inbox of one node.
+/// The inbox of one replica.
 #[derive(Debug, Default)]
 pub struct Inbox {
     queues: Mutex<Queues>,
-    filled: Notify,
+    /// Wakes the event loop. All inboxes of a node share it.
+    filled: Arc<Notify>,
+    /// Lets the loop pass over an empty inbox without its lock.
+    has_input: AtomicBool,
     /// Its holder is the next to add a request.
     turn: tokio::sync::Mutex<()>,
     /// Tells that holder that requests were taken.
@@ -195,6 +228,15 @@ pub struct Batch {
 }
 
 impl Inbox {
+    /// Another inbox of the same event loop.
+    #[must_use]
+    pub fn sibling(&self) -> Inbox {
+        Inbox {
+            filled: Arc::clone(&self.filled),
+            ..Inbox::default()
+        }
+    }
+
     /// Where the loop behind this inbox stood after its last turn.
     pub fn progress(&self) -> &Progress {
         &self.progress
@@ -216,7 +258,7 @@ impl Inbox {
         queues.message_bytes += bytes;
         queues.urgent.push_back(Urgent::Message(frame));
         drop(queues);
-        self.filled.notify_one();
+        self.ring();
         Ok(())
     }
 
@@ -232,7 +274,7 @@ impl Inbox {
         queues.questions += usize::from(question);
         queues.urgent.push_back(what);
         drop(queues);
-        self.filled.notify_one();
+        self.ring();
     }
 
     /// Adds a request of a client when there is room; a large one after those that have waited longer.
@@ -285,17 +327,24 @@ impl Inbox {
             queues.request_bytes += bytes;
             queues.requests.extend(waiting.take());
             drop(queues);
-            self.filled.notify_one();
+            self.ring();
         }
         Ok(())
     }
 
-    /// Returns when there is input.
+    /// Whether it may have input.
+    pub fn has_input(&self) -> bool {
+        self.has_input.load(SeqCst)
+    }
+
+    /// Returns when this inbox or a sibling has got input since the last call.
     pub async fn filled(&self) {
-        let is_empty = |queues: &Queues| queues.urgent.is_empty() && queues.requests.is_empty();
-        while is_empty(&self.lock()) {
-            self.filled.notified().await;
-        }
+        self.filled.notified().await;
+    }
+
+    fn ring(&self) {
+        self.has_input.store(true, SeqCst);
+        self.filled.notify_one();
     }
 
     /// Takes everything urgent and a limited number of requests.
@@ -307,6 +356,7 @@ impl Inbox {
         let requests: VecDeque<Request> = queues.requests.drain(..count).collect();
         let bytes: u64 = requests.iter().map(Request::bytes).sum();
         queues.request_bytes -= bytes;
+        self.has_input.store(!queues.requests.is_empty(), SeqCst);
         drop(queues);
         self.drained.notify_one();
         Batch { urgent, requests }
@@ -337,7 +387,15 @@ impl Request {
     fn bytes(&self) -> u64 {
         match self {
             Request::Write { command, .. } => 64 + command.len() as u64,
-            Request::Read { .. } | Request::Admin { .. } => 64,
+            Request::Call {
+                call:
+                    Call {
+                        request: Some(raftwerk_node::Request::Write(command)),
+                        ..
+                    },
+                ..
+            } => 64 + command.len() as u64,
+            Request::Call { .. } | Request::Read { .. } | Request::Admin { .. } => 64,
         }
     }
 }

@@ -1,16 +1,16 @@
-//! The ways to and from an event loop: its inbox, and what it publishes.
+//! The ways to and from the event loop: its inboxes, and what it publishes.
 //!
-//! The event loop of a group owns its replica, and no other task touches that. Handlers and the
+//! The event loop owns the node with its replicas, and no other task touches those. Handlers and the
 //! connections of peers put their work into the inbox, and read the rest of this crate without waiting
 //! for the loop. So they need not depend on the crate that runs it.
 //!
 //! | module               | is                                                          |
 //! |----------------------|-------------------------------------------------------------|
-//! | `inbox`              | what an event loop receives, and how it answers             |
+//! | `inbox`              | what each replica receives, and how it answers              |
 //! | `leadership`         | the leader, as the loop believes                            |
 //! | `progress`           | what it has applied, and its role                           |
 //! | `settings`           | the settings that it has applied                            |
-//! | `node`               | the machine that follows the map of ranges, behind a lock   |
+//! | `node`               | what the node as a whole receives, and its view of ranges   |
 //! | `watches`            | the open watches, and the copies of the store that they read |
 //! | `observe`, `past`    | its events for the page, as they happen and for ten minutes |
 //! | `metrics`, `figures` | its numbers, for Prometheus and for the console             |

@@ -40,9 +40,5 @@ pub const PAST_TIME: u64 = 600_000_000;
 /// Bytes of that in memory, about.
 pub const PAST_BYTES: usize = 4 << 20;
 
-/// Changes of the ranges in progress at one node. One goes on when its client has left, so the limit
-/// on connections does not bound them.
-pub(crate) const RANGE_CHANGES: usize = 1024;
-
 /// Bytes of events that a watch takes from the store at a time, and one event more.
 pub(crate) const WATCH_UPDATE_BYTES: usize = 8 << 10;

@@ -1,80 +1,90 @@
-//! The machine `Node`, shared between its driver and the tasks that give it input.
-//!
-//! It is behind a lock and not behind a queue: each of its steps takes microseconds, and the reports
-//! of 64 ranges should not wake the driver a thousand times a second.
+//! What handlers and peers ask of the node as a whole, and the view of the cluster that it publishes.
 
-use crate::clock;
-use crate::limits::RANGE_CHANGES;
-use raftwerk_core::Time;
-use raftwerk_net::problem::ApiError;
-use raftwerk_node::node::{JobId, Node};
-use raftwerk_wire::problem::ErrorKind;
-use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use tokio::sync::{Notify, oneshot};
+use crate::inbox::answer::{AdminReply, ReadResult};
+use crate::inbox::{Inbox, Urgent};
+use raftwerk_core::Span;
+use raftwerk_node::AppliedWrite;
+use raftwerk_node::forward::{End, Outcome};
+use raftwerk_node::node::{Attempt, AttemptId, ChangeError, Failure};
+use raftwerk_wire::client::{ChangeRequest, Problem};
+use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap, RangesView};
+use std::sync::Arc;
+use tokio::sync::{oneshot, watch};
 
-/// Waits for the end of a request.
-type Caller = oneshot::Sender<Result<(), ApiError>>;
-
-/// See the module.
-#[derive(Default)]
-pub struct SharedNode {
-    node: Mutex<Node>,
-    /// One for each request in progress.
-    callers: Mutex<BTreeMap<JobId, Caller>>,
-    due: Notify,
+/// Input for the machine `Node`, beside its calls. Each variant is one of its methods.
+#[derive(Debug)]
+pub enum NodeInput {
+    /// Another node has answered a write of this one.
+    Written(AttemptId, Box<AppliedWrite>),
+    /// An attempt has no answer.
+    Failed(AttemptId, Outcome, Box<Problem>),
+    /// An attempt has only waited for its turn, for so long.
+    Waited(AttemptId, Span),
+    /// A handler needs no further attempt.
+    Finished(AttemptId),
+    /// This node leads these ranges.
+    Reports(u64, Vec<LeaderReport>),
+    /// A replica was created, started or destroyed.
+    ReplicaStepDone,
+    /// A question for the cluster as the node sees it now.
+    Look(oneshot::Sender<RangesView>),
+    /// A question whether its replicas have caught up since its start.
+    HasCaughtUp(oneshot::Sender<bool>),
+    /// An operator asks for a change of the ranges.
+    ChangeRanges(Box<RangeChange>, ChangeReply),
+    /// This is to be the next map.
+    ProposeMap(Box<RangeMap>, ChangeReply),
+    /// The node is to leave the cluster.
+    Leave(ChangeReply),
+    /// The members are to change, if the node leads.
+    ChangeMembers(Box<ChangeRequest>, AdminReply),
 }
 
-impl SharedNode {
-    /// Shares a node.
+/// Carries the outcome of a change of the ranges.
+pub type ChangeReply = oneshot::Sender<Result<(), ChangeError>>;
+
+/// What the node tells the handler that has made a call.
+#[derive(Debug)]
+pub enum CallStep {
+    /// The answer of the replica on this node to a write.
+    Written(AppliedWrite),
+    /// The same for a read.
+    Read(ReadResult),
+    /// The handler has to make this attempt, until the next step arrives.
+    Attempt(Box<Attempt>, oneshot::Receiver<CallStep>),
+    /// There is no answer.
+    Ended(End<Box<Failure>>),
+}
+
+/// The handle of the node.
+#[derive(Debug, Default)]
+pub struct NodeHandle {
+    /// It shares the inbox of `main`, which lasts as long as the node.
+    pub inbox: Arc<Inbox>,
+    view: watch::Sender<Arc<RangesView>>,
+}
+
+impl NodeHandle {
+    /// Passes an input on.
+    pub fn send(&self, input: NodeInput) {
+        self.inbox.urgent(Urgent::Node(input));
+    }
+
+    /// Passes an input on, and waits for its reply. `None`: the node has stopped, or is overloaded.
+    pub async fn ask<T>(&self, input: impl FnOnce(oneshot::Sender<T>) -> NodeInput) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        self.send(input(reply));
+        answer.await.ok()
+    }
+
+    /// The cluster as the node saw it last. With ranges, that is at most one round of placement ago.
     #[must_use]
-    pub fn new(node: Node) -> SharedNode {
-        SharedNode {
-            node: Mutex::new(node),
-            ..SharedNode::default()
-        }
+    pub fn view(&self) -> Arc<RangesView> {
+        Arc::clone(&self.view.borrow())
     }
 
-    /// Works with the node at the current time, and wakes the driver if its deadline comes closer.
-    pub fn with<T>(&self, work: impl FnOnce(&mut Node, Time) -> T) -> T {
-        let mut node = self.node.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = node.deadline();
-        let result = work(&mut node, clock::now());
-        if node.deadline() < before {
-            self.due.notify_one();
-        }
-        result
-    }
-
-    /// Begins a request, and waits for its end.
-    ///
-    /// # Errors
-    /// Why it was not carried out.
-    pub async fn ask(&self, begin: impl FnOnce(&mut Node, Time) -> JobId) -> Result<(), ApiError> {
-        if self.callers().len() >= RANGE_CHANGES {
-            let why = "too many changes of the ranges are waiting. Nothing was changed; try again shortly";
-            return Err(ApiError::new(ErrorKind::Overloaded, why));
-        }
-        let (caller, reply) = oneshot::channel();
-        // Under the lock of the node, so that the reply cannot come first.
-        self.with(|node, now| self.callers().insert(begin(node, now), caller));
-        self.due.notify_one();
-        reply.await.unwrap_or_else(|_| Err(ApiError::stopping()))
-    }
-
-    /// For the driver: returns when the node may have new outputs, or an earlier deadline.
-    pub async fn due(&self) {
-        self.due.notified().await;
-    }
-
-    /// For the driver: ends a request.
-    pub fn reply(&self, job: JobId, outcome: Result<(), ApiError>) {
-        if let Some(caller) = self.callers().remove(&job) {
-            let _ = caller.send(outcome);
-        }
-    }
-
-    fn callers(&self) -> MutexGuard<'_, BTreeMap<JobId, Caller>> {
-        self.callers.lock().unwrap_or_else(PoisonError::into_inner)
+    /// For the event loop.
+    pub fn publish(&self, view: RangesView) {
+        self.view.send_replace(Arc::new(view));
     }
 }

@@ -1,4 +1,4 @@
-//! Where a group stands on this node, for those who cannot wait for a turn of its event loop.
+//! Where a group stands on this node, for those who cannot wait for a turn of the event loop.
 //!
 //! Only the loop writes it, at the end of each turn. Reading takes no lock, so two values may be of
 //! different turns. Decisions are made by this, and never by a metric.

@@ -26,6 +26,12 @@ impl LocalSettings {
         Arc::clone(&self.applied.borrow())
     }
 
+    /// Their revision.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.revision.load(SeqCst)
+    }
+
     /// Reports when they change.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<Arc<Settings>> {

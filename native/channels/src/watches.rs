@@ -1,4 +1,4 @@
-//! Shares the open watches of a group between its event loop and the tasks that serve clients.
+//! Shares the open watches of a group between the event loop and the tasks that serve clients.
 //! Nothing here knows a protocol, and the rules are in `raftwerk_node::watches`.
 //!
 //! The lock is never held while events are read or a store is freed.

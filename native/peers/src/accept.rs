@@ -167,11 +167,7 @@ async fn listen(
             Ok(Some(Ok(Ws::Binary(bytes)))) => match read_frame(&bytes, theirs) {
                 Ok(PeerFrame::Message(frame)) => receiver.deliver(peers, node, frame),
                 Ok(_) if !peers.disks.is_open() => {}
-                Ok(PeerFrame::Leaders(reports)) => {
-                    for report in reports {
-                        peers.groups.note_report(node, report);
-                    }
-                }
+                Ok(PeerFrame::Leaders(reports)) => peers.groups.pass_reports(node, reports),
                 Ok(PeerFrame::Chunk(chunk)) => peers.groups.pass_chunk(node, *chunk),
                 Ok(PeerFrame::Got(got)) => peers.streams.got(node, got),
                 Err(why) => break why,

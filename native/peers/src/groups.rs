@@ -7,7 +7,7 @@ use crate::lock;
 use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
-use raftwerk_channels::node::SharedNode;
+use raftwerk_channels::node::NodeInput;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::NodeId;
 use raftwerk_disk::snapshots::ChunkQueue;
@@ -19,20 +19,18 @@ use tokio::sync::watch;
 
 /// The groups, as the connections see them.
 pub struct Groups {
-    /// The input of the event loop of `main`.
+    /// The inbox of `main`, and of the node as a whole.
     pub(crate) main: Arc<Inbox>,
     /// Where the chunks of its snapshots go, once its snapshot thread runs.
     main_chunks: OnceLock<ChunkQueue>,
     /// All but `main`, by number, each from its first use on.
     ranges: Vec<OnceLock<Box<Group>>>,
-    /// Receives the reports of the leaders of ranges.
-    node: Arc<SharedNode>,
 }
 
 /// What this node knows about the group of a range.
 #[derive(Default)]
 pub struct Group {
-    /// The node that leads it.
+    /// The node that leads it, as the event loop publishes that.
     pub leader: watch::Sender<Leadership>,
     state: Mutex<GroupState>,
 }
@@ -48,7 +46,7 @@ struct GroupState {
 pub struct LocalReplica {
     /// Its id in the group.
     pub id: u64,
-    /// The input of its event loop.
+    /// Its input.
     pub inbox: Arc<Inbox>,
     /// Its observe stream.
     pub observer: Arc<Observer>,
@@ -77,22 +75,14 @@ impl Group {
         let newest = state.replicas.entry(node).or_default();
         *newest = replica.max(*newest);
     }
-
-    /// Notes a belief about the leader, unless one of a later term is known.
-    pub fn believe(&self, new: Leadership) {
-        self.leader.send_if_modified(|known| {
-            new.term >= known.term && std::mem::replace(known, new) != new
-        });
-    }
 }
 
 impl Groups {
-    pub(crate) fn new(main: Arc<Inbox>, node: Arc<SharedNode>) -> Groups {
+    pub(crate) fn new(main: Arc<Inbox>) -> Groups {
         Groups {
             main,
             main_chunks: OnceLock::new(),
             ranges: (0..MAX_GROUPS).map(|_| OnceLock::new()).collect(),
-            node,
         }
     }
 
@@ -131,13 +121,10 @@ impl Groups {
         found.map_or(0, |(node, _)| *node)
     }
 
-    /// Notes the report of a leader on this node or another.
-    pub fn note_report(&self, node: u64, report: LeaderReport) {
-        let (group, term) = (self.get(report.group), report.term);
-        if self.node.with(|own, now| own.hear(now, node, report)) {
-            let leader = Some(node);
-            group.believe(Leadership { term, leader });
-        }
+    /// Passes on the reports of a node about the ranges that it leads. They are lost if too many wait.
+    pub(crate) fn pass_reports(&self, node: u64, reports: Vec<LeaderReport>) {
+        self.main
+            .urgent(Urgent::Node(NodeInput::Reports(node, reports)));
     }
 
     /// Passes a message from a node to its receiver. Returns whether that exists and has room.
@@ -164,7 +151,7 @@ impl Groups {
         }
     }
 
-    /// Reports something to the event loop of a group.
+    /// Reports something to the replica of a group.
     pub(crate) fn report(&self, group: u32, report: Urgent) {
         if group == 0 {
             self.main.urgent(report);

@@ -69,7 +69,7 @@ use groups::Groups;
 use link::Link;
 use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::metrics::Metrics;
-use raftwerk_channels::node::SharedNode;
+
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_core::{Members, NodeId, Timing};
@@ -118,8 +118,6 @@ pub struct Parts {
     pub client: Client,
     /// A handshake says whether users are enabled.
     pub settings: Arc<LocalSettings>,
-    /// Receives the reports of the leaders of ranges.
-    pub node: Arc<SharedNode>,
     /// This node's greeting.
     pub hello: PeerHello,
     /// Timing of the core, from which pauses and limits are taken.
@@ -149,7 +147,7 @@ impl Peers {
         let others = parts.urls.into_iter().filter(|(id, _)| *id != me);
         let addresses = others.map(|(id, url)| (id, PeerAddress::new(url, moved.remove(&id))));
         let tasks = Arc::new(Tasks::new(disks.clone()));
-        let groups = Arc::new(Groups::new(parts.inbox, parts.node));
+        let groups = Arc::new(Groups::new(parts.inbox));
         let links = Links::new(addresses, groups.clone(), parts.observer, metrics.clone());
         let links = Arc::new(links);
         let levels = PeerLevels::new(

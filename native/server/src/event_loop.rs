@@ -1,425 +1,240 @@
-//! The event loop: the one task that owns the replica of a group, and connects it to the world.
+//! The event loop: the one task that owns the machine `Node`, and connects it to the world.
 //!
-//! Each turn takes the queued input, feeds it to the replica, and drains it once: writes go to the
-//! log thread, messages to the connections, and replies to the callers. Then it sleeps until there
-//! is new input, or until the next deadline. Nothing here blocks, and the rules are all in
-//! `raftwerk_node`.
+//! Each round gives the node what was sent to it as a whole, and then gives a turn to each replica that has
+//! input or is due. Then the loop sleeps until there is new input, or until the next deadline. Nothing here
+//! blocks, and the rules are all in `raftwerk_node`.
 //!
 //! It shares the threads of the connections: handing a request to another thread and back costs more
 //! than Raft's work on it.
+//!
+//! | file                        | content                                                    |
+//! |-----------------------------|------------------------------------------------------------|
+//! | `node`                      | the inputs and outputs of the node as a whole              |
+//! | `group`, `host`             | what the loop keeps for each replica                       |
+//! | `turn`                      | the turn of a replica                                      |
+//! | `callers`, `changes`        | in it: requests and replies; leaders, members and the disk |
+//! | `snapshots`, `long_command` | what is done beside the loop                               |
 
 mod callers;
 mod changes;
+mod group;
 mod host;
 mod long_command;
+mod node;
 mod snapshots;
+mod turn;
 
-use crate::limits::RANGE_REPORTS;
-use crate::publisher::Publisher;
-use crate::report;
+pub use group::Parts;
+
+use crate::helper::Work;
 use callers::Caller;
-use host::ServerHost;
-use long_command::LongCommand;
+use group::GroupDriver;
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
-use raftwerk_channels::inbox::{Batch, Inbox, Urgent};
+use raftwerk_channels::inbox::{Batch, Request, Urgent};
 use raftwerk_channels::leadership::Leadership;
-use raftwerk_channels::metrics::Metrics;
-use raftwerk_channels::node::SharedNode;
+use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::trace::Timer;
-use raftwerk_core::{Fence, LogId, NodeId, Output, Raft, SnapshotMeta, Span, Time};
-use raftwerk_disk::flusher::{DiskReport, LogQueue};
-use raftwerk_disk::identity::applied;
-use raftwerk_disk::snapshots::Snapshots;
-use raftwerk_kv::Store;
-use raftwerk_node::admission::PeerSet;
-use raftwerk_node::{Input, Options, Replica, Retention};
+use raftwerk_core::{Span, Time};
+use raftwerk_node::Node;
+use raftwerk_node::node::{MAIN, Options};
+use raftwerk_node::settings::Settings;
 use raftwerk_peers::Peers;
-use raftwerk_wire::client::Status;
+use raftwerk_wire::record::Replica;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
-use tracing::{error, info};
+use turn::Turn;
 
 /// The longest sleep of the loop. The machine may be suspended meanwhile, and a sleep does not
 /// count that time.
-const LONGEST_SLEEP_MICROS: u64 = 1_000_000;
+const LONGEST_SLEEP: Span = Span::millis(1_000);
 
-/// The parts that the loop works with.
-pub struct Parts {
-    /// The group: 0 for `main`, or that of a range.
-    pub group: u32,
-    /// The core, just booted.
-    pub raft: Raft,
-    /// The state that its snapshot holds, or an empty one.
-    pub store: Store,
-    /// How much history it keeps when it leads.
-    pub retention: Retention,
-    /// All input.
-    pub inbox: Arc<Inbox>,
-    /// The log thread.
-    pub flusher: Box<dyn LogQueue>,
-    /// The snapshot thread.
-    pub snapshots: Snapshots,
+/// After turns of this length, the connections and `main` go first, so that busy ranges delay no heartbeat
+/// of `main`.
+const LONG_TURNS: Span = Span::millis(1);
+
+/// What the loop shares with the rest of the node.
+pub struct Channels {
+    /// The input of the node, and its view of the cluster.
+    pub node: Arc<NodeHandle>,
     /// The connections to the peers.
     pub peers: Arc<Peers>,
-    /// The settings of the cluster, which the loop of `main` publishes.
+    /// Publishes the settings of the cluster.
     pub settings: Arc<LocalSettings>,
-    /// The machine that knows the ranges and their leaders.
-    pub node: Arc<SharedNode>,
-    /// The observe stream.
-    pub publisher: Publisher,
-    /// Records on disk how far the state machine has got.
-    pub applied: applied::Keeper,
-    /// The metrics.
-    pub metrics: Arc<Metrics>,
-    /// Publishes the leader.
+    /// Publishes the leader of `main`.
     pub leader: watch::Sender<Leadership>,
-    /// The constant part of every status.
-    pub status: Status,
+    /// What has to wait for a disk or a socket. The node asks for one step of a replica at a time, and
+    /// forwards one write for each of its tasks.
+    pub helper: mpsc::UnboundedSender<Work>,
+    /// The replicas that the helper has booted.
+    pub booted: mpsc::UnboundedReceiver<Parts>,
 }
 
-/// The loop's state. See [`Parts`] for the fields of the same names.
+/// See the module. Dropping it waits for the disk.
 pub struct EventLoop {
-    replica: Replica<Caller>,
-    host: ServerHost,
-    group: u32,
-    inbox: Arc<Inbox>,
-    flusher: Box<dyn LogQueue>,
-    snapshots: Snapshots,
-    peers: Arc<Peers>,
-    settings: Arc<LocalSettings>,
-    node: Arc<SharedNode>,
-    publisher: Publisher,
-    applied: applied::Keeper,
-    metrics: Arc<Metrics>,
-    leader: watch::Sender<Leadership>,
-    status: Status,
-    /// Whether the log had lost something at the start.
-    was_suspect: bool,
-    /// Received snapshots that the core has neither installed nor discarded yet.
-    staged: Vec<(SnapshotMeta, Store)>,
-    /// The one that replaces the store at the end of this drain, with its last entry.
-    installing: Option<(LogId, Store)>,
-    /// The last term whose leader this node has seen.
-    led_term: u64,
-    /// In `main`, whose members are nodes: which of them this one stays in touch with.
-    peer_set: Option<PeerSet>,
-    /// Members that lost entries that they had acknowledged to this leader.
-    broken: Vec<NodeId>,
-    /// Why the disk failed, for the error at the end.
-    disk_error: Option<String>,
-    ended: Option<Result<(), NodeError>>,
+    node: Node<Caller>,
+    /// One for each replica of the node, `main` first.
+    groups: Vec<GroupDriver>,
+    channels: Channels,
 }
 
 impl EventLoop {
-    /// The loop before its first turn.
+    /// The loop before its first round. `ranges` are the replicas that the log holds beside that of `main`.
     #[must_use]
-    pub fn new(mut parts: Parts) -> EventLoop {
-        parts.publisher.booted(&mut parts.raft);
-        let host = ServerHost::new(&parts);
-        if let Some(settings) = &host.settings {
-            parts.settings.publish(settings);
-            parts.peers.levels.note_store(&parts.store);
+    pub fn new(
+        options: Options,
+        main: Parts,
+        ranges: Vec<(u32, Replica)>,
+        channels: Channels,
+    ) -> EventLoop {
+        let mut node = Node::new(options);
+        for (group, replica) in ranges {
+            node.restore(group, replica);
         }
-        let options = Options {
-            node: parts.status.node,
-            group: parts.group,
-            report_interval: Span(RANGE_REPORTS.as_micros() as u64 / 2),
-            needs_confirmed_map: parts.group != 0,
-            starting: !parts.applied.complete,
-            retention: Some(parts.retention),
-            ..Options::server()
-        };
+        let groups = vec![GroupDriver::start(main, &mut node, &channels.peers)];
+        if let Some(settings) = node[MAIN].settings() {
+            publish_settings(settings, &channels.settings, &channels.peers);
+        }
         EventLoop {
-            host,
-            was_suspect: parts.raft.view().suspect().is_some(),
-            peer_set: (parts.group == 0).then(|| PeerSet::new(parts.status.removed)),
-            replica: Replica::new(parts.raft, parts.store, options),
-            group: parts.group,
-            inbox: parts.inbox,
-            flusher: parts.flusher,
-            snapshots: parts.snapshots,
-            peers: parts.peers,
-            settings: parts.settings,
-            node: parts.node,
-            publisher: parts.publisher,
-            applied: parts.applied,
-            metrics: parts.metrics,
-            leader: parts.leader,
-            status: parts.status,
-            staged: Vec::new(),
-            installing: None,
-            led_term: 0,
-            broken: Vec::new(),
-            disk_error: None,
-            ended: None,
+            node,
+            groups,
+            channels,
         }
     }
 
-    /// Runs until it is stopped or has to stop.
+    /// Runs until it is stopped or has to stop. If a replica cannot go on, neither does the node.
     ///
     /// # Errors
     /// Why it had to stop.
     pub async fn run(&mut self) -> Result<(), NodeError> {
-        // The first turn publishes the start, and handles the outputs of the boot.
-        let mut batch = Batch::default();
         let mut alarm = pin!(sleep(Duration::ZERO));
         loop {
-            self.turn(batch);
-            if let Some(end) = self.ended.take() {
-                self.inbox.close();
+            if let Some(end) = self.round().await {
+                self.groups
+                    .iter()
+                    .for_each(|own| own.close(&self.channels.peers));
                 return end;
             }
-            // An alarm that is too early only costs an empty turn; moving it costs in every turn.
-            let due = Instant::now() + self.sleep();
+            let pause = self.deadline().since(clock::now()).min(LONGEST_SLEEP);
+            // An alarm that is too early only costs an empty round; moving it costs in every round.
+            let due = Instant::now() + Duration::from_micros(pause.0);
             if alarm.is_elapsed() || due + Duration::from_millis(1) < alarm.deadline() {
                 alarm.as_mut().reset(due);
             }
-            if !self.host.turn.is_over() {
+            if pause.0 > 0 {
                 tokio::select! {
                     biased;
-                    () = self.inbox.filled() => {}
+                    () = self.channels.node.inbox.filled() => {}
                     () = &mut alarm => {}
                 }
             }
             // The connections first deliver what has arrived, which makes batches larger.
             yield_now().await;
-            batch = self.inbox.take();
         }
     }
 
-    fn sleep(&self) -> Duration {
-        let now = clock::now();
-        let until = self.replica.deadline().min(self.publisher.view_due());
-        Duration::from_micros(until.since(now).0.min(LONGEST_SLEEP_MICROS))
+    fn deadline(&self) -> Time {
+        let due = |own: &GroupDriver| {
+            if own.inbox.has_input() {
+                Time(0)
+            } else {
+                own.due
+            }
+        };
+        self.groups
+            .iter()
+            .map(due)
+            .fold(self.node.deadline(), Time::min)
     }
 
-    fn turn(&mut self, batch: Batch) {
-        let now = clock::now();
-        self.publisher.start_turn(now);
-        let settings = &self.settings;
-        self.replica
-            .confirm_map(settings.confirmed_until(), || settings.get());
-        for urgent in batch.urgent {
-            self.urgent(now, urgent);
-        }
-        for request in batch.requests {
-            self.request(now, request);
-        }
-        if now >= self.replica.timer() {
-            self.input(now, Input::Deadline);
-        }
-        self.replica.drop_abandoned(Caller::is_gone);
-        self.replica.advance(now, &mut self.host);
-        self.host.turn.begin();
-        self.drain(now);
-        // When a node ends at an entry, its store may be ahead of what the core counts as applied.
-        if self.ended.is_none() {
-            self.replica.publish(&mut self.host);
-            if let Some(meta) = self.replica.begin_snapshot(now) {
-                self.snapshots.take(meta, self.replica.store().clone());
-            }
-        }
-        // After the watches have let go of the old store, so that they do not free it here.
-        self.host.long_command.tidy(self.replica.applied().0);
-        let commit = self.replica.raft().view().commit();
-        self.snapshots.committed(commit.0);
-        self.stay_in_touch(now);
-        let generation = || self.settings.get().ranges.generation;
-        if let Some(report) = self.replica.report(now, generation) {
-            self.peers.groups.note_report(self.status.node, report);
-        }
-        self.note_losses();
-        self.publish(now);
-    }
-
-    /// Lets observers, handlers and metrics see the state after a turn.
-    fn publish(&mut self, now: Time) {
-        let (raft, store) = (self.replica.raft(), self.replica.store());
-        self.publisher.end_turn(raft, store, now);
-        let progress = self.inbox.progress();
-        let campaigned = progress.campaigns();
-        progress.publish(raft, store);
-        if progress.campaigns() && !campaigned {
-            self.metrics.elections.inc();
-        }
-        self.metrics.watches.set(self.host.watches.count() as u64);
-        report::gauges(&self.metrics, raft, store, self.replica.waiting_count());
-    }
-
-    fn urgent(&mut self, now: Time, urgent: Urgent) {
-        let (raft, store) = (self.replica.raft(), self.replica.store());
-        match urgent {
-            Urgent::Message(frame) => {
-                self.metrics.received.count(&frame.message.body);
-                self.publisher.received(&frame);
-                self.input(now, Input::Message(frame.message));
-            }
-            Urgent::Disk(DiskReport::Synced(seq)) => self.input(now, Input::Persisted(seq)),
-            Urgent::Disk(DiskReport::Low(low)) => self.note_low(now, low),
-            Urgent::Disk(DiskReport::InTheWay) => self.input(now, Input::LogInTheWay),
-            Urgent::Disk(DiskReport::Failed { seq, why }) => {
-                error!("the disk failed, stopping: {why}");
-                self.disk_error = Some(why);
-                self.input(now, Input::PersistFailed(seq));
-            }
-            Urgent::Link { peer, up } => self.input(now, Input::Link(peer, up)),
-            Urgent::Snapshot(report) => self.snapshot_report(now, report),
-            Urgent::Store(reply) => {
-                let _ = reply.send(store.clone());
-            }
-            Urgent::Streamed {
-                to,
-                lane,
-                outcome,
-                damaged,
-            } => {
-                if damaged {
-                    self.input(now, Input::SnapshotDamaged);
+    /// Returns the end of the node, if it has come.
+    async fn round(&mut self) -> Option<Result<(), NodeError>> {
+        let (mut at, mut since) = (1, clock::now());
+        self.serve_main(since);
+        // `main` may start and stop replicas in between. One that is passed over gets its turn next time.
+        while let Some(own) = self
+            .groups
+            .get(at)
+            .filter(|_| self.groups[0].ended.is_none())
+        {
+            if own.inbox.has_input() || own.due <= since {
+                let batch = own.inbox.take();
+                self.turn(at, batch);
+                if let Some(end) = self.groups[at].ended.take() {
+                    return Some(end);
                 }
-                self.input(now, Input::Streamed(to, lane, outcome));
-            }
-            Urgent::Executed(done) => self.host.long_command = LongCommand::Done(done),
-            Urgent::Forgot => self.input(now, Input::Forgot),
-            Urgent::Ping(reply) => {
-                // A node that lost its data can still report that.
-                if raft.view().fenced().is_none_or(|why| why == Fence::Forgot) {
-                    let _ = reply.send(());
+                if clock::now().since(since) >= LONG_TURNS {
+                    yield_now().await;
+                    since = clock::now();
+                    self.serve_main(since);
                 }
             }
-            Urgent::View(reply) => {
-                let _ = reply.send(Box::new(self.publisher.view(raft, store, now)));
+            at += 1;
+        }
+        self.advance();
+        self.groups[0].ended.take()
+    }
+
+    /// Takes the inbox of `main`, which is also that of the node as a whole.
+    fn serve_main(&mut self, now: Time) {
+        let mut batch = Batch::default();
+        if self.groups[0].inbox.has_input() {
+            let all = self.groups[0].inbox.take();
+            for urgent in all.urgent {
+                match urgent {
+                    Urgent::Node(input) => self.input(now, input),
+                    urgent => batch.urgent.push_back(urgent),
+                }
             }
-            Urgent::Status(reply) => {
-                let status = report::status(&self.status, self.was_suspect, raft, store);
-                let _ = reply.send(Box::new(status));
+            for request in all.requests {
+                match request {
+                    Request::Call { call, what, reply } => {
+                        self.node.call(call, Caller::Call(what, reply))
+                    }
+                    request => batch.requests.push_back(request),
+                }
             }
-            Urgent::TimeOut => self.input(now, Input::Fire(Timer::Election)),
-            Urgent::Fail(why) => self.end(why),
-            Urgent::Stop => self.ended = Some(Ok(())),
+        }
+        self.advance();
+        if !batch.urgent.is_empty() || !batch.requests.is_empty() || self.groups[0].due <= now {
+            self.turn(0, batch);
         }
     }
 
-    fn input(&mut self, now: Time, input: Input) {
-        self.publisher.input();
-        self.replica.input(now, input);
-        self.publisher.events(&mut self.replica);
+    fn turn(&mut self, at: usize, batch: Batch) {
+        let own = &mut self.groups[at];
+        let (group, _speaks) = (own.group, own.span.clone().entered());
+        let mut turn = Turn {
+            node: &mut self.node,
+            group,
+            own,
+            peers: &self.channels.peers,
+            settings: &self.channels.settings,
+        };
+        turn.run(batch);
+        own.due = match own.host.turn.is_over() {
+            true => Time(0),
+            false => self.node[group].deadline().min(own.publisher.view_due()),
+        };
     }
+}
 
-    /// Handles all outputs and replies. Applied entries and repeated reads are new input, so this
-    /// continues until there are no more outputs.
-    fn drain(&mut self, now: Time) {
-        loop {
-            self.publisher.events(&mut self.replica);
-            while !self.has_failed()
-                && let Some(output) = self.replica.poll()
-            {
-                self.note_members(now, &output);
-                self.output(output);
-            }
-            self.publisher.events(&mut self.replica);
-            if let Some(halt) = self.replica.halted() {
-                self.halted(halt);
-            }
-            if self.has_failed() {
-                return self.deliver();
-            }
-            self.publisher.input();
-            let applied = self.apply(now);
-            if applied && let Some(settings) = &self.host.settings {
-                self.settings.publish(settings);
-            }
-            // The clock is read again, since a read may rely on a lease that has ended by now.
-            let repeated = self.replica.serve(clock::now(), &mut self.host);
-            self.deliver();
-            if !applied && !repeated {
-                return;
-            }
+/// Lets handlers see the settings, after the connections have learned where the replicas of its map are.
+fn publish_settings(settings: &Arc<Settings>, local: &LocalSettings, peers: &Peers) {
+    if settings.revision <= local.revision() {
+        return;
+    }
+    for range in settings.ranges.groups() {
+        let group = peers.groups.get(range.group);
+        for replica in &range.replicas {
+            group.locate(replica.id, replica.node);
         }
     }
-
-    /// Whether this is the group of the whole cluster.
-    fn is_main(&self) -> bool {
-        self.group == 0
-    }
-
-    fn has_failed(&self) -> bool {
-        matches!(self.ended, Some(Err(_)))
-    }
-
-    /// Brings the store up to date. Returns whether there was anything to do.
-    fn apply(&mut self, now: Time) -> bool {
-        if let Some((last, store)) = self.installing.take() {
-            self.install(now, last, store);
-            return true;
-        }
-        let to = self.replica.applicable();
-        let before = self.replica.applied();
-        let is_aside = matches!(self.host.long_command, LongCommand::Running);
-        if to <= before || is_aside || self.host.turn.is_over() {
-            return false;
-        }
-        self.replica.apply(now, to, &mut self.host);
-        let reached = self.replica.applied();
-        if reached > before {
-            let last = self.replica.raft().entries(reached, reached).next();
-            self.applied
-                .reached(last.expect("what is handed out is in the log").id);
-        }
-        true
-    }
-
-    fn output(&mut self, output: Output) {
-        match output {
-            Output::Write(write) => {
-                self.publisher.wrote(&mut self.replica, write.seq);
-                self.flusher.write(write);
-            }
-            Output::Send(message) => {
-                let serial = self.publisher.sent(&message);
-                self.peers.links.send(self.group, serial, message);
-            }
-            Output::Apply { to, .. } => self.publisher.applying(&mut self.replica, to),
-            Output::Leader { term, id } => self.leader(term, id),
-            Output::Members {
-                membership,
-                committed,
-            } => {
-                let voters = self.nodes_of(&membership.members.voters);
-                let learners = self.nodes_of(&membership.members.learners);
-                let state = if committed { "committed" } else { "in force" };
-                info!("voters [{voters}], learners [{learners}], {state}");
-            }
-            // The map decides when the replica of a range is destroyed.
-            Output::Removed => {}
-            Output::Trusted => {
-                self.flusher.forget_suspicion();
-                info!(
-                    "has recovered everything that its log had lost, and is no longer suspect: it \
-                     votes, may lead and answers quorum reads"
-                );
-            }
-            Output::Fenced(why) => self.fenced(why),
-            Output::Install { meta } => self.installing = Some(self.take_staged(&meta)),
-            Output::Stream { to, meta, lane } => {
-                let paths = self.snapshots.paths(meta.last);
-                self.peers.streams.start(self.group, to, lane, *meta, paths);
-            }
-            Output::Discard { meta } => {
-                self.forget_staged(&meta);
-                self.snapshots.discard(*meta);
-            }
-            Output::Settled { .. }
-            | Output::ReadAt { .. }
-            | Output::ReadFailed { .. }
-            | Output::TakeSnapshot { .. } => {}
-        }
-    }
+    local.publish(settings);
 }
 
 #[cfg(test)]

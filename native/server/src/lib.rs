@@ -1,23 +1,24 @@
-//! One node of a cluster as a process. It gives each `raftwerk_node::Replica` a clock, a disk and
+//! One node of a cluster as a process. It gives the machine `raftwerk_node::Node` a clock, a disk and
 //! connections, and starts and stops all parts in a safe order.
 //!
 //! Start: lock the directory, read the log, boot the core, listen, dial. Stop: a leader transfers
 //! leadership, and requests in progress are finished (`start::stop`). A node may also be killed at
 //! any moment, so there is nothing to save at the end.
 //!
-//! Reading order: `options`, [`run`], `start`, `event_loop`; for ranges, `driver` and `replicas`.
+//! Reading order: `options`, [`run`], `start`, `event_loop`; for ranges, `helper` and `replicas`.
 //!
 //! | work      | runs in                         | owns                                |
 //! |-----------|---------------------------------|-------------------------------------|
-//! | a group   | a task, `event_loop`            | the replica                         |
+//! | the node  | a task, `event_loop`            | the replicas of all groups          |
 //! | the log   | `raftwerk_disk::flusher`        | log files                           |
 //! | snapshots | `raftwerk_disk::snapshots`      | snapshot files                      |
 //! | sockets   | tasks                           | connections; each queue has a limit |
 //! | log lines | a thread of `logging`           | standard error                      |
 
 mod disk;
-mod driver;
+
 mod event_loop;
+mod helper;
 mod join;
 mod limits;
 pub mod logging;

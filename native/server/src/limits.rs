@@ -45,3 +45,10 @@ pub const LEAVE: Duration = Duration::from_secs(80);
 
 /// And this long for a leader, or for enough other nodes that answer.
 pub const LEAVE_BLOCKED: Duration = Duration::from_secs(20);
+
+/// A confirmation of the map of ranges counts for this long.
+pub const CONFIRMED: Duration = Duration::from_secs(10);
+
+/// Or for so many election timeouts, if that is longer: a change of the leader of `main` must not stop the
+/// ranges.
+pub const CONFIRMED_ELECTIONS: u64 = 10;

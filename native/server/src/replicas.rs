@@ -1,179 +1,143 @@
-//! Creates, starts and destroys the replicas of ranges on this node, as the machine `Node` says.
-//!
-//! Each replica is an event loop like that of `main` (`boot`). They all share the log and the
-//! connections of the node.
+//! Creates, boots and destroys the replicas of ranges on the disk, as the machine `Node` says. They all share
+//! the log and the connections of the node. Everything here waits for the disk.
 
-mod boot;
-
-use crate::disk::Writers;
+use crate::disk::{GroupDisk, Writers};
+use crate::event_loop::Parts;
+use crate::logging;
 use crate::options::NodeOptions;
 use raftwerk_channels::error::NodeError;
-use raftwerk_channels::inbox::{Inbox, Urgent};
-use raftwerk_channels::node::SharedNode;
+use raftwerk_channels::inbox::Inbox;
+use raftwerk_channels::metrics::Metrics;
+use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
-use raftwerk_core::Entry;
-use raftwerk_disk::identity::snapshots_folder;
-use raftwerk_net::shutdown::{ShutdownPhase, ShutdownPhases, reached};
-use raftwerk_node::node::ReplicaStep;
+use raftwerk_core::{Condition, Config, Entry, NodeId};
+use raftwerk_disk::boot::Others;
+use raftwerk_disk::identity::{cluster_of, new_id, snapshots_folder};
+use raftwerk_node::placement::ReplicaStep;
 use raftwerk_peers::Peers;
+use raftwerk_wire::client::Status;
 use raftwerk_wire::ranges::KeyRange;
 use raftwerk_wire::record::Replica;
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use tokio::task::{JoinHandle, spawn_blocking};
-use tracing::info;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::mpsc::UnboundedSender;
+use tracing::{info, warn};
 
 /// What the replicas share with `main`.
-pub struct Host {
+pub struct Replicas {
     pub options: NodeOptions,
     pub boot: u64,
     pub peers: Arc<Peers>,
     pub settings: Arc<LocalSettings>,
-    pub node: Arc<SharedNode>,
     pub main: Arc<Inbox>,
     pub writers: Writers,
-}
-
-/// See the module.
-pub struct Replicas {
-    host: Arc<Host>,
-    /// Each with the name of its range, which the map forgets when that is merged away.
-    event_loops: BTreeMap<u32, (String, JoinHandle<()>)>,
+    /// The event loop takes a replica from here when its step is done.
+    pub booted: UnboundedSender<Parts>,
+    /// The name of each range that was booted, which the map forgets when that is merged away.
+    pub names: Mutex<BTreeMap<u32, String>>,
 }
 
 impl Replicas {
-    /// Starts no replica yet.
-    pub fn new(host: Host) -> Replicas {
-        Replicas {
-            host: Arc::new(host),
-            event_loops: BTreeMap::new(),
-        }
+    /// Carries out a step. A replica that is to be destroyed must not run.
+    pub fn carry_out(&self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
+        let done = self.take_step(range, step);
+        done.map_err(|why| NodeError::Data(format!("range {}: {why}", range.name)))
     }
 
-    /// Passes each map to the machine and carries out its steps, until the node stops.
-    pub async fn follow_map(&mut self, phases: ShutdownPhases) -> Result<(), NodeError> {
-        let machine = Arc::clone(&self.host.node);
-        let mut changes = self.host.settings.changes();
-        loop {
-            let settings = Arc::clone(&changes.borrow_and_update());
-            machine.with(|node, _| node.set_map(&settings.ranges));
-            let map = &settings.ranges;
-            map.groups().for_each(|range| self.locate(range));
-            while let Some((range, step)) = machine.with(|node, now| node.next_replica_step(now)) {
-                let done = self.carry_out(&range, step).await;
-                done.map_err(|why| of_range(&range, &why))?;
-            }
-            for group in 1..map.next_group() {
-                // Also those that a crash has left behind.
-                if !machine.with(|node, _| node.holds(group)) {
-                    self.remove_snapshots(group).await?;
-                }
-            }
-            tokio::select! {
-                Ok(()) = changes.changed() => {}
-                () = reached(phases.clone(), ShutdownPhase::Over) => return Ok(()),
-            }
-        }
-    }
-
-    /// Returns when no replica runs, and the log has finished its work.
-    pub async fn stop_all(mut self) {
-        while let Some(group) = self.event_loops.keys().next().copied() {
-            self.stop(group).await;
-        }
-        let _ = spawn_blocking(|| drop(self)).await;
-    }
-
-    async fn carry_out(&mut self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
-        let group = range.group;
+    fn take_step(&self, range: &KeyRange, step: ReplicaStep) -> Result<(), NodeError> {
+        let (group, data) = (range.group, &self.options.data);
+        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
         match step {
             ReplicaStep::Create(id) => {
-                self.remove_snapshots(group).await?;
+                remove_snapshots(data, group)?;
                 let destroyed = false;
                 self.set_replica(group, Replica { id, destroyed }, range.first_entries(id))
-                    .await?;
             }
             ReplicaStep::Start(id) => {
-                // The machine may have a newer map than the one that is being followed.
-                self.locate(range);
-                let (name, range) = (range.name.clone(), range.clone());
-                let started = self.blocking(move |host| host.start(&range, id)).await?;
-                self.event_loops.insert(group, (name, started));
+                names.insert(group, range.name.clone());
+                // If the loop has ended meanwhile, the replica is not needed.
+                let _ = self.booted.send(self.start(range, id)?);
+                Ok(())
             }
             ReplicaStep::Destroy(id) => {
-                let running = self.event_loops.get(&group).map(|(name, _)| name);
-                let name = running.unwrap_or(&range.name).clone();
-                self.stop(group).await;
                 let destroyed = true;
-                self.set_replica(group, Replica { id, destroyed }, Vec::new())
-                    .await?;
+                self.set_replica(group, Replica { id, destroyed }, Vec::new())?;
+                let name = names.remove(&group).unwrap_or_else(|| range.name.clone());
                 info!("has given up its replica of range {name}");
+                remove_snapshots(data, group)
             }
         }
-        Ok(())
     }
 
-    /// Tells the connections where the replicas of a range are.
-    fn locate(&self, range: &KeyRange) {
-        let group = self.host.peers.groups.get(range.group);
-        for replica in &range.replicas {
-            group.locate(replica.id, replica.node);
-        }
-    }
-
-    async fn remove_snapshots(&self, group: u32) -> Result<(), NodeError> {
-        let folder = self.host.options.data.join(snapshots_folder(group));
-        if !folder.exists() {
-            return Ok(());
-        }
-        let failed = move |why| {
-            NodeError::Data(format!(
-                "cannot remove the snapshots of group {group}: {why}"
-            ))
-        };
-        self.blocking(move |_| std::fs::remove_dir_all(folder).map_err(failed))
-            .await
-    }
-
-    /// Replaces the log of a group that does not run, and waits for the disk.
-    async fn set_replica(
+    /// Replaces the log of a group.
+    fn set_replica(
         &self,
         group: u32,
         replica: Replica,
         entries: Vec<Entry>,
     ) -> Result<(), NodeError> {
-        let set = self.blocking(move |host| {
-            let noted = host.peers.disks.note_ranges();
-            noted.map_err(|why| NodeError::disk(&why.to_string()))?;
-            let log = &host.writers.log;
-            let set = log.call(move |wal| wal.set_replica(group, replica, entries));
-            set.map_err(|why| NodeError::disk(&why.to_string()))
-        });
-        set.await
+        let noted = self.peers.disks.note_ranges();
+        noted.map_err(|why| NodeError::disk(&why.to_string()))?;
+        let log = &self.writers.log;
+        let set = log.call(move |wal| wal.set_replica(group, replica, entries));
+        set.map_err(|why| NodeError::disk(&why.to_string()))
     }
 
-    /// Returns when nothing of the replica runs, so that no snapshot can arrive in its folder any more.
-    async fn stop(&mut self, group: u32) {
-        if let Some(replica) = self.host.peers.groups.get(group).set_replica(None) {
-            replica.inbox.urgent(Urgent::Stop);
-        }
-        if let Some((_, event_loop)) = self.event_loops.remove(&group) {
-            let _ = event_loop.await;
-        }
-        self.host.peers.streams.end(group);
+    /// Boots the replica with this id, which is in the log.
+    fn start(&self, range: &KeyRange, id: u64) -> Result<Parts, NodeError> {
+        let span = logging::replica(self.options.id, &range.name, id);
+        let _speaks = span.clone().entered();
+        let config = Config {
+            id: NodeId(id),
+            cluster: cluster_of(self.options.cluster, range.group),
+            autopilot: None,
+            ..self.options.config(new_id().map_err(NodeError::Fenced)?)
+        };
+        let (inbox, metrics) = (Arc::new(self.main.sibling()), Arc::new(Metrics::default()));
+        let disk = self.load(range, id)?;
+        Ok(Parts {
+            group: range.group,
+            booted: disk.boot(config, &self.writers, &inbox, &self.peers, &self.settings)?,
+            retention: self.options.bounds.retention(self.options.quota_bytes),
+            inbox,
+            observer: Arc::new(Observer::new(id, self.boot, Arc::clone(&metrics)).without_past()),
+            metrics,
+            status: Status {
+                node: self.options.id,
+                ..Status::default()
+            },
+            span,
+        })
     }
 
-    /// Does work that waits for the disk.
-    async fn blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Host) -> Result<T, NodeError> + Send + 'static,
-    ) -> Result<T, NodeError> {
-        let host = Arc::clone(&self.host);
-        let done = spawn_blocking(move || work(&host)).await;
-        done.unwrap_or_else(|_| Err(super::start::bug()))
+    fn load(&self, range: &KeyRange, id: u64) -> Result<GroupDisk, NodeError> {
+        let (group, log) = (range.group, &self.writers.log);
+        let state = log.call(move |wal| Ok(wal.group(group).clone()));
+        let state = state.map_err(|why| NodeError::disk(&why.to_string()))?;
+        let others = Others {
+            me: NodeId(id),
+            noted: None,
+            addresses: range.replicas.len() > 1,
+        };
+        let repair = |how| log.call(move |wal| wal.repair(group, how));
+        let disk = GroupDisk::load(&self.options, group, state, None, &others, repair)?;
+        if disk.loaded.durable.condition != Condition::Clean {
+            warn!("log: {}", disk.condition);
+        }
+        Ok(disk)
     }
 }
 
-fn of_range(range: &KeyRange, why: &NodeError) -> NodeError {
-    NodeError::Data(format!("range {}: {why}", range.name))
+/// Removes the snapshots of a group whose replica is gone.
+pub fn remove_snapshots(data: &Path, group: u32) -> Result<(), NodeError> {
+    let folder = data.join(snapshots_folder(group));
+    if !folder.exists() {
+        return Ok(());
+    }
+    std::fs::remove_dir_all(folder).map_err(|why| {
+        NodeError::Data(format!(
+            "cannot remove the snapshots of group {group}: {why}"
+        ))
+    })
 }

@@ -8,13 +8,12 @@ pub use listeners::listen;
 pub(crate) use listeners::open_for_probes;
 
 use crate::disk::{Booted, Disk, Writers};
-use crate::driver;
-use crate::event_loop::{EventLoop, Parts};
+use crate::event_loop::{Channels, EventLoop, Parts};
+use crate::helper;
 use crate::join;
 use crate::logging;
 use crate::options::{ListenUrl, NodeOptions, ValidOptions};
-use crate::publisher::Publisher;
-use crate::replicas::Host;
+use crate::replicas::{Replicas, remove_snapshots};
 use raftwerk_api::{Api, Shared};
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
@@ -22,7 +21,7 @@ use raftwerk_channels::figures::Activity;
 use raftwerk_channels::inbox::{Inbox, Urgent};
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
-use raftwerk_channels::node::SharedNode;
+use raftwerk_channels::node::NodeHandle;
 use raftwerk_channels::observe::Observer;
 use raftwerk_channels::settings::LocalSettings;
 use raftwerk_disk::identity::new_id;
@@ -37,10 +36,11 @@ use raftwerk_peers::records::PeerDisks;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::PeerHello;
 use raftwerk_wire::peer_url::PeerUrl;
+use raftwerk_wire::record::Replica;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tracing::{Instrument, Span, info, warn};
 
@@ -51,13 +51,13 @@ pub struct Node {
     end: End,
     event_loop: JoinHandle<()>,
     peers: Arc<Peers>,
-    machine: Arc<SharedNode>,
+    machine: Arc<NodeHandle>,
     joining: Option<JoinHandle<()>>,
     /// Receives the reason if this node can never be a member.
     refused: oneshot::Receiver<NodeError>,
     server: JoinHandle<()>,
-    /// Ends after the replicas of all ranges.
-    driver: JoinHandle<()>,
+    /// Ends after the event loop, when the log has finished its work.
+    helper: JoinHandle<()>,
     phase: watch::Sender<ShutdownPhase>,
     span: Span,
 }
@@ -90,8 +90,8 @@ impl Node {
         if let Some(tls) = &tls {
             tls.follow();
         }
-        let node = machine(&options, &checked, &disk);
-        let common = Common::new(&options, boot, Client::of_node(tls), node);
+        let ranges = replicas_in_log(&options, &disk)?;
+        let common = Common::new(&options, boot, Client::of_node(tls));
         let status = constant_status(&options, &disk);
         let hello = disk.hello(&options, &checked, boot);
         let removed = disk.removed;
@@ -113,20 +113,32 @@ impl Node {
             .main
             .boot(config, &writers, &common.inbox, &peers, &common.settings)?;
         let joins = asks_to_join(&main.raft, removed).filter(|_| !options.join.is_empty());
-        let host = common.host(&options, boot, &peers, writers);
+        let ((work, to_do), (send_booted, booted)) =
+            (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let replicas = common.replicas(&options, boot, &peers, writers, send_booted);
         let (leader, leaderships) = watch::channel(Leadership::default());
-        let parts = common.parts(main, &peers, leader, status);
+        let parts = common.parts(main, &peers, status);
+        let channels = Channels {
+            node: Arc::clone(&common.node),
+            peers: Arc::clone(&peers),
+            settings: Arc::clone(&common.settings),
+            leader,
+            helper: work,
+            booted,
+        };
         if peers.disks.has_forgotten() {
             common.inbox.urgent(Urgent::Forgot);
         }
         // Before the loop runs, because what it records in the data directory at once needs the
         // runtime.
         peers.dial_all(options.seeds());
-        let (event_loop, end) = start_loop(parts);
+        let machine = options.for_machine(&checked, removed);
+        let (event_loop, end) = start_loop(EventLoop::new(machine, parts, ranges, channels));
         let (phase, phases) = watch::channel(ShutdownPhase::default());
-        let shared = common.shared(&peers, leaderships, phases.clone());
+        let shared = common.shared(&peers, leaderships, phases);
         let api = Arc::new(Api::new(options.for_api(&checked), shared));
-        let driver = tokio::spawn(driver::run(host, api.ranges(), phases).in_current_span());
+        let helper = helper::run(to_do, replicas, api.ranges(), Arc::clone(&common.node));
+        let helper = tokio::spawn(helper.in_current_span());
         let server = tokio::spawn(serve(api, listeners, dns).in_current_span());
         let inbox = Arc::clone(&common.inbox);
         tokio::spawn(warning::warn(options.clone(), inbox, common.settings).in_current_span());
@@ -154,7 +166,7 @@ impl Node {
             joining,
             refused,
             server,
-            driver,
+            helper,
             phase,
             span,
         })
@@ -183,7 +195,7 @@ impl Node {
 struct Common {
     client: Client,
     settings: Arc<LocalSettings>,
-    node: Arc<SharedNode>,
+    node: Arc<NodeHandle>,
     inbox: Arc<Inbox>,
     observer: Arc<Observer>,
     metrics: Arc<Metrics>,
@@ -192,13 +204,13 @@ struct Common {
 }
 
 impl Common {
-    fn new(options: &NodeOptions, boot: u64, client: Client, node: SharedNode) -> Common {
-        let metrics = Arc::new(Metrics::default());
+    fn new(options: &NodeOptions, boot: u64, client: Client) -> Common {
+        let (metrics, node) = (Arc::new(Metrics::default()), NodeHandle::default());
         Common {
             client,
             settings: Arc::default(),
+            inbox: Arc::clone(&node.inbox),
             node: Arc::new(node),
-            inbox: Arc::new(Inbox::default()),
             observer: Arc::new(Observer::new(options.id, boot, Arc::clone(&metrics))),
             metrics,
             activity: Arc::default(),
@@ -217,7 +229,6 @@ impl Common {
     ) -> Arc<Peers> {
         Arc::new(Peers::new(raftwerk_peers::Parts {
             settings: Arc::clone(&self.settings),
-            node: Arc::clone(&self.node),
             hello,
             timing: checked.config.timing,
             urls,
@@ -231,44 +242,39 @@ impl Common {
         }))
     }
 
-    /// The parts that the event loop works with.
-    fn parts(
-        &self,
-        main: Booted,
-        peers: &Arc<Peers>,
-        leader: watch::Sender<Leadership>,
-        status: Status,
-    ) -> Parts {
+    /// The replica of `main`, ready to run.
+    fn parts(&self, main: Booted, peers: &Peers, status: Status) -> Parts {
         peers.groups.take_chunks(main.snapshots.chunks());
         Parts {
-            raft: main.raft,
-            store: main.store,
+            group: MAIN,
+            booted: main,
             retention: self.retention,
             inbox: Arc::clone(&self.inbox),
-            group: 0,
-            flusher: main.log,
-            snapshots: main.snapshots,
-            peers: Arc::clone(peers),
-            settings: Arc::clone(&self.settings),
-            node: Arc::clone(&self.node),
-            publisher: Publisher::new(Arc::clone(&self.observer)),
-            applied: main.applied,
+            observer: Arc::clone(&self.observer),
             metrics: Arc::clone(&self.metrics),
-            leader,
             status,
+            span: Span::current(),
         }
     }
 
     /// What the replicas of ranges work with.
-    fn host(&self, options: &NodeOptions, boot: u64, peers: &Arc<Peers>, writers: Writers) -> Host {
-        Host {
+    fn replicas(
+        &self,
+        options: &NodeOptions,
+        boot: u64,
+        peers: &Arc<Peers>,
+        writers: Writers,
+        booted: mpsc::UnboundedSender<Parts>,
+    ) -> Replicas {
+        Replicas {
             options: options.clone(),
             boot,
             peers: Arc::clone(peers),
             settings: Arc::clone(&self.settings),
-            node: Arc::clone(&self.node),
             main: Arc::clone(&self.inbox),
             writers,
+            booted,
+            names: std::sync::Mutex::default(),
         }
     }
 
@@ -293,13 +299,14 @@ impl Common {
     }
 }
 
-/// The machine `Node`, which knows the replicas that are in the log.
-fn machine(options: &NodeOptions, checked: &ValidOptions, disk: &Disk) -> SharedNode {
-    let mut node = raftwerk_node::node::Node::new(options.for_placement(checked));
-    for (group, log) in disk.wal.groups().filter(|(group, _)| *group != MAIN) {
-        node.restore(group, log.replica);
+/// The replicas of ranges that the log holds. A crash may have left snapshots of those that are destroyed.
+fn replicas_in_log(options: &NodeOptions, disk: &Disk) -> Result<Vec<(u32, Replica)>, NodeError> {
+    let ranges = disk.wal.groups().filter(|(group, _)| *group != MAIN);
+    let replicas: Vec<_> = ranges.map(|(group, log)| (group, log.replica)).collect();
+    for (group, _) in replicas.iter().filter(|(_, replica)| replica.destroyed) {
+        remove_snapshots(&options.data, *group)?;
     }
-    SharedNode::new(node)
+    Ok(replicas)
 }
 
 /// Serves clients until the node stops.
@@ -311,9 +318,9 @@ async fn serve(api: Arc<Api>, listeners: Vec<Listener>, dns: Option<raftwerk_api
 type End = oneshot::Receiver<Result<(), NodeError>>;
 
 /// Starts the event loop, which logs in the current span. The receiver learns of its end even if it panics.
-pub(super) fn start_loop(parts: Parts) -> (JoinHandle<()>, End) {
+fn start_loop(mut event_loop: EventLoop) -> (JoinHandle<()>, End) {
     let (report_end, end) = oneshot::channel();
-    let (mut event_loop, span) = (EventLoop::new(parts), Span::current());
+    let span = Span::current();
     let task = tokio::spawn(async move {
         let ended = event_loop.run().instrument(span).await;
         // That waits for the threads that write to the disk.
@@ -323,7 +330,7 @@ pub(super) fn start_loop(parts: Parts) -> (JoinHandle<()>, End) {
     (task, end)
 }
 
-/// The error after an event loop has panicked.
+/// The error after the event loop has panicked.
 pub(super) fn bug() -> NodeError {
     let why = "the node has stopped because of a bug. Keep its data directory, and report the message above";
     NodeError::Fenced(why.to_string())

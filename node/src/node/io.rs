@@ -1,149 +1,225 @@
-//! The options of a node, and what it asks of its driver.
+//! The options of a node, what callers ask it for, and what it asks of its driver.
 
-use raftwerk_core::Span;
-use raftwerk_kv::{Answer, Command, Piece};
-use raftwerk_wire::client::MemberChange;
-use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap, Step};
+use crate::admission::UsedIds;
+use crate::forward::{Effect, End, Executor, Leadership, Patience, Policy};
+use crate::placement::{self, ReplicaStep};
+use crate::request::{AdminOutcome, Reply, Request, WriteOutcome};
+use raftwerk_core::{ReadPath, Refusal, Span, Time};
+use raftwerk_wire::client::Problem;
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{KeyRange, LeaderReport};
+use std::collections::BTreeSet;
 
 /// What a node is told at its start.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Its id.
-    pub id: u64,
-    /// Its zone; empty if it has none.
-    pub zone: String,
-    /// The size below which the cluster does not shrink, if it scales by itself.
-    pub floor: Option<usize>,
-    /// Ranges to add if they are missing, once this node leads `main`.
-    pub ranges: Vec<RangeChange>,
-    /// An operator may add a range where keys exist, which `main` then hands over. Otherwise that is
-    /// refused.
-    pub adds_over_keys: bool,
-    /// How long things take.
-    pub timing: Timing,
-    /// A rule that this node breaks.
-    #[cfg(feature = "sabotage")]
-    pub fault: Option<crate::Fault>,
+    /// Its id, and what it needs for placement.
+    pub placement: placement::Options,
+    /// Its disk says that it was removed from the cluster.
+    pub is_removed: bool,
+    /// For how long a confirmation of the map counts.
+    pub confirmed_for: Span,
+    /// The keys that a hand-over copies with one entry, in bytes.
+    pub piece_bytes: u64,
 }
 
-/// How long a node waits for what.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Timing {
-    /// How often it reports the ranges that it leads, and looks whether placement has work to do.
-    pub round: Span,
-    /// A report counts for this long.
-    pub report_lifetime: Span,
-    /// A node that has answered for this long is given load.
-    pub stable_after: Span,
-    /// A node that has been silent for this long is replaced.
-    pub dead_after: Span,
-    /// A range waits this long before it returns to its preferred leader, which may have handed
-    /// over because it is stopping.
-    pub return_after: Span,
-    /// A change of the map is repeated for this long while other changes come between.
-    pub retry: Span,
-    /// A node that wants to leave waits this long for one move.
-    pub leave: Span,
-    /// And this long for a leader, or for enough other nodes that answer.
-    pub leave_blocked: Span,
+/// Whoever waits for a reply of the node.
+pub trait Caller {
+    /// Whether it has stopped waiting. Then no further attempt is made for it.
+    fn is_gone(&self, now: Time) -> bool;
 }
 
-/// A member of `main`, as the driver finds it.
-#[derive(Clone, Copy, Debug)]
-pub struct MemberState {
-    /// The node.
-    pub id: u64,
-    /// It votes in `main`.
-    pub voter: bool,
-    /// It has given a sign of life lately.
-    pub answers: bool,
+/// What a node has to know about the world around it. No method may block. The defaults describe a
+/// cluster in which all is well.
+pub trait Environment {
+    /// Whether another node has given a sign of life lately.
+    fn answers(&self, _node: u64) -> bool {
+        true
+    }
+
+    /// Whether the disk refuses writes of clients.
+    fn is_disk_full(&self) -> bool {
+        false
+    }
+
+    /// See [`Admission::takes_part`](crate::admission::Admission::takes_part).
+    fn takes_part(&self) -> bool {
+        true
+    }
+
+    /// See [`Admission::has_forgotten`](crate::admission::Admission::has_forgotten).
+    fn has_lost_data(&self) -> bool {
+        false
+    }
+
+    /// The ids that members have had.
+    fn used_ids(&self) -> UsedIds {
+        UsedIds::default()
+    }
 }
 
-/// Names a piece of work of a node, from its first task to its reply.
+/// A world in which all is well.
+impl Environment for () {}
+
+/// A request for a group, wherever its leader and its replicas are.
+#[derive(Clone, Debug)]
+pub struct Call {
+    /// The group.
+    pub group: u32,
+    /// What a replica is asked for. `None`: only the caller knows, so it makes every [`Attempt`] itself.
+    pub request: Option<Request>,
+    /// Who may execute it, and whether it may be repeated.
+    pub policy: Policy,
+    /// Which replica on this node it may use.
+    pub replica: OwnReplica,
+    /// How many times faster its time runs out. Few faults of a storm last as long as a server waits.
+    pub pace: u64,
+}
+
+/// Which replica on its own node a call may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OwnReplica {
+    /// None. One that is arriving or leaving may lag for long.
+    None,
+    /// Whichever runs.
+    Any,
+    /// Only the one with this id. While a call waits, a recovery may replace that by one whose store is
+    /// still empty, and its caller would take the keys for absent.
+    Only(u64),
+}
+
+impl Call {
+    /// One at a node with a replica. A write is not executed twice.
+    #[must_use]
+    pub fn new(group: u32, request: Request, patience: Patience) -> Call {
+        let (executor, effect) = match request {
+            Request::Write(_) | Request::Admin(_) => (Executor::Leader, Effect::Once),
+            Request::Read {
+                path: Some(ReadPath::Leader | ReadPath::Lease),
+                ..
+            } => (Executor::Leader, Effect::None),
+            Request::Read { .. } => (Executor::Here, Effect::None),
+        };
+        Call {
+            group,
+            request: Some(request),
+            policy: Policy {
+                executor,
+                effect,
+                patience,
+            },
+            replica: OwnReplica::Any,
+            pace: 1,
+        }
+    }
+}
+
+/// Names one attempt of a call. The node ignores the end of an attempt that it has given up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct JobId(pub(super) u64);
+pub struct AttemptId(pub(super) u64);
 
-/// What the driver has to do.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Output {
-    /// Carry out a task, and report its end with [`Node::ended`](super::Node::ended). Every task
-    /// must end, if only by a time limit.
-    Task(JobId, Task),
-    /// Ask a replica on this node for a step. Its next report shows the outcome.
-    Steer {
-        /// The range.
-        group: u32,
-        /// The replica, which leads it.
-        replica: u64,
-        /// What to ask for.
-        step: Step,
-    },
-    /// Let the replica of this new range campaign, unless it has seen a term.
-    Campaign(u32),
-    /// Send these reports to all other nodes. They may be lost.
-    Reports(Vec<LeaderReport>),
-    /// The request of an operator has ended.
-    Reply(JobId, Result<(), Refusal>),
-    /// Stop the node although it is still a member, for this reason.
-    CannotLeave(JobId, &'static str),
-    /// Log what was done, and why.
-    Info(String),
-    /// Log that a range of the options cannot be added, and why.
-    RangeNotAdded(String),
+/// An attempt that the driver has to make. It reports the end with [`Node::replied`](super::Node::replied),
+/// [`failed`](super::Node::failed), [`waited`](super::Node::waited) or [`finish`](super::Node::finish).
+#[derive(Clone, Debug)]
+pub struct Attempt {
+    /// Its name.
+    pub id: AttemptId,
+    /// The group of its call.
+    pub group: u32,
+    /// The node to which it is forwarded. `None`: it is made here, and has to end by itself.
+    pub node: Option<u64>,
+    /// When its time is over.
+    pub until: Time,
+    /// That of its call.
+    pub request: Option<Request>,
+    /// The node has made the call itself, so there is no caller.
+    pub is_own: bool,
 }
 
-/// Work that takes time.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Task {
-    /// Pass the applied map to [`Node::set_map`](super::Node::set_map), and then the members to
-    /// [`Node::set_members`](super::Node::set_members).
-    Look,
-    /// Wait until this node has applied all that `main` has committed by now; then look.
-    Confirm,
-    /// Make this the map of the cluster, if it is the next generation.
-    Propose(RangeMap),
-    /// Change the members of `main`.
-    ChangeMembers(MemberChange),
-    /// Transfer the leadership of `main` to this node.
-    HandOver(u64),
-    /// Let this group execute a command; 0 is `main`. Ends with [`Ending::Answered`].
-    Write(u32, Command),
-    /// Call [`Store::piece`](raftwerk_kv::Store::piece) at a replica on this node. Ends with
-    /// [`Ending::Piece`].
-    ReadPiece {
-        /// Its group.
-        group: u32,
-        /// The hand-over.
-        id: u64,
-        /// How many keys to leave out.
-        from: u64,
-    },
+/// Why an attempt has no answer.
+#[derive(Clone, Debug)]
+pub enum Failure {
+    /// A replica has given this reply instead.
+    Replied(Reply),
+    /// The driver has reported this.
+    Reported(Problem),
+    /// The replica on this node has not replied in time.
+    TimedOut,
+    /// The leader has not replied in time.
+    Silent,
+    /// The leader has not replied before a later one was known.
+    Replaced,
+    /// The replica on this node has stopped. True: it had got the request.
+    Stopped(bool),
+    /// The group is gone, since its keys were handed over.
+    Retired,
+    /// This node takes no part in its cluster.
+    Outside,
 }
 
-/// How a task has ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ending {
-    /// It is done.
-    Done,
-    /// Another change of the map came before the proposed one.
-    OldMap,
-    /// The proposed map has a new range where `main` has keys.
-    KeysExist,
-    /// It failed, or its outcome is unknown. The driver knows why.
-    Failed,
-    /// The store has given this answer.
-    Answered(Answer),
-    /// These keys were read.
-    Piece(Piece),
+impl Failure {
+    /// Whether a write has found no room in the log, or in a queue before it.
+    #[must_use]
+    pub fn is_overload(&self) -> bool {
+        match self {
+            Failure::Replied(reply) => {
+                *reply == Reply::Write(WriteOutcome::Refused(Refusal::Overloaded))
+            }
+            Failure::Reported(problem) => problem.error_kind() == ErrorKind::Overloaded,
+            _ => false,
+        }
+    }
 }
 
-/// Why a request was not carried out.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
+/// Why a change of the ranges was not made.
+#[derive(Clone, Debug)]
+pub enum ChangeError {
     /// It is not possible, for this reason.
     Impossible(String),
-    /// Other changes of the map kept coming between.
+    /// Another change of the map came between.
     OldMap,
-    /// Its last task has failed.
-    Failed,
+    /// Too many changes are waiting, or other changes of the settings kept coming between.
+    Overloaded,
+    /// The settings would be larger than a value may be.
+    TooLarge,
+    /// `main` could not be read, so nothing was done.
+    NotRead(End<Box<Failure>>),
+    /// The write of the map has no answer.
+    NotWritten(End<Box<Failure>>),
+}
+
+/// What the driver has to do.
+#[derive(Clone, Debug)]
+pub enum Output<C> {
+    /// The replica of this group has requests, so it needs a turn.
+    Turn(u32),
+    /// Make this attempt.
+    Attempt(Attempt),
+    /// A call has ended without an answer.
+    Ended(C, End<Box<Failure>>),
+    /// This node has not answered in time, so the connection to it may be dead.
+    Silent(u64),
+    /// A change of the ranges has ended, or the node cannot leave.
+    RangesChanged(C, Result<(), ChangeError>),
+    /// A change of the members has ended.
+    MembersChanged(C, AdminOutcome),
+    /// Create, start or destroy a replica, and then call
+    /// [`Node::replica_step_done`](super::Node::replica_step_done).
+    Replica(Box<KeyRange>, ReplicaStep),
+    /// Send these reports to all other nodes. They may be lost.
+    Reports(Vec<LeaderReport>),
+    /// The node believes in another leader of this group, or in none.
+    Leader(u32, Leadership),
+    /// [`Node::view`](super::Node::view) has changed.
+    View,
+    /// The replicas of ranges may rely on the map until this time.
+    Confirmed(Time),
+    /// Record that this node is removed (true), or a member again.
+    Removed(bool),
+    /// Stay in touch with these nodes, and with no others.
+    Peers(BTreeSet<u64>),
+    /// Log what was done, and why.
+    Info(String),
+    /// Log what an operator has to know.
+    Warning(String),
 }

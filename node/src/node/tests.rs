@@ -1,127 +1,334 @@
-//! What the storms of ranges do not reach: full disks, failing tasks, and the ranges of the options.
+//! Three nodes whose disks sync at once, and whose messages take a millisecond.
 
 use super::*;
-use raftwerk_core::Span;
-use raftwerk_wire::ranges::{RangeChange, RangeMap};
+use crate::forward::{End, Patience};
+use crate::placement::{ReplicaStep, Timing};
+use crate::{Host, Input, Replica, Reply, Request, WriteOutcome};
+use raftwerk_core::{ClusterId, Config, Durable, HardState, Members, Message, Raft, Span};
+use raftwerk_kv::{Answer, Command, Store};
+use raftwerk_wire::ranges::{KeyRange, RangeChange};
 
-/// Node 1, which leads three voters, with a driver that ends every task at once.
-struct Rig {
-    node: Node,
-    now: Time,
-    /// The committed map.
-    map: RangeMap,
-    /// How a proposal ends.
-    proposals: Ending,
-    /// All outputs but looks, confirmations and proposals.
-    seen: Vec<Output>,
+#[derive(Clone, Copy, Debug)]
+enum Asker {
+    Client,
+    /// A client that has left.
+    Gone,
+    /// An attempt of the node at this place.
+    Node(usize, AttemptId),
 }
 
-fn add(name: &str, from: &str, to: &str) -> RangeChange {
-    let (name, from, to) = (name.into(), from.into(), to.into());
-    RangeChange::Add { name, from, to }
+impl Caller for Asker {
+    fn is_gone(&self, _: Time) -> bool {
+        matches!(self, Asker::Gone)
+    }
+}
+
+struct PlainHost;
+
+impl Host for PlainHost {
+    type Reader = ();
+
+    fn is_disk_full(&self) -> bool {
+        false
+    }
+}
+
+#[derive(Default)]
+struct Rig {
+    nodes: Vec<Node<Asker>>,
+    now: Time,
+    /// This node sends and receives nothing.
+    silent: Option<usize>,
+    /// Each with the place of its sender, and its group.
+    messages: Vec<(usize, u32, Message)>,
+    answers: Vec<Result<Reply, End<Box<Failure>>>>,
+    changes: Vec<Result<(), ChangeError>>,
 }
 
 impl Rig {
-    fn new(ranges: Vec<RangeChange>) -> Rig {
-        let options = Options {
-            id: 1,
-            ranges,
-            timing: Timing {
-                retry: Span::millis(100),
-                dead_after: Span::millis(10_000),
-                ..Timing::default()
-            },
-            ..Options::default()
-        };
-        Rig {
-            node: Node::new(options),
-            now: Time(0),
-            map: RangeMap::default(),
-            proposals: Ending::Done,
-            seen: Vec::new(),
-        }
-    }
-
-    /// Each output takes a millisecond.
-    fn round(&mut self) {
-        self.node.set_map(&self.map);
-        self.node.advance(self.now);
-        while let Some(output) = self.node.poll() {
-            self.now = self.now + Span::millis(1);
-            let Output::Task(job, task) = output.clone() else {
-                self.seen.push(output);
-                continue;
+    fn new() -> Rig {
+        let mut rig = Rig::default();
+        for id in 1..=3 {
+            let mut options = Options {
+                confirmed_for: Span::millis(10_000),
+                ..Options::default()
             };
-            let mut ending = Ending::Done;
-            match task {
-                Task::Look | Task::Confirm => self.look(),
-                Task::Propose(map) if self.proposals == Ending::Done => self.map = map,
-                Task::Propose(_) => ending = self.proposals.clone(),
-                _ => self.seen.push(output),
+            (options.placement.id, options.placement.adds_over_keys) = (id, true);
+            options.placement.timing = Timing {
+                round: Span::millis(20),
+                report_lifetime: Span::millis(200),
+                dead_after: Span::millis(60_000),
+                retry: Span::millis(5_000),
+                ..Timing::default()
+            };
+            rig.nodes.push(Node::new(options));
+            let durable = Durable::bootstrap(&Members::of_voters([1, 2, 3].map(NodeId)));
+            rig.start(id as usize - 1, MAIN, id, durable);
+        }
+        rig.until(|rig| {
+            rig.nodes
+                .iter()
+                .all(|it| it.groups[0].leader.leader.is_some())
+        });
+        rig
+    }
+
+    fn start(&mut self, at: usize, group: u32, id: u64, durable: Durable) {
+        let config = Config::demo(NodeId(id), ClusterId(u128::from(group) + 1), id);
+        let options = crate::Options {
+            node: at as u64 + 1,
+            group,
+            needs_confirmed_map: group != MAIN,
+            ..crate::Options::server()
+        };
+        let raft = Raft::boot(config, durable, self.now).unwrap();
+        let mut replica = Replica::new(raft, Store::new(), options);
+        if group == MAIN {
+            replica.keep_settings();
+        }
+        self.nodes[at].start(group, replica);
+    }
+
+    fn leader(&self) -> usize {
+        self.nodes[0].groups[0].leader.leader.unwrap() as usize - 1
+    }
+
+    #[track_caller]
+    fn until(&mut self, holds: impl Fn(&Rig) -> bool) {
+        assert!((0..20_000).any(|_| {
+            self.step();
+            holds(self)
+        }));
+    }
+
+    fn step(&mut self) {
+        self.now = self.now + Span::millis(1);
+        let messages = std::mem::take(&mut self.messages);
+        for at in 0..3 {
+            self.nodes[at].advance(self.now, &());
+            while let Some(output) = self.nodes[at].poll() {
+                self.carry_out(at, output);
             }
-            self.node.ended(self.now, job, ending);
+            for group in 0..self.nodes[at].groups.len() as u32 {
+                if self.nodes[at].groups[group as usize].replica.is_some() {
+                    self.turn(at, group, &messages);
+                }
+            }
         }
     }
 
-    fn look(&mut self) {
-        let (voter, answers) = (true, true);
-        let members = [1, 2, 3].map(|id| MemberState { id, voter, answers });
-        self.node.set_map(&self.map);
-        let generation = self.map.generation;
-        self.node
-            .set_members(self.now, generation, Some(1), &members);
+    fn reaches(&self, from: usize, to: usize) -> bool {
+        self.silent
+            .is_none_or(|silent| silent != from && silent != to)
+    }
+
+    fn carry_out(&mut self, at: usize, output: Output<Asker>) {
+        match output {
+            Output::Attempt(attempt) => {
+                let (to, asker) = (
+                    attempt.node.unwrap() as usize - 1,
+                    Asker::Node(at, attempt.id),
+                );
+                if self.reaches(at, to) {
+                    let request = attempt.request.unwrap();
+                    self.nodes[to].enqueue(attempt.group, request, Recipient::Caller(asker));
+                }
+            }
+            Output::Reports(reports) => {
+                for (to, report) in (0..3).flat_map(|to| reports.iter().map(move |it| (to, it))) {
+                    if to != at && self.reaches(at, to) {
+                        self.nodes[to].hear(self.now, at as u64 + 1, report.clone());
+                    }
+                }
+            }
+            Output::Replica(range, step) => self.replica_step(at, &range, step),
+            Output::Ended(_, end) => self.answers.push(Err(end)),
+            Output::RangesChanged(_, outcome) => self.changes.push(outcome),
+            _ => {}
+        }
+    }
+
+    fn replica_step(&mut self, at: usize, range: &KeyRange, step: ReplicaStep) {
+        match step {
+            ReplicaStep::Create(_) => {}
+            ReplicaStep::Start(id) => {
+                let entries = range.first_entries(id);
+                let term = entries.last().map(|it| it.id.term).unwrap_or_default();
+                let durable = Durable {
+                    hard_state: HardState { term, vote: None },
+                    entries,
+                    ..Durable::default()
+                };
+                self.start(at, range.group, id, durable);
+            }
+            ReplicaStep::Destroy(_) => drop(self.nodes[at].stop(range.group)),
+        }
+        self.nodes[at].replica_step_done();
+    }
+
+    fn turn(&mut self, at: usize, group: u32, messages: &[(usize, u32, Message)]) {
+        let (now, id) = (self.now, self.nodes[at][group].raft().view().id());
+        for (from, _, message) in messages.iter().filter(|it| it.1 == group && it.2.to == id) {
+            if self.reaches(*from, at) {
+                self.nodes[at][group].input(now, Input::Message(message.clone()));
+            }
+        }
+        let node = &mut self.nodes[at];
+        while node.pass_on(now, group, &mut PlainHost) {}
+        if now >= node[group].timer() {
+            node[group].input(now, Input::Deadline);
+        }
+        node.advance_replica(now, group, &mut PlainHost);
+        let mut written = None;
+        while let Some(output) = node.poll_replica(now, group) {
+            match output {
+                raftwerk_core::Output::Write(write) => written = Some(write.seq),
+                raftwerk_core::Output::Send(message) => self.messages.push((at, group, message)),
+                _ => {}
+            }
+        }
+        let (applied, to) = (node[group].applied(), node[group].applicable());
+        if to > applied {
+            node[group].apply(now, to, &mut PlainHost);
+        }
+        if let Some(seq) = written {
+            node[group].input(now, Input::Persisted(seq));
+        }
+        node[group].serve(now, &mut PlainHost);
+        while let Some((mut caller, reply)) = self.nodes[at].poll_reply(group) {
+            if let Some(Asker::Node(from, attempt)) = caller {
+                caller = self
+                    .reaches(at, from)
+                    .then(|| self.nodes[from].replied(attempt, &reply))
+                    .flatten();
+            }
+            self.answers.extend(caller.map(|_| Ok(reply)));
+        }
+    }
+
+    fn begin_put(&mut self, at: usize, group: u32, key: &str) {
+        let entry = raftwerk_kv::Request::from(Command::put(key, "1")).encode();
+        let call = Call::new(group, Request::Write(entry.into()), Patience::Election);
+        self.nodes[at].call(call, Asker::Client);
+    }
+
+    fn answer(&mut self) -> Result<Answer, Failure> {
+        self.until(|rig| !rig.answers.is_empty());
+        match self.answers.remove(0) {
+            Ok(Reply::Write(WriteOutcome::Applied(write))) => Ok(write.answer),
+            Err(End::Failed(why)) => Err(*why),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn change(&mut self, at: usize, change: RangeChange) {
+        self.nodes[at].change_ranges(self.now, change, Asker::Client);
+        self.until(|rig| !rig.changes.is_empty());
+        self.changes.remove(0).unwrap();
+        self.until(|rig| rig.nodes.iter().all(|it| it.view().map.hand_overs > 0));
+        let generation = self.nodes[at].view().map.generation;
+        let has_ended = |map: &raftwerk_wire::ranges::RangeMap| {
+            map.generation >= generation && map.hand_over.is_none()
+        };
+        self.until(|rig| rig.nodes.iter().all(|it| has_ended(&it.view().map)));
     }
 }
 
 #[test]
-fn a_range_of_the_options_that_is_refused_does_not_hold_up_the_next() {
-    let wanted = [("a", "a", "c"), ("b", "b", "d"), ("c", "c", "e")];
-    let mut rig = Rig::new(wanted.map(|(name, from, to)| add(name, from, to)).into());
-    rig.round();
-    assert!(rig.map.ranges.iter().map(|it| &it.name).eq(["a", "c"]));
-    assert!(matches!(&rig.seen[..], [Output::RangeNotAdded(why)] if why.contains("overlaps")));
+fn a_write_at_any_node_is_answered_and_leaves_nothing_behind() {
+    let mut rig = Rig::new();
+    for at in 0..3 {
+        rig.begin_put(at, MAIN, "a");
+        assert!(
+            matches!(rig.answer(), Ok(Answer::Put { revision, .. }) if revision == at as u64 + 2)
+        );
+    }
+    rig.step();
+    assert!(rig.nodes.iter().all(|node| node.deadline() == Time::NEVER));
 }
 
 #[test]
-fn a_request_that_other_changes_keep_overtaking_ends() {
-    let mut rig = Rig::new(Vec::new());
-    rig.proposals = Ending::OldMap;
-    let job = rig.node.request(rig.now, add("a", "a", "b"));
-    rig.round();
-    assert_eq!(rig.seen, [Output::Reply(job, Err(Refusal::OldMap))]);
-    assert!(rig.now >= Time(100_000) && rig.node.is_idle());
-    assert_eq!(rig.node.deadline(), Time::NEVER);
+fn a_write_to_a_silent_leader_ends_with_an_open_outcome_when_the_next_one_is_known() {
+    let mut rig = Rig::new();
+    let (leader, began) = (rig.leader(), rig.now);
+    rig.silent = Some(leader);
+    rig.begin_put((leader + 1) % 3, MAIN, "a");
+    assert!(matches!(rig.answer(), Err(Failure::Replaced)));
+    assert!(rig.now.since(began) < crate::forward::FORWARD);
 }
 
 #[test]
-fn a_leader_with_a_full_disk_hands_over_seldom_while_no_map_can_be_written() {
-    let mut rig = Rig::new(vec![add("a", "a", "b")]);
-    rig.round();
-    rig.proposals = Ending::Failed;
-    rig.node.set_disk_full(true);
-    (0..5).for_each(|_| rig.round());
-    assert!(matches!(rig.seen[..], [Output::Task(_, Task::HandOver(2))]));
-    // The leadership has come back, and another disk may have room by now.
-    rig.now = rig.now + Span::millis(10_000);
-    (0..5).for_each(|_| rig.round());
+fn a_call_whose_caller_never_learns_of_its_attempt_is_forgotten() {
+    let mut rig = Rig::new();
+    let (leader, read) = (rig.leader(), tasks::read_of_main());
+    let (node, call) = (
+        &mut rig.nodes[leader],
+        Call {
+            request: None,
+            ..read
+        },
+    );
+    node.call(call, Asker::Gone);
+    node.advance(rig.now, &());
     assert!(matches!(
-        rig.seen[..],
-        [_, Output::Task(_, Task::HandOver(2))]
+        node.poll(),
+        Some(Output::Attempt(Attempt {
+            node: None,
+            is_own: false,
+            ..
+        }))
     ));
-    rig.proposals = Ending::Done;
-    rig.round();
-    assert!(rig.map.label(1).full);
+    let due = node.deadline();
+    assert_ne!(due, Time::NEVER);
+    node.advance(due, &());
+    assert_eq!(node.deadline(), Time::NEVER);
 }
 
 #[test]
-fn members_that_were_read_before_the_map_decide_nothing() {
-    let mut rig = Rig::new(vec![add("a", "a", "b")]);
-    rig.round();
-    let job = rig.node.request(rig.now, RangeChange::Drain { node: 2 });
-    assert_eq!(rig.node.poll(), Some(Output::Task(job, Task::Confirm)));
-    rig.look();
-    rig.map.generation += 1;
-    rig.node.set_map(&rig.map);
-    rig.node.ended(rig.now, job, Ending::Done);
-    assert_eq!(rig.node.poll(), Some(Output::Task(job, Task::Look)));
+fn a_read_for_one_replica_is_not_served_by_another_that_has_replaced_it() {
+    let mut rig = Rig::new();
+    let replica = OwnReplica::Only(9);
+    rig.nodes[0].call(
+        Call {
+            replica,
+            ..tasks::read_of_main()
+        },
+        Asker::Client,
+    );
+    assert!(matches!(rig.answer(), Err(Failure::Stopped(false))));
+}
+
+#[test]
+fn nodes_hand_keys_to_a_new_range_and_back_by_themselves() {
+    let mut rig = Rig::new();
+    let follower = (rig.leader() + 1) % 3;
+    for key in ["b1", "b2", "z"] {
+        rig.begin_put(follower, MAIN, key);
+        rig.answer().unwrap();
+    }
+    let (name, from, to) = ("r".to_string(), "b".into(), "c".into());
+    rig.change(
+        follower,
+        RangeChange::Add {
+            name: name.clone(),
+            from,
+            to,
+        },
+    );
+    rig.begin_put(follower, MAIN, "b3");
+    assert!(matches!(
+        rig.answer(),
+        Err(Failure::Replied(Reply::Write(WriteOutcome::OldMap)))
+    ));
+    for at in 0..3 {
+        rig.begin_put(at, 1, "b3");
+        rig.answer().unwrap();
+    }
+    let keys =
+        |rig: &Rig, group| Vec::from_iter(rig.nodes.iter().map(|it| it[group].store().keys()));
+    rig.until(|rig| keys(rig, MAIN) == [1; 3] && keys(rig, 1) == [3; 3]);
+
+    rig.change(follower, RangeChange::Remove { name });
+    rig.until(|rig| keys(rig, MAIN) == [4; 3]);
+    rig.until(|rig| rig.nodes.iter().all(|it| it.groups[1].replica.is_none()));
 }

@@ -46,7 +46,7 @@ impl<C> Replica<C> {
                 continue;
             };
             let LogId { term, index } = entry.id;
-            let settings = host.settings();
+            let settings = self.settings.as_ref().filter(|_| host.has_settings());
             let outcome = if settings.is_none_or(|now| now.admit(command, &self.store)) {
                 #[cfg(not(feature = "sabotage"))]
                 let executed = command;
@@ -57,7 +57,11 @@ impl<C> Replica<C> {
                     to = index.prev();
                     break;
                 }
+                let before = Settings::revision_in(&self.store);
                 let answer = execute(&mut self.store, index.0, executed, decoded, host);
+                if host.has_settings() && Settings::revision_in(&self.store) != before {
+                    load_settings(&mut self.settings, &self.store);
+                }
                 #[cfg(feature = "sabotage")]
                 Self::spoil_hand_over(&mut self.store, self.options.fault, &answer);
                 host.applied(&self.store, command, &answer);
@@ -107,7 +111,7 @@ impl<C> Replica<C> {
     }
 }
 
-/// Lets the store execute a command, and brings the watches and the settings up to date.
+/// Lets the store execute a command, and brings the watches up to date.
 fn execute(
     store: &mut Store,
     index: u64,
@@ -118,20 +122,18 @@ fn execute(
     if let Some(mut watches) = host.watches() {
         watches.prepare(store, index, command);
     }
-    let before = Settings::revision_in(store);
+
     let answer = host.execute(store, index, decoded);
     if let Some(mut watches) = host.watches() {
         watches.note(store);
     }
-    if Settings::revision_in(store) != before {
-        load_settings(store, host);
-    }
+
     answer
 }
 
 /// Replaces the settings by those of the store.
-pub(super) fn load_settings(store: &Store, host: &mut impl Host) {
-    if let Some(settings) = host.settings() {
+pub(super) fn load_settings(kept: &mut Option<Arc<Settings>>, store: &Store) {
+    if let Some(settings) = kept {
         *settings = Arc::new(Settings::of(store));
     }
 }

@@ -7,7 +7,7 @@
 use super::Replica;
 use crate::settings::Settings;
 use raftwerk_core::{Refusal, Time};
-use raftwerk_wire::ranges::LeaderReport;
+
 use std::sync::Arc;
 
 impl<C> Replica<C> {
@@ -41,16 +41,6 @@ impl<C> Replica<C> {
         }
         let (hint, term) = (None, self.raft.view().term());
         Err(Refusal::NotLeader { hint, term })
-    }
-
-    /// The report of a range that this replica leads, if it is due: as soon as it leads, and then from
-    /// time to time. `generation` returns that of the node's map.
-    pub fn report(&mut self, now: Time, generation: impl FnOnce() -> u64) -> Option<LeaderReport> {
-        if self.options.group == 0 || now < self.report_due {
-            return None;
-        }
-        self.report_due = now + self.options.report_interval;
-        LeaderReport::of(self.options.group, generation(), &self.raft, &self.store)
     }
 
     /// When the leader of a range sends its next heartbeat: early enough to fall on a beat that all groups

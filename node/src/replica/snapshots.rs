@@ -67,8 +67,8 @@ impl<C> Replica<C> {
         self.snapshots.logged = 0;
         self.leases.load(&store, last);
         self.raft.applied(now, self.applied);
-        if !broken!(self.options.fault, SnapshotKeepsSettings) {
-            load_settings(&store, host);
+        if host.has_settings() && !broken!(self.options.fault, SnapshotKeepsSettings) {
+            load_settings(&mut self.settings, &store);
         }
         let old = std::mem::replace(&mut self.store, store);
         // At once, so that the watches do not hold the last copy of the old store.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 #[derive(Default)]
 struct TestHost {
     full: bool,
-    settings: Arc<Settings>,
+
     is_executing: bool,
 }
 
@@ -40,10 +40,6 @@ impl Host for TestHost {
 
     fn is_executing(&self) -> bool {
         self.is_executing
-    }
-
-    fn settings(&mut self) -> Option<&mut Arc<Settings>> {
-        Some(&mut self.settings)
     }
 }
 
@@ -239,6 +235,7 @@ fn a_write_and_a_later_read_are_answered_only_when_the_entry_is_applied() {
 #[test]
 fn a_write_behind_the_entry_that_makes_its_range_changes_nothing() {
     let mut rig = Rig::leading(Options::default());
+    rig.replica.keep_settings();
     let mut settings = Settings::default();
     settings.ranges.generation = 1;
     settings
@@ -255,29 +252,7 @@ fn a_write_behind_the_entry_that_makes_its_range_changes_nothing() {
     rig.propose_unchecked(encoded(Command::SetSettings { expect: 0, value }));
     assert_eq!(rig.ask(put()), Some(Reply::Write(WriteOutcome::OldMap)));
     assert_eq!(rig.replica.store().revision(), 1);
-    assert_eq!(rig.host.settings.revision, 1);
-}
-
-#[test]
-fn only_the_leader_of_a_range_reports_at_once_and_then_after_each_interval() {
-    let report_interval = Span::millis(10_000);
-    let mut rig = Rig::new(Options {
-        group: 3,
-        report_interval,
-        ..Options::default()
-    });
-    assert_eq!(rig.replica.report(rig.now, || 7), None);
-    rig.elect();
-    let mut report = |now| {
-        rig.replica
-            .report(now, || 7)
-            .map(|it| (it.group, it.generation))
-    };
-    assert_eq!(report(rig.now), Some((3, 7)));
-    assert_eq!(report(rig.now + Span::millis(9_999)), None);
-    assert_eq!(report(rig.now + report_interval), Some((3, 7)));
-    let mut main = Rig::leading(Options::default());
-    assert_eq!(main.replica.report(main.now, || 7), None);
+    assert_eq!(rig.replica.settings().unwrap().revision, 1);
 }
 
 #[test]

@@ -7,16 +7,17 @@ use crate::queue::NEVER;
 use crate::setup::HostModel;
 use raftwerk_core::{Index, SnapshotMeta};
 use raftwerk_node::Host;
+use raftwerk_node::node::MAIN;
 
 impl Node {
     /// The last entry applied in this life.
     pub fn applied(&self) -> u64 {
-        self.replica.as_ref().map_or(0, |one| one.applied().0)
+        self.replica().map_or(0, |one| one.applied().0)
     }
 
     /// The last entry that the core has handed out in this life.
     pub fn given(&self) -> u64 {
-        self.replica.as_ref().map_or(0, |one| one.applicable().0)
+        self.replica().map_or(0, |one| one.applicable().0)
     }
 
     /// When the current batch is done.
@@ -26,7 +27,7 @@ impl Node {
 
     /// Whether the state machine has entries to apply, and no snapshot to load.
     pub fn is_at_work(&self) -> bool {
-        let installing = self.replica.as_ref().is_some_and(|one| one.is_installing());
+        let installing = self.replica().is_some_and(|one| one.is_installing());
         self.given() > self.applied() && !installing
     }
 
@@ -61,9 +62,10 @@ impl Node {
         self.apply_at = NEVER;
         let (node, now, to) = (self.id, self.time(now), Index(self.applying));
         let loading = self.loading.take();
-        let Some((replica, mut host)) = self.hosted(checks) else {
+        let Some((machine, mut host)) = self.hosted(checks) else {
             return;
         };
+        let replica = &mut machine[MAIN];
         if let Some(turns) = host.turns() {
             turns.begin();
         }

@@ -6,13 +6,12 @@ use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
 use crate::node_events::{HostState, LABORATORY, LabOnly, NodeEvent};
 use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
 use raftwerk_kv::{Answer, DecodedEntry, Store};
-use raftwerk_node::settings::Settings;
+use raftwerk_node::node::{self, MAIN, Recipient};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as machine, Accepted, Host, ReadRefusal, Replica};
 use raftwerk_node::{Request, Stage, Subject, WriteOutcome};
 use std::hash::{Hash, Hasher};
 use std::ops::DerefMut;
-use std::sync::Arc;
 
 /// Most waiting client attempts of a node; more are refused as overload.
 const MAX_WAITING: usize = 1_024;
@@ -20,26 +19,31 @@ const MAX_WAITING: usize = 1_024;
 /// A client's attempt that waits for its reply.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Attempt {
-    /// 0 for a call of a laboratory.
     client: u64,
     attempt: u64,
     /// The key, for reads.
     key: Option<Payload>,
 }
 
-impl Attempt {
-    /// The caller of a laboratory's request.
-    pub fn of_call(call: u64) -> Attempt {
-        Attempt {
-            client: 0,
-            attempt: call,
-            key: None,
-        }
+/// Who waits for a reply of a node.
+#[derive(Clone, Debug)]
+pub(crate) enum Caller {
+    Client(Attempt),
+    /// The call of a laboratory with this number, whose client waits until this time of the node.
+    Laboratory(u64, Time),
+    /// The replies to admin requests are not delivered.
+    Nobody,
+}
+
+impl node::Caller for Caller {
+    fn is_gone(&self, now: Time) -> bool {
+        matches!(self, Caller::Laboratory(_, until) if now >= *until)
     }
 }
 
-/// A replica of the simulator. Admin requests have no caller: their replies are not delivered.
-pub(crate) type SimReplica = Replica<Option<Attempt>>;
+/// The machine of a simulated node, and its replica.
+pub(crate) type Machine = machine::Node<Caller>;
+pub(crate) type SimReplica = Replica<Recipient<Caller>>;
 
 /// The node around a replica.
 pub(crate) struct CheckedHost<'a> {
@@ -86,8 +90,8 @@ impl Host for CheckedHost<'_> {
         self.checks.on_taken(self.node, ticket, kind);
     }
 
-    fn settings(&mut self) -> Option<&mut Arc<Settings>> {
-        Some(&mut self.state.get()?.settings)
+    fn has_settings(&self) -> bool {
+        LABORATORY
     }
 
     fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<usize>>> {
@@ -140,25 +144,25 @@ impl Host for CheckedHost<'_> {
 }
 
 impl Node {
-    /// The replica with its host, while the node runs.
+    /// The machine with the host of its replica, while the node runs.
     pub fn hosted<'a>(
         &'a mut self,
         checks: &'a mut Checks,
-    ) -> Option<(&'a mut SimReplica, CheckedHost<'a>)> {
+    ) -> Option<(&'a mut Machine, CheckedHost<'a>)> {
         let host = CheckedHost {
             node: self.id,
             disk_full: self.disk.is_low(),
             state: &mut self.host_state,
             checks,
         };
-        Some((self.replica.as_deref_mut()?, host))
+        Some((self.machine.as_deref_mut()?, host))
     }
 
     /// Passes a client's request to the replica. Returns the reply if no wait is needed.
     pub fn ask(&mut self, now: Time, request: ClientRequest, checks: &mut Checks) -> Option<Reply> {
         let (client, attempt, node) = (request.client, request.attempt, self.id);
-        let (replica, mut host) = self.hosted(checks)?;
-        if replica.waiting_count() >= MAX_WAITING {
+        let (machine, mut host) = self.hosted(checks)?;
+        if machine[MAIN].waiting_count() >= MAX_WAITING {
             return Some(Reply {
                 client,
                 attempt,
@@ -178,22 +182,25 @@ impl Node {
             attempt,
             key,
         };
-        replica.request(now, request, Some(caller), &mut host);
+        machine.request(now, MAIN, request, Caller::Client(caller), &mut host);
         self.next_reply(now, checks)
     }
 
     /// The next reply of the replica for a client.
     pub fn next_reply(&mut self, now: Time, checks: &mut Checks) -> Option<Reply> {
-        let replica = self.replica.as_mut()?;
+        let node = self.machine.as_mut()?;
         loop {
-            let (Some(caller), reply) = replica.poll_reply()? else {
-                continue;
+            let (caller, reply) = node.poll_reply(MAIN)?;
+            let replica = &node[MAIN];
+            let caller = match caller {
+                Some(Caller::Client(attempt)) => attempt,
+                Some(Caller::Laboratory(call, _)) if LABORATORY => {
+                    let replied = || NodeEvent::Replied(call, reply);
+                    checks.node_events.add(self.id, replica.store(), replied);
+                    continue;
+                }
+                _ => continue,
             };
-            if LABORATORY && caller.client == 0 {
-                let replied = || NodeEvent::Replied(caller.attempt, reply);
-                checks.node_events.add(self.id, replica.store(), replied);
-                continue;
-            }
             let result = match reply {
                 machine::Reply::Write(outcome) => written(outcome),
                 machine::Reply::Read(Ok(permit)) => {
@@ -224,8 +231,11 @@ impl Node {
     /// Hashes the clients that wait. Links hold hashes of runs, so this form must not change.
     pub(super) fn hash_waiting(&self, to: &mut impl Hasher) {
         let clients = || {
-            let all = self.replica.iter().flat_map(|replica| replica.waiting());
-            all.filter_map(|(ticket, caller, stage)| Some((ticket, caller.as_ref()?, stage)))
+            let all = self.replica().into_iter().flat_map(Replica::waiting);
+            all.filter_map(|(ticket, recipient, stage)| match recipient {
+                Recipient::Caller(Caller::Client(attempt)) => Some((ticket, attempt, stage)),
+                _ => None,
+            })
         };
         to.write_usize(clients().count());
         for (ticket, caller, stage) in clients() {

@@ -174,8 +174,10 @@ impl Node {
 
     /// Starts to write the store to disk, if the replica begins a snapshot.
     pub fn begin_snapshot(&mut self, now: u64, model: &SnapshotModel) {
-        let replica = self.replica.as_mut();
-        let meta = replica.and_then(|replica| replica.begin_snapshot(self.clock.at(now)));
+        let time = self.time(now);
+        let meta = self
+            .replica_mut()
+            .and_then(|replica| replica.begin_snapshot(time));
         if let (Some(meta), Some(store)) = (meta, self.store()) {
             let snapshot = Arc::new(self.written_down(store, meta));
             let takes = self.snapshots.pace.within(model.take_min, model.take_max);

@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use raftwerk_core::Time;
-use raftwerk_node::node::{JobId, Refusal};
+use raftwerk_node::placement::{JobId, Refusal};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ranges::{Action, Decision, LeaderReport};
 

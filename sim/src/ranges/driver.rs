@@ -1,4 +1,4 @@
-//! Drives the `Node` of each machine, as the server does: gives it the map and the reports of its
+//! Drives the `Placement` of each machine, as the server does: gives it the map and the reports of its
 //! replicas, and carries out its outputs.
 
 use super::machine::LATELY;
@@ -7,7 +7,7 @@ use super::tasks::CONFIRM;
 use super::{Cluster, TICK};
 use crate::Intervention;
 use raftwerk_core::{NodeId, Time};
-use raftwerk_node::node::{MemberState, Output, ReplicaStep};
+use raftwerk_node::placement::{MemberState, Output, ReplicaStep};
 use raftwerk_wire::ranges::{LeaderReport, Step};
 use raftwerk_wire::record::Replica;
 

@@ -6,7 +6,7 @@
 use super::{Cluster, Machine};
 use crate::node_events::LABORATORY;
 use crate::{Intervention, Setup, World};
-use raftwerk_node::node::ReplicaStep;
+use raftwerk_node::placement::ReplicaStep;
 use raftwerk_wire::ranges::LeaderReport;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! One computer: its power, its connections, and the `Node` that runs on it.
+//! One computer: its power, its connections, and the `Placement` that runs on it.
 
 use super::recovery::Confirmation;
 use super::tasks::Waiting;
@@ -6,7 +6,7 @@ use super::{FLOOR, TICK};
 use crate::node_events::LabOnly;
 use crate::{MAX_NODES, Setup};
 use raftwerk_core::Span;
-use raftwerk_node::node::{JobId, Node, Options, Timing};
+use raftwerk_node::placement::{JobId, Options, Placement, Timing};
 use raftwerk_wire::ranges::RangesView;
 use raftwerk_wire::record::Replica;
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Up};
@@ -31,7 +31,7 @@ const TIMING: Timing = Timing {
 pub(super) struct Machine {
     pub id: u64,
     options: Options,
-    pub node: Node,
+    pub node: Placement,
     /// The tasks of the node that have not ended.
     pub tasks: Vec<Waiting>,
     /// The job for whose reply the operator waits.
@@ -70,7 +70,7 @@ impl Machine {
         };
         Machine {
             id,
-            node: Node::new(options.clone()),
+            node: Placement::new(options.clone()),
             options,
             tasks: Vec::new(),
             request: None,
@@ -105,7 +105,7 @@ impl Machine {
     /// Only its disk is left. Its map returns from its snapshot, so it may be older than before.
     pub fn crash(&mut self) {
         self.last_view.map = self.view().map.clone();
-        self.node = Node::new(self.options.clone());
+        self.node = Placement::new(self.options.clone());
         for (group, replica) in &self.log {
             self.node.restore(*group, *replica);
         }

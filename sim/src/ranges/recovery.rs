@@ -118,10 +118,11 @@ impl Cluster {
         for group in lost.map(|it| &mut it.group).chain(&mut self.groups[1..]) {
             for (seat, node) in group.seats.iter().zip(&mut group.world.nodes) {
                 let machine = &self.machines[seat.node as usize - 1];
-                if let Some(replica) = &mut node.replica
+                let clock = node.clock;
+                if let Some(replica) = node.replica_mut()
                     && let Some(last) = machine.confirmation.peek()
                 {
-                    let until = node.clock.at(last.until.saturating_sub(group.born));
+                    let until = clock.at(last.until.saturating_sub(group.born));
                     replica.confirm_map(until, || Arc::clone(&last.settings));
                 }
             }

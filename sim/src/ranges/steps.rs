@@ -1,4 +1,4 @@
-//! The steps of hand-overs, on their way from a `Node` to the store of a group.
+//! The steps of hand-overs, on their way from a `Placement` to the store of a group.
 //!
 //! A step travels as the value of a put, so the journal of a group stays an ordinary run. The client of a
 //! range sends the step itself (`Op::command`). In `main` it stays a put, which `maps` executes.

@@ -1,10 +1,10 @@
-//! The tasks of a `Node`, carried out in the worlds of the groups.
+//! The tasks of a `Placement`, carried out in the worlds of the groups.
 
 use super::{Cluster, OWN_CLIENTS, steps};
 use crate::{Intervention, Op};
 use raftwerk_core::{Members, NodeId, Time};
 use raftwerk_node::members::target;
-use raftwerk_node::node::{Ending, JobId, Task};
+use raftwerk_node::placement::{Ending, JobId, Task};
 use raftwerk_node::settings::hides_keys;
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::ranges::RangeMap;

@@ -6,8 +6,10 @@
 
 use super::World;
 use crate::faults::{AdminAction, AdminRequest};
+use crate::node::Caller;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, NodeId, Raft, Refusal, Ticket, Time};
+use raftwerk_node::node::MAIN;
 use raftwerk_node::{self as machine, Request};
 use raftwerk_wire::explain;
 use raftwerk_wire::view::NodeCondition::Up;
@@ -78,10 +80,10 @@ impl World {
     fn administer(&mut self, node: u64, what: machine::AdminRequest) {
         let at = node as usize - 1;
         let now = self.nodes[at].time(self.now);
-        let Some((replica, mut host)) = self.nodes[at].hosted(&mut self.checks) else {
+        let Some((node, mut host)) = self.nodes[at].hosted(&mut self.checks) else {
             return;
         };
-        replica.request(now, Request::Admin(what), None, &mut host);
+        node.request(now, MAIN, Request::Admin(what), Caller::Nobody, &mut host);
         self.input_given(at, 0);
         self.drain(at, 0);
     }

@@ -3,9 +3,10 @@
 use super::World;
 use crate::checks::Check;
 use crate::network::{Content, Place, Reply};
-use crate::node_events::NodeEvent;
+use crate::node_events::{LABORATORY, NodeEvent};
 use raftwerk_core::{Fence, Output, Raft, Time};
 use raftwerk_node::Input;
+use raftwerk_node::node::MAIN;
 use raftwerk_wire::view::EventView;
 
 impl World {
@@ -37,10 +38,13 @@ impl World {
     pub(super) fn drain(&mut self, at: usize, cause: u64) {
         let writes = self.nodes[at].disk.waiting();
         let now = self.nodes[at].time(self.now);
-        if let Some((replica, mut host)) = self.nodes[at].hosted(&mut self.checks) {
-            let last_ticket = replica.last_ticket();
-            replica.advance(now, &mut host);
-            if replica.last_ticket() > last_ticket {
+        if LABORATORY {
+            self.pass_requests_on(at, cause);
+        }
+        if let Some((machine, mut host)) = self.nodes[at].hosted(&mut self.checks) {
+            let last_ticket = machine[MAIN].last_ticket();
+            machine.advance_replica(now, MAIN, &mut host);
+            if machine[MAIN].last_ticket() > last_ticket {
                 self.input_given(at, cause);
             }
         }
@@ -49,7 +53,8 @@ impl World {
                 self.apply(at, cause);
             }
             let hosted = self.nodes[at].hosted(&mut self.checks);
-            let again = hosted.is_some_and(|(replica, mut host)| replica.serve(now, &mut host));
+            let again =
+                hosted.is_some_and(|(machine, mut host)| machine[MAIN].serve(now, &mut host));
             while let Some(reply) = self.nodes[at].next_reply(now, &mut self.checks) {
                 self.reply(reply);
             }
@@ -57,8 +62,8 @@ impl World {
                 break;
             }
         }
-        if let Some((replica, mut host)) = self.nodes[at].hosted(&mut self.checks) {
-            replica.publish(&mut host);
+        if let Some((machine, mut host)) = self.nodes[at].hosted(&mut self.checks) {
+            machine[MAIN].publish(&mut host);
         }
         self.nodes[at].end_old_streams();
         self.nodes[at].begin_snapshot(self.now, &self.setup.snapshots);
@@ -81,9 +86,9 @@ impl World {
     fn drain_once(&mut self, at: usize) -> bool {
         let (id, now) = (self.nodes[at].id, self.nodes[at].time(self.now));
         let mut reached = 0;
-        while let Some(replica) = &mut self.nodes[at].replica {
-            let given = replica.applicable().0;
-            let output = replica.poll();
+        while let Some(machine) = &mut self.nodes[at].machine {
+            let given = machine[MAIN].applicable().0;
+            let (output, replica) = (machine.poll_replica(now, MAIN), &machine[MAIN]);
             if replica.halted().is_some() {
                 // No memory rots in this world, and all nodes run one version.
                 let detail = format!("S{id} has halted at an entry that it cannot read");
@@ -187,7 +192,7 @@ impl World {
             return;
         }
         let node = &mut self.nodes[at];
-        while let Some(mut event) = node.replica.as_mut().and_then(|one| one.poll_event()) {
+        while let Some(mut event) = node.replica_mut().and_then(|one| one.poll_event()) {
             // A trace of many nodes uses their common time, the world's.
             event.at = Time(self.now);
             self.traced += 1;

@@ -6,13 +6,12 @@ use crate::checks::{Check, ModelChange};
 use crate::clients::{Env, FinishedOperation};
 use crate::intervention::Op;
 use crate::network::{Content, Place};
-use crate::node::Attempt;
+
 use crate::node_events::{HostState, NodeEvent};
 use crate::watch::Onlooker;
 use raftwerk_core::{Message, Raft, Time};
 use raftwerk_kv::{Command, Store};
-use raftwerk_node::Request;
-use raftwerk_wire::view::NodeCondition;
+use raftwerk_node::settings::Settings;
 
 impl World {
     /// The core of a node, while it runs.
@@ -60,27 +59,6 @@ impl World {
         self.arrange_client(at);
     }
 
-    /// Gives a request to the replica of a node, as one event; its reply is a [`NodeEvent`] with the
-    /// number `call`. False if the node takes no input now. No journal records it.
-    ///
-    /// # Panics
-    /// If there is no such node.
-    pub fn call(&mut self, node: u64, call: u64, request: Request) -> bool {
-        let at = node as usize - 1;
-        if self.nodes[at].condition != NodeCondition::Up || self.nodes[at].busy_until.is_some() {
-            return false;
-        }
-        self.begin(self.now);
-        let now = self.nodes[at].time(self.now);
-        if let Some((replica, mut host)) = self.nodes[at].hosted(&mut self.checks) {
-            replica.request(now, request, Some(Attempt::of_call(call)), &mut host);
-        }
-        self.input_given(at, 0);
-        self.drain(at, 0);
-        self.settle();
-        true
-    }
-
     /// Whether a message from one node would get through to another now.
     #[must_use]
     pub fn reaches(&self, from: u64, to: u64) -> bool {
@@ -94,7 +72,14 @@ impl World {
         self.checks.node_events.take()
     }
 
-    /// The settings and the watches of a node; `None` until it has started
+    /// The settings that a running node has applied, if it runs [`as_server`](crate::Setup::as_server).
+    #[must_use]
+    pub fn settings_of(&self, node: u64) -> Option<&Settings> {
+        let place = usize::try_from(node.checked_sub(1)?).ok()?;
+        Some(self.nodes.get(place)?.replica()?.settings()?)
+    }
+
+    /// The watches of a node; `None` until it has started
     /// [`as_server`](crate::Setup::as_server). After a crash they stay until the next start.
     pub fn host_state(&mut self, node: u64) -> Option<&mut HostState> {
         let place = usize::try_from(node.checked_sub(1)?).ok()?;

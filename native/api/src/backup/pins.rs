@@ -105,7 +105,8 @@ impl Pins {
         }
     }
 
-    fn held_until(&self) -> Option<Instant> {
+    /// Until when writes are held back, if they are.
+    pub fn held_until(&self) -> Option<Instant> {
         let (_, until) = (*self.hold.borrow())?;
         (Instant::now() < until).then_some(until)
     }

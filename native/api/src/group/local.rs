@@ -6,10 +6,10 @@ use super::retry::{Attempt, Failure, Kind, TimeLimits};
 use super::{Group, Origin, Served, store_of};
 use crate::groups::old_map;
 use crate::limits::{COMMIT_PAUSE, HEALTH};
-use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome, ReadResult};
+use raftwerk_channels::inbox::answer::{QueryResult, ReadResult};
 use raftwerk_channels::inbox::{Query, Request, Urgent};
 use raftwerk_core::{Payload, ReadPath, Refusal};
-use raftwerk_kv::{Answer, Store, StoreError};
+use raftwerk_kv::{Answer, Keys, Store, StoreError};
 use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Outcome;
@@ -30,6 +30,11 @@ impl Group {
         if matches!(outcome, WriteOutcome::Refused(Refusal::Overloaded)) {
             outcome = Box::pin(self.append_in_turn(command, limits)).await?;
         }
+        self.written(outcome)
+    }
+
+    /// What the outcome of a write at this node's core means.
+    pub(super) fn written(&self, outcome: WriteOutcome) -> Attempt<AppliedWrite> {
         let failure = Outcome::of_write(&outcome).unwrap_or(Outcome::Refused);
         let error = match outcome {
             WriteOutcome::Applied(applied) => match applied.answer {
@@ -102,10 +107,7 @@ impl Group {
             Ok(Ok(outcome)) => Ok(outcome),
             // The node is stopping, so it does not wait for the next leader.
             Ok(Err(_)) => Err(ApiError::outcome_unknown("this node stopped").into()),
-            Err(_) => {
-                let why = "the write was not committed within the time limit";
-                Err(Kind::Write.unanswered(why))
-            }
+            Err(_) => Err(Kind::Write.timed_out()),
         }
     }
 
@@ -121,10 +123,7 @@ impl Group {
         match timeout(limits.answer, answer).await {
             Ok(Ok(outcome)) => Ok(outcome),
             Ok(Err(_)) => Err(ApiError::change_unknown("this node stopped").into()),
-            Err(_) => {
-                let why = "the change was not complete within the time limit";
-                Err(Kind::Change.unanswered(why))
-            }
+            Err(_) => Err(Kind::Change.timed_out()),
         }
     }
 
@@ -152,43 +151,38 @@ impl Group {
         let Ok(outcome) = timeout(limits.answer, answer).await else {
             return Err(Failure::new(Outcome::Unknown, ApiError::read_timeout()));
         };
-        let outcome = outcome.map_err(|_| stopped(ApiError::stopping()))?;
-        if let (ReadOutcome::Served(found), Some(keys)) = (&outcome, &keys) {
-            origin.check_read(found.missing, keys)?;
+        match outcome.map_err(|_| stopped(ApiError::stopping()))? {
+            Ok(found) => Ok(self.served(origin, keys.as_ref(), found)?),
+            Err(why) => Err(Failure::new(
+                Outcome::of_read(why, needs_leader),
+                read_error(why),
+            )),
         }
-        match outcome {
-            ReadOutcome::Served(found) if matches!(found.result, QueryResult::AllWithLog(None)) => {
+    }
+
+    /// What the result of a read of these keys at this node's core means.
+    pub(super) fn served(
+        &self,
+        origin: Origin<'_>,
+        keys: Option<&Keys>,
+        found: ReadResult,
+    ) -> Result<Served<QueryResult>, ApiError> {
+        keys.map_or(Ok(()), |keys| origin.check_read(found.missing, keys))?;
+        match found.result {
+            QueryResult::AllWithLog(None) => {
                 let why = "this node is installing a snapshot; try again shortly";
-                Err(ApiError::new(ErrorKind::Starting, why).into())
+                Err(ApiError::new(ErrorKind::Starting, why))
             }
-            ReadOutcome::Served(found) if found.revision == 1 && self.was_recovered() => {
-                Err(self.awaiting_keys().into())
-            }
-            ReadOutcome::Served(ReadResult {
-                result: QueryResult::Undecided(why),
-                ..
-            }) => Err(match why {
-                StoreError::Sealed => old_map().into(),
-                _ => crate::txn::refused(why).into(),
-            }),
-            ReadOutcome::Served(found) => Ok(Served {
-                result: found.result,
+            _ if found.revision == 1 && self.was_recovered() => Err(self.awaiting_keys()),
+            QueryResult::Undecided(StoreError::Sealed) => Err(old_map()),
+            QueryResult::Undecided(why) => Err(crate::txn::refused(why)),
+            result => Ok(Served {
+                result,
                 node: self.node.id,
                 term: found.term,
                 revision: found.revision,
                 age_ms: found.age_ms,
             }),
-            // The request is not at fault, so the client must be free to ask another node.
-            ReadOutcome::Refused(Refusal::UnknownMember) => {
-                let why = "this node is not a member: it was removed, or has not finished joining. \
-                           Ask another node";
-                Err(ApiError::new(ErrorKind::Removed, why).into())
-            }
-            ReadOutcome::Refused(why) => {
-                let outcome = Outcome::of_read(ReadRefusal::Refused(why), needs_leader);
-                Err(Failure::new(outcome, error(why)))
-            }
-            ReadOutcome::Starting => Err(ApiError::starting().into()),
         }
     }
 
@@ -245,6 +239,19 @@ impl Group {
         let (reply, answer) = oneshot::channel();
         self.replica.as_ref()?.inbox.urgent(question(reply));
         timeout(HEALTH, answer).await.ok()?.ok()
+    }
+}
+
+/// Why a read is not served.
+pub(super) fn read_error(why: ReadRefusal) -> ApiError {
+    match why {
+        // The request is not at fault, so the client must be free to ask another node.
+        ReadRefusal::Refused(Refusal::UnknownMember) => {
+            let why = "this node is not a member: it was removed, or has not finished joining. Ask another node";
+            ApiError::new(ErrorKind::Removed, why)
+        }
+        ReadRefusal::Refused(why) => error(why),
+        ReadRefusal::Starting => ApiError::starting(),
     }
 }
 

@@ -3,7 +3,7 @@
 //! The leader serves `read=leader` and `read=lease`. This node serves all other
 //! reads from its own store, and forwards them only if it has no replica of the group.
 
-use super::retry::{Attempt, Kind, TimeLimits};
+use super::retry::{Attempt, Called, Kind, TimeLimits};
 use super::{Group, Origin, Served};
 use crate::forwarding::{Operation, Reply};
 use crate::limits::LEADERLESS;
@@ -14,6 +14,7 @@ use raftwerk_core::ReadPath;
 use raftwerk_kv::{Answer, Keys, Lease, OperationAnswer, Range, RangeResult, Store, StoreError};
 use raftwerk_net::background;
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::Request;
 use raftwerk_wire::problem::ErrorKind;
 use serde::de::DeserializeOwned;
 use std::future::pending;
@@ -53,18 +54,30 @@ impl Group {
         path: Option<ReadPath>,
         what: &Query,
     ) -> Result<Served<QueryResult>, ApiError> {
-        let here = |limits| async move {
-            match what {
-                Query::Range(range)
-                    if range.revision > 0 && !matches!(range.keys, Keys::One(_)) =>
-                {
-                    Box::pin(self.read_past(origin, path, range.clone(), limits)).await
-                }
-                _ => self.read_once(origin, path, what.clone(), limits).await,
+        // Even one page of an interval at a past revision may take a walk over much of the history.
+        let past = match what {
+            Query::Range(range) if range.revision > 0 && !matches!(range.keys, Keys::One(_)) => {
+                Some(range)
             }
+            _ => None,
         };
+        let asked = past.map_or_else(|| what.clone(), |_| Query::All);
+        let (kind, keys, subject) = (Kind::of_read(path), asked.keys(), asked.subject());
+        let request = (Some(Request::Read { path, subject }), Some(asked));
         let there = |node| Box::pin(self.read_at(node, origin, path, what.clone()));
-        self.retry(origin, Kind::of_read(path), here, there).await
+        let found = match self
+            .call(origin, kind, request, |_| pending(), there)
+            .await?
+        {
+            Called::Read(found) => self.served(origin, keys.as_ref(), found),
+            Called::Answered(found) => return Ok(found),
+            Called::Ended(end) => return Err(self.explain(kind, end)),
+            Called::Written(_) => Err(ApiError::wrong_result()),
+        };
+        match (past, found.map_err(|error| self.with_advice(error))?) {
+            (Some(range), found) => Box::pin(self.read_past(origin, found, range.clone())).await,
+            (None, found) => Ok(found),
+        }
     }
 
     /// Reads the store of this node. If `fresh`, it has every write that ended before this call, and
@@ -113,16 +126,13 @@ impl Group {
         self.retry(origin, Kind::Read, |_| pending(), there).await
     }
 
-    /// An attempt to read an interval at a past revision. Even one page may take a walk over much of
-    /// the history, so the event loop only gives a copy of the store.
+    /// Reads an interval in a copy of the store, beside the event loop.
     async fn read_past(
         &self,
         origin: Origin<'_>,
-        path: Option<ReadPath>,
+        found: Served<QueryResult>,
         range: Range,
-        limits: TimeLimits,
-    ) -> Attempt<Served<QueryResult>> {
-        let found = self.read_once(origin, path, Query::All, limits).await?;
+    ) -> Result<Served<QueryResult>, ApiError> {
         let (store, served) = found.try_map(store_of)?.split();
         self.check_store(origin, &store, &range.keys)?;
         let found = background::run(move || store.read(&range)).await;

@@ -30,10 +30,7 @@ impl Group {
 
     /// The same for a request that has waited in vain for a hand-over, if one of its groups cannot work.
     pub fn with_advice_on_hand_over(&self, error: ApiError) -> ApiError {
-        let advice = self.node.machine.with(|node, now| {
-            node.reports(now);
-            node.view().obstacle_to_hand_over()
-        });
+        let advice = self.node.machine.view().obstacle_to_hand_over();
         with(error, advice)
     }
 
@@ -46,12 +43,9 @@ impl Group {
                 self.node.id
             ));
         }
-        self.node.machine.with(|node, now| {
-            node.reports(now);
-            let view = node.view();
-            let range = view.map.group(self.number())?;
-            view.has_lost_majority(range).then(|| view.advice(range))?
-        })
+        let view = self.node.machine.view();
+        let range = view.map.group(self.number())?;
+        view.has_lost_majority(range).then(|| view.advice(range))?
     }
 }
 

@@ -26,7 +26,7 @@ const UNREADABLE: &str = "the answer of the leader cannot be read";
 
 impl Group {
     /// A write that this node has checked, and whose answer comes back whole.
-    pub(super) async fn propose_at(
+    pub async fn propose_at(
         &self,
         leader: u64,
         origin: Origin<'_>,

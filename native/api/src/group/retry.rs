@@ -1,16 +1,26 @@
-//! Drives the rule of `raftwerk_node::forward` in the task of a request.
+//! A call of the machine `Node`, as the task of a request sees it.
+//!
+//! The node says where each attempt is made, and when the time is over. It makes plain attempts at its own
+//! replica itself. All others come back to this task, which has what they need: the caller's rights, its
+//! memory, and the connections to other nodes.
 
 use super::{Group, Origin};
 use crate::groups::old_map;
-use crate::limits::{FORWARDED_QUEUE_WAIT, GRACE};
-use raftwerk_channels::leadership::{self, Leadership};
-use raftwerk_core::Time;
+use crate::limits::FORWARDED_QUEUE_WAIT;
+use raftwerk_channels::clock;
+use raftwerk_channels::inbox::answer::ReadResult;
+use raftwerk_channels::inbox::{self, Query};
+use raftwerk_channels::node::{CallStep, NodeHandle, NodeInput};
+use raftwerk_core::{Refusal, Span};
 use raftwerk_net::grpc::deadline;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::forward::{Effect, End, Executor, Outcome, Policy, Retry, Step};
+use raftwerk_node::forward::{Effect, End, Executor, Outcome, Policy};
+use raftwerk_node::node::{self, AttemptId, Call, OwnReplica};
+use raftwerk_node::{AppliedWrite, Reply, Request};
 use raftwerk_wire::problem::ErrorKind;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
 
 /// How one attempt ended.
 pub type Attempt<T> = Result<T, Failure>;
@@ -25,6 +35,15 @@ impl Failure {
     pub fn new(outcome: Outcome, error: ApiError) -> Failure {
         let error = Box::new(error);
         Failure { outcome, error }
+    }
+
+    /// The same for the node.
+    pub fn of(self, attempt: AttemptId) -> NodeInput {
+        NodeInput::Failed(
+            attempt,
+            self.outcome,
+            Box::new(self.error.problem().clone()),
+        )
     }
 }
 
@@ -77,10 +96,40 @@ impl Kind {
         };
         Failure::new(Outcome::Unknown, error)
     }
+
+    /// The end of an attempt at this node that has taken too long.
+    pub fn timed_out(self) -> Failure {
+        self.unanswered(match self {
+            Kind::Change => "the change was not complete within the time limit",
+            _ => "the write was not committed within the time limit",
+        })
+    }
+}
+
+/// How a call has ended.
+pub enum Called<T> {
+    /// The node has the answer of its replica.
+    Written(AppliedWrite),
+    Read(ReadResult),
+    /// An attempt of this task has one.
+    Answered(T),
+    Ended(End<Box<node::Failure>>),
+}
+
+/// Ends a call when its task needs no further attempt, be it because its client has left.
+struct Attempting<'a> {
+    node: &'a NodeHandle,
+    attempt: AttemptId,
+}
+
+impl Drop for Attempting<'_> {
+    fn drop(&mut self) {
+        self.node.send(NodeInput::Finished(self.attempt));
+    }
 }
 
 impl Group {
-    /// Makes attempts until one has an answer, or the rule gives up. `here` makes one at the replica on
+    /// Makes attempts until one has an answer, or the node gives up. `here` makes one at the replica on
     /// this node, within limits; `there` makes one at another node, and needs no time limit.
     pub async fn retry<T, H, R>(
         &self,
@@ -93,62 +142,90 @@ impl Group {
         H: Future<Output = Attempt<T>>,
         R: Future<Output = Attempt<T>>,
     {
+        match self.call(origin, kind, (None, None), here, there).await? {
+            Called::Answered(answer) => Ok(answer),
+            Called::Ended(end) => Err(self.explain(kind, end)),
+            Called::Written(_) | Called::Read(_) => Err(ApiError::wrong_result()),
+        }
+    }
+
+    /// The same, but with a request the node makes the attempts at its own replica itself.
+    pub(super) async fn call<T, H, R>(
+        &self,
+        origin: Origin<'_>,
+        kind: Kind,
+        (request, what): (Option<Request>, Option<Query>),
+        here: impl Fn(TimeLimits) -> H,
+        there: impl Fn(u64) -> R,
+    ) -> Result<Called<T>, ApiError>
+    where
+        H: Future<Output = Attempt<T>>,
+        R: Future<Output = Attempt<T>>,
+    {
         self.node.takes_part(origin.forwarded)?;
-        let arrived = Instant::now();
         let turn = match origin.forwarded {
-            true => arrived + FORWARDED_QUEUE_WAIT,
-            false => deadline::of_turn(arrived),
+            true => Instant::now() + FORWARDED_QUEUE_WAIT,
+            false => deadline::of_turn(Instant::now()),
         };
-        // The clock of the rule stands still while the request waits for its turn at another node.
-        let mut zero = arrived;
-        let own = self.has_store().then_some(self.node.id);
-        let mut retry = Retry::new(Time(0), own, self.policy(origin, kind));
-        let mut step = retry.next(Time(0), self.known(kind));
+        let call = Call {
+            group: self.number(),
+            request,
+            policy: self.policy(origin, kind),
+            replica: self
+                .replica
+                .as_ref()
+                .map_or(OwnReplica::None, |own| OwnReplica::Only(own.id)),
+            pace: 1,
+        };
+        let (node, (reply, next)) = (&*self.node.machine, oneshot::channel());
+        let queued = node
+            .inbox
+            .request_in_turn(inbox::Request::Call { call, what, reply });
+        let queued = timeout_at(turn, queued).await;
+        queued
+            .map_err(|_| super::error(Refusal::Overloaded))?
+            .map_err(|_| ApiError::stopping())?;
+        let mut step = next.await;
         loop {
-            let now = move || Time(zero.elapsed().as_micros() as u64);
-            let instant = move |time: Time| zero + Duration::from_micros(time.0);
+            let (attempt, mut next) = match step {
+                Ok(CallStep::Attempt(attempt, next)) => (attempt, next),
+                Ok(CallStep::Written(applied)) => return Ok(Called::Written(applied)),
+                Ok(CallStep::Read(found)) => return Ok(Called::Read(found)),
+                Ok(CallStep::Ended(end)) => return Ok(Called::Ended(end)),
+                Err(_) => return Err(stopped(kind, true)),
+            };
+            let _attempting = Attempting {
+                node,
+                attempt: attempt.id,
+            };
             let began = Instant::now();
-            let attempt = match step {
-                Step::Here { until } => {
-                    let answer = instant(until) - began;
+            let result = match attempt.node {
+                None => {
+                    let answer = Duration::from_micros(attempt.until.since(clock::now()).0);
                     here(TimeLimits { turn, answer }).await
                 }
-                Step::At { node, term, until } => {
-                    tokio::select! {
-                        biased;
-                        attempt = there(node) => attempt,
-                        why = self.give_up(node, term, instant(until)) => Err(kind.unanswered(why)),
+                Some(leader) => tokio::select! {
+                    biased;
+                    result = there(leader) => result,
+                    given_up = &mut next => {
+                        step = given_up;
+                        continue;
                     }
-                }
-                // Only a write with a session waits after an attempt that may have been executed.
-                Step::Wait { .. } if !origin.has_session && self.is_retired() => {
-                    return Err(old_map());
-                }
-                Step::Wait { until, term } => {
-                    let mut news = self.leader.clone();
-                    let _ = timeout_at(instant(until), leadership::after(&mut news, term)).await;
-                    step = retry.next(now(), self.known(kind));
-                    continue;
-                }
-                Step::End(end) => return Err(self.with_advice(self.explain(end))),
+                },
             };
-            let Failure { outcome, error } = match attempt {
-                Ok(answer) => return Ok(answer),
+            let failure = match result {
+                Ok(answer) => return Ok(Called::Answered(answer)),
                 Err(failure) => failure,
             };
-            let (known, took) = (self.known(kind), began.elapsed());
-            let has_waited = error.kind() == ErrorKind::Overloaded && took >= FORWARDED_QUEUE_WAIT;
-            if has_waited && Instant::now() < turn {
-                step = retry.next(Time((began - zero).as_micros() as u64), known);
-                zero += took;
-                continue;
-            }
-            let outcome = match outcome {
-                // The hint of a range's core names a replica, not a node.
-                Outcome::NotLeader(_) if self.range.is_some() => Outcome::NotLeader(known),
-                outcome => outcome,
-            };
-            step = retry.failed(now(), known, outcome, error);
+            let took = began.elapsed();
+            let has_waited =
+                failure.error.kind() == ErrorKind::Overloaded && took >= FORWARDED_QUEUE_WAIT;
+            node.send(if has_waited && Instant::now() < turn {
+                NodeInput::Waited(attempt.id, Span(took.as_micros() as u64))
+            } else {
+                failure.of(attempt.id)
+            });
+            step = next.await;
         }
     }
 
@@ -157,6 +234,7 @@ impl Group {
             executor: match kind {
                 Kind::Read if self.has_store() => Executor::Here,
                 _ if origin.forwarded => Executor::LeaderHere,
+                Kind::Read => Executor::Any,
                 _ => Executor::Leader,
             },
             effect: match kind {
@@ -168,46 +246,50 @@ impl Group {
         }
     }
 
-    /// The node to which a request goes. For a read that any replica can serve, it need not lead.
-    fn known(&self, kind: Kind) -> Leadership {
-        let mut known = *self.leader.borrow();
-        if kind == Kind::Read && !self.has_store() {
-            known.leader = self.holder(false).ok().or(known.leader);
-        }
-        known
-    }
-
-    /// Returns when this node stops waiting for the leader of a term, and why.
-    async fn give_up(&self, leader: u64, term: u64, until: Instant) -> &'static str {
-        let mut news = self.leader.clone();
-        let replaced = async {
-            leadership::after(&mut news, term).await;
-            sleep(GRACE).await;
-        };
-        tokio::select! {
-            () = replaced => "a newer leader was elected meanwhile",
-            () = sleep_until(until) => {
-                self.node.connections_to(leader).distrust();
-                "the leader did not answer within the time limit"
-            }
-        }
-    }
-
-    fn explain(&self, end: End<Box<ApiError>>) -> ApiError {
+    /// The error of a call that has no answer.
+    pub fn explain(&self, kind: Kind, end: End<Box<node::Failure>>) -> ApiError {
         let error = match end {
-            End::Failed(error) => *error,
+            End::Failed(failure) => self.error_of(kind, *failure),
             End::NoLeader => ApiError::no_leader(),
             End::NotLeader(leader) => {
                 ApiError::not_leader().leader(leader.and_then(|id| self.node.url(id)))
             }
         };
-        if error.kind().status() == 503 && !error.kind().may_have_executed() && self.is_retired() {
+        let is_retired = || self.node.settings().ranges.is_retired(self.number());
+        if error.kind().status() == 503 && !error.kind().may_have_executed() && is_retired() {
             return old_map();
         }
-        error
+        self.with_advice(error)
     }
 
-    fn is_retired(&self) -> bool {
-        self.node.settings().ranges.is_retired(self.number())
+    fn error_of(&self, kind: Kind, failure: node::Failure) -> ApiError {
+        let unanswered = |why| *kind.unanswered(why).error;
+        match failure {
+            node::Failure::Replied(Reply::Write(outcome)) => match self.written(outcome) {
+                Ok(_) => ApiError::wrong_result(),
+                Err(failure) => *failure.error,
+            },
+            node::Failure::Replied(Reply::Read(Err(why))) => super::local::read_error(why),
+            node::Failure::Replied(_) => ApiError::wrong_result(),
+            node::Failure::Reported(problem) => ApiError::from_problem(problem),
+            node::Failure::TimedOut => *kind.timed_out().error,
+            node::Failure::Silent => unanswered("the leader did not answer within the time limit"),
+            node::Failure::Replaced => unanswered("a newer leader was elected meanwhile"),
+            node::Failure::Stopped(has_begun) => stopped(kind, has_begun),
+            node::Failure::Retired => old_map(),
+            node::Failure::Outside => self
+                .node
+                .takes_part(false)
+                .err()
+                .unwrap_or_else(ApiError::no_leader),
+        }
+    }
+}
+
+/// The error if the replica has stopped, or the whole node.
+fn stopped(kind: Kind, has_begun: bool) -> ApiError {
+    match kind {
+        Kind::Write | Kind::Change if has_begun => *kind.unanswered("this node stopped").error,
+        _ => ApiError::stopping(),
     }
 }

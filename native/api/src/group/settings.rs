@@ -45,9 +45,7 @@ impl Group {
                 value: value.into(),
             };
             if command.validate().is_err() {
-                let why = "users, roles and other settings would exceed 1.5 MiB. Nothing was changed; \
-                           delete some";
-                return Err(ApiError::new(ErrorKind::TooLarge, why).into());
+                return Err(settings_too_large().into());
             }
             if let Answer::Compared {
                 succeeded: true, ..
@@ -59,4 +57,11 @@ impl Group {
         let why = "others keep changing the settings. Nothing was changed; try again shortly";
         Err(ApiError::new(ErrorKind::Overloaded, why).into())
     }
+}
+
+/// The error if the settings would be larger than a value may be.
+pub fn settings_too_large() -> ApiError {
+    let why =
+        "users, roles and other settings would exceed 1.5 MiB. Nothing was changed; delete some";
+    ApiError::new(ErrorKind::TooLarge, why)
 }

@@ -46,13 +46,10 @@ impl Group {
     pub fn holder(&self, forwarded: bool) -> Result<u64, ApiError> {
         let (settings, leader) = (self.node.settings(), self.leader.borrow().leader);
         let range = settings.ranges.group(self.number()).filter(|_| !forwarded);
-        let replicas = range.iter().flat_map(|range| &range.replicas);
-        let reachable =
-            replicas.filter(|one| one.node == self.node.id || self.node.peers.state(one.node).0);
-        let best =
-            reachable.min_by_key(|one| (one.arriving, one.leaving, Some(one.node) != leader));
+        let answers = |node| node == self.node.id || self.node.peers.state(node).0;
+        let best = range.and_then(|range| raftwerk_node::node::holder(range, leader, answers));
         let none = || self.with_advice(ApiError::no_leader());
-        best.map(|one| one.node).ok_or_else(none)
+        best.ok_or_else(none)
     }
 
     /// Lets a replica answer a `GET` whose answer is too long for memory.

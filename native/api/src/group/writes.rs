@@ -1,14 +1,17 @@
 //! Writes: at this node's replica if it leads, else at the leader.
 
-use super::retry::{Attempt, Kind};
+use super::retry::{Attempt, Called, Kind};
 use super::{Group, Origin};
 use crate::forwarding::Operation;
 use bytes::Bytes;
 use raftwerk_core::{Payload, Refusal};
 use raftwerk_kv::{Answer, Command, Request, StoreError};
 use raftwerk_net::budget::Part;
+use raftwerk_net::limits::BUDGET_SMALL;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::AppliedWrite;
+use raftwerk_node::forward::End;
+use raftwerk_node::node::Failure;
+use raftwerk_node::{AppliedWrite, WriteOutcome};
 
 impl Group {
     /// Puts an encoded request into the log, unless an alarm forbids it, and waits for its answer.
@@ -33,9 +36,9 @@ impl Group {
     ) -> Result<AppliedWrite, ApiError> {
         self.check_alarms(&request).await?;
         let _part = self.begin(origin, &request).await?;
-        let here = |limits| self.propose(request.clone(), limits);
+
         let there = |leader| self.write_at(leader, origin, request.clone(), true);
-        unless_moved(origin, self.retry(origin, Kind::Write, here, there).await?)
+        self.attempt_write(origin, &request, there).await
     }
 
     /// Executes a valid command of this node, and waits until this node has applied it, too.
@@ -57,7 +60,7 @@ impl Group {
     ) -> Result<AppliedWrite, ApiError> {
         let request = &request;
         let _part = self.begin(origin, request).await?;
-        let here = |limits| self.propose(request.clone(), limits);
+
         let there = |leader| async move {
             if self.has_checked(origin) {
                 self.propose_at(leader, origin, request.clone()).await
@@ -65,7 +68,38 @@ impl Group {
                 Box::pin(self.write_at(leader, origin, request.clone(), false)).await
             }
         };
-        unless_moved(origin, self.retry(origin, Kind::Write, here, there).await?)
+        self.attempt_write(origin, request, there).await
+    }
+
+    /// Makes the attempts of a write. A long one has to wait until the log has room for it, and so does
+    /// a short one that finds it full. Any write waits at its leader while a backup holds writes back.
+    async fn attempt_write<R: Future<Output = Attempt<AppliedWrite>>>(
+        &self,
+        origin: Origin<'_>,
+        command: &Payload,
+        there: impl Fn(u64) -> R,
+    ) -> Result<AppliedWrite, ApiError> {
+        let here = |limits| Box::pin(self.propose(command.clone(), limits));
+        let is_plain = command.len() <= BUDGET_SMALL && self.node.pins.held_until().is_none();
+        let mut request = is_plain.then(|| raftwerk_node::Request::Write(command.clone()));
+
+        let applied = loop {
+            match self
+                .call(origin, Kind::Write, (request.take(), None), here, &there)
+                .await?
+            {
+                Called::Written(applied) => {
+                    let written = self.written(WriteOutcome::Applied(applied));
+                    break written.map_err(|failure| self.with_advice(*failure.error))?;
+                }
+                Called::Answered(applied) => break applied,
+                Called::Ended(End::Failed(why))
+                    if matches!(*why, Failure::Replied(_)) && why.is_overload() => {}
+                Called::Ended(end) => return Err(self.explain(Kind::Write, end)),
+                Called::Read(_) => return Err(ApiError::wrong_result()),
+            }
+        };
+        unless_moved(origin, applied)
     }
 
     /// Waits for the turn of a write. One that was forwarded has had it at the other node.

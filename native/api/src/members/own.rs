@@ -1,4 +1,4 @@
-//! Changes that this node requests itself, for the etcd API and for placement.
+//! Changes that this node requests itself, for the etcd API.
 
 use crate::group::{Group, Origin};
 use crate::older_versions::{own_request, value_or_relay};

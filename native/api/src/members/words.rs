@@ -1,9 +1,9 @@
 //! The API errors for a membership change, or a transfer of leadership, that was not made.
 
-use super::outlook::nodes;
 use raftwerk_core::{Abort, NodeId, Outcome};
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::members::Objection;
+use raftwerk_node::members::outlook::nodes;
 use raftwerk_wire::problem::ErrorKind;
 
 /// A membership change that the core has ended without making it.

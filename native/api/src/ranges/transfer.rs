@@ -4,7 +4,7 @@ use super::Ranges;
 use crate::group::{Group, Origin, Served};
 use crate::members::hand_over;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::node::Ending;
+
 use raftwerk_wire::client::Transferred;
 use raftwerk_wire::problem::ErrorKind;
 
@@ -29,9 +29,9 @@ impl Ranges {
                 return Ok(done);
             };
             map.apply(&decision);
-            match self.propose(&map).await {
-                Ok(Ending::Done) => return Ok(done),
-                Ok(_) => {}
+            match self.propose(map).await {
+                Ok(()) => return Ok(done),
+                Err(error) if error.kind() == ErrorKind::OldMap => {}
                 Err(_) => break,
             }
         }

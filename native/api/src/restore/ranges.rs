@@ -15,7 +15,7 @@ use raftwerk_core::ReadPath;
 use raftwerk_disk::backup::SavedRange;
 use raftwerk_kv::{ImportStep, Keys, Range};
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::node::Ending;
+
 use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::RangeChange;
 
@@ -148,8 +148,5 @@ pub async fn recover(groups: &Groups, map: &Ranges, group: &Group) -> Result<(),
         // This changes nothing but the feature level: an older member would misread the new map.
         abort_in(&groups.main).await?;
     }
-    match map.propose(&next).await? {
-        Ending::Done => Ok(()),
-        _ => Err(old_map()),
-    }
+    map.propose(next).await
 }

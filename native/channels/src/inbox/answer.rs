@@ -1,11 +1,11 @@
 //! The replies of the event loop, and the channels that carry them.
 
 use crate::watches::Watcher;
-use raftwerk_core::Refusal;
+
 use raftwerk_kv::{KeyValue, Lease, Page, RangeResult, Store, StoreError};
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_node::watches::WatchRefusal;
-use raftwerk_node::{AdminOutcome, WriteOutcome};
+use raftwerk_node::{AdminOutcome, ReadRefusal, WriteOutcome};
 use raftwerk_wire::client::Status;
 use raftwerk_wire::lease::LeaseList;
 use raftwerk_wire::view::NodeView;
@@ -23,15 +23,7 @@ pub type StatusReply = oneshot::Sender<Box<Status>>;
 pub type ViewReply = oneshot::Sender<Box<NodeView>>;
 
 /// How a read ended.
-#[derive(Debug)]
-pub enum ReadOutcome {
-    /// With a result.
-    Served(ReadResult),
-    /// With a refusal.
-    Refused(Refusal),
-    /// Without a result: the store has not caught up yet with what it held before the last restart.
-    Starting,
-}
+pub type ReadOutcome = Result<ReadResult, ReadRefusal>;
 
 /// The result of a read.
 #[derive(Debug)]

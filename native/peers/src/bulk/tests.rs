@@ -30,7 +30,7 @@ pub fn rig() -> Rig {
     let url = PeerUrl::parse("http://127.0.0.1:1").expect("good");
     let peers = Arc::new(Peers::new(Parts {
         settings: Arc::default(),
-        node: Arc::default(),
+
         client: raftwerk_net::client::Client::default(),
         hello: PeerHello {
             cluster: CLUSTER,
@@ -110,7 +110,11 @@ impl Rig {
 
     /// How the stream ended, and whether its own file was damaged.
     async fn end(&self) -> (Streamed, bool) {
-        let filled = tokio::time::timeout(Duration::from_secs(20), self.inbox.filled());
+        let filled = tokio::time::timeout(Duration::from_secs(20), async {
+            while !self.inbox.has_input() {
+                self.inbox.filled().await;
+            }
+        });
         filled.await.expect("it ends");
         let mut urgent = self.inbox.take().urgent;
         assert_eq!(urgent.len(), 1);

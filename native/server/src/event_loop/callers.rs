@@ -1,116 +1,117 @@
 //! Passes the requests of handlers to the replica, and its replies back. When the replica permits a
 //! read, the value is looked up here.
 
-use super::EventLoop;
+use super::turn::Turn;
 use raftwerk_api::limits::LIST_MAX;
 use raftwerk_channels::clock;
 use raftwerk_channels::inbox::answer::{
-    AdminReply, LeaseState, QueryResult, ReadOutcome, ReadReply, ReadResult, WriteReply,
+    AdminReply, LeaseState, QueryResult, ReadReply, ReadResult, WriteReply,
 };
 use raftwerk_channels::inbox::{self, Query};
+use raftwerk_channels::node::{CallStep, ChangeReply};
 use raftwerk_core::Time;
 use raftwerk_node::unapplied::Unapplied;
-use raftwerk_node::{AdminOutcome, ReadPermit, ReadRefusal, Reply, Request, Subject, WriteOutcome};
+use raftwerk_node::{AdminOutcome, ReadPermit, ReadRefusal, Reply, Request, WriteOutcome};
 use raftwerk_wire::lease::{LeaseList, LeaseTime};
+use tokio::sync::oneshot;
 use tracing::error;
 
 /// A handler that waits for its reply.
 pub(super) enum Caller {
+    /// It has made a call, and this is what a read looks up.
+    Call(Option<Query>, oneshot::Sender<CallStep>),
     Write(WriteReply),
     Read(Query, ReadReply),
     Admin(AdminReply),
+    Ranges(ChangeReply),
 }
 
-impl Caller {
-    /// Whether it has stopped waiting.
-    pub fn is_gone(&self) -> bool {
+impl raftwerk_node::node::Caller for Caller {
+    fn is_gone(&self, _: Time) -> bool {
         match self {
+            Caller::Call(_, reply) => reply.is_closed(),
             Caller::Write(reply) => reply.is_closed(),
             Caller::Read(_, reply) => reply.is_closed(),
             Caller::Admin(reply) => reply.is_closed(),
+            Caller::Ranges(reply) => reply.is_closed(),
         }
     }
 }
 
-impl EventLoop {
+impl Turn<'_> {
     pub(super) fn request(&mut self, now: Time, request: inbox::Request) {
         let (request, caller) = match request {
             inbox::Request::Write { command, reply } => {
                 (Request::Write(command), Caller::Write(reply))
             }
             inbox::Request::Read { path, what, reply } => {
-                let subject = match what {
-                    Query::KeepAlive(lease) => Subject::Renewal(lease),
-                    Query::Lease(_) | Query::LeasesAfter(_) => Subject::LeaseTimes,
-                    _ => Subject::Store,
-                };
+                let subject = what.subject();
                 (Request::Read { path, subject }, Caller::Read(what, reply))
             }
             inbox::Request::Admin { what, reply } => (Request::Admin(what), Caller::Admin(reply)),
+            inbox::Request::Call { .. } => unreachable!("the loop takes it out of the batch"),
         };
-        self.replica.request(now, request, caller, &mut self.host);
+        self.node
+            .request(now, self.group, request, caller, &mut self.own.host);
         self.deliver();
     }
 
     /// Sends all replies. A handler that has stopped waiting does not get its own.
     pub(super) fn deliver(&mut self) {
-        while let Some(reply) = self.replica.poll_reply() {
-            match reply {
-                (Caller::Write(to), Reply::Write(outcome)) => {
-                    self.count_write(&outcome);
-                    drop(to.send(outcome));
+        while let Some((caller, reply)) = self.node.poll_reply(self.group) {
+            self.count(&reply);
+            match (caller, reply) {
+                (None, _) => {}
+                (Some(Caller::Call(_, to)), Reply::Write(WriteOutcome::Applied(write))) => {
+                    drop(to.send(CallStep::Written(write)))
                 }
-                (Caller::Read(what, to), Reply::Read(permit)) => {
-                    drop(to.send(self.read(what, permit)));
+                (Some(Caller::Call(Some(what), to)), Reply::Read(Ok(permit))) => {
+                    drop(to.send(CallStep::Read(self.read(what, permit))));
                 }
-                (Caller::Admin(to), Reply::Admin(outcome)) => {
-                    if !matches!(outcome, AdminOutcome::Ended(_)) {
-                        self.metrics.refused.inc();
-                    }
-                    drop(to.send(outcome));
+                (Some(Caller::Write(to)), Reply::Write(outcome)) => drop(to.send(outcome)),
+                (Some(Caller::Read(what, to)), Reply::Read(permit)) => {
+                    drop(to.send(permit.map(|permit| self.read(what, permit))));
                 }
+                (Some(Caller::Admin(to)), Reply::Admin(outcome)) => drop(to.send(outcome)),
                 _ => unreachable!("a reply is of the same kind as its request"),
             }
         }
     }
 
-    fn count_write(&self, outcome: &WriteOutcome) {
-        match outcome {
-            WriteOutcome::Damaged => {
-                self.metrics.damaged.inc();
+    fn count(&self, reply: &Reply) {
+        match reply {
+            Reply::Write(WriteOutcome::Damaged) => {
+                self.own.metrics.damaged.inc();
                 error!("refused a write: it was damaged in the memory of this machine");
             }
-            WriteOutcome::Refused(_) | WriteOutcome::NoSpace | WriteOutcome::TooOld(_) => {
-                self.metrics.refused.inc();
-                self.metrics.failed_proposals.inc();
+            Reply::Write(
+                WriteOutcome::Refused(_) | WriteOutcome::NoSpace | WriteOutcome::TooOld(_),
+            ) => {
+                self.own.metrics.refused.inc();
+                self.own.metrics.failed_proposals.inc();
+            }
+            Reply::Read(Err(ReadRefusal::Refused(_)))
+            | Reply::Admin(AdminOutcome::Refused(_) | AdminOutcome::Impossible(_)) => {
+                self.own.metrics.refused.inc();
             }
             _ => {}
         }
     }
 
-    fn read(&self, what: Query, permit: Result<ReadPermit, ReadRefusal>) -> ReadOutcome {
-        match permit {
-            Ok(permit) => {
-                self.metrics.reads.inc();
-                let store = self.replica.store();
-                ReadOutcome::Served(ReadResult {
-                    missing: what.keys().and_then(|keys| store.check_keys(&keys).err()),
-                    result: self.look_up(what),
-                    revision: store.revision(),
-                    term: self.replica.raft().view().term().0,
-                    age_ms: permit.age.map(|age| age.0.div_ceil(1_000)),
-                })
-            }
-            Err(ReadRefusal::Refused(why)) => {
-                self.metrics.refused.inc();
-                ReadOutcome::Refused(why)
-            }
-            Err(ReadRefusal::Starting) => ReadOutcome::Starting,
+    fn read(&self, what: Query, permit: ReadPermit) -> ReadResult {
+        self.own.metrics.reads.inc();
+        let store = self.node[self.group].store();
+        ReadResult {
+            missing: what.keys().and_then(|keys| store.check_keys(&keys).err()),
+            result: self.look_up(what),
+            revision: store.revision(),
+            term: self.node[self.group].raft().view().term().0,
+            age_ms: permit.age.map(|age| age.0.div_ceil(1_000)),
         }
     }
 
     fn look_up(&self, what: Query) -> QueryResult {
-        let store = self.replica.store();
+        let store = self.node[self.group].store();
         match what {
             Query::Get(key) => QueryResult::Item(store.get(&key).cloned()),
             Query::List {
@@ -137,33 +138,33 @@ impl EventLoop {
                 if from_now {
                     watch.skip_to(store.revision());
                 }
-                QueryResult::Watcher(self.host.watches.open(watch, store))
+                QueryResult::Watcher(self.own.host.watches.open(watch, store))
             }
             // A clone shares its contents, so this takes no time.
             Query::All => QueryResult::All(store.clone().into()),
             Query::AllWithLog => {
-                let log = Unapplied::of(self.replica.raft().view());
+                let log = Unapplied::of(self.node[self.group].raft().view());
                 QueryResult::AllWithLog(log.map(|log| (store.clone().into(), log)))
             }
         }
     }
 
     fn lease(&self, id: i64) -> Option<LeaseState> {
-        let store = self.replica.store();
+        let store = self.node[self.group].store();
         let keys = store.keys_of_lease(id).take(LIST_MAX + 1);
         Some(LeaseState {
             lease: store.lease(id)?,
-            seconds_left: self.replica.seconds_left(id, clock::now()),
+            seconds_left: self.node[self.group].seconds_left(id, clock::now()),
             items: keys.filter_map(|key| store.get(key).cloned()).collect(),
         })
     }
 
     fn leases(&self, after: Option<i64>) -> LeaseList {
-        let (store, now) = (self.replica.store(), clock::now());
+        let (store, now) = (self.node[self.group].store(), clock::now());
         let rest = store.leases().filter(|lease| Some(lease.id) > after);
         let mut rest = rest.map(|lease| LeaseTime {
             lease: lease.id,
-            seconds: self.replica.seconds_left(lease.id, now),
+            seconds: self.node[self.group].seconds_left(lease.id, now),
         });
         LeaseList {
             leases: rest.by_ref().take(LIST_MAX).collect(),

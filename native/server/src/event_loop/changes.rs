@@ -1,12 +1,11 @@
-//! Reacts to changes of the node's own situation: its leader, its membership and the connections
-//! that follow from it (thesis 4.2.2), its disk, and a replica that has stopped for good.
+//! Reacts to changes of a replica's situation: its leader, its members, its disk, and its end.
 
-use super::EventLoop;
+use super::turn::Turn;
 use crate::report::BROKEN;
 use raftwerk_channels::error::NodeError;
-use raftwerk_channels::leadership::Leadership;
+
 use raftwerk_core::{EntryBody, Fence, LogId, Membership, NodeId, Output, Term, Time};
-use raftwerk_node::admission::REMOVED;
+
 use raftwerk_node::{Halt, Input};
 use raftwerk_wire::entries::of_newer;
 use tracing::{error, info, warn};
@@ -31,21 +30,13 @@ fn damage_error(entry: LogId) -> String {
     )
 }
 
-impl EventLoop {
+impl Turn<'_> {
     /// In `main`: records what an output says about the nodes of the cluster.
-    pub(super) fn note_members(&mut self, now: Time, output: &Output) {
-        let (Some(peer_set), raft) = (&mut self.peer_set, self.replica.raft()) else {
+    pub(super) fn note_members(&mut self, output: &Output) {
+        if !self.is_main() {
             return;
-        };
-        if let Some(is_removed) = peer_set.observe(now, raft.view(), output) {
-            self.status.removed = is_removed;
-            self.peers.roster.note_removed(is_removed);
-            if is_removed {
-                warn!("{REMOVED}");
-            } else {
-                info!("is a member again");
-            }
         }
+        let raft = self.node[self.group].raft();
         match output {
             Output::Apply { from, to } => {
                 for entry in raft.entries(*from, *to) {
@@ -75,27 +66,11 @@ impl EventLoop {
         Vec::from_iter(members.iter().map(node)).join(", ")
     }
 
-    /// In `main`: updates the set of nodes to connect to.
-    pub(super) fn stay_in_touch(&mut self, now: Time) {
-        let Some(peer_set) = &mut self.peer_set else {
-            return;
-        };
-        let outside = self.peers.disks.outside();
-        self.publisher
-            .note_outside(outside.map(|why| why.to_string()));
-        // Its own members are not those of the cluster whose data it has lost.
-        if !self.peers.disks.has_forgotten()
-            && let Some(nodes) = peer_set.update(now, self.replica.raft().view())
-        {
-            self.peers.serve_only(nodes);
-        }
-    }
-
     /// The disk is full, or there is space again. A snapshot may free some.
     pub(super) fn note_low(&mut self, now: Time, low: bool) {
-        self.host.disk_full = low;
-        self.inbox.progress().set_disk_full(low);
-        self.metrics.low.set(u64::from(low));
+        self.own.host.disk_full = low;
+        self.own.inbox.progress().set_disk_full(low);
+        self.own.metrics.low.set(u64::from(low));
         if low {
             warn!("{LOW}");
             self.input(now, Input::DiskFull);
@@ -106,16 +81,16 @@ impl EventLoop {
 
     /// Logs once that data was lost, here or at another member.
     pub(super) fn note_losses(&mut self) {
-        let broken = self.replica.raft().view().broken();
-        if broken != self.broken {
-            for id in broken.iter().filter(|id| !self.broken.contains(id)) {
+        let broken = self.node[self.group].raft().view().broken();
+        if broken != self.own.broken {
+            for id in broken.iter().filter(|id| !self.own.broken.contains(id)) {
                 let node = self.peers.groups.node_of(self.group, *id);
                 warn!("node {node}: {BROKEN}");
             }
-            self.broken = broken;
+            self.own.broken = broken;
         }
-        if !self.status.disk_gone && self.applied.is_gone() {
-            self.status.disk_gone = true;
+        if !self.own.status.disk_gone && self.own.applied.is_gone() {
+            self.own.status.disk_gone = true;
             warn!("{GONE}");
         }
     }
@@ -123,22 +98,10 @@ impl EventLoop {
     /// The core believes in another leader, or in none.
     pub(super) fn leader(&mut self, term: Term, id: Option<NodeId>) {
         let (groups, group) = (&self.peers.groups, self.group);
-        let leader = id.map(|id| groups.node_of(group, id));
-        let belief = Leadership {
-            term: term.0,
-            leader,
-        };
-        if self.is_main() {
-            self.leader.send_replace(belief);
-        } else {
-            groups.get(group).believe(belief);
-            // If this replica leads, it reports again at the end of the turn.
-            self.node.with(|node, _| node.stop_reporting(group));
-        }
-        let me = self.replica.raft().view().id();
+        let me = self.node[self.group].raft().view().id();
         // Once a term, however often contact with its leader is lost.
-        if id.is_some() && std::mem::replace(&mut self.led_term, term.0) != term.0 {
-            self.metrics.leaders.inc();
+        if id.is_some() && std::mem::replace(&mut self.own.led_term, term.0) != term.0 {
+            self.own.metrics.leaders.inc();
         }
         if id != Some(me) {
             self.peers.streams.end(group);
@@ -152,7 +115,7 @@ impl EventLoop {
 
     /// The core has stopped for good.
     pub(super) fn fenced(&mut self, why: Fence) {
-        self.metrics.fenced.set(1);
+        self.own.metrics.fenced.set(1);
         if why == Fence::Forgot {
             // The process keeps running: it has to tell clients and operators why it takes no part.
             let outside = self.peers.disks.outside();
@@ -160,7 +123,7 @@ impl EventLoop {
             error!("{outside}");
             return;
         }
-        let error = match (why, self.disk_error.take()) {
+        let error = match (why, self.own.disk_error.take()) {
             (Fence::Storage, Some(detail)) => NodeError::disk(&detail),
             (why, _) => NodeError::Fenced(format!(
                 "the node has stopped because it reached a state that must not occur ({why:?}). \
@@ -175,7 +138,10 @@ impl EventLoop {
         let error = match halt {
             Halt::Damaged(id) => NodeError::Fenced(damage_error(id)),
             Halt::Unreadable(id) => {
-                let entry = self.replica.raft().entries(id.index, id.index).next();
+                let entry = self.node[self.group]
+                    .raft()
+                    .entries(id.index, id.index)
+                    .next();
                 let Some(EntryBody::Command(command)) = entry.map(|entry| &entry.body) else {
                     unreachable!("the replica has just read this command")
                 };
@@ -187,6 +153,6 @@ impl EventLoop {
 
     pub(super) fn end(&mut self, error: NodeError) {
         error!("{error}");
-        self.ended = Some(Err(error));
+        self.own.ended = Some(Err(error));
     }
 }

@@ -1,6 +1,6 @@
-//! The node around a replica: its peers, its settings, its watches and its metrics.
+//! What a replica has to know about the server around it: its peers, its watches and its metrics.
 
-use super::Parts;
+use super::group::Parts;
 use super::long_command::LongCommand;
 use crate::limits::KEYS_ON_THE_LOOP;
 use raftwerk_channels::inbox::Inbox;
@@ -8,7 +8,7 @@ use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::watches::Watches;
 use raftwerk_core::{Members, NodeId, Payload, Raft, Ticket};
 use raftwerk_kv::{Answer, DecodedEntry, REQUEST_VERSION, Request, SETTINGS_VERSION, Store};
-use raftwerk_node::settings::Settings;
+
 use raftwerk_node::turn::{Execution, Turn};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{Accepted, CompactionCause, Host};
@@ -32,8 +32,7 @@ pub(super) struct ServerHost {
     pub turn: Turn,
     pub long_command: LongCommand,
     pub disk_full: bool,
-    /// In `main`: the settings of the store, which decide what it executes.
-    pub settings: Option<Arc<Settings>>,
+
     /// The revision of the store before the command that it executes.
     pub revision: u64,
     /// When it last warned that memory forces it to compact.
@@ -41,18 +40,18 @@ pub(super) struct ServerHost {
 }
 
 impl ServerHost {
-    pub fn new(parts: &Parts) -> ServerHost {
+    pub fn new(parts: &Parts, peers: &Arc<Peers>) -> ServerHost {
         ServerHost {
             group: parts.group,
-            peers: Arc::clone(&parts.peers),
+            peers: Arc::clone(peers),
             metrics: Arc::clone(&parts.metrics),
             watches: parts.inbox.progress().watches().clone(),
             inbox: Arc::clone(&parts.inbox),
             turn: Turn::new(KEYS_ON_THE_LOOP),
             long_command: LongCommand::None,
             disk_full: false,
-            settings: (parts.group == 0).then(|| Arc::new(Settings::of(&parts.store))),
-            revision: parts.store.revision(),
+
+            revision: parts.booted.store.revision(),
             warned: None,
         }
     }
@@ -147,10 +146,6 @@ impl Host for ServerHost {
         } else if what == Accepted::Compaction(CompactionCause::Memory) {
             self.note_forced_compaction();
         }
-    }
-
-    fn settings(&mut self) -> Option<&mut Arc<Settings>> {
-        self.settings.as_mut()
     }
 
     fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<Arc<Notify>>>> {

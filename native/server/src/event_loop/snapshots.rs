@@ -1,14 +1,14 @@
 //! Connects the replica to the snapshot thread, which does everything slow: it writes the store,
 //! decodes a received snapshot before the core sees it, and frees stores that are replaced.
 
-use super::EventLoop;
+use super::turn::Turn;
 use raftwerk_core::{LogId, SnapshotMeta, Time};
 use raftwerk_disk::snapshots::Report;
 use raftwerk_kv::Store;
 use raftwerk_node::Input;
 use tracing::{info, warn};
 
-impl EventLoop {
+impl Turn<'_> {
     /// Handles a report of the snapshot thread.
     pub(super) fn snapshot_report(&mut self, now: Time, report: Report) {
         match report {
@@ -16,20 +16,20 @@ impl EventLoop {
                 let last = meta.last;
                 info!("wrote a snapshot up to {last}, {} bytes", meta.bytes);
                 self.input(now, Input::SnapshotTaken(*meta));
-                self.snapshots.in_force(last);
-                self.metrics.taken.inc();
+                self.own.snapshots.in_force(last);
+                self.own.metrics.taken.inc();
             }
             Report::NotTaken(why) => {
                 warn!("could not write a snapshot, so the log keeps growing: {why}");
                 self.input(now, Input::SnapshotFailed);
-                self.metrics.not_taken.inc();
+                self.own.metrics.not_taken.inc();
             }
             Report::Staged { lane, meta, store } => {
                 if let Some(store) = store {
                     self.forget_staged(&meta);
-                    self.staged.push(((*meta).clone(), *store));
+                    self.own.staged.push(((*meta).clone(), *store));
                 }
-                if self.staged.iter().any(|(staged, _)| *staged == *meta) {
+                if self.own.staged.iter().any(|(staged, _)| *staged == *meta) {
                     self.input(now, Input::Staged(lane, *meta));
                 }
             }
@@ -38,16 +38,20 @@ impl EventLoop {
     }
 
     pub(super) fn forget_staged(&mut self, meta: &SnapshotMeta) {
-        for (_, store) in self.staged.extract_if(.., |(staged, _)| staged == meta) {
-            self.snapshots.forget(store);
+        for (_, store) in self.own.staged.extract_if(.., |(staged, _)| staged == meta) {
+            self.own.snapshots.forget(store);
         }
     }
 
     /// The last entry and the store of a staged snapshot.
     pub(super) fn take_staged(&mut self, meta: &SnapshotMeta) -> (LogId, Store) {
-        let place = self.staged.iter().position(|(staged, _)| staged == meta);
+        let place = self
+            .own
+            .staged
+            .iter()
+            .position(|(staged, _)| staged == meta);
         let place = place.expect("the core installs only what was staged");
-        (meta.last, self.staged.swap_remove(place).1)
+        (meta.last, self.own.staged.swap_remove(place).1)
     }
 
     /// A staged snapshot is in force on disk: its state replaces the store.
@@ -57,12 +61,12 @@ impl EventLoop {
             self.peers.roster.note_missed();
         }
         let revision = store.revision();
-        self.host.revision = revision;
-        let old = self.replica.install(now, store, &mut self.host);
-        self.snapshots.forget(old);
-        self.snapshots.in_force(last);
-        self.applied.reached(last);
-        self.metrics.installed.inc();
+        self.own.host.revision = revision;
+        let old = self.node[self.group].install(now, store, &mut self.own.host);
+        self.own.snapshots.forget(old);
+        self.own.snapshots.in_force(last);
+        self.own.applied.reached(last);
+        self.own.metrics.installed.inc();
         info!("installed a snapshot up to {last}, revision {revision}");
     }
 }

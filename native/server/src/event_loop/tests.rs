@@ -6,12 +6,12 @@ mod long_command;
 mod rig;
 
 use super::*;
-use raftwerk_channels::inbox::answer::{QueryResult, ReadOutcome};
+use raftwerk_channels::inbox::answer::QueryResult;
 use raftwerk_channels::inbox::{Query, Request};
 use raftwerk_channels::observe::After;
 use raftwerk_core::trace::{Cause, Kind};
-use raftwerk_core::{EntryBody, Index, ReadPath, Term};
-use raftwerk_kv::Answer;
+use raftwerk_core::{EntryBody, Index, LogId, NodeId, Raft, ReadPath, Term};
+use raftwerk_kv::{Answer, Store};
 use raftwerk_node::{AppliedWrite, WriteOutcome};
 use raftwerk_wire::observe::ReportKind;
 use rig::start;
@@ -36,7 +36,7 @@ fn it_writes_reads_and_ends() {
         reply,
     };
     rig.inbox.request(read).expect("room");
-    let Ok(ReadOutcome::Served(found)) = answer.blocking_recv() else {
+    let Ok(Ok(found)) = answer.blocking_recv() else {
         panic!("a result")
     };
     assert_eq!((found.revision, found.term, found.age_ms), (2, 1, None));

@@ -19,7 +19,6 @@ impl NodeOptions {
             unguarded: [false, true].map(|users| self.unguarded(users)),
             page: self.page,
             lease_reads: self.lease_reads,
-            election_max: checked.config.timing.election_max,
             enable_chaos: self.enable_chaos,
             quota_bytes: self.quota_bytes,
             memory_bytes: self.bounds.memory(),

@@ -1,11 +1,14 @@
 //! The flags about ranges, and about a cluster that grows and shrinks by itself.
 
 use super::{NodeOptions, ValidOptions};
-use crate::limits::{LEAVE, LEAVE_BLOCKED, RANGE_REPORTS, TAKE_OVER};
+use crate::limits::{
+    CONFIRMED, CONFIRMED_ELECTIONS, LEAVE, LEAVE_BLOCKED, RANGE_REPORTS, TAKE_OVER,
+};
 use clap::Args;
-use raftwerk_api::limits::REQUEST;
+use raftwerk_api::limits::{HAND_OVER_PIECE_BYTES, REQUEST};
 use raftwerk_core::Span;
-use raftwerk_node::node::{Options, Timing};
+use raftwerk_node::node;
+use raftwerk_node::placement::{Options, Timing};
 use raftwerk_wire::ranges::{REPLICAS, RangeChange, check_name};
 use std::time::Duration;
 
@@ -33,8 +36,23 @@ pub struct PlacementOptions {
 }
 
 impl NodeOptions {
-    /// The options of the machine that carries out placement.
-    pub(crate) fn for_placement(&self, checked: &ValidOptions) -> Options {
+    /// The options of the machine `Node`.
+    pub(crate) fn for_machine(&self, checked: &ValidOptions, is_removed: bool) -> node::Options {
+        let elections = checked
+            .config
+            .timing
+            .election_max
+            .0
+            .saturating_mul(CONFIRMED_ELECTIONS);
+        node::Options {
+            placement: self.for_placement(checked),
+            is_removed,
+            confirmed_for: Span(elections.max(CONFIRMED.as_micros() as u64)),
+            piece_bytes: HAND_OVER_PIECE_BYTES,
+        }
+    }
+
+    fn for_placement(&self, checked: &ValidOptions) -> Options {
         let span = |duration: Duration| Span(duration.as_micros() as u64);
         let timing = &checked.config.timing;
         let policy = self.policy(REPLICAS as u64, timing);

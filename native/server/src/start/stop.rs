@@ -1,4 +1,4 @@
-//! Stops a node in an admin request in which every client gets its answer.
+//! Stops a node in an order in which every client gets its answer.
 //!
 //! 0. With `--leave`, its replicas move to other nodes, and it is removed.
 //! 1. A leader transfers its leadership (thesis 3.10). Writes that arrive meanwhile go to the next
@@ -14,6 +14,7 @@ use crate::limits::{STOP, TAKE_OVER};
 use futures_util::future::{join, join_all};
 use raftwerk_api::limits::REQUEST;
 use raftwerk_channels::inbox::{Inbox, Request, Urgent};
+use raftwerk_channels::node::NodeInput;
 use raftwerk_core::{NodeId, Outcome, Refusal};
 use raftwerk_net::shutdown::ShutdownPhase;
 use raftwerk_node::{AdminEnd, AdminOutcome, AdminRequest};
@@ -29,15 +30,14 @@ impl Node {
     /// `--leave`: returns when this node has left the cluster, or cannot.
     pub async fn leave(&self) {
         let removed = async {
-            // A driver that has failed answers no request any more.
-            while self.peers.disks.outside().is_none() && !self.driver.is_finished() {
+            while self.peers.disks.outside().is_none() {
                 sleep(PAUSE).await;
             }
         };
         tokio::select! {
             biased;
             () = removed => {}
-            _ = self.machine.ask(|node, now| node.leave(now)) => {}
+            _ = self.machine.ask(NodeInput::Leave) => {}
         }
     }
 
@@ -57,7 +57,7 @@ impl Node {
             let _ = task.await;
         }
         self.inbox.urgent(Urgent::Stop);
-        match timeout(STOP, join(&mut self.event_loop, &mut self.driver)).await {
+        match timeout(STOP, join(&mut self.event_loop, &mut self.helper)).await {
             Ok(_) => {
                 // A client that does not hang up holds on to the node for a moment.
                 self.peers.disks.unlock();

@@ -3,6 +3,7 @@
 use super::rig::{start, view};
 use super::*;
 use raftwerk_core::{ClusterId, EntryBody};
+use raftwerk_disk::flusher::DiskReport;
 use raftwerk_disk::snapshots::boot::{self, Lookup};
 use raftwerk_disk::wal::{MAIN, Sizes, Wal};
 use raftwerk_wire::record::{FORMAT, Opening};
@@ -22,7 +23,7 @@ fn d7_a_node_without_space_refuses_writes_and_serves_reads() {
         reply,
     };
     rig.inbox.request(read).expect("room");
-    assert!(matches!(answer.blocking_recv(), Ok(ReadOutcome::Served(_))));
+    assert!(matches!(answer.blocking_recv(), Ok(Ok(_))));
     let end = std::time::Instant::now() + Duration::from_secs(20);
     while view(&rig).snapshot.is_none() {
         assert!(std::time::Instant::now() < end, "no snapshot");

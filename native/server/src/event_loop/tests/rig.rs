@@ -1,16 +1,21 @@
 //! A loop with all that it needs, and what is seen of it from outside.
 
 use super::*;
+use raftwerk_channels::inbox::Inbox;
+use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::observe::Observer;
 use raftwerk_core::{ClusterId, Config, Durable, Entry, Members, Payload, Write, WriteSeq};
 use raftwerk_disk::flusher::Flusher;
 use raftwerk_disk::identity::DataDir;
+use raftwerk_disk::identity::applied;
+use raftwerk_disk::snapshots::Snapshots;
 use raftwerk_disk::snapshots::folder::Folder;
 use raftwerk_disk::snapshots::{Hears, Report, SnapshotDisk};
 use raftwerk_disk::wal::faulty::MemFiles;
 use raftwerk_disk::wal::{MAIN, Sizes, Wal};
 use raftwerk_kv::Command;
 use raftwerk_peers::records::PeerDisks;
+use raftwerk_wire::client::Status;
 use raftwerk_wire::frame::{Got, PeerHello};
 use raftwerk_wire::peer_url::PeerUrl;
 use raftwerk_wire::record::{FORMAT, Opening};
@@ -92,7 +97,11 @@ pub fn start_with(command: Option<Payload>) -> Rig {
         .expect("no fault");
     let mut config = Config::demo(node, cluster, 1);
     config.switches.snapshots = true;
-    let (metrics, inbox) = (Arc::new(Metrics::default()), Arc::new(Inbox::default()));
+    let (metrics, handle) = (
+        Arc::new(Metrics::default()),
+        Arc::new(NodeHandle::default()),
+    );
+    let inbox = Arc::clone(&handle.inbox);
     let observer = Arc::new(Observer::new(1, 7, Arc::clone(&metrics)));
     let hello = PeerHello {
         cluster,
@@ -104,10 +113,10 @@ pub fn start_with(command: Option<Payload>) -> Rig {
         url: "http://127.0.0.1:1".to_string(),
     };
     let url = PeerUrl::parse("http://127.0.0.1:1").expect("good");
-    let (settings, machine) = (Arc::default(), Arc::default());
+    let settings = Arc::default();
     let peers = Arc::new(Peers::new(raftwerk_peers::Parts {
         settings: Arc::clone(&settings),
-        node: Arc::clone(&machine),
+
         client: raftwerk_net::client::Client::default(),
         hello,
         timing: config.timing,
@@ -135,23 +144,31 @@ pub fn start_with(command: Option<Payload>) -> Rig {
         path: path.clone(),
         reserve: 0,
     };
-    let mut event_loop = EventLoop::new(Parts {
-        raft: Raft::boot(config, durable, clock::now()).expect("good"),
-        store: Store::new(),
+    let main = Parts {
+        group: MAIN,
+        booted: crate::disk::Booted {
+            raft: Raft::boot(config, durable, clock::now()).expect("good"),
+            store: Store::new(),
+            log: Box::new(Flusher::start(wal, 0, |_, _| ()).queue(MAIN, complete, report)),
+            snapshots: Snapshots::start(snapshots, hears),
+            applied,
+        },
         retention: raftwerk_node::Retention::default(),
         inbox: Arc::clone(&inbox),
-        group: 0,
-        flusher: Box::new(Flusher::start(wal, 0, |_, _| ()).queue(MAIN, complete, report)),
-        snapshots: Snapshots::start(snapshots, hears),
+        observer: Arc::clone(&observer),
+        metrics,
+        status: Status::default(),
+        span: tracing::Span::none(),
+    };
+    let channels = Channels {
+        node: handle,
         peers,
         settings,
-        node: machine,
-        publisher: Publisher::new(Arc::clone(&observer)),
-        applied,
-        metrics,
         leader: watch::Sender::default(),
-        status: Status::default(),
-    });
+        helper: mpsc::unbounded_channel().0,
+        booted: mpsc::unbounded_channel().1,
+    };
+    let mut event_loop = EventLoop::new(Options::default(), main, Vec::new(), channels);
     Rig {
         inbox,
         observer,

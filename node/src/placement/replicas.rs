@@ -3,7 +3,7 @@
 //! After a start the map may be older than the log, so the log decides: a replica is never made
 //! twice, since it would forget its vote, and one that the map does not know yet waits.
 
-use super::{Node, Options, Output, of_group};
+use super::{Options, Output, Placement, of_group};
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::KeyRange;
 
@@ -56,7 +56,7 @@ impl Held {
     }
 }
 
-impl Node {
+impl Placement {
     /// The next step that makes the replicas of this node match its map. Ask again only when the step
     /// before is done.
     pub fn next_replica_step(&mut self, now: Time) -> Option<(KeyRange, ReplicaStep)> {

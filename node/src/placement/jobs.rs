@@ -5,7 +5,7 @@
 //! next generation. If another change came between, it begins again.
 
 use super::hand_over::{Attempt, Next};
-use super::{Ending, JobId, Node, Output, Refusal, Task};
+use super::{Ending, JobId, Output, Placement, Refusal, Task};
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::{Action, Decision, MAIN, NodeLabel, Phase, Progress, RangeChange};
 
@@ -56,7 +56,7 @@ pub(super) enum Deciding {
     RangesOnly,
 }
 
-impl Node {
+impl Placement {
     /// An operator asks for a change. The job ends with an [`Output::Reply`].
     pub fn request(&mut self, now: Time, change: RangeChange) -> JobId {
         self.begin(now, Purpose::Request(change), Task::Confirm)

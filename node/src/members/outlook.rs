@@ -1,10 +1,10 @@
 //! Whether a cluster keeps working after a membership change, and what a change in progress is
 //! waiting for. Both come from the leader's view of itself.
 
+use super::{Objection, target};
+use crate::admission::UsedIds;
 use raftwerk_core::quorum::reached;
 use raftwerk_core::{Members, NodeId};
-use raftwerk_node::admission::UsedIds;
-use raftwerk_node::members::{Objection, target};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::view::{ChangeView, NodeView};
 
@@ -75,7 +75,7 @@ fn members(leader: &NodeView) -> Members {
 }
 
 /// The change in progress, if there is one: what it does, who requested it, and what it waits for.
-pub fn pending(leader: &NodeView) -> Option<String> {
+fn pending(leader: &NodeView) -> Option<String> {
     let Some(change) = &leader.change else {
         let joint = !leader.outgoing.is_empty();
         return joint.then(|| {
@@ -137,6 +137,7 @@ fn waits(leader: &NodeView, change: &ChangeView) -> String {
 }
 
 /// `node 1`, `nodes 1 and 2`, `nodes 1, 2 and 3`.
+#[must_use]
 pub fn nodes(ids: &[u64]) -> String {
     let all: Vec<String> = ids.iter().map(u64::to_string).collect();
     match all.split_last() {

@@ -1,7 +1,7 @@
 //! What a node knows about the cluster: the map that it has applied, which members answer, and what
 //! the leaders of ranges report. Any of it may be old.
 
-use super::{MemberState, Node, Output, of_group};
+use super::{MemberState, Output, Placement, of_group};
 use raftwerk_core::Time;
 use raftwerk_kv::Keys;
 use raftwerk_wire::ranges::{Health, HealthTracker, LeaderReport, NodeState, RangeMap, RangesView};
@@ -27,7 +27,7 @@ pub struct Route {
     pub leader: u64,
 }
 
-impl Node {
+impl Placement {
     /// The cluster as this node saw it last.
     #[must_use]
     pub fn view(&self) -> &RangesView {
@@ -80,6 +80,15 @@ impl Node {
         self.view.leader = leader;
         self.knows_members = generation == self.view.map.generation;
         self.expire_reports(now);
+    }
+
+    /// When the next round is due. Its reports have to be fresh by then.
+    pub(crate) fn next_round(&self) -> Time {
+        if self.has_rounds() {
+            self.next_round
+        } else {
+            Time::NEVER
+        }
     }
 
     /// Whether the disk of this node refuses writes of clients.
@@ -135,8 +144,8 @@ impl Node {
         self.has_caught_up
     }
 
-    /// Where this node sends a request for a key. The server calls [`RangeMap::route`] itself, so that
-    /// no request waits for the lock of this machine.
+    /// Where this node sends a request for a key. The handlers of the server call [`RangeMap::route`]
+    /// themselves, on the map that the node has published.
     #[must_use]
     pub fn route(&self, key: &[u8]) -> Route {
         let id = self.options.id;

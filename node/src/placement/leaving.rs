@@ -2,7 +2,7 @@
 //! whoever stopped it may delete its disk next, and that of another node with the same ranges.
 
 use super::jobs::Purpose;
-use super::{JobId, Node, Output, Task};
+use super::{JobId, Output, Placement, Task};
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::REPLICAS;
 
@@ -17,7 +17,7 @@ pub(super) struct Leaving {
     hopeful: Time,
 }
 
-impl Node {
+impl Placement {
     /// Begins to leave the cluster. The driver stops the node when it is removed, or at an
     /// [`Output::CannotLeave`].
     pub fn leave(&mut self, now: Time) -> JobId {

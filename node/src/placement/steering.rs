@@ -2,10 +2,10 @@
 //! by an old map, it would undo a move.
 
 use super::jobs::Purpose;
-use super::{Node, Output, Task};
+use super::{Output, Placement, Task};
 use raftwerk_core::Time;
 
-impl Node {
+impl Placement {
     pub(super) fn steer(&mut self, now: Time) {
         if self.has_job(|purpose| matches!(purpose, Purpose::Steer(..))) {
             return;

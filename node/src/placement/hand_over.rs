@@ -5,7 +5,7 @@
 //! fails just ends, and the next round begins another, on whichever node leads then.
 
 use super::jobs::Purpose;
-use super::{Ending, Node, Task};
+use super::{Ending, Placement, Task};
 use raftwerk_core::Time;
 use raftwerk_kv::{Answer, Command, HandOverStep, Piece, StoreError};
 use raftwerk_wire::ranges::{HandOver, Phase, Progress};
@@ -41,7 +41,7 @@ pub(super) enum Next {
     Nothing,
 }
 
-impl Node {
+impl Placement {
     /// Begins an attempt, if that is up to this node.
     pub(super) fn hand_over_keys(&mut self, now: Time) {
         let Some(state) = self.view.map.hand_over.clone() else {

@@ -1,0 +1,272 @@
+//! The turn of one replica: it gets its input, and is drained once. Writes go to the log thread, messages
+//! to the connections, and replies to the callers.
+
+use super::callers::Caller;
+use super::group::GroupDriver;
+use super::long_command::LongCommand;
+use crate::report;
+use raftwerk_channels::clock;
+use raftwerk_channels::inbox::{Batch, Urgent};
+use raftwerk_channels::settings::LocalSettings;
+use raftwerk_core::trace::Timer;
+use raftwerk_core::{Fence, Output, Time};
+use raftwerk_disk::flusher::DiskReport;
+use raftwerk_node::{Input, Node};
+use raftwerk_peers::Peers;
+use tracing::{error, info};
+
+/// See the module.
+pub(super) struct Turn<'a> {
+    pub node: &'a mut Node<Caller>,
+    pub group: u32,
+    pub own: &'a mut GroupDriver,
+    pub peers: &'a Peers,
+    pub settings: &'a LocalSettings,
+}
+
+impl Turn<'_> {
+    pub fn run(&mut self, batch: Batch) {
+        let now = clock::now();
+        self.own.publisher.start_turn(now);
+        for urgent in batch.urgent {
+            self.urgent(now, urgent);
+        }
+        // The writes of calls come first, so that no transfer of leadership overtakes them.
+        while self.node.pass_on(now, self.group, &mut self.own.host) {
+            self.deliver();
+        }
+        for request in batch.requests {
+            self.request(now, request);
+        }
+
+        if now >= self.node[self.group].timer() {
+            self.input(now, Input::Deadline);
+        }
+        self.node
+            .advance_replica(now, self.group, &mut self.own.host);
+        self.own.host.turn.begin();
+        self.drain(now);
+        // When a node ends at an entry, its store may be ahead of what the core counts as applied.
+        if self.own.ended.is_none() {
+            self.node[self.group].publish(&mut self.own.host);
+            if let Some(meta) = self.node[self.group].begin_snapshot(now) {
+                self.own
+                    .snapshots
+                    .take(meta, self.node[self.group].store().clone());
+            }
+        }
+        // After the watches have let go of the old store, so that they do not free it here.
+        self.own
+            .host
+            .long_command
+            .tidy(self.node[self.group].applied().0);
+        let commit = self.node[self.group].raft().view().commit();
+        self.own.snapshots.committed(commit.0);
+        if self.is_main() {
+            let outside = self.peers.disks.outside();
+            self.own
+                .publisher
+                .note_outside(outside.map(|why| why.to_string()));
+        }
+        self.note_losses();
+        self.publish(now);
+    }
+
+    /// Lets observers, handlers and metrics see the state after a turn.
+    fn publish(&mut self, now: Time) {
+        let (raft, store) = (self.node[self.group].raft(), self.node[self.group].store());
+        self.own.publisher.end_turn(raft, store, now);
+        let progress = self.own.inbox.progress();
+        let campaigned = progress.campaigns();
+        progress.publish(raft, store);
+        if progress.campaigns() && !campaigned {
+            self.own.metrics.elections.inc();
+        }
+        self.own
+            .metrics
+            .watches
+            .set(self.own.host.watches.count() as u64);
+        report::gauges(
+            &self.own.metrics,
+            raft,
+            store,
+            self.node[self.group].waiting_count(),
+        );
+    }
+
+    fn urgent(&mut self, now: Time, urgent: Urgent) {
+        let (raft, store) = (self.node[self.group].raft(), self.node[self.group].store());
+        match urgent {
+            Urgent::Message(frame) => {
+                self.own.metrics.received.count(&frame.message.body);
+                self.own.publisher.received(&frame);
+                self.input(now, Input::Message(frame.message));
+            }
+            Urgent::Disk(DiskReport::Synced(seq)) => self.input(now, Input::Persisted(seq)),
+            Urgent::Disk(DiskReport::Low(low)) => self.note_low(now, low),
+            Urgent::Disk(DiskReport::InTheWay) => self.input(now, Input::LogInTheWay),
+            Urgent::Disk(DiskReport::Failed { seq, why }) => {
+                error!("the disk failed, stopping: {why}");
+                self.own.disk_error = Some(why);
+                self.input(now, Input::PersistFailed(seq));
+            }
+            Urgent::Link { peer, up } => self.input(now, Input::Link(peer, up)),
+            Urgent::Snapshot(report) => self.snapshot_report(now, report),
+            Urgent::Store(reply) => {
+                let _ = reply.send(store.clone());
+            }
+            Urgent::Streamed {
+                to,
+                lane,
+                outcome,
+                damaged,
+            } => {
+                if damaged {
+                    self.input(now, Input::SnapshotDamaged);
+                }
+                self.input(now, Input::Streamed(to, lane, outcome));
+            }
+            Urgent::Executed(done) => self.own.host.long_command = LongCommand::Done(done),
+            Urgent::Forgot => self.input(now, Input::Forgot),
+            Urgent::Ping(reply) => {
+                // A node that lost its data can still report that.
+                if raft.view().fenced().is_none_or(|why| why == Fence::Forgot) {
+                    let _ = reply.send(());
+                }
+            }
+            Urgent::View(reply) => {
+                let _ = reply.send(Box::new(self.own.publisher.view(raft, store, now)));
+            }
+            Urgent::Status(reply) => {
+                let status = report::status(&self.own.status, self.own.was_suspect, raft, store);
+                let _ = reply.send(Box::new(status));
+            }
+            Urgent::TimeOut => self.input(now, Input::Fire(Timer::Election)),
+            Urgent::Node(_) => unreachable!("the loop takes it out of the batch"),
+            Urgent::Fail(why) => self.end(why),
+            Urgent::Stop => self.own.ended = Some(Ok(())),
+        }
+    }
+
+    pub fn input(&mut self, now: Time, input: Input) {
+        self.own.publisher.input();
+        self.node[self.group].input(now, input);
+        self.own.publisher.events(&mut self.node[self.group]);
+    }
+
+    /// Handles all outputs and replies. Applied entries and repeated reads are new input, so this
+    /// continues until there are no more outputs.
+    fn drain(&mut self, now: Time) {
+        loop {
+            self.own.publisher.events(&mut self.node[self.group]);
+            while !self.has_failed()
+                && let Some(output) = self.node.poll_replica(now, self.group)
+            {
+                self.note_members(&output);
+                self.output(output);
+            }
+            self.own.publisher.events(&mut self.node[self.group]);
+            if let Some(halt) = self.node[self.group].halted() {
+                self.halted(halt);
+            }
+            if self.has_failed() {
+                return self.deliver();
+            }
+            self.own.publisher.input();
+            let applied = self.apply(now);
+            if applied && let Some(settings) = self.node[self.group].settings() {
+                super::publish_settings(settings, self.settings, self.peers);
+            }
+            // The clock is read again, since a read may rely on a lease that has ended by now.
+            let repeated = self.node[self.group].serve(clock::now(), &mut self.own.host);
+            self.deliver();
+            if !applied && !repeated {
+                return;
+            }
+        }
+    }
+
+    /// Whether this is the group of the whole cluster.
+    pub fn is_main(&self) -> bool {
+        self.group == 0
+    }
+
+    fn has_failed(&self) -> bool {
+        matches!(self.own.ended, Some(Err(_)))
+    }
+
+    /// Brings the store up to date. Returns whether there was anything to do.
+    fn apply(&mut self, now: Time) -> bool {
+        if let Some((last, store)) = self.own.installing.take() {
+            self.install(now, last, store);
+            return true;
+        }
+        let to = self.node[self.group].applicable();
+        let before = self.node[self.group].applied();
+        let is_aside = matches!(self.own.host.long_command, LongCommand::Running);
+        if to <= before || is_aside || self.own.host.turn.is_over() {
+            return false;
+        }
+        self.node[self.group].apply(now, to, &mut self.own.host);
+        let reached = self.node[self.group].applied();
+        if reached > before {
+            let last = self.node[self.group]
+                .raft()
+                .entries(reached, reached)
+                .next();
+            self.own
+                .applied
+                .reached(last.expect("what is handed out is in the log").id);
+        }
+        true
+    }
+
+    fn output(&mut self, output: Output) {
+        match output {
+            Output::Write(write) => {
+                self.own
+                    .publisher
+                    .wrote(&mut self.node[self.group], write.seq);
+                self.own.flusher.write(write);
+            }
+            Output::Send(message) => {
+                let serial = self.own.publisher.sent(&message);
+                self.peers.links.send(self.group, serial, message);
+            }
+            Output::Apply { to, .. } => self.own.publisher.applying(&mut self.node[self.group], to),
+            Output::Leader { term, id } => self.leader(term, id),
+            Output::Members {
+                membership,
+                committed,
+            } => {
+                let voters = self.nodes_of(&membership.members.voters);
+                let learners = self.nodes_of(&membership.members.learners);
+                let state = if committed { "committed" } else { "in force" };
+                info!("voters [{voters}], learners [{learners}], {state}");
+            }
+            // The map decides when the replica of a range is destroyed.
+            Output::Removed => {}
+            Output::Trusted => {
+                self.own.flusher.forget_suspicion();
+                info!(
+                    "has recovered everything that its log had lost, and is no longer suspect: it \
+                     votes, may lead and answers quorum reads"
+                );
+            }
+            Output::Fenced(why) => self.fenced(why),
+            Output::Install { meta } => self.own.installing = Some(self.take_staged(&meta)),
+            Output::Stream { to, meta, lane } => {
+                let paths = self.own.snapshots.paths(meta.last);
+                self.peers.streams.start(self.group, to, lane, *meta, paths);
+            }
+            Output::Discard { meta } => {
+                self.forget_staged(&meta);
+                self.own.snapshots.discard(*meta);
+            }
+            Output::Settled { .. }
+            | Output::ReadAt { .. }
+            | Output::ReadFailed { .. }
+            | Output::TakeSnapshot { .. } => {}
+        }
+    }
+}

@@ -1,0 +1,272 @@
+//! The groups as a node knows them: its own replica of each, and the node that leads it.
+
+use super::{AttemptId, Caller, MAIN, Node, Output};
+use crate::forward::Leadership;
+use crate::host::Host;
+use crate::replica::{Input, Replica};
+use crate::request::{AdminRequest, Reply, Request};
+use raftwerk_core::trace::Timer;
+use raftwerk_core::{NodeId, Term, Time};
+use raftwerk_wire::ranges::{LeaderReport, Step};
+use std::collections::VecDeque;
+use std::ops::{Index, IndexMut};
+
+/// Who gets the reply of a replica.
+#[derive(Clone, Debug)]
+pub enum Recipient<C> {
+    /// A caller that has asked this replica, and no other.
+    Caller(C),
+    /// The call that has made this attempt.
+    Attempt(AttemptId),
+    /// The change of the members that has this number.
+    Change(u64),
+    /// The next report shows the outcome.
+    Nobody,
+}
+
+#[derive(Clone)]
+pub(super) struct Group<C> {
+    pub replica: Option<Box<Replica<Recipient<C>>>>,
+    /// What the replica gets in its next turn.
+    requests: VecDeque<(Request, Recipient<C>)>,
+    campaigns: bool,
+    /// The node that leads it, and whether calls and driver have yet to learn that.
+    pub leader: Leadership,
+    has_new_leader: bool,
+}
+
+impl<C> Default for Group<C> {
+    fn default() -> Group<C> {
+        Group {
+            replica: None,
+            requests: VecDeque::new(),
+            campaigns: false,
+            leader: Leadership::default(),
+            has_new_leader: false,
+        }
+    }
+}
+
+/// The replica of a group, which must run.
+impl<C> Index<u32> for Node<C> {
+    type Output = Replica<Recipient<C>>;
+
+    fn index(&self, group: u32) -> &Self::Output {
+        let replica = self.groups[group as usize].replica.as_ref();
+        replica.expect("it was started")
+    }
+}
+
+impl<C> IndexMut<u32> for Node<C> {
+    fn index_mut(&mut self, group: u32) -> &mut Self::Output {
+        let replica = self.groups[group as usize].replica.as_mut();
+        replica.expect("it was started")
+    }
+}
+
+impl<C: Caller> Node<C> {
+    /// Runs a replica that has just booted.
+    pub fn start(&mut self, group: u32, replica: Replica<Recipient<C>>) {
+        self.group(group).replica = Some(Box::new(replica));
+    }
+
+    /// Stops the replica of a range, and returns it, since freeing a large store takes long.
+    pub fn stop(&mut self, group: u32) -> Option<Box<Replica<Recipient<C>>>> {
+        let own = self.group(group);
+        let (replica, requests) = (own.replica.take(), std::mem::take(&mut own.requests));
+        own.campaigns = false;
+        for (_, recipient) in requests {
+            if let Recipient::Attempt(attempt) = recipient {
+                self.not_begun(attempt);
+            }
+        }
+        self.end_attempts_at(group);
+        replica
+    }
+
+    /// Gives a request to the replica of a group on this node. Whatever its reply, no other is tried.
+    pub fn request(
+        &mut self,
+        now: Time,
+        group: u32,
+        request: Request,
+        caller: C,
+        host: &mut impl Host,
+    ) {
+        self[group].request(now, request, Recipient::Caller(caller), host);
+    }
+
+    /// Gives a replica the next request that the node has for it. False if there is none. Take its
+    /// replies before the next one: a read may be permitted at once.
+    pub fn pass_on(&mut self, now: Time, group: u32, host: &mut impl Host) -> bool {
+        let own = &mut self.groups[group as usize];
+        let (Some(replica), Some((request, recipient))) =
+            (&mut own.replica, own.requests.pop_front())
+        else {
+            return false;
+        };
+        replica.request(now, request, recipient, host);
+        true
+    }
+
+    /// [`Replica::advance`], after what the node has to tell that replica.
+    pub fn advance_replica(&mut self, now: Time, group: u32, host: &mut impl Host) {
+        let (own, calls) = (&mut self.groups[group as usize], &self.calls);
+        let replica = own.replica.as_mut().expect("it was started");
+        if std::mem::take(&mut own.campaigns) && replica.raft().view().term() == Term(0) {
+            replica.input(now, Input::Fire(Timer::Election));
+        }
+        if host.has_leases() {
+            replica.drop_abandoned(|recipient| match recipient {
+                Recipient::Caller(caller) => caller.is_gone(now),
+                Recipient::Attempt(attempt) => calls.is_abandoned(now, *attempt),
+                Recipient::Change(_) | Recipient::Nobody => false,
+            });
+        }
+        replica.advance(now, host);
+    }
+
+    /// [`Replica::poll`], after the node has done its part.
+    pub fn poll_replica(&mut self, now: Time, group: u32) -> Option<raftwerk_core::Output> {
+        let replica = self.groups[group as usize].replica.as_mut()?;
+        let output = replica.poll()?;
+        if group == MAIN {
+            self.peer_set.observe(now, replica.raft().view(), &output);
+        }
+        if let raftwerk_core::Output::Leader { term, id } = output {
+            self.note_leader(group, term, id);
+        }
+        Some(output)
+    }
+
+    /// [`Replica::poll_reply`]. There is no caller if the reply was for the node itself, or if it does not
+    /// end its call.
+    pub fn poll_reply(&mut self, group: u32) -> Option<(Option<C>, Reply)> {
+        let (recipient, reply) = self[group].poll_reply()?;
+        let caller = match recipient {
+            Recipient::Caller(caller) => Some(caller),
+            Recipient::Attempt(attempt) => self.replied(attempt, &reply),
+            Recipient::Change(number) => {
+                self.change_replied(number, &reply);
+                None
+            }
+            Recipient::Nobody => None,
+        };
+        Some((caller, reply))
+    }
+
+    /// Another node reports a range that it leads.
+    pub fn hear(&mut self, now: Time, node: u64, report: LeaderReport) {
+        let (group, term, leader) = (report.group, report.term, Some(node));
+        if self.placement.hear(now, node, report) {
+            self.believe(group, Leadership { term, leader });
+        }
+    }
+
+    pub(super) fn group(&mut self, group: u32) -> &mut Group<C> {
+        while self.groups.len() <= group as usize {
+            self.groups.push(Group::default());
+        }
+        &mut self.groups[group as usize]
+    }
+
+    /// Whether the replica of a group on this node has this id.
+    pub(super) fn runs(&mut self, group: u32, replica: u64) -> bool {
+        let own = self.group(group).replica.as_ref();
+        own.is_some_and(|own| own.raft().view().id().0 == replica)
+    }
+
+    /// Keeps a request for the next turn of a replica. False if that does not run.
+    pub(super) fn enqueue(&mut self, group: u32, request: Request, to: Recipient<C>) -> bool {
+        let own = self.group(group);
+        if own.replica.is_none() {
+            return false;
+        }
+        own.requests.push_back((request, to));
+        if own.requests.len() == 1 {
+            self.outputs.push_back(Output::Turn(group));
+        }
+        true
+    }
+
+    /// Asks the leader of a range for the next step of a move.
+    pub(super) fn steer(&mut self, group: u32, replica: u64, step: Step) {
+        if self.runs(group, replica) {
+            let what = match step {
+                Step::Reconfigure(members) => AdminRequest::Reconfigure(Box::new(members)),
+                Step::Transfer(to) => AdminRequest::Transfer(Some(to)),
+            };
+            self.enqueue(group, Request::Admin(what), Recipient::Nobody);
+        }
+    }
+
+    /// Lets the replica of a new range campaign, unless it has seen a term.
+    pub(super) fn campaign(&mut self, group: u32) {
+        let own = self.group(group);
+        if own.replica.is_some() {
+            own.campaigns = true;
+            self.outputs.push_back(Output::Turn(group));
+        }
+    }
+
+    /// Gives placement fresh reports of the ranges that this node leads.
+    pub(super) fn report_own_ranges(&mut self, now: Time) {
+        (1..self.groups.len() as u32).for_each(|group| self.report(now, group));
+    }
+
+    fn report(&mut self, now: Time, group: u32) {
+        let Some(replica) = &self.groups[group as usize].replica else {
+            return;
+        };
+        let generation = self.view().map.generation;
+        match LeaderReport::of(group, generation, replica.raft(), replica.store()) {
+            Some(report) => self.hear(now, self.id, report),
+            None => self.placement.stop_reporting(group),
+        }
+    }
+
+    /// The core of a group believes in another leader, or in none.
+    fn note_leader(&mut self, group: u32, Term(term): Term, member: Option<NodeId>) {
+        let leader = match member {
+            Some(NodeId(replica)) if group != MAIN => {
+                let range = self.view().map.group(group);
+                // If the map is too old to know that replica, its report will name its node.
+                let Some(node) = range.and_then(|range| range.node_of(replica)) else {
+                    return;
+                };
+                Some(node)
+            }
+            member => member.map(|node| node.0),
+        };
+        self.believe(group, Leadership { term, leader });
+    }
+
+    /// The report of a range may be newer than what its replica on this node has heard.
+    fn believe(&mut self, group: u32, belief: Leadership) {
+        let own = self.group(group);
+        if (group == MAIN || belief.term >= own.leader.term) && belief != own.leader {
+            (own.leader, own.has_new_leader) = (belief, true);
+            (self.has_news, self.calls.has_new_leaders) = (true, true);
+        }
+    }
+
+    /// Tells the driver, placement and the calls that wait about new leaders.
+    pub(super) fn announce_leaders(&mut self, now: Time) {
+        if !std::mem::take(&mut self.calls.has_new_leaders) {
+            return;
+        }
+        for group in 0..self.groups.len() as u32 {
+            if !std::mem::take(&mut self.group(group).has_new_leader) {
+                continue;
+            }
+            let leader = self.group(group).leader;
+            self.outputs.push_back(Output::Leader(group, leader));
+            if group != MAIN {
+                // A new leader reports at once: the other nodes wait for one to send their requests to.
+                self.report(now, group);
+                self.view_has_changed = true;
+            }
+            self.wake_calls(now, group, leader);
+        }
+    }
+}

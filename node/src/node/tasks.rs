@@ -1,0 +1,386 @@
+//! Carries out the tasks of placement and the changes of the map, by calls like those of any client.
+
+use super::calls::Owner;
+use super::members::Asker;
+use super::{
+    Call, Caller, ChangeError, Environment, Failure, MAIN, Node, Options, Output, OwnReplica,
+};
+use crate::forward::{End, Executor, Patience, REQUEST};
+use crate::placement::{Ending, JobId, Refusal, Task};
+use crate::request::{AdminOutcome, AdminRequest, Reply, Request, Subject, WriteOutcome};
+use crate::settings::{Settings, hides_keys};
+use raftwerk_core::{Outcome, ReadPath, Time};
+use raftwerk_kv::{Answer, Command, HandOverStep, REQUEST_VERSION, StoreError};
+use raftwerk_wire::client::{ChangeRequest, MemberChange};
+use raftwerk_wire::problem::ErrorKind;
+use raftwerk_wire::ranges::{RangeChange, RangeMap};
+
+/// Changes of the ranges that wait at one node. One goes on when its caller has left, so the driver's
+/// limit on callers does not bound them.
+const MAX_CHANGES: usize = 1_024;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct TaskId(pub u64);
+
+#[derive(Clone)]
+pub(super) struct Tasks<C> {
+    running: Vec<Running<C>>,
+    /// Who waits for a job of placement.
+    operators: Vec<(JobId, C)>,
+    last_id: u64,
+    piece_bytes: u64,
+}
+
+#[derive(Clone)]
+struct Running<C> {
+    id: TaskId,
+    purpose: Purpose<C>,
+    stage: Stage,
+}
+
+#[derive(Clone)]
+enum Purpose<C> {
+    Job(JobId),
+    Caller(C),
+}
+
+/// What a task waits for.
+#[derive(Clone)]
+enum Stage {
+    Confirming,
+    Writing,
+    /// The end of a change of the members or of the leader.
+    Administering,
+    Proposing(Box<Proposal>),
+    /// The map is committed, and this node has yet to apply it.
+    CatchingUp,
+}
+
+/// A map on its way into the settings.
+#[derive(Clone)]
+struct Proposal {
+    map: RangeMap,
+    step: ProposalStep,
+    /// It does not begin again after this time.
+    until: Time,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ProposalStep {
+    Reading,
+    RaisingLevel,
+    Writing,
+}
+
+impl<C> Tasks<C> {
+    pub fn new(options: &Options) -> Tasks<C> {
+        Tasks {
+            running: Vec::new(),
+            operators: Vec::new(),
+
+            last_id: 0,
+            piece_bytes: options.piece_bytes,
+        }
+    }
+
+    pub fn new_id(&mut self) -> TaskId {
+        self.last_id += 1;
+        TaskId(self.last_id)
+    }
+}
+
+/// Ends when this node has applied all that `main` had committed at its begin.
+pub(super) fn read_of_main() -> Call {
+    let (path, subject) = (Some(ReadPath::Follower), Subject::Store);
+    Call::new(MAIN, Request::Read { path, subject }, Patience::Short)
+}
+
+impl<C: Caller> Node<C> {
+    /// An operator asks for a change. It ends with an [`Output::RangesChanged`], as the next two do.
+    pub fn change_ranges(&mut self, now: Time, change: RangeChange, caller: C) {
+        if self.tasks.operators.len() >= MAX_CHANGES {
+            let refused = Output::RangesChanged(caller, Err(ChangeError::Overloaded));
+            return self.outputs.push_back(refused);
+        }
+        let job = self.placement.request(now, change);
+        self.tasks.operators.push((job, caller));
+        self.has_news = true;
+    }
+
+    /// Begins to leave the cluster. That ends only if it is not possible: else the node is removed.
+    pub fn leave(&mut self, now: Time, caller: C) {
+        let job = self.placement.leave(now);
+        self.tasks.operators.push((job, caller));
+    }
+
+    /// Makes this the map of the cluster, if it is the next generation.
+    pub fn propose_map(&mut self, now: Time, map: RangeMap, caller: C) {
+        let id = self.add_task(Purpose::Caller(caller), proposal(now, map));
+        self.begin_call(read_of_main(), Owner::Task(id));
+    }
+
+    pub(super) fn answer_operator(&mut self, job: JobId, outcome: Result<(), Refusal>) {
+        let outcome = outcome.map_err(|refusal| match refusal {
+            Refusal::Impossible(why) => ChangeError::Impossible(why),
+            Refusal::OldMap => ChangeError::OldMap,
+            Refusal::Failed => ChangeError::NotRead(End::NoLeader),
+        });
+        self.end_request(job, outcome);
+    }
+
+    /// Answers the operator who waits for a job, if one does.
+    fn end_request(&mut self, job: JobId, outcome: Result<(), ChangeError>) {
+        if let Some((_, caller)) = self.tasks.operators.extract_if(.., |it| it.0 == job).next() {
+            self.outputs
+                .push_back(Output::RangesChanged(caller, outcome));
+        }
+    }
+
+    fn add_task(&mut self, purpose: Purpose<C>, stage: Stage) -> TaskId {
+        let id = self.tasks.new_id();
+        self.tasks.running.push(Running { id, purpose, stage });
+        id
+    }
+
+    pub(super) fn begin_task(
+        &mut self,
+        now: Time,
+        job: JobId,
+        task: Task,
+        world: &impl Environment,
+    ) {
+        let purpose = Purpose::Job(job);
+        match task {
+            Task::Look => {
+                let ending = done_if(self.look(now, world));
+                self.placement.ended(now, job, ending);
+            }
+            Task::ReadPiece { group, id, from } => {
+                let bytes = self.tasks.piece_bytes;
+                let own = self.group(group).replica.as_ref();
+                let piece = own.and_then(|own| own.store().piece(id, from, bytes));
+                self.placement
+                    .ended(now, job, piece.map_or(Ending::Failed, Ending::Piece));
+            }
+            Task::Confirm => {
+                let id = self.add_task(purpose, Stage::Confirming);
+                self.begin_call(read_of_main(), Owner::Task(id));
+            }
+            // The job has just had the map confirmed.
+            Task::Propose(map) => {
+                let id = self.add_task(purpose, proposal(now, map));
+                self.propose(now, id);
+            }
+            Task::Write(group, command) => {
+                let id = self.add_task(purpose, Stage::Writing);
+                self.write(id, group, command);
+            }
+            // A node that is removed takes its replicas along for good.
+            Task::ChangeMembers(MemberChange::Remove { id } | MemberChange::Replace { id, .. })
+                if self.view().map.held_by(id).next().is_some() =>
+            {
+                self.placement.ended(now, job, Ending::Failed);
+            }
+            Task::ChangeMembers(change) => {
+                let (id, force) = (self.add_task(purpose, Stage::Administering), false);
+                self.begin_change(now, ChangeRequest { change, force }, Asker::Task(id));
+            }
+            Task::HandOver(to) => {
+                let id = self.add_task(purpose, Stage::Administering);
+                let request = Request::Admin(AdminRequest::Transfer(Some(to)));
+                let mut call = Call::new(MAIN, request, Patience::Short);
+                // Only the leader has decided that, and the next one decides by itself.
+                call.policy.executor = Executor::LeaderHere;
+                self.begin_call(call, Owner::Task(id));
+            }
+        }
+    }
+
+    fn write(&mut self, task: TaskId, group: u32, command: Command) {
+        let entry = raftwerk_kv::Request::from(command).encode();
+        let mut call = Call::new(group, Request::Write(entry.into()), Patience::Short);
+        let range = self.view().map.group(group);
+        let serves = group == MAIN || range.is_some_and(|it| it.serving_on(self.id).is_some());
+        if !serves || self.group(group).replica.is_none() {
+            call.replica = OwnReplica::None;
+        }
+        self.begin_call(call, Owner::Task(task));
+    }
+
+    fn stage(&mut self, task: TaskId) -> &mut Stage {
+        let running = self.tasks.running.iter_mut().find(|it| it.id == task);
+        &mut running.expect("a task ends once").stage
+    }
+
+    /// The call of a task has ended.
+    pub(super) fn task_replied(
+        &mut self,
+        now: Time,
+        task: TaskId,
+        result: Result<Reply, End<Box<Failure>>>,
+        world: &impl Environment,
+    ) {
+        let ending = match (self.stage(task), result) {
+            (Stage::Proposing(_), result) => return self.proposal_replied(now, task, result),
+            (Stage::Confirming, Ok(_)) => Ok(done_if(self.look(now, world))),
+            (Stage::Confirming, Err(end)) => Err(ChangeError::NotRead(end)),
+            (Stage::CatchingUp, _) => Ok(Ending::Done),
+            (Stage::Writing, result) => Ok(step_ending(result)),
+            (Stage::Administering, result) => Ok(done_if(matches!(
+                result,
+                Ok(Reply::Admin(AdminOutcome::Ended(end))) if matches!(end.outcome, Outcome::HandedOver(_))
+            ))),
+        };
+        self.end_task(now, task, ending);
+    }
+
+    pub(super) fn end_task(
+        &mut self,
+        now: Time,
+        task: TaskId,
+        ending: Result<Ending, ChangeError>,
+    ) {
+        let running = self.tasks.running.extract_if(.., |it| it.id == task).next();
+        match running.expect("a task ends once").purpose {
+            Purpose::Job(job) => {
+                // A failed task ends the job of an operator, who learns the reason here.
+                let ending = ending.unwrap_or_else(|why| {
+                    self.end_request(job, Err(why));
+                    Ending::Failed
+                });
+                self.placement.ended(now, job, ending);
+                self.has_news = true;
+            }
+            Purpose::Caller(caller) => {
+                let outcome = ending.and_then(|ending| match ending {
+                    Ending::Done => Ok(()),
+                    _ => Err(ChangeError::OldMap),
+                });
+                self.outputs
+                    .push_back(Output::RangesChanged(caller, outcome));
+            }
+        }
+    }
+
+    fn proposal(&mut self, task: TaskId) -> &mut Proposal {
+        match self.stage(task) {
+            Stage::Proposing(proposal) => proposal,
+            _ => unreachable!("this task proposes a map"),
+        }
+    }
+
+    /// Writes a map, on the condition that the settings are still as this node has applied them.
+    fn propose(&mut self, now: Time, task: TaskId) {
+        let (settings, next) = (self.settings(), self.proposal(task).map.clone());
+        let (known, store) = (&settings.ranges, self[MAIN].store());
+        if next.ranges.len() > known.ranges.len() && hides_keys(known, &next, store) {
+            return self.end_task(now, task, Ok(Ending::KeysExist));
+        }
+        if !next.follows(known) {
+            return self.end_task(now, task, Ok(Ending::OldMap));
+        }
+        let is_unreadable = next.hand_overs > 0 && store.request_version() < REQUEST_VERSION;
+        let proposal = self.proposal(task);
+        if is_unreadable && proposal.step != ProposalStep::RaisingLevel {
+            // This changes nothing but the feature level: an older member would misread the new map.
+            proposal.step = ProposalStep::RaisingLevel;
+            let step = HandOverStep::Drop { fence: false };
+            return self.write(task, MAIN, Command::HandOver { id: 0, step });
+        }
+        proposal.step = ProposalStep::Writing;
+        let after = Settings {
+            ranges: next,
+            ..Settings::clone(&settings)
+        };
+        let value = serde_json::to_vec(&after).expect("all keys are texts or numbers");
+        let command = Command::SetSettings {
+            expect: settings.revision,
+            value: value.into(),
+        };
+        match command.validate() {
+            Ok(()) => self.write(task, MAIN, command),
+            Err(_) => self.end_task(now, task, Err(ChangeError::TooLarge)),
+        }
+    }
+
+    fn proposal_replied(
+        &mut self,
+        now: Time,
+        task: TaskId,
+        result: Result<Reply, End<Box<Failure>>>,
+    ) {
+        let proposal = self.proposal(task);
+        let ending = match (proposal.step, result) {
+            (ProposalStep::Reading | ProposalStep::RaisingLevel, Ok(_)) => {
+                return self.propose(now, task);
+            }
+            (ProposalStep::Reading, Err(end)) => Err(ChangeError::NotRead(end)),
+            (_, Err(end)) if is_refused_as(&end, ErrorKind::OldMap) => Ok(Ending::OldMap),
+            (_, Err(end)) => Err(ChangeError::NotWritten(end)),
+            (ProposalStep::Writing, Ok(reply)) => {
+                if let Some(Answer::Compared {
+                    succeeded: true, ..
+                }) = answer_in(reply)
+                {
+                    *self.stage(task) = Stage::CatchingUp;
+                } else if now < proposal.until {
+                    proposal.step = ProposalStep::Reading;
+                } else {
+                    return self.end_task(now, task, Err(ChangeError::Overloaded));
+                }
+                return self.begin_call(read_of_main(), Owner::Task(task));
+            }
+        };
+        self.end_task(now, task, ending);
+    }
+}
+
+fn proposal(now: Time, map: RangeMap) -> Stage {
+    Stage::Proposing(Box::new(Proposal {
+        map,
+        step: ProposalStep::Reading,
+        until: now + REQUEST,
+    }))
+}
+
+fn done_if(is_done: bool) -> Ending {
+    if is_done {
+        Ending::Done
+    } else {
+        Ending::Failed
+    }
+}
+
+fn answer_in(reply: Reply) -> Option<Answer> {
+    match reply {
+        Reply::Write(WriteOutcome::Applied(write)) => Some(write.answer),
+        _ => None,
+    }
+}
+
+/// How the write of a step of a hand-over has ended.
+fn step_ending(result: Result<Reply, End<Box<Failure>>>) -> Ending {
+    match result.map(answer_in) {
+        Err(end) if is_refused_as(&end, ErrorKind::Restoring) => {
+            Ending::Answered(Answer::Refused(StoreError::Importing))
+        }
+        // These pass when the hand-over before has ended, so they are no reason to abort.
+        Ok(Some(Answer::Refused(StoreError::Sealed | StoreError::Moved))) => Ending::Failed,
+        Ok(Some(answer)) => Ending::Answered(answer),
+        Ok(None) | Err(_) => Ending::Failed,
+    }
+}
+
+/// Whether a write was refused for an old map or for a restore, at this node or another.
+fn is_refused_as(end: &End<Box<Failure>>, kind: ErrorKind) -> bool {
+    let End::Failed(failure) = end else {
+        return false;
+    };
+    match &**failure {
+        Failure::Reported(problem) => problem.error_kind() == kind,
+        Failure::Replied(Reply::Write(WriteOutcome::OldMap)) => kind == ErrorKind::OldMap,
+        // No other answer of a store is a failure.
+        Failure::Replied(Reply::Write(WriteOutcome::Applied(_))) => kind == ErrorKind::Restoring,
+        _ => false,
+    }
+}
