@@ -16,6 +16,7 @@ use wasm_bindgen_cli_support::{Bindgen, Output};
 
 use crate::html::{self, Directive, Kind};
 use crate::pack::Packer;
+use crate::reorder;
 use crate::shrink;
 use crate::workspace::Workspace;
 
@@ -27,6 +28,7 @@ const BUNDLER: &str = concat!(
     include_str!("../pack/src/main.rs"),
     include_str!("bundle.rs"),
     include_str!("html.rs"),
+    include_str!("reorder.rs"),
     include_str!("shrink.rs")
 );
 
@@ -107,6 +109,11 @@ fn program_files(program: &[u8], names: bool) -> Result<Files> {
         shorten(&mut output)?
     };
     let wasm = output.wasm_mut().emit_wasm();
+    let wasm = if names {
+        wasm
+    } else {
+        reorder::functions(&wasm)?
+    };
     let wasm_name = hashed(&format!("{NAME}_bg"), "wasm", &wasm);
     let js = js.replace(&format!("{NAME}_bg.wasm"), &wasm_name);
     let mut files = Files::new();

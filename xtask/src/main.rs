@@ -19,6 +19,7 @@ mod package;
 mod page;
 mod pictures;
 mod play;
+mod reorder;
 mod sabotage;
 mod server;
 mod setup;
