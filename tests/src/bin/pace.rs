@@ -5,12 +5,15 @@
 //! one JSON array, with an object for each load. The only argument is the seconds of a load.
 
 use anyhow::{Context, Result, ensure};
-use raftwerk_tests::{Browser, Raftwerk, Viewport, binary, free_port};
+use http::Request;
+use http_body_util::BodyExt;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
+use raftwerk_tests::{BOUND, Browser, Raftwerk, Viewport, binary, free_port};
 use serde_json::{Value, json};
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::time::timeout;
 
 /// The flags of `raftwerk bench` for each load, and the panel that is open meanwhile.
 const LOADS: [(&str, &str, &str); 4] = [
@@ -137,18 +140,22 @@ impl Bench {
     /// The commit index of the cluster for a while, each with a time at which it was no higher.
     async fn follow(&self, range: Option<&str>, time: Duration) -> Result<Vec<(u64, u64)>> {
         let (begin, mut commits) = (std::time::Instant::now(), Vec::new());
-        let header = range.map_or_else(String::new, |range| format!("Raftwerk-Range: {range}\r\n"));
+        let client = Client::builder(TokioExecutor::new()).build_http::<String>();
         // No route has the commit index of a range. Its revision is only a few entries lower.
         let (path, field) = range.map_or(("cluster", "commit"), |_| ("kv?limit=1", "revision"));
         while begin.elapsed() < time {
-            let (asked, mut text) = (now()?, String::new());
-            let mut stream = TcpStream::connect(&self.node)?;
-            stream.set_read_timeout(Some(Duration::from_secs(10)))?;
-            let request = format!("GET /v1/{path} HTTP/1.0\r\nHost: localhost\r\n{header}\r\n");
-            stream.write_all(request.as_bytes())?;
-            stream.read_to_string(&mut text)?;
-            let (_, body) = text.split_once("\r\n\r\n").context("an answer")?;
-            let status: Value = serde_json::from_str(body)?;
+            let (asked, mut request) = (
+                now()?,
+                Request::get(format!("http://{}/v1/{path}", self.node)),
+            );
+            if let Some(range) = range {
+                request = request.header("Raftwerk-Range", range);
+            }
+            let answer = async {
+                let response = client.request(request.body(String::new())?).await?;
+                anyhow::Ok(response.into_body().collect().await?.to_bytes())
+            };
+            let status: Value = serde_json::from_slice(&timeout(BOUND, answer).await??)?;
             commits.extend(status[field].as_u64().map(|commit| (asked, commit)));
             tokio::time::sleep(PAUSE).await;
         }
