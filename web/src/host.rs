@@ -123,7 +123,7 @@ pub fn watch(changed: Callback<Host>) {
         };
         let host = match http::send(&request).await {
             Ok(reply) => Host::of_page(&reply.body),
-            Err(why) if why == http::BROKE => Host::Ended,
+            Err(http::NoAnswer::Broke) => Host::Ended,
             // The real server accepts connections only when its nodes have started.
             Err(_) => Host::Unknown,
         };

@@ -239,7 +239,10 @@ impl Question {
     async fn get(&self, path: String) -> Result<Reply, Failure> {
         let (method, body) = ("GET", None);
         let reply = send_to_range(&Request { method, path, body }, self.range.as_deref()).await;
-        reply.map_err(|why| Failure { status: 0, why })
+        reply.map_err(|why| Failure {
+            status: 0,
+            why: why.into(),
+        })
     }
 
     /// Reads it after so many milliseconds, and then again and again, but never so often that this

@@ -63,7 +63,7 @@ impl Change {
         let (range, value) = (self.range.as_deref(), self.value.as_deref());
         let reply = match send_bytes(&self.request(), range, value).await {
             Ok(reply) => reply,
-            Err(why) => return open(why),
+            Err(why) => return open(why.into()),
         };
         match reply.status {
             200..=299 => Outcome::Done(reply.revision.unwrap_or_default()),

@@ -7,6 +7,7 @@ use raftwerk_wire::json;
 use raftwerk_wire::observe::Chaos;
 use raftwerk_wire::past::ClusterPast;
 use raftwerk_wire::ranges::HEADER_RANGE;
+use std::fmt;
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use web_sys::{AbortController, Headers, RequestInit, Response};
@@ -15,8 +16,30 @@ use web_sys::{AbortController, Headers, RequestInit, Response};
 /// to say that it took too long.
 pub const LIMIT: u32 = 7_000;
 
-/// Why there is no answer if the connection was refused or cut.
-pub const BROKE: &str = "the connection broke";
+/// Why a request has no answer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum NoAnswer {
+    TooLate,
+    /// The connection was refused or cut.
+    Broke,
+    Failed,
+}
+
+impl fmt::Display for NoAnswer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NoAnswer::TooLate => write!(f, "no answer in {} s", LIMIT / 1_000),
+            NoAnswer::Broke => f.write_str("the connection broke"),
+            NoAnswer::Failed => f.write_str("the request failed"),
+        }
+    }
+}
+
+impl From<NoAnswer> for String {
+    fn from(why: NoAnswer) -> String {
+        why.to_string()
+    }
+}
 
 /// Where faults are asked for.
 const CHAOS: &str = "v1/chaos?everywhere=true";
@@ -27,7 +50,7 @@ pub const RANGES: &str = "v1/ranges";
 pub async fn ask(op: &Op, node: u64) -> Outcome {
     let reply = match send(&first(op, node)).await {
         Ok(reply) => reply,
-        Err(why) => return silent(op, &why),
+        Err(why) => return silent(op, &why.to_string()),
     };
     let Op::CompareAndSet {
         key,
@@ -41,7 +64,7 @@ pub async fn ask(op: &Op, node: u64) -> Outcome {
         Err(end) => end,
         Ok(revision) => match send(&second(key, value, &revision, node)).await {
             Ok(reply) => ended(op, &reply),
-            Err(why) => silent(op, &why),
+            Err(why) => silent(op, &why.to_string()),
         },
     }
 }
@@ -52,7 +75,7 @@ pub async fn value(key: String, node: u64) -> String {
     match send(&first(&Op::Get { key, mode }, node)).await {
         Ok(reply) if reply.status == 200 => reply.body,
         Ok(reply) => words(&reply),
-        Err(why) => why,
+        Err(why) => why.to_string(),
     }
 }
 
@@ -88,12 +111,12 @@ pub async fn fault(fault: &Chaos) -> Result<(), String> {
 }
 
 /// Sends a request; the answer with whatever status it has.
-pub async fn send(request: &Request) -> Result<Reply, String> {
+pub async fn send(request: &Request) -> Result<Reply, NoAnswer> {
     send_to_range(request, None).await
 }
 
 /// The same for a request that names its range, if there are ranges.
-pub async fn send_to_range(request: &Request, range: Option<&str>) -> Result<Reply, String> {
+pub async fn send_to_range(request: &Request, range: Option<&str>) -> Result<Reply, NoAnswer> {
     send_bytes(request, range, request.body.as_deref().map(str::as_bytes)).await
 }
 
@@ -102,7 +125,7 @@ pub async fn send_bytes(
     request: &Request,
     range: Option<&str>,
     body: Option<&[u8]>,
-) -> Result<Reply, String> {
+) -> Result<Reply, NoAnswer> {
     let range = range.map(|range| (HEADER_RANGE, range));
     send_with(request, range.as_slice(), body).await
 }
@@ -112,7 +135,7 @@ pub async fn send_with(
     request: &Request,
     headers: &[(&str, &str)],
     body: Option<&[u8]>,
-) -> Result<Reply, String> {
+) -> Result<Reply, NoAnswer> {
     if let Some(refusal) = request.refusal() {
         return Ok(refusal);
     }
@@ -124,11 +147,11 @@ pub async fn send_with(
     drop(timer);
     result.map_err(|error| {
         if abort.is_some_and(|abort| abort.signal().aborted()) {
-            format!("no answer in {} s", LIMIT / 1_000)
+            NoAnswer::TooLate
         } else if error.is_instance_of::<js_sys::TypeError>() {
-            BROKE.to_string()
+            NoAnswer::Broke
         } else {
-            "the request failed".to_string()
+            NoAnswer::Failed
         }
     })
 }

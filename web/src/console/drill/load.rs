@@ -246,7 +246,7 @@ impl Load {
         let path = format!("v1/{path}");
         let request = Request { method, path, body };
         let body = request.body.as_deref().map(str::as_bytes);
-        send_with(&request, &headers, body).await
+        Ok(send_with(&request, &headers, body).await?)
     }
 }
 
