@@ -1,13 +1,14 @@
-//! What the commands need only for nodes of an earlier release. Each piece names the last release that
+//! What the commands need only for nodes and files of an earlier release. Each piece names the last release that
 //! needs it.
 
+use super::backup::{BackupFile, Kind};
 use super::endpoints::{Endpoints, read};
-use super::output::Failure;
+use super::output::{Failure, complain};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_wire::client::{Item, Status};
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{HEADER_RANGE, MAIN};
+use raftwerk_wire::ranges::{HEADER_RANGE, KeyRange, MAIN};
 
 /// The feature level from which a node heeds the range of a transfer; e3c4c09 has a lower one.
 const TRANSFERS_OF_RANGES: u8 = 6;
@@ -42,4 +43,29 @@ pub fn check_key(item: &Item) -> Result<(), Failure> {
         return Err(Failure::new("bad_answer", why));
     }
     Ok(())
+}
+
+/// For 698b3da, whose pages have no cursors: the flag and the key with which a list goes on.
+pub fn after_key(last: &Item) -> (&'static str, &str) {
+    ("--after", &last.key)
+}
+
+/// Whether a backup has the format of e3c4c09: keys and values, without leases, users or the name of its range.
+pub fn has_only_keys(file: &BackupFile) -> bool {
+    file.kind == Kind::Raftwerk(1)
+}
+
+/// After such a backup was restored whole.
+pub const RESTORED_ONLY_KEYS: &str = "warning: an older version wrote this backup, without leases and users. All keys are \
+                                      permanent now, so delete old locks, and add the users again";
+
+/// For e3c4c09, which restores its own files as ordinary writes. They have no leases or users to lose.
+pub const RESTORED_AS_WRITES: &str = "warning: a member runs an older version, so only keys and values were restored, with new \
+                                      revisions that may be lower than the old ones";
+
+/// For the backups of e3c4c09, which name neither their group nor its bounds: whether one has all keys of the
+/// range that is recovered from it. It may be from before a hand-over.
+pub fn has_all_keys_of(range: &KeyRange) -> bool {
+    complain("warning: this file does not name its range, and may be of another one");
+    range.received == 0
 }

@@ -7,10 +7,10 @@ mod merge;
 pub mod whole;
 
 use super::ClientFlags;
-use super::backup::{BackupFile, Kind};
+use super::backup::BackupFile;
 use super::endpoints::Endpoints;
 use super::output::{Failure, Output};
-use super::{range, words};
+use super::{older_versions, range, words};
 use clap::Args;
 use raftwerk_wire::ranges::MAIN;
 use std::ffi::OsString;
@@ -145,11 +145,9 @@ async fn whole_or_merge(
             return Err(Failure::new("not_empty", why));
         }
         Err(Obstacle::NotEmpty) => None,
-        // Older versions restore their own files in this way, and those have no leases or users to lose.
-        Err(Obstacle::TooOld(_)) if file.kind == Kind::Raftwerk(1) && !seamless => Some(
-            "warning: a member runs an older version, so only keys and values were restored, with new \
-             revisions that may be lower than the old ones",
-        ),
+        Err(Obstacle::TooOld(_)) if older_versions::has_only_keys(file) && !seamless => {
+            Some(older_versions::RESTORED_AS_WRITES)
+        }
         Err(Obstacle::TooOld(why)) => {
             let why = format!("{why}, or restore only keys and values with --keys-only");
             return Err(Failure::new("too_old", why));

@@ -99,12 +99,11 @@ pub async fn list(to: &Endpoints, flags: &ListFlags) -> Result<Output, Failure> 
 /// How to continue after this page, quoted for a shell.
 fn more(page: &ListPage) -> Option<String> {
     let last = page.items.last().filter(|_| page.more)?;
-    // A node of 698b3da has no cursors.
     let (flag, word) = match &page.next {
-        Some(next) => ("--next", quoted(next.as_bytes())),
-        None => ("--after", quoted(last.key.as_bytes())),
+        Some(next) => ("--next", next.as_str()),
+        None => older_versions::after_key(last),
     };
-    Some(match word {
+    Some(match quoted(word.as_bytes()) {
         Some(word) => format!("more follow: {flag} {word}"),
         None => "more follow, after a key with control characters".to_string(),
     })

@@ -4,11 +4,11 @@
 //! again starts from the beginning, and discards what the earlier one has sent. Only if that has put the
 //! keys of some ranges in force, it repeats all steps under the earlier id, which those ranges skip.
 
-use crate::cli::backup::{BackupFile, Kind};
+use crate::cli::backup::BackupFile;
 use crate::cli::endpoints::{Endpoints, not_understood, read};
 use crate::cli::output::{Failure, Output};
 use crate::cli::progress::Progress;
-use crate::cli::range;
+use crate::cli::{older_versions, range};
 use hyper::body::Bytes;
 use hyper::http::Method;
 use raftwerk_disk::backup::{self, Bad, Head, Preamble, SavedRange, revision_after_loss};
@@ -233,10 +233,7 @@ fn interrupted(failure: Failure, state: &str, remedy: &str) -> Failure {
 fn note(file: &BackupFile) -> Option<&'static str> {
     match &file.users {
         Some(users) if users.enabled => Some("the cluster now asks for the users of the backup"),
-        _ if file.kind == Kind::Raftwerk(1) => Some(
-            "warning: an older version wrote this backup, without leases and users. All keys are \
-             permanent now, so delete old locks, and add the users again",
-        ),
+        _ if older_versions::has_only_keys(file) => Some(older_versions::RESTORED_ONLY_KEYS),
         _ => None,
     }
 }

@@ -1,7 +1,8 @@
 //! The saved stores from which a recovered range gets its keys, and the intervals that each of them had.
 
 use crate::cli::backup::{BackupFile, Kind};
-use crate::cli::output::{Failure, complain};
+use crate::cli::older_versions;
+use crate::cli::output::Failure;
 use raftwerk_disk::backup::{Head, Preamble};
 use raftwerk_kv::{Keys, Lease};
 use raftwerk_wire::ranges::{Donor, HandOver, KeyRange, range_keys, without};
@@ -36,10 +37,10 @@ impl<'a> Stores<'a> {
         let listed = Vec::from_iter(listed);
         match &head.holds {
             Some(bounds) => stores.add(keys_in(bounds), file),
-            None if head.range.is_empty() && file.kind != Kind::Raftwerk(1) => {
+            None if head.range.is_empty() && !older_versions::has_only_keys(file) => {
                 stores.add(without(&[Keys::all()], &listed.concat()), file);
             }
-            None => stores.add_old(file),
+            None => stores.add_unnamed(file),
         }
         for (keys, store) in listed.into_iter().zip(&file.ranges) {
             stores.add(keys, store);
@@ -58,11 +59,10 @@ impl<'a> Stores<'a> {
         }
     }
 
-    /// The files of older versions name neither their group nor its bounds.
-    fn add_old(&mut self, file: &'a BackupFile) {
-        complain("warning: this file does not name its range, and may be of another one");
+    /// Adds a store that does not say which keys it had.
+    fn add_unnamed(&mut self, file: &'a BackupFile) {
         let keys = range_keys(&self.range.from, &self.range.to);
-        if self.range.received == 0 {
+        if older_versions::has_all_keys_of(self.range) {
             (self.own, self.complete) = (Some(file), keys);
         } else {
             let is_complete = false;
