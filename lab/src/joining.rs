@@ -1,4 +1,4 @@
-//! A storm of joining and leaving: five machines run real replicas and the machines of
+//! A storm of joining and leaving: five machines run real nodes, find their ids by
 //! `raftwerk_node::admission`, and begin with empty disks.
 //!
 //! In half of the seeds flags name the ids, and nodes run any feature level. In the others the nodes
@@ -15,7 +15,7 @@
 //! | file       | content                                                      |
 //! |------------|--------------------------------------------------------------|
 //! | `machine`  | a disk and a process; how a node gets its identity           |
-//! | `node`     | a running node: its replica, its greetings and its messages  |
+//! | `node`     | a running node: its outputs, its greetings and its messages  |
 //! | `operator` | what people do to the cluster                                |
 //! | `judge`    | what must hold                                               |
 

@@ -29,7 +29,7 @@ macro_rules! planted {
 
 mod backups;
 pub(crate) mod hand_overs;
-pub(crate) mod ledger;
+mod ledger;
 mod losses;
 mod readers;
 mod recoveries;

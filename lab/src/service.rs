@@ -16,7 +16,6 @@
 //! | `cut_off`   | at last: no watch may stay open and silent at a node that is cut off    |
 //! | `on_ranges` | the same clients in the storm of ranges                                 |
 //! | `witness`   | the watchers in the storm of hand-overs                                 |
-//! | `in_main`   | the same for the store of `main`                                        |
 //!
 //! These clients are not interventions, so a failing seed replays but has no link.
 
@@ -25,7 +24,6 @@ mod commands;
 mod connections;
 mod cut_off;
 mod forwarding;
-pub(crate) mod in_main;
 mod leases;
 mod lock_calls;
 mod lockers;
@@ -149,6 +147,7 @@ impl Clients {
                     self.leases.applied(world, &store);
                     self.writers.applied(world, store.applied(), entry, answer);
                     self.users.applied(world, entry, &store);
+                    self.lockers.calls.applied(entry, answer);
                 }
                 NodeEvent::Started => {
                     self.lockers.calls.lose(node);
@@ -188,6 +187,9 @@ impl Watch for Clients {
                 Client::NoReply => {}
             }
         }
+        self.lockers
+            .calls
+            .take_steps(&mut self.forwarding.lock_steps);
         self.lockers.look(world, self.leases.newest(), &self.model);
         while self.lockers.calls.deliver(world) {
             self.observe(world);

@@ -132,3 +132,11 @@ fn an_old_refusal_does_not_send_a_write_to_another_group() {
         assert_eq!(hand_over_storm(seed).err(), None);
     }
 }
+
+/// A node applies the map of a new range between two ticks of the worlds, and creates its replica at once.
+#[test]
+fn a_range_has_its_world_before_a_node_acts_on_it() {
+    for seed in [17, 28] {
+        assert_eq!(hand_over_storm(seed).err(), None);
+    }
+}

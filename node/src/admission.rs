@@ -14,8 +14,8 @@
 //! | `levels`     | what may be proposed while the members run different versions            |
 //! | `peer_set`   | which nodes a node stays in touch with, and when a removed one leaves    |
 //!
-//! The server drives them in `raftwerk_peers` and `raftwerk_server::join`, and the laboratory in its
-//! storm of joining and leaving.
+//! `takes_part` and `peer_set` are parts of the [`Node`](crate::Node). The first two run before there is one, since
+//! they find its id. Levels and used ids are records of the driver, which a node asks for.
 
 mod founding;
 mod greeting;
@@ -31,7 +31,7 @@ pub use founding::{Newcomer, Plan};
 pub use greeting::{Refusal, check_greeting};
 pub use levels::{FIRST_LEVEL, Levels, level_of};
 pub use outside::{Outside, REMOVED};
-pub use peer_set::PeerSet;
+pub(crate) use peer_set::PeerSet;
 pub use start::{Joining, Start, asks_to_join, first_log};
 pub use takes_part::{Admission, Disks, MAX_MET};
 pub use used_ids::UsedIds;

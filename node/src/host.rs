@@ -124,12 +124,6 @@ pub trait Host {
     /// The core has accepted a request under this ticket.
     fn accepted(&mut self, _raft: &Raft, _ticket: Ticket, _what: Accepted) {}
 
-    /// Whether a replica may [keep the settings](crate::Replica::keep_settings). This, too, lets a program
-    /// leave out the code.
-    fn has_settings(&self) -> bool {
-        true
-    }
-
     /// The open watches.
     fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<Self::Reader>>> {
         None::<&mut OpenWatches<Self::Reader>>

@@ -5,7 +5,7 @@
 //! write here has the condition that the key is as the call has just read it, and a late one misses.
 //!
 //! A [`Waiter`] is one call that waits for its turn, and a [`KeyUpdate`] one that unlocks, resigns or
-//! proclaims. Both only say what to read and to write next; their driver does that.
+//! proclaims. Both only say what to read and to write next. The [`Node`](crate::Node) keeps the waiters.
 
 #[cfg(test)]
 mod tests;

@@ -1,36 +1,42 @@
-//! One node: its replicas, the requests that are on their way to one, and the placement of ranges.
+//! One node: its replicas, the requests that are on their way to one or wait for a lock, its part in the
+//! cluster, and the placement of ranges.
 //!
 //! | file           | content                                                              |
 //! |----------------|----------------------------------------------------------------------|
 //! | `io`           | its options, what callers ask for, and what the driver has to do     |
 //! | `groups`       | its replicas, and the leader of each group                           |
 //! | `calls`        | each request goes to a replica that can serve it, here or elsewhere  |
+//! | `locks`        | the calls that wait for a lock, and what they leave behind           |
+//! | `admitting`    | whether it takes part in its cluster                                 |
 //! | `tasks`        | what placement asks of `main` and of the ranges                      |
 //! | `members`      | a change of the members is examined before it is made                |
 //! | `confirmation` | `main` confirms the map again and again, or the ranges pause         |
 
+mod admitting;
 mod calls;
 mod confirmation;
 mod groups;
 mod io;
+mod locks;
 mod members;
 mod tasks;
 #[cfg(test)]
 mod tests;
 
 pub use calls::holder;
-pub use groups::Recipient;
+pub use groups::{Recipient, Work};
 pub use io::{
-    Attempt, AttemptId, Call, Caller, ChangeError, Environment, Failure, Options, Output,
-    OwnReplica,
+    Attempt, AttemptId, Call, Caller, ChangeError, Copying, Environment, Failure, LockStep,
+    Options, Output, OwnReplica,
 };
 
-use crate::admission::PeerSet;
-use crate::placement::{self, MemberState, Placement};
+use crate::admission::{Admission, PeerSet};
+use crate::placement::{self, MemberState, Placement, Refusal};
 use crate::settings::Settings;
 use calls::Calls;
 use confirmation::Confirmation;
 use groups::Group;
+use locks::Locks;
 use members::Examination;
 use raftwerk_core::{NodeId, Time};
 use raftwerk_wire::ranges::RangesView;
@@ -52,7 +58,7 @@ pub const MAIN: u32 = 0;
 ///    [report](Self::hear).
 /// 2. [`advance`](Self::advance), and carry out every output of [`poll`](Self::poll).
 /// 3. Give a turn to each replica that has input, as [`Replica`](crate::Replica) describes. The driver
-///    reaches it as `node[group]`, except for [`request`](Self::request),
+///    reaches it as `node[group]`, except for [`input`](Self::input), [`request`](Self::request),
 ///    [`advance_replica`](Self::advance_replica), [`poll_replica`](Self::poll_replica) and
 ///    [`poll_reply`](Self::poll_reply), which the node has to see. Then go back to 2.
 #[derive(Clone)]
@@ -61,13 +67,15 @@ pub struct Node<C> {
     /// By their numbers, `main` first.
     groups: Vec<Group<C>>,
     calls: Calls<C>,
+    locks: Locks<C>,
     placement: Placement,
     tasks: Tasks<C>,
     examinations: Vec<Examination<C>>,
     confirmation: Confirmation,
-    /// Which nodes it stays in touch with, and what the driver was last told about a removal.
+    admission: Admission,
+    /// The core of `main` was told that the node has lost its data.
+    is_shut_out: bool,
     peer_set: PeerSet,
-    is_removed: bool,
     /// The revision of the settings whose map placement has.
     settings_revision: u64,
     replica_steps: ReplicaSteps,
@@ -104,11 +112,13 @@ impl<C: Caller> Node<C> {
             id: options.placement.id,
             groups: vec![Group::default()],
             calls: Calls::default(),
+            locks: Locks::default(),
             tasks: Tasks::new(&options),
             examinations: Vec::new(),
             confirmation: Confirmation::new(options.confirmed_for),
-            peer_set: PeerSet::new(options.is_removed),
-            is_removed: options.is_removed,
+            peer_set: PeerSet::new(options.admission.is_removed()),
+            admission: options.admission,
+            is_shut_out: false,
             settings_revision: 0,
             replica_steps: ReplicaSteps::Done,
             has_news: false,
@@ -134,12 +144,15 @@ impl<C: Caller> Node<C> {
     /// Does what is due. Call it after every turn of a replica, too.
     pub fn advance(&mut self, now: Time, world: &impl Environment) {
         self.follow_map();
-        self.stay_in_touch(now, world);
+        self.stay_in_touch(now);
         // Each part may give work to those before it.
         while self.deadline() <= now {
             self.has_news = false;
             self.next_replica_step(now);
             self.announce_leaders(now);
+            if C::HAS_LOCKS {
+                self.advance_locks(now);
+            }
             self.advance_calls(now, world);
             self.examine_changes(now, world);
             self.confirm_map(now);
@@ -166,7 +179,16 @@ impl<C: Caller> Node<C> {
             return Time(0);
         }
         let examinations = self.examinations.iter().map(Examination::due);
-        let due = self.calls.deadline().min(self.placement.deadline());
+        let locks = if C::HAS_LOCKS {
+            self.locks_due()
+        } else {
+            Time::NEVER
+        };
+        let due = self
+            .calls
+            .deadline()
+            .min(self.placement.deadline())
+            .min(locks);
         examinations.fold(due.min(self.confirmation.due()), Time::min)
     }
 
@@ -196,6 +218,12 @@ impl<C: Caller> Node<C> {
         self.placement.set_disk_full(world.is_disk_full());
         self.view_has_changed = true;
         true
+    }
+
+    /// Whether this node is not in the middle of any change of the map or of the members.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.placement.is_idle() && self.examinations.is_empty()
     }
 
     /// Whether no leader has waited for a replica of this node, at some time since its start.
@@ -268,7 +296,7 @@ impl<C: Caller> Node<C> {
                     continue;
                 }
                 placement::Output::CannotLeave(job, why) => {
-                    self.answer_operator(job, Ok(()));
+                    self.answer_operator(job, Err(Refusal::Impossible(why.to_string())));
                     Output::Warning(format!("stops without leaving the cluster: {why}"))
                 }
                 placement::Output::Reports(reports) => Output::Reports(reports),
@@ -278,21 +306,6 @@ impl<C: Caller> Node<C> {
                 }
             };
             self.outputs.push_back(output);
-        }
-    }
-
-    /// Reports a removal of this node, and which nodes it has to stay in touch with.
-    fn stay_in_touch(&mut self, now: Time, world: &impl Environment) {
-        let is_removed = self.peer_set.is_removed();
-        if std::mem::replace(&mut self.is_removed, is_removed) != is_removed {
-            self.outputs.push_back(Output::Removed(is_removed));
-        }
-        // Its own members are not those of the cluster whose data it has lost.
-        if !world.has_lost_data()
-            && let Some(main) = &self.groups[MAIN as usize].replica
-            && let Some(nodes) = self.peer_set.update(now, main.raft().view())
-        {
-            self.outputs.push_back(Output::Peers(nodes));
         }
     }
 }

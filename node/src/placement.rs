@@ -24,9 +24,9 @@ mod steering;
 mod tests;
 mod view;
 
-pub use io::{Ending, JobId, MemberState, Options, Output, Refusal, Task, Timing};
+pub(crate) use io::{Ending, JobId, MemberState, Output, Refusal, Task};
+pub use io::{Options, Timing};
 pub use replicas::ReplicaStep;
-pub use view::Route;
 
 use jobs::{Job, Purpose};
 use leaving::Leaving;
@@ -45,7 +45,7 @@ use view::Heard;
 ///
 /// Beside that loop, it carries out each [`next_replica_step`](Self::next_replica_step) in turn.
 #[derive(Clone, Default)]
-pub struct Placement {
+pub(crate) struct Placement {
     options: Options,
     view: RangesView,
     /// The members of the view were read after its map.

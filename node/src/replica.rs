@@ -73,7 +73,7 @@ pub enum Halt {
 
 /// One member of one Raft group. `C` is whatever the driver needs to deliver a reply to a caller.
 ///
-/// Its [`Node`](crate::Node) takes over `request`, `advance`, `poll` and `poll_reply`.
+/// Its [`Node`](crate::Node) takes over `input`, `request`, `advance`, `poll` and `poll_reply`.
 ///
 /// A driver repeats these steps, and then sleeps until [`deadline`](Self::deadline) or new input:
 ///
@@ -119,6 +119,9 @@ pub struct Replica<C> {
     /// The last write that was handed out, for [`Fault::NoWaitForSync`].
     #[cfg(feature = "sabotage")]
     unsynced: Option<WriteSeq>,
+    /// The leases that it has found over as leader, for [`Fault::OldLeaderRevokes`].
+    #[cfg(feature = "sabotage")]
+    overdue: Vec<i64>,
 }
 
 impl<C> Replica<C> {
@@ -159,6 +162,8 @@ impl<C> Replica<C> {
             halted: None,
             #[cfg(feature = "sabotage")]
             unsynced: None,
+            #[cfg(feature = "sabotage")]
+            overdue: Vec::new(),
         }
     }
 

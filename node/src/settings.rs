@@ -5,12 +5,14 @@
 //! the settings: a new field needs a feature level.
 
 use crate::access::Access;
-use raftwerk_kv::{Command, Keys, Request, Store, TRANSACTION_VERSION, keys_of};
+use raftwerk_kv::{Command, Request, Store, TRANSACTION_VERSION, keys_of};
+use raftwerk_wire::json;
 use raftwerk_wire::ranges::{RangeMap, range_keys};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The settings of a cluster.
+/// The settings of a cluster. The nodes of the page set only the ranges, so it lacks the code that reads users,
+/// alarms and members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Settings {
@@ -18,10 +20,13 @@ pub struct Settings {
     #[serde(skip)]
     pub revision: u64,
     /// Users and roles.
+    #[cfg_attr(target_family = "wasm", serde(skip_deserializing))]
     pub access: Access,
     /// The raised alarms, each behind the id of its member.
+    #[cfg_attr(target_family = "wasm", serde(skip_deserializing))]
     pub alarms: BTreeSet<(u64, Alarm)>,
     /// What etcd's clients learn about each member.
+    #[cfg_attr(target_family = "wasm", serde(skip_deserializing))]
     pub members: BTreeMap<u64, Member>,
     /// The ranges. Unlike the rest, they decide which entries are applied ([`Settings::admit`]).
     #[serde(skip_serializing_if = "RangeMap::is_unused")]
@@ -86,28 +91,27 @@ impl Settings {
         store.settings().map_or(0, |(revision, _)| *revision)
     }
 
-    /// Whether the store of `main`, whose settings these are, may apply an entry: see [`admits`].
+    /// Whether the store of `main`, whose settings these are, may apply an entry. The entry must not touch the
+    /// keys of a range, nor add a range where keys exist: both would hide a write that was acknowledged.
     #[must_use]
     pub fn admit(&self, entry: &[u8], store: &Store) -> bool {
+        self.conflict(entry, store).is_none()
+    }
+
+    /// Why it may not.
+    pub(crate) fn conflict(&self, entry: &[u8], store: &Store) -> Option<Conflict> {
         let map = &self.ranges;
         if map.ranges.is_empty() && Request::version_of(entry) <= TRANSACTION_VERSION {
-            return true;
+            return None;
         }
-        let admits = |effect: Effect| {
-            admits(
-                map,
-                effect,
-                store,
-                #[cfg(feature = "sabotage")]
-                None,
-            )
-        };
-        match Request::decode(entry).map(|request| request.command) {
-            Ok(Command::SetSettings { value, .. }) => {
-                admits(Effect::Map(&Settings::read(0, &value).ranges))
+        match Request::decode(entry).ok()?.command {
+            Command::SetSettings { value, .. } => {
+                let next = Settings::read(0, &value).ranges;
+                hides_keys(map, &next, store).then_some(Conflict::RangeOverKeys)
             }
-            Ok(command) => admits(Effect::Keys(&keys_of(&command))),
-            Err(_) => true,
+            command => map
+                .claims(&keys_of(&command))
+                .map(|_| Conflict::KeysOfRange),
         }
     }
 
@@ -116,35 +120,22 @@ impl Settings {
     pub fn read(revision: u64, json: &[u8]) -> Settings {
         let mut closed = Settings::default();
         closed.access.enabled = true;
+        let read = str::from_utf8(json)
+            .ok()
+            .and_then(|text| json::from_str(text).ok());
         Settings {
             revision,
-            ..serde_json::from_slice(json).unwrap_or(closed)
+            ..read.unwrap_or(closed)
         }
     }
 }
 
-/// What an entry of `main` does, as far as the ranges are concerned.
-#[derive(Clone, Copy, Debug)]
-pub enum Effect<'a> {
-    /// It replaces the map.
-    Map(&'a RangeMap),
-    /// It may read or change these keys.
-    Keys(&'a [Keys]),
-}
-
-/// Whether the store of `main` may apply an entry under this map. The entry must not touch the keys of a
-/// range, nor add a range where keys exist: both would hide a write that was acknowledged.
-#[must_use]
-pub fn admits(
-    map: &RangeMap,
-    effect: Effect,
-    store: &Store,
-    #[cfg(feature = "sabotage")] fault: Option<crate::Fault>,
-) -> bool {
-    match effect {
-        Effect::Map(next) => !hides_keys(map, next, store) || broken!(fault, RangeHidesKeys),
-        Effect::Keys(keys) => map.claims(keys).is_none() || broken!(fault, WritesByOldMap),
-    }
+/// Why an entry of `main` is not applied.
+pub(crate) enum Conflict {
+    /// It may read or change the keys of a range.
+    KeysOfRange,
+    /// It adds a range where keys exist.
+    RangeOverKeys,
 }
 
 /// Whether the `next` map has a new range where the store of `main` has keys, or may get some from an

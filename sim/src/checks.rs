@@ -190,6 +190,11 @@ impl Checks {
         self.ledger.committed_term(index)
     }
 
+    /// Each revision of the settings that is applied somewhere, behind the index of its entry.
+    pub fn settings(&self) -> &[(u64, raftwerk_kv::Payload)] {
+        self.oracle.settings()
+    }
+
     /// How many elections were won.
     pub fn elections(&self) -> u64 {
         self.leaders.len() as u64

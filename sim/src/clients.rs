@@ -13,7 +13,7 @@ use crate::setup::Setup;
 use crate::transact;
 use crate::workload::OperationSource;
 use raftwerk_core::{Payload, Refusal};
-use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag};
+use raftwerk_kv::{Answer, Command, KeyValue, Request, SessionTag, StoreError};
 use raftwerk_wire::client::ReadMode;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -315,7 +315,12 @@ impl Client {
                 current.maybe |= !current.opening;
                 self.pause(env, reply.node)
             }
-            ReplyBody::Refused(_) | ReplyBody::Lost => None,
+            // The store of a range says the same about a key that has left it.
+            ReplyBody::OldMap if newest => {
+                current.node = reply.node;
+                self.written(env, Answer::Refused(StoreError::Moved))
+            }
+            ReplyBody::Refused(_) | ReplyBody::Lost | ReplyBody::OldMap => None,
             ReplyBody::Unknown => {
                 current.maybe |= !current.opening;
                 None
@@ -349,7 +354,7 @@ impl Client {
             | ReplyBody::Unknown => {
                 self.leader.take_if(|leader| *leader == reply.node);
             }
-            ReplyBody::Refused(_) => {}
+            ReplyBody::Refused(_) | ReplyBody::OldMap => {}
         }
     }
 

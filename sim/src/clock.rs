@@ -36,6 +36,14 @@ impl Default for Clock {
 }
 
 impl Clock {
+    /// One that shows this time when its world begins.
+    pub fn showing(shown: u64) -> Clock {
+        Clock {
+            shown,
+            ..Clock::default()
+        }
+    }
+
     /// What it shows at this moment of the world.
     pub fn at(&self, world: u64) -> Time {
         let passed = world.saturating_sub(self.since);

@@ -5,9 +5,9 @@
 //! checked when an intervention is carried out. An invalid one returns an error and changes
 //! nothing.
 
+pub(crate) mod entry;
 mod words;
 
-use crate::ranges::{STEP_KEY, step_in};
 use raftwerk_kv::{Command, Expect};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::view::{LinkQuality, Timeouts};
@@ -213,6 +213,15 @@ pub enum Intervention {
     },
     /// Every running node restarts with these timeouts; `None`: those of the start of the run.
     Timeouts(Option<Timeouts>),
+    /// A node proposes a map of ranges, or a step of a hand-over of keys, as it did in its cluster.
+    Propose {
+        /// The node.
+        node: u64,
+        /// The entry, as a word that says how it differs from the settings of that node.
+        entry: String,
+    },
+    /// A node has the leader confirm that its map of ranges is the newest.
+    Confirm(u64),
 }
 
 impl Op {
@@ -221,10 +230,7 @@ impl Op {
     pub fn command(&self) -> Option<Command> {
         let bytes = |text: &str| text.as_bytes().into();
         match self {
-            Op::Put { key, value } => {
-                let step = (key == STEP_KEY).then(|| step_in(value)).flatten();
-                Some(step.unwrap_or_else(|| Command::put(key, value)))
-            }
+            Op::Put { key, value } => Some(Command::put(key, value)),
             Op::Delete { key } => Some(Command::delete(key)),
             Op::CompareAndSet { key, expect, value } => Some(Command::CompareAndSet {
                 key: bytes(key),

@@ -93,4 +93,4 @@ pub use shrink::{SmallerRun, shrink};
 pub use timeline::{Landmark, LandmarkKind, Lane, MAX_MARKS, MAX_SPANS, Span, Timeline};
 pub use trail::{hash_trail, hash_trail_digest};
 pub use watch::{Onlooker, Watch};
-pub use world::{CallNews, Counts, SnapshotFiles, World};
+pub use world::{CallNews, Counts, LockInput, SnapshotFiles, World};

@@ -1,4 +1,4 @@
-//! One simulated host: the machine `Node` of `raftwerk_node` with one replica, a clock and a disk.
+//! One simulated host of a replica: the machine `Node` of `raftwerk_node`, a clock and a disk.
 //!
 //! The host drives the machine as the server does. It drains everything after its inputs and
 //! performs writes in order, but it applies entries in batches that take time. A crash leaves only
@@ -19,16 +19,18 @@ use crate::queue::NEVER;
 use crate::rng::{Purpose, Stream};
 use crate::setup::{DiskModel, HostModel, Setup};
 use crate::snapshot::Snapshot;
-pub(crate) use clients::Caller;
-use clients::{Machine, SimReplica};
+use crate::world::CallNews;
+use clients::SimReplica;
+pub(crate) use clients::{Caller, Process};
 use raftwerk_core::{Durable, Raft, Span, Time};
 use raftwerk_kv::Store;
-use raftwerk_node::node::{self as machine, MAIN};
+use raftwerk_node::node::MAIN;
 use raftwerk_node::{Input, Options, Replica, Retention};
 use raftwerk_wire::view::NodeCondition;
 pub(crate) use snapshots::{ChunkOutcome, Sending, Snapshots, StreamStart};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
+use std::rc::Rc;
 use std::sync::Arc;
 pub(crate) use turns::Turns;
 
@@ -54,8 +56,16 @@ pub(crate) struct Node {
     pub presence: Presence,
     /// The clock that its core gets its time from.
     pub clock: Clock,
-    /// `None` while crashed.
-    pub machine: Option<Box<Machine>>,
+    /// What a server runs; `None` while crashed. Copies of a world share it until one changes it.
+    pub process: Option<Rc<Process>>,
+    /// The group of its replica there. The host of a range only borrows the process ([`crate::ranges`]).
+    pub group: u32,
+    /// The replies that a cluster has yet to send to other machines.
+    pub replies: Vec<(Caller, raftwerk_node::Reply)>,
+    /// What a cluster has left for [`World::advance_calls`](crate::World::advance_calls).
+    pub call_news: LabOnly<Vec<CallNews>>,
+    /// A read of the process itself was answered since a cluster has last looked.
+    pub has_read: bool,
     /// Only a node that runs as a server has one.
     pub host_state: LabOnly<Box<HostState>>,
     pub disk: Disk,
@@ -116,8 +126,12 @@ impl Node {
             id,
             condition: NodeCondition::Crashed,
             presence,
-            clock: Clock::default(),
-            machine: None,
+            clock: Clock::showing(setup.born),
+            process: None,
+            group: MAIN,
+            replies: Vec::new(),
+            call_news: LabOnly::default(),
+            has_read: false,
             host_state: LabOnly::default(),
             disk: Disk::new(durable).lying(setup.disk.lies),
             applying: 0,
@@ -166,20 +180,20 @@ impl Node {
             options.starting &= !raft.recall(applied);
         }
         let mut replica = Replica::new(raft, store.unwrap_or_default(), options);
-        if LABORATORY && setup.as_server {
-            replica.keep_settings();
-        }
+        replica.keep_settings();
         let host_state = || Box::new(HostState::new(setup));
         self.host_state = LabOnly::new(|| setup.as_server.then(host_state));
         self.applying = replica.applied().0;
-        let mut options = machine::Options::default();
-        options.placement.id = self.id;
-        #[cfg(feature = "sabotage")]
-        options.placement.fault.clone_from(&setup.planted);
-        // A world has one group, so each of its nodes takes that for `main`.
-        let machine = self.machine.insert(Box::new(Machine::new(options)));
-        machine.start(MAIN, replica);
+        // A world on its own has one group, so each of its nodes takes that for `main`.
+        if self.group == MAIN {
+            let options = crate::ranges::node_options(setup, self.id);
+            self.process = Some(Rc::new(Process::new(options)));
+        }
         self.condition = NodeCondition::Up;
+        let (group, process) = (self.group, self.process_mut());
+        process
+            .expect("a cluster has lent it")
+            .start(group, replica);
         (self.timer, self.timer_cause) = (Time::NEVER, 0);
         Ok(())
     }
@@ -187,7 +201,11 @@ impl Node {
     /// Stops at once: only the disk remains, with few or none of the unsynced writes.
     pub fn crash(&mut self, model: &DiskModel) {
         self.last_ticket = self.last_ticket();
-        self.machine = None;
+        match self.group {
+            MAIN => self.process = None,
+            group => drop(self.process_mut().map(|process| process.stop(group))),
+        }
+        self.replies.clear();
         self.condition = NodeCondition::Crashed;
         (self.applying, self.apply_at) = (0, NEVER);
         // The log comes last: a lying disk lies about everything written after a certain point.
@@ -218,7 +236,7 @@ impl Node {
         Options {
             node: self.id,
             group: setup.group,
-            needs_confirmed_map: LABORATORY && setup.pauses,
+            needs_confirmed_map: LABORATORY && setup.pauses && setup.group != MAIN,
             last_ticket: self.last_ticket,
             starting: setup.as_server && now > 0,
             #[cfg(feature = "sabotage")]
@@ -232,14 +250,22 @@ impl Node {
         replica.map_or(self.last_ticket, |replica| replica.last_ticket())
     }
 
+    /// The process, while its replica runs.
+    pub fn process_mut(&mut self) -> Option<&mut Process> {
+        let runs = self.condition != NodeCondition::Crashed;
+        self.process.as_mut().filter(|_| runs).map(Rc::make_mut)
+    }
+
     /// Its replica, while it runs.
     pub fn replica(&self) -> Option<&SimReplica> {
-        self.machine.as_ref().map(|machine| &machine[MAIN])
+        let runs = self.condition != NodeCondition::Crashed;
+        Some(&self.process.as_ref().filter(|_| runs)?[self.group])
     }
 
     /// The same, to change it.
     pub fn replica_mut(&mut self) -> Option<&mut SimReplica> {
-        self.machine.as_mut().map(|machine| &mut machine[MAIN])
+        let group = self.group;
+        Some(&mut self.process_mut()?[group])
     }
 
     /// Its core, while it runs.
@@ -254,8 +280,9 @@ impl Node {
 
     /// Gives an input to the replica, if it runs, at a moment of the world.
     pub fn input(&mut self, now: u64, input: Input) {
-        if let Some(machine) = &mut self.machine {
-            machine[MAIN].input(self.clock.at(now), input);
+        let (now, group) = (self.time(now), self.group);
+        if let Some(process) = self.process_mut() {
+            process.input(now, group, input);
         }
     }
 
@@ -383,7 +410,7 @@ impl Node {
         log * entry
             + disk * 2
             + STORE
-            + (size_of::<SimReplica>() + size_of::<Machine>() + size_of::<Node>()) as u64
+            + (size_of::<SimReplica>() + size_of::<Process>() + size_of::<Node>()) as u64
     }
 
     /// Hashes everything that determines the future.

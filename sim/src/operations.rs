@@ -6,7 +6,7 @@ use crate::intervention::Op;
 use crate::network::{ClientRequest, Content, Reply, ReplyBody, RequestBody};
 use crate::transact;
 use raftwerk_core::Refusal;
-use raftwerk_kv::{Answer, Command, KeyValue, Request};
+use raftwerk_kv::{Answer, Command, KeyValue, Request, StoreError};
 use raftwerk_wire::client::ReadMode;
 use raftwerk_wire::explain::refusal;
 use raftwerk_wire::view::{ClientView, MessageView, OperationView, show_bytes};
@@ -117,6 +117,7 @@ fn written(op: &Op, answer: &Answer) -> (&'static str, String) {
             "failed",
             format!("not as expected: {} is not set", op.key()),
         ),
+        Answer::Refused(StoreError::Moved) => ("failed", "another range has this key".to_string()),
         other => ("ok", format!("{other:?}")),
     }
 }
@@ -169,7 +170,7 @@ pub(crate) fn answer(reply: &Reply, op: Option<&Op>, with_fields: bool) -> Messa
         ReplyBody::Done { id, .. } => (id.term.0, Some(true)),
         ReplyBody::Read { .. } => (0, Some(true)),
         ReplyBody::Refused(Refusal::NotLeader { term, .. }) => (term.0, Some(false)),
-        ReplyBody::Refused(_) | ReplyBody::Lost => (0, Some(false)),
+        ReplyBody::Refused(_) | ReplyBody::Lost | ReplyBody::OldMap => (0, Some(false)),
         ReplyBody::Unknown => (0, None),
     };
     let mut fields = Vec::new();
@@ -214,7 +215,7 @@ fn learned(result: &ReplyBody, op: Option<&Op>) -> Vec<(String, String)> {
             field("names as leader", named);
         }
         ReplyBody::Refused(why) => field("refused", refusal(*why)),
-        ReplyBody::Lost => field("outcome", "certainly not done".to_string()),
+        ReplyBody::Lost | ReplyBody::OldMap => field("outcome", "certainly not done".to_string()),
         ReplyBody::Unknown => field("outcome", "may have been done or not".to_string()),
     }
     fields

@@ -1,62 +1,63 @@
 //! A partitioned store: machines that come and go, and one [`World`] for each Raft group on them.
 //!
-//! The worlds run in lock step, with all their checks. Between two ticks each machine drives the `Placement`
-//! that a server drives, which acts by what it knows itself: its map may be old, and reports get lost. A
-//! fault of a machine strikes all its replicas at once. Unlike in the server, each replica has a disk of
-//! its own, and a group has only so many ids in its life ([`Cluster::with_more_ids`]).
+//! Each machine runs the server's own `Node`, its *process*, which has a replica in several of these worlds.
+//! The worlds run in lock step, with all their checks. Between two ticks each process does what is due, by
+//! what it knows itself: its map may be old, and what it sends may be lost or late. A fault of a machine
+//! strikes all its replicas at once. Unlike in the server, each replica has a disk of its own, and a group
+//! has only so many ids in its life ([`Cluster::with_more_ids`]).
 //!
-//! | file      | content                                                  |
-//! |-----------|----------------------------------------------------------|
-//! | `event`   | what a person can do to the cluster                      |
-//! | `machine` | one computer, with its `Placement`                            |
-//! | `driver`  | the inputs and outputs of that `Placement`                    |
-//! | `tasks`   | what it asks of `main` and of the ranges                 |
-//! | `steps`   | how the steps of hand-overs reach a store                |
-//! | `group`   | one world, whose replicas share the fate of machines     |
-//! | `recovery`| the groups that recoveries replace, and the pause        |
-//! | `maps`    | the maps and the keys that `main` has accepted           |
-//! | `callers` | operators and new machines, which ask `main`'s leader    |
-//! | `writers` | clients, which route by the map of any node              |
-//! | `checks`  | what must hold across groups                             |
-//! | `start`   | clusters to begin with                                   |
+//! | file       | content                                                  |
+//! |------------|----------------------------------------------------------|
+//! | `event`    | what a person can do to the cluster                      |
+//! | `machine`  | one computer, and the options of its process             |
+//! | `driver`   | the inputs and outputs of that process                   |
+//! | `links`    | what processes send to each other                        |
+//! | `group`    | one world, whose replicas share the fate of machines     |
+//! | `lending`  | how the worlds share a process                           |
+//! | `recovery` | the groups that recoveries replace                       |
+//! | `maps`     | the maps that `main` has committed                       |
+//! | `callers`  | operators and new machines, which ask `main`'s leader    |
+//! | `writers`  | clients, which route by the map of any node              |
+//! | `checks`   | what must hold across groups                             |
+//! | `start`    | clusters to begin with                                   |
 
 mod callers;
 mod checks;
 mod driver;
 mod event;
 mod group;
+mod lending;
+mod links;
 mod machine;
 mod maps;
 mod recovery;
 mod start;
-mod steps;
-mod tasks;
 mod writers;
 
 pub use event::Event;
+pub(crate) use machine::node_options;
 pub use start::RANGES;
-pub(crate) use steps::{STEP_KEY, step_in};
-pub use writers::Receipt;
+pub use writers::{Receipt, Route};
 
 use crate::node_events::{LABORATORY, LabOnly};
-use crate::{Ending, Intervention, MAX_NODES, Op, Purpose, Run, Setup, Stream, World};
+use crate::{Intervention, MAX_NODES, Op, Purpose, Run, Setup, Stream, World};
 use group::Group;
+use links::Letter;
 use machine::Machine;
 use maps::Maps;
-use raftwerk_kv::{Answer, Payload, Piece, Store};
-use raftwerk_node::placement::Route;
+use raftwerk_core::Members;
+use raftwerk_kv::Store;
+use raftwerk_node::node::Copying;
 use raftwerk_wire::ranges::{RangeChange, RangeMap, RangesView};
 use raftwerk_wire::view::NodeCondition;
-use recovery::LostGroup;
-use steps::LateStep;
 use writers::Writers;
 
 /// Machines exchange reports and act on them this often, microseconds.
 pub const TICK: u64 = 25_000;
 /// The cluster does not shrink below this many nodes.
 pub const FLOOR: usize = 3;
-/// The cluster uses the first clients of every group: for its writers, and for the tasks of nodes.
-pub const OWN_CLIENTS: u64 = writers::WRITERS as u64 + 1;
+/// The cluster uses the first clients of every group: for its writers.
+pub const OWN_CLIENTS: u64 = writers::WRITERS as u64;
 
 /// Totals of a cluster so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -67,7 +68,7 @@ pub struct Totals {
     pub misrouted: u64,
     /// Moves that began.
     pub moves: u64,
-    /// Changes of the members of `main` that began.
+    /// Changes of the members of `main`.
     pub scalings: u64,
     /// Hand-overs that have changed the map.
     pub switches: u64,
@@ -80,7 +81,6 @@ pub struct Totals {
 pub struct Cluster {
     /// The model of every group.
     setup: Setup,
-    zones: u64,
     /// How many replicas a range can have in its life.
     ids: u64,
     now: u64,
@@ -89,16 +89,20 @@ pub struct Cluster {
     /// By their numbers: `main` first.
     groups: Vec<Group>,
     /// Those that recoveries have replaced, oldest first.
-    lost: LabOnly<Vec<LostGroup>>,
+    lost: LabOnly<Vec<Group>>,
     maps: Maps,
-    /// What operators wait for.
+    /// The members of `main` at the last tick.
+    members: Members,
+    /// What operators wait for, and how often one has asked.
     requests: Vec<RangeChange>,
+    asked: u64,
     writers: Writers,
     /// The keys of a storm of hand-overs; otherwise none.
     keys: &'static [&'static str],
-    late_steps: LabOnly<Vec<LateStep>>,
-    /// The last piece that was read: its hand-over, and how many keys come before it.
-    piece: (u64, u64, Piece),
+    /// What is on its way from one process to another.
+    letters: Vec<Letter>,
+    /// The last piece of a hand-over that a process has read.
+    copying: Option<Copying>,
     luck: Stream,
     totals: Totals,
     refusal: Option<String>,
@@ -114,19 +118,21 @@ impl Cluster {
     #[must_use]
     pub fn new(mut setup: Setup, zones: u64) -> Cluster {
         setup.clients = setup.clients.max(OWN_CLIENTS);
+        setup.zones = Some(zones);
         let mut cluster = Cluster {
-            zones,
             ids: MAX_NODES,
             now: 0,
             machines: Vec::new(),
             groups: vec![Group::new(&setup, 0, setup.nodes, 0)],
             lost: LabOnly::default(),
             maps: Maps::new(),
+            members: setup.first_members(),
             requests: Vec::new(),
+            asked: 0,
             writers: Writers::default(),
             keys: &[],
-            late_steps: LabOnly::default(),
-            piece: Default::default(),
+            letters: Vec::new(),
+            copying: None,
             luck: Stream::new(setup.seed, Purpose::Ranges, 0),
             totals: Totals::default(),
             refusal: None,
@@ -142,10 +148,13 @@ impl Cluster {
     /// replicas pause without a confirmed map.
     #[must_use]
     pub fn with_hand_overs(mut self, keys: &'static [&'static str]) -> Cluster {
-        (self.keys, self.setup.pauses) = (keys, true);
-        self.machines.clear();
-        (0..self.setup.nodes).for_each(|_| self.add_machine());
-        self
+        self.setup.pauses = true;
+        let zones = self.setup.zones.unwrap_or(0);
+        Cluster {
+            keys,
+            ids: self.ids,
+            ..Cluster::new(self.setup, zones)
+        }
     }
 
     /// The keys that [`with_hand_overs`](Self::with_hand_overs) was given.
@@ -159,9 +168,8 @@ impl Cluster {
     }
 
     fn add_machine(&mut self) {
-        let (id, adds_over_keys) = (self.machines.len() as u64 + 1, self.storms_hand_overs());
-        let machine = Machine::new(id, self.zones, &self.setup, adds_over_keys);
-        self.machines.push(machine);
+        self.machines
+            .push(Machine::new(self.machines.len() as u64 + 1));
         self.plan_replicas();
     }
 
@@ -179,22 +187,31 @@ impl Cluster {
             return;
         }
         self.now += TICK;
-        self.groups
-            .iter_mut()
-            .for_each(|group| group.run_until(self.now));
-        self.maps.follow(&self.groups[0].world, &mut self.writers);
+        self.gather();
+        for place in 0..self.places() {
+            let now = self.now;
+            self.lend(place).run_until(now);
+            self.take_back(place);
+        }
         if self.storms_hand_overs() {
-            self.run_lost_groups();
+            self.write_to_lost_groups();
+        }
+        self.follow_maps();
+        self.drive_machines();
+        self.write();
+        self.share();
+        self.violation = self.violation.take().or_else(|| self.check().err());
+    }
+
+    /// Makes the worlds of all maps that a node has applied, before it acts on one.
+    fn follow_maps(&mut self) {
+        if let Err(violation) = self.maps.follow(&self.groups[0].world, &mut self.writers) {
+            self.violation = Some(violation);
+        }
+        if self.storms_hand_overs() {
             self.replace_lost_groups();
         }
         self.plan_replicas();
-        self.drive_machines();
-        self.arrange_replicas();
-        if self.storms_hand_overs() {
-            self.confirm_maps();
-        }
-        self.write();
-        self.violation = self.violation.take().or_else(|| self.check().err());
     }
 
     /// Plays until a condition holds; false if it does not within a simulated minute.
@@ -229,16 +246,13 @@ impl Cluster {
     /// If there is no such node.
     #[must_use]
     pub fn view_of(&self, node: u64) -> &RangesView {
-        self.machine(node).view()
-    }
-
-    /// Where a node sends a request for a key.
-    ///
-    /// # Panics
-    /// If there is no such node.
-    #[must_use]
-    pub fn route(&self, node: u64, key: &str) -> Route {
-        self.machine(node).node.route(key.as_bytes())
+        let (machine, host) = (
+            self.machine(node),
+            &self.groups[0].world.nodes[node as usize - 1],
+        );
+        host.process
+            .as_ref()
+            .map_or(&machine.last_view, |it| it.view())
     }
 
     /// A client asks a replica; false if it is busy. Callers use those after the [`OWN_CLIENTS`].
@@ -246,48 +260,24 @@ impl Cluster {
     /// # Panics
     /// If there is no such group.
     pub fn ask(&mut self, group: u32, client: u64, node: u64, op: Op) -> bool {
-        self.groups[group as usize].act(&Intervention::Ask { client, node, op })
+        self.gather();
+        let has_asked = self.act_in(group as usize, &Intervention::Ask { client, node, op });
+        self.share();
+        has_asked
     }
 
-    /// What the store has answered to the last write of a client.
-    fn answer(&self, group: u32, client: u64) -> Option<&Answer> {
-        match &self.world(group).last_operation(client)?.ending {
-            Ending::Written(Answer::Put { revision, .. }) if group == 0 => {
-                self.maps.answer(*revision)
-            }
-            Ending::Written(answer) => Some(answer),
-            _ => None,
-        }
-    }
-
-    /// The store of a group after an index: of `main` exactly, and of a range as far as
-    /// [`Store::check_keys`] goes. `None` if there is nothing to check yet.
+    /// The store of a group after an index, as far as [`Store::check_keys`] goes. `None` if there is nothing
+    /// to check yet.
     #[must_use]
     pub fn store_at(&self, group: u32, index: u64) -> Option<&Store> {
-        match group {
-            0 => self.main_stores().iter().rfind(|it| it.applied() <= index),
-            _ => self.world(group).checks.store_after_step(index),
-        }
+        self.world(group).checks.store_after_step(index)
     }
 
-    /// The store of `main` after each entry that it has accepted. The stores in the world of `main` also
-    /// hold what it has refused.
+    /// The piece that the hand-over in progress has read last.
     #[must_use]
-    pub fn main_stores(&self) -> &[Store] {
-        self.maps.stores.peek().map_or(&[], Vec::as_slice)
-    }
-
-    /// The entry that follows each of these stores, with its answer.
-    #[must_use]
-    pub fn main_entries(&self) -> &[(Payload, Answer)] {
-        self.maps.entries.peek().map_or(&[], Vec::as_slice)
-    }
-
-    /// The piece that the hand-over in progress has read last, and how many keys come before it.
-    #[must_use]
-    pub fn piece(&self) -> Option<(u64, &Piece)> {
-        let (id, from, piece) = &self.piece;
-        (self.map().hand_over.as_ref()?.id == *id).then_some((*from, piece))
+    pub fn copying(&self) -> Option<&Copying> {
+        let id = self.map().hand_over.as_ref()?.id;
+        self.copying.as_ref().filter(|it| it.hand_over == id)
     }
 
     /// The numbers of all groups that there have been.
@@ -301,17 +291,10 @@ impl Cluster {
     pub fn view(&self) -> &RangesView {
         let leader = self.groups[0].world.newest_leader();
         let rank = |one: &&Machine| {
-            (
-                one.is_up(),
-                Some(one.id) == leader,
-                one.view().map.generation,
-            )
+            let generation = self.view_of(one.id).map.generation;
+            (one.is_up(), Some(one.id) == leader, generation)
         };
-        self.machines
-            .iter()
-            .max_by_key(rank)
-            .unwrap_or(&self.machines[0])
-            .view()
+        self.view_of(self.machines.iter().max_by_key(rank).map_or(1, |it| it.id))
     }
 
     /// The nodes that have not left, and whether they run.
@@ -329,12 +312,16 @@ impl Cluster {
         &self.groups[group as usize].world
     }
 
-    /// The same, for a laboratory that has clients of its own there.
+    /// Lets a laboratory that has clients of its own there change the world of a group.
     ///
     /// # Panics
     /// If there is no such group.
-    pub fn world_mut(&mut self, group: u32) -> &mut World {
-        &mut self.groups[group as usize].world
+    pub fn in_world<T>(&mut self, group: u32, change: impl FnOnce(&mut World) -> T) -> T {
+        self.gather();
+        let result = change(&mut self.lend(group as usize).world);
+        self.take_back(group as usize);
+        self.share();
+        result
     }
 
     /// All that has happened to a group, as a run of its own.

@@ -69,9 +69,15 @@ pub struct Setup {
     /// ([`World::take_node_events`](crate::World::take_node_events)).
     #[serde(default)]
     pub as_server: bool,
+    /// These nodes are those of a [`Cluster`](crate::ranges::Cluster), in so many zones; 0: none are named.
+    #[serde(skip)]
+    pub zones: Option<u64>,
     /// The range whose replicas these nodes are, if they run as servers; otherwise 0.
     #[serde(skip)]
     pub group: u32,
+    /// In such a range: what the clocks of its cluster showed when it began.
+    #[serde(skip)]
+    pub born: u64,
     /// Replicas of a range pause unless their map is confirmed, which only a storm of hand-overs does.
     #[serde(skip)]
     pub pauses: bool,
@@ -295,7 +301,9 @@ impl Setup {
             faults: FaultPlan::default(),
             workload: Workload::default(),
             as_server: false,
+            zones: None,
             group: 0,
+            born: 0,
             pauses: false,
             gone: 0,
             #[cfg(feature = "sabotage")]

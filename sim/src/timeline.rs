@@ -142,7 +142,10 @@ impl Recorder {
 
     /// Records an intervention.
     pub fn intervention(&mut self, world: &World, what: &Intervention) {
-        if !matches!(what, Intervention::Ask { .. }) {
+        if !matches!(
+            what,
+            Intervention::Ask { .. } | Intervention::Propose { .. } | Intervention::Confirm(_)
+        ) {
             self.mark(world, LandmarkKind::Fault, what.to_string());
             let mark = self.timeline.marks.last_mut();
             mark.into_iter()

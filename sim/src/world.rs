@@ -35,7 +35,8 @@ use crate::watch::Onlooker;
 use raftwerk_wire::view::EventView;
 use std::sync::Arc;
 
-pub use calls::CallNews;
+pub(crate) use calls::lock_news;
+pub use calls::{CallNews, LockInput};
 pub use look::Counts;
 pub use real_files::SnapshotFiles;
 

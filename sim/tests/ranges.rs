@@ -128,8 +128,8 @@ fn a_replica_is_destroyed_while_a_snapshot_for_it_arrives() {
     until(&mut cluster, |it| !it.world(1).chunks().is_empty());
     ticks(&mut cluster, 3);
     // Chunks wait in the frozen node while the move is called off, and arrive when it goes on.
-    act(&mut cluster, Event::Freeze(4));
     until(&mut cluster, |it| !it.world(1).chunks().is_empty());
+    act(&mut cluster, Event::Freeze(4));
     until(&mut cluster, |it| it.map().ranges[0].has_retired(4));
     act(&mut cluster, Event::Start(4));
     until(&mut cluster, |it| {
@@ -303,4 +303,23 @@ fn each_group_replays_as_a_run_of_its_own() {
             cluster.world(group).hash()
         );
     }
+}
+
+/// The page puts a run into its address if that has at most 60,000 letters.
+#[test]
+fn the_run_of_main_fits_into_a_link_after_many_changes_of_the_map() {
+    let mut cluster = Cluster::playground(3, 4);
+    cluster.after_rest(vec![Event::Load(0), Event::Join, Event::Join]);
+    cluster.after_rest(vec![Event::Change(RangeChange::Drain { node: 1 })]);
+    cluster.after_rest(vec![Event::Crash(2)]);
+    cluster.finish().unwrap();
+    let (run, maps) = (cluster.run_of(0), cluster.map().generation);
+    let word = run.to_word();
+    assert!(
+        maps >= 25 && word.len() < 30_000,
+        "{maps} maps, {} letters",
+        word.len()
+    );
+    let read = raftwerk_sim::Run::from_word(&word).unwrap();
+    assert_eq!(History::of_run(&read).hash(), cluster.world(0).hash());
 }

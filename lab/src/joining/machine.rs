@@ -1,13 +1,14 @@
 //! A machine with its disk, and how its node gets an identity: from flags, by founding a cluster, or
 //! from a cluster that exists.
 
-use super::node::{Node, Notes};
+use super::node::{Caller, Node, Notes};
 use super::{FOUNDERS, MACHINES, Storm};
 use raftwerk_core::{ClusterId, Durable};
 use raftwerk_kv::Command;
 use raftwerk_node::Request;
 use raftwerk_node::admission::joining::{Assignment, Decision, Record, Search, Survey, check_id};
 use raftwerk_node::admission::{Disks, first_log};
+use raftwerk_node::node::MAIN;
 use raftwerk_node::settings::Settings;
 use raftwerk_wire::client::Status;
 
@@ -234,9 +235,10 @@ impl Storm {
         asked: usize,
         status: &Status,
     ) -> Option<()> {
-        let is_fresh = |node: &&mut Node| node.replica.applied().0 == self.judge.log.len() as u64;
+        let is_fresh =
+            |node: &&mut Node| node.process[MAIN].applied().0 == self.judge.log.len() as u64;
         let node = self.machines[asked].node().filter(is_fresh)?;
-        let mut settings = Settings::of(node.replica.store());
+        let mut settings = Settings::of(node.process[MAIN].store());
         let members = node.status().members.into_iter().map(|member| member.id);
         settings.last_id = node.host.used.clone().next_free(members, settings.last_id);
         let command = Command::SetSettings {
@@ -244,8 +246,8 @@ impl Storm {
             value: serde_json::to_vec(&settings).expect("plain data").into(),
         };
         let write = Request::Write(raftwerk_kv::Request::from(command).encode().into());
-        let caller = (at, token, Assignment::new(settings.last_id, status));
-        self.ask_leader(write, Some(caller))
+        let caller = Caller::Search(at, token, Assignment::new(settings.last_id, status));
+        self.ask_leader(write, caller)
     }
 
     /// The search with this token has found its id, unless it has ended.

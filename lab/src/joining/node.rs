@@ -1,4 +1,4 @@
-//! A running node: a replica with its admission and its levels, driven as the server drives them.
+//! A running node: the server's own `Node` with its levels and used ids, driven as the server drives them.
 
 use super::machine::{Flags, Identity, Machine, Process};
 use super::{Check, Storm, TICK};
@@ -9,16 +9,28 @@ use raftwerk_core::{
 use raftwerk_kv::{Answer, Store};
 use raftwerk_node::admission::joining::{Assignment, has_removed, is_committed};
 use raftwerk_node::admission::{
-    Admission, Levels, PeerSet, Refusal, Start, UsedIds, asks_to_join, check_greeting, level_of,
+    Admission, Levels, Refusal, Start, UsedIds, asks_to_join, check_greeting, level_of,
 };
 use raftwerk_node::members::Objection;
+use raftwerk_node::node::{self, MAIN};
 use raftwerk_node::{AdminOutcome, Host, Input, Options, Replica, Reply, Request, WriteOutcome};
 use raftwerk_wire::client::{MemberChange, MemberStatus, Status};
 use raftwerk_wire::frame::{PeerHello, founders_sum};
 use std::collections::BTreeMap;
 
-/// A search that waits for an id: its machine, its token, and what it gets if the write succeeds.
-pub(super) type Caller = Option<(usize, u64, Assignment)>;
+/// Who waits for a reply.
+#[derive(Clone)]
+pub(super) enum Caller {
+    /// A search that waits for an id: its machine, its token, and what it gets if the write succeeds.
+    Search(usize, u64, Assignment),
+    Operator,
+}
+
+impl node::Caller for Caller {
+    fn is_gone(&self, _: Time) -> bool {
+        false
+    }
+}
 
 /// What the server writes in the background. A crash loses the latest changes.
 #[derive(Default)]
@@ -31,10 +43,8 @@ pub(super) struct Notes {
 
 pub(super) struct Node {
     identity: Identity,
-    pub replica: Replica<Caller>,
+    pub process: raftwerk_node::Node<Caller>,
     pub host: NodeHost,
-    pub admission: Admission,
-    peer_set: PeerSet,
     /// It asks to be added until that is committed.
     asks_to_join: bool,
     unsynced: Vec<Write>,
@@ -79,18 +89,18 @@ impl Host for NodeHost {
 
 impl Node {
     pub fn leads(&self) -> bool {
-        self.replica.raft().view().role() == Role::Leader
+        self.process[MAIN].raft().view().role() == Role::Leader
     }
 
     /// The members in force.
     pub fn members(&self) -> Members {
-        let membership = self.replica.raft().view().membership();
+        let membership = self.process[MAIN].raft().view().membership();
         membership.map_or_else(Members::default, |now| now.members.clone())
     }
 
     /// What `GET /v1/cluster` returns, as far as admission reads it.
     pub fn status(&self) -> Status {
-        let view = self.replica.raft().view();
+        let view = self.process[MAIN].raft().view();
         let member = |node: NodeId| MemberStatus {
             id: node.0,
             ..MemberStatus::default()
@@ -112,8 +122,8 @@ impl Node {
     /// Its state, for a failed check.
     pub fn describe(&self) -> String {
         let (view, outside) = (
-            self.replica.raft().view(),
-            self.admission.outside(String::new),
+            self.process[MAIN].raft().view(),
+            self.process.admission().outside(String::new),
         );
         let (id, term, last) = (self.identity.id, view.term(), view.last());
         format!(
@@ -136,8 +146,8 @@ impl Node {
 
     fn notes(&self) -> Notes {
         Notes {
-            removed: self.peer_set.is_removed(),
-            forgot: self.admission.forgot(),
+            removed: self.process.admission().is_removed(),
+            forgot: self.process.admission().forgot(),
             levels: self.host.levels.peers().clone(),
             used: self.host.used.clone(),
         }
@@ -146,18 +156,17 @@ impl Node {
     /// Handles all outputs of the replica. Returns the messages to send.
     fn drain(&mut self, now: Time, judge: &mut super::Judge) -> Vec<Message> {
         let mut messages = Vec::new();
-        self.replica.advance(now, &mut self.host);
+        self.process.advance(now, &());
+        // It has no calls and no map, and its notes are written from time to time.
+        while self.process.poll().is_some() {}
+        self.process.advance_replica(now, MAIN, &mut self.host);
         loop {
-            while let Some(output) = self.replica.poll() {
-                let view = self.replica.raft().view();
-                if let Some(is_removed) = self.peer_set.observe(now, view, &output) {
-                    self.admission.note_removed(is_removed);
-                }
+            while let Some(output) = self.process.poll_replica(now, MAIN) {
                 match output {
                     Output::Write(write) => self.unsynced.push(write),
                     Output::Send(message) => messages.push(message),
                     Output::Apply { from, to } => {
-                        for entry in self.replica.raft().entries(from, to) {
+                        for entry in self.process[MAIN].raft().entries(from, to) {
                             judge.applied(entry);
                             if let EntryBody::Membership(members) = &entry.body {
                                 let ids = members.all().into_iter();
@@ -175,10 +184,10 @@ impl Node {
                     _ => {}
                 }
             }
-            let to = self.replica.applicable();
-            if to > self.replica.applied() {
-                self.replica.apply(now, to, &mut self.host);
-            } else if !self.replica.serve(now, &mut self.host) {
+            let to = self.process[MAIN].applicable();
+            if to > self.process[MAIN].applied() {
+                self.process[MAIN].apply(now, to, &mut self.host);
+            } else if !self.process[MAIN].serve(now, &mut self.host) {
                 return messages;
             }
         }
@@ -202,23 +211,31 @@ impl Storm {
             fault: self.fault,
             ..Options::server()
         };
-        let mut node = Node {
-            asks_to_join: identity.joins && asks_to_join(&raft, notes.removed).is_some(),
+        let asks_to_join = identity.joins && asks_to_join(&raft, notes.removed).is_some();
+        let mut of_node = node::Options {
+            admission,
+            ..node::Options::default()
+        };
+        of_node.placement.id = id;
+        let (mut process, mut replica) = (
+            raftwerk_node::Node::new(of_node),
+            Replica::new(raft, Store::new(), options),
+        );
+        replica.keep_settings();
+        process.start(MAIN, replica);
+        process.advance(self.now, &());
+        let node = Node {
+            asks_to_join,
             identity,
-            replica: Replica::new(raft, Store::new(), options),
+            process,
             host: NodeHost {
                 level: *level,
                 levels,
                 used: notes.used.clone(),
                 proposed: Vec::new(),
             },
-            admission,
-            peer_set: PeerSet::new(notes.removed),
             unsynced: Vec::new(),
         };
-        if node.admission.has_forgotten() {
-            node.replica.input(self.now, Input::Forgot);
-        }
         self.machines[at].process = Process::Running(Box::new(node));
     }
 
@@ -229,8 +246,8 @@ impl Storm {
         }
         let (now, writes_notes) = (self.now, self.percent(20));
         let node = self.machines[at].node()?;
-        if now >= node.replica.raft().deadline() {
-            node.replica.input(now, Input::Deadline);
+        if now >= node.process[MAIN].raft().deadline() {
+            node.process.input(now, MAIN, Input::Deadline);
         }
         let (id, asks_to_join) = (node.identity.id, node.asks_to_join);
         if writes_notes {
@@ -265,7 +282,8 @@ impl Storm {
             if let Some(hard_state) = write.hard_state {
                 self.judge.hard_state(&node.identity, hard_state);
             }
-            node.replica.input(self.now, Input::Persisted(write.seq));
+            node.process
+                .input(self.now, MAIN, Input::Persisted(write.seq));
         }
     }
 
@@ -273,7 +291,7 @@ impl Storm {
     fn turn(&mut self, at: usize) -> Option<()> {
         let node = self.machines[at].node()?;
         let messages = node.drain(self.now, &mut self.judge);
-        let replies: Vec<_> = std::iter::from_fn(|| node.replica.poll_reply()).collect();
+        let replies: Vec<_> = std::iter::from_fn(|| node.process.poll_reply(MAIN)).collect();
         for (level, members) in std::mem::take(&mut node.host.proposed) {
             let is_member =
                 |one: &&Machine| one.id().is_some_and(|id| members.contains(NodeId(id)));
@@ -290,14 +308,16 @@ impl Storm {
         }
         for reply in replies {
             match reply {
-                (Some((at, token, assignment)), Reply::Write(WriteOutcome::Applied(write)))
-                    if matches!(
-                        write.answer,
-                        Answer::Compared {
-                            succeeded: true,
-                            ..
-                        }
-                    ) =>
+                (
+                    Some(Caller::Search(at, token, assignment)),
+                    Reply::Write(WriteOutcome::Applied(write)),
+                ) if matches!(
+                    write.answer,
+                    Answer::Compared {
+                        succeeded: true,
+                        ..
+                    }
+                ) =>
                 {
                     self.judge.counts.reserved_ids += 1;
                     self.assign(at, token, assignment);
@@ -327,8 +347,8 @@ impl Storm {
             // Its version has no such request.
             return None;
         }
-        node.replica
-            .request(self.now, request, caller, &mut node.host);
+        node.process
+            .request(self.now, MAIN, request, caller, &mut node.host);
         Some(())
     }
 
@@ -341,14 +361,14 @@ impl Storm {
         // A removed node only answers.
         let leads = self.machines[from]
             .node()
-            .filter(|node| !node.peer_set.is_removed())?
+            .filter(|node| !node.process.admission().is_removed())?
             .leads();
         self.greet(from, to, false)?;
         let peer = self.greet(to, from, leads)?;
         let node = self.machines[from].node()?;
-        node.admission.greeted(peer);
-        node.replica
-            .input(self.now, Input::Link(NodeId(peer), true));
+        node.process.greeted(peer);
+        node.process
+            .input(self.now, MAIN, Input::Link(NodeId(peer), true));
         self.links.insert(link, peer);
         Some(())
     }
@@ -362,10 +382,10 @@ impl Storm {
             Ok(()) => return Some(theirs.node.0),
             Err(Refusal::OtherDisk(_)) => {
                 let node = self.machines[speaker].node()?;
-                if node.admission.note_forgot(self.now, ours.node.0, leads) {
-                    node.replica.input(self.now, Input::Forgot);
-                    self.judge.counts.shut_out += 1;
-                }
+                let was_out = node.process.admission().has_forgotten();
+                node.process.said_forgot(self.now, ours.node.0, leads);
+                self.judge.counts.shut_out +=
+                    u64::from(node.process.admission().has_forgotten() != was_out);
             }
             Err(Refusal::TooOld { .. }) => self.judge.counts.too_old += 1,
             Err(_) => {}
@@ -381,13 +401,13 @@ impl Storm {
         theirs: &PeerHello,
         level: u8,
     ) -> Option<Result<(), Refusal>> {
-        let admission = &self.machines[at].node()?.admission;
+        let admission = self.machines[at].node()?.process.admission();
         match check_greeting(ours, theirs).and_then(|_| admission.meet(ours, theirs, |_| true)) {
             Err(refusal) => return Some(Err(refusal)),
             Ok(None) => {}
             Ok(Some(met)) => {
                 self.crashes_at_record(at);
-                self.machines[at].node()?.admission.recorded(met.clone());
+                self.machines[at].node()?.process.met(met.clone());
                 self.machines[at].disk.met = met;
                 self.crashes_at_record(at);
             }
@@ -425,18 +445,15 @@ impl Storm {
             let Some(node) = self.machines[to].node() else {
                 continue;
             };
-            if !node.admission.is_open() {
-                node.admission.note_dropped(message.term);
-                continue;
-            }
             if let Body::Append { entries, .. } = &message.body
                 && level_of(entries) > node.host.level
+                && node.process.admission().is_open()
             {
                 let (id, level) = (node.identity.id, node.host.level);
                 let detail = format!("node {id} of level {level} is sent newer entries");
                 self.judge.fail(Check::Readable, detail);
             }
-            node.replica.input(now, Input::Message(message));
+            node.process.input(now, MAIN, Input::Message(message));
         }
     }
 }

@@ -2,9 +2,11 @@
 //! replace what is lost.
 
 use super::machine::{Disk, Flags, Machine};
+use super::node::Caller;
 use super::{Check, FOUNDERS, MACHINES, PHASES, Storm, Violation};
 use raftwerk_core::NodeId;
 use raftwerk_kv::{Command, Detail, Transaction};
+use raftwerk_node::node::MAIN;
 use raftwerk_node::{AdminRequest, Request};
 use raftwerk_wire::client::MemberChange;
 use raftwerk_wire::newer::LEVEL;
@@ -26,7 +28,10 @@ impl Storm {
     }
 
     pub(super) fn change(&mut self, change: MemberChange) -> Option<()> {
-        self.ask_leader(Request::Admin(AdminRequest::Change(change)), None)
+        self.ask_leader(
+            Request::Admin(AdminRequest::Change(change)),
+            Caller::Operator,
+        )
     }
 
     /// Requests of the levels 2, 3 and 4. The leader raises them to 5 or 6 if it can.
@@ -37,7 +42,7 @@ impl Storm {
             1 => put.encode_with(Detail::Revisions),
             _ => raftwerk_kv::Request::from(Command::Transaction(Transaction::default())).encode(),
         };
-        self.ask_leader(Request::Write(command.into()), None)
+        self.ask_leader(Request::Write(command.into()), Caller::Operator)
     }
 
     /// Whether no lost disk still has to be replaced. Only then are voters added or lost: a leader that
@@ -64,7 +69,8 @@ impl Storm {
         let members = node.members();
         if members.voters.len() > 3 || !members.is_voter(NodeId(id)) {
             let remove = Request::Admin(AdminRequest::Change(MemberChange::Remove { id }));
-            node.replica.request(self.now, remove, None, &mut node.host);
+            node.process
+                .request(self.now, MAIN, remove, Caller::Operator, &mut node.host);
         }
         Some(())
     }
@@ -147,10 +153,12 @@ impl Storm {
 
     fn has_joined(&mut self, at: usize) -> bool {
         self.machines[at].node().is_some_and(|node| {
-            let view = node.replica.raft().view();
+            let view = node.process[MAIN].raft().view();
             let is_current = view.last().index.0 == self.judge.log.len() as u64
                 && view.applied() == view.last().index;
-            node.admission.takes_part() && self.judge.members.is_voter(view.id()) && is_current
+            node.process.admission().takes_part()
+                && self.judge.members.is_voter(view.id())
+                && is_current
         })
     }
 

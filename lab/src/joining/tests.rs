@@ -40,11 +40,13 @@ fn a_seed_replays() {
     assert_eq!(play(1, None), play(1, None));
 }
 
-/// Every change of the storm moves its seeds, so none is named.
+/// A change of the storm may move the seeds. Then the message names the new ones.
 #[test]
 fn the_storm_of_joining_notices_every_planted_fault() {
-    for (planted, check) in &JOINING {
-        let notices = |seed| play(seed, Some(planted.fault)).is_err_and(|why| why.check == *check);
-        assert!((0..100).any(notices), "{planted:?}");
-    }
+    let first = JOINING.map(|(planted, check, _)| {
+        let notices =
+            |seed: &u64| play(*seed, Some(planted.fault)).is_err_and(|why| why.check == check);
+        (0..100).find(notices)
+    });
+    assert_eq!(first, JOINING.map(|(.., seed)| Some(seed)));
 }

@@ -223,9 +223,6 @@ impl Read {
         let Ending::Read { .. } = last.ending else {
             return None;
         };
-        if self.group == 0 {
-            return cluster.store_at(0, index).cloned();
-        }
         let has_restarted = world.raft(last.node)?.view().applied().0 < index;
         let store = world.store(last.node)?;
         (!has_restarted && !store.is_importing()).then(|| store.clone())

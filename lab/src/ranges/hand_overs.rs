@@ -12,8 +12,8 @@ use super::losses::Losses;
 use super::recoveries::Recoveries;
 use super::tenants::Tenants;
 use super::{Dice, KINDS, Kind, Played, Readers, Rescues, rage, readers_for, setup};
-use crate::service::in_main::MainWatchers;
 use crate::service::on_ranges;
+use crate::service::witness::witness_of;
 use raftwerk_sim::ranges::{Cluster, Event, TICK};
 use raftwerk_sim::{Op, Purpose, Setup, Stream};
 use raftwerk_wire::ranges::{MAIN, RangeChange};
@@ -51,8 +51,6 @@ const STRAY_CLIENT: u64 = Readers::CLIENTS + 1;
 /// Those that take backups, and restore the keys of recovered ranges.
 const BACKUP_CLIENT: u64 = STRAY_CLIENT + 1;
 const RECOVERY_CLIENT: u64 = STRAY_CLIENT + 2;
-/// The one that revokes the copies of leases in `main`.
-const TENANT_CLIENT: u64 = STRAY_CLIENT + 3;
 /// A write begins in so many of a million ticks.
 const LOAD: u32 = 600_000;
 
@@ -72,15 +70,14 @@ pub(crate) fn hand_over_storm_with(
     let mut draw = Stream::new(seed, Purpose::Ranges, 3);
     let zones = [0, 0, 2, 3][draw.below(4) as usize];
     let mut setup = setup(seed, &mut draw);
-    (setup.clients, setup.as_server) = (TENANT_CLIENT, seed % 2 == 1);
+    (setup.clients, setup.as_server) = (RECOVERY_CLIENT, seed % 2 == 1);
     if seed % 4 >= 2 {
         setup.nodes = [5, 5, 6, 7][draw.below(4) as usize];
     }
     change(&mut setup);
     let mut clients = Clients {
         readers: readers_for(&setup),
-        tenants: Tenants::new(seed, TENANT_CLIENT),
-        watchers: MainWatchers::new(seed),
+        tenants: Tenants::new(seed),
         ledger: Ledger::default(),
         backups: Backups::new(seed, BACKUP_CLIENT, LOAD),
         losses: Losses::new(seed),
@@ -108,12 +105,13 @@ pub(crate) fn hand_over_storm_with(
         backups_in_hand_overs: clients.backups.during_hand_overs,
         ..clients.recoveries.counts
     };
+    let watched_in_main = cluster.in_world(0, |world| witness_of(world).watched());
     Ok(Played {
         cluster,
         readers: clients.readers,
         rescues,
         revocations: clients.tenants.revocations,
-        watched_in_main: clients.watchers.counts(),
+        watched_in_main,
     })
 }
 
@@ -121,7 +119,6 @@ pub(crate) fn hand_over_storm_with(
 struct Clients {
     readers: Readers,
     tenants: Tenants,
-    watchers: MainWatchers,
     ledger: Ledger,
     backups: Backups,
     losses: Losses,
@@ -150,7 +147,6 @@ impl Clients {
             self.tenants.give_up();
         }
         self.ledger.follow(cluster)?;
-        self.watchers.tick(cluster)?;
         self.recoveries.restore(cluster)
     }
 

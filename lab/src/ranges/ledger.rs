@@ -29,7 +29,7 @@ struct History {
 #[derive(Default)]
 pub(super) struct Ledger {
     keys: BTreeMap<Payload, History>,
-    /// How many changes of each range were followed, and how many entries of `main`.
+    /// How many changes of each group were followed.
     followed: Vec<usize>,
     /// The time until which each lease was promised to last.
     pub promised: BTreeMap<i64, u64>,
@@ -43,11 +43,7 @@ impl Ledger {
     /// Judges what is new. No key may have changed in two groups since the last call.
     pub fn follow(&mut self, cluster: &Cluster) -> Result<(), String> {
         self.followed.resize(cluster.groups().len(), 0);
-        for pair in cluster.main_stores()[self.followed[0]..].windows(2) {
-            self.followed[0] += 1;
-            changes(&pair[0], &pair[1]).try_for_each(|change| self.add(cluster, 0, change))?;
-        }
-        for group in cluster.groups().skip(1) {
+        for group in cluster.groups() {
             let world = cluster.world(group);
             while let Some(change) = world.model_change(self.followed[group as usize]) {
                 self.followed[group as usize] += 1;
@@ -192,18 +188,4 @@ fn has_past(cluster: &Cluster, group: u32, change: &ModelChange) -> bool {
 
 fn is_stray(key: &[u8]) -> bool {
     key.starts_with(STRAY.as_bytes())
-}
-
-/// What one entry has done to the store of `main`.
-pub(crate) fn changes<'a>(old: &'a Store, new: &'a Store) -> impl Iterator<Item = ModelChange<'a>> {
-    let items = [old, new].map(all_items);
-    let keys: BTreeSet<Payload> = items.into_iter().flatten().map(|item| item.key).collect();
-    let all = keys.into_iter().map(|key| ModelChange {
-        index: new.applied(),
-        revision: new.revision(),
-        is_handed: new.revision() != old.revision() + 1,
-        before: old.get(&key),
-        after: new.get(&key),
-    });
-    all.filter(|change| change.before != change.after)
 }

@@ -188,11 +188,7 @@ impl Readers {
             self.send(cluster, at, replica, Read { group, ..read });
             return Ok(());
         }
-        let item = match store {
-            Some(store) if read.group == 0 => store.get(key),
-            _ => item.as_ref(),
-        };
-        let revision = item.map_or(0, |item| item.mod_revision);
+        let revision = item.as_ref().map_or(0, |item| item.mod_revision);
         read.judge(cluster, revision)?;
         self.answered += 1;
         let seen = self.seen.entry(read.key).or_default();

@@ -135,7 +135,7 @@ impl Recoveries {
         for (group, plan) in self.plans.iter_mut().filter(|(_, it)| !it.steps.is_empty()) {
             let range = cluster.map().group(*group);
             if range.is_some_and(|range| awaits_keys(cluster, range)) {
-                plan.send(cluster.world_mut(*group), self.client)?;
+                cluster.in_world(*group, |world| plan.send(world, self.client))?;
             } else {
                 plan.steps.clear();
                 check_revision(cluster, *group)?;

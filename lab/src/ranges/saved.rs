@@ -169,7 +169,7 @@ impl Stores {
                 let mut stores = survivors(cluster, source).map(|(_, store)| store);
                 (stores.find(is_sealed), best_of(cluster, source)?)
             }
-            None => (cluster.main_stores().last().filter(is_sealed), None),
+            None => (newest_of_main(cluster).filter(is_sealed), None),
         };
         let is_complete = sealed.is_some();
         if is_complete {
@@ -192,14 +192,20 @@ fn copies_for(cluster: &Cluster, range: &KeyRange) -> Vec<Lease> {
         .filter(|it| it.group != range.group);
     let stores =
         others.filter_map(|other| survivors(cluster, other).next().map(|(_, store)| store));
-    let leases = cluster
-        .main_stores()
-        .last()
+    let leases = newest_of_main(cluster)
         .into_iter()
         .chain(stores)
         .flat_map(Store::leases);
     let keys = range_keys(&range.from, &range.to);
     leases.filter(|lease| lease.is_anchored_in(&keys)).collect()
+}
+
+/// The store that the leader of `main` would save.
+fn newest_of_main(cluster: &Cluster) -> Option<&Store> {
+    let stores = cluster
+        .nodes()
+        .filter_map(|(id, _)| cluster.world(0).store(id));
+    stores.max_by_key(|store| store.applied())
 }
 
 /// The replicas of a range that can be saved.

@@ -62,18 +62,15 @@ pub(super) struct Tenants {
     /// Revocations that have ended several copies, and were judged.
     pub revocations: u64,
     tenants: [Tenant; TENANTS],
-    /// Their client in `main`.
-    client: u64,
     /// Numbers calls and leases.
     number: u64,
     draw: Stream,
 }
 
 impl Tenants {
-    pub fn new(seed: u64, client: u64) -> Tenants {
+    pub fn new(seed: u64) -> Tenants {
         Tenants {
             revocations: 0,
-            client,
             tenants: Default::default(),
             number: 0,
             draw: Stream::new(seed, Purpose::Ranges, 5),
@@ -90,8 +87,8 @@ impl Tenants {
         if !cluster.world(0).setup().as_server {
             return Ok(());
         }
-        for group in cluster.groups().skip(1) {
-            let replies = std::mem::take(&mut witness_of(cluster.world_mut(group)).replies);
+        for group in cluster.groups() {
+            let replies = cluster.in_world(group, |it| std::mem::take(&mut witness_of(it).replies));
             for (call, reply, store) in replies {
                 let mut tenants = self.tenants.iter_mut();
                 if let Some(tenant) = tenants.find(|it| it.call == Some(call)) {
@@ -124,7 +121,7 @@ impl Tenants {
             if tenant.call.take().is_some() || tenant.plan.is_empty() {
                 tenant.choose(cluster, self.number, at == 0, &mut self.draw);
             }
-            tenant.ask(cluster, self.number, self.client);
+            tenant.ask(cluster, self.number);
         }
         Ok(())
     }
@@ -143,8 +140,7 @@ impl Tenant {
         let map = Box::new(cluster.map().clone());
         let search = CopySearch::new(self.home);
         let (abandons, revokes) = if is_steady { (256, 64) } else { (32, 3) };
-        // No leader ends the leases in the simulator's store of `main`.
-        if self.lease != 0 && self.home != 0 && draw.below(abandons) > 0 {
+        if self.lease != 0 && draw.below(abandons) > 0 {
             self.plan = vec![match self.is_spread && draw.below(revokes) == 0 {
                 true => Ask::Find(search, map),
                 false => Ask::Renew(search, map),
@@ -161,10 +157,10 @@ impl Tenant {
     }
 
     fn is_at_home(&self, cluster: &Cluster) -> bool {
-        cluster.map().ranges.iter().any(|it| it.group == self.home)
+        self.home == 0 || cluster.map().ranges.iter().any(|it| it.group == self.home)
     }
 
-    fn ask(&mut self, cluster: &mut Cluster, number: u64, client: u64) {
+    fn ask(&mut self, cluster: &mut Cluster, number: u64) {
         let is_elsewhere = |ask: &mut Ask| matches!(ask, Ask::Attach(key) if cluster.map().group_of(key.as_bytes()) != self.home);
         while self.plan.pop_if(is_elsewhere).is_some() {}
         let (lease, seconds) = (self.lease, SECONDS);
@@ -177,24 +173,16 @@ impl Tenant {
             Some(Ask::Attach(key)) => (self.home, write(attach(key, number, lease))),
             Some(Ask::Renew(search, _)) => read(search, Subject::Renewal(lease)),
             Some(Ask::Find(search, _)) => read(search, Subject::Store),
-            Some(&Ask::Revoke(lease, 0)) => {
-                match cluster.main_stores().last().and_then(|it| it.lease(lease)) {
-                    Some(_) => _ = cluster.revoke_in_main(client, lease),
-                    None => _ = self.plan.pop(),
-                }
-                return;
-            }
             Some(&Ask::Revoke(lease, group)) => {
                 let leases = vec![lease];
                 (group, write(Command::RevokeLeases { leases }))
             }
             Some(Ask::Revoked { .. }) | None => return,
         };
-        let now = cluster.now();
-        let world = cluster.world_mut(group);
-        let leader = world.newest_leader().filter(|_| group != 0);
-        if leader.is_some_and(|leader| world.call(leader, number, request)) {
-            (self.call, self.wake) = (Some(number), now + PATIENCE);
+        let leader = cluster.world(group).newest_leader();
+        let call = |leader| cluster.in_world(group, |world| world.call(leader, number, request));
+        if leader.is_some_and(call) {
+            (self.call, self.wake) = (Some(number), cluster.now() + PATIENCE);
         } else {
             self.plan.clear();
         }
@@ -216,7 +204,7 @@ impl Tenant {
             }
             (Some(Ask::Attach(_)), _) => {}
             (Some(Ask::Renew(mut search, map)), Reply::Read(Ok(_))) => {
-                self.note(cluster, &mut search, &map, store);
+                search.hear(&map, store.lease(self.lease).as_ref());
                 if search.due().is_some() {
                     self.plan.push(Ask::Renew(search, map));
                 } else if !search.is_early(&map) {
@@ -224,7 +212,7 @@ impl Tenant {
                 }
             }
             (Some(Ask::Find(mut search, map)), Reply::Read(Ok(_))) => {
-                self.note(cluster, &mut search, &map, store);
+                search.hear(&map, store.lease(self.lease).as_ref());
                 if search.due().is_some() {
                     self.plan.push(Ask::Find(search, map));
                 } else if !search.meets_hand_over(&map) {
@@ -306,15 +294,6 @@ impl Tenant {
         }
         self.plan
             .extend(found.iter().map(|group| Ask::Revoke(lease, *group)));
-    }
-
-    /// A group has answered a search.
-    fn note(&self, cluster: &Cluster, search: &mut CopySearch, map: &RangeMap, store: &Store) {
-        search.hear(map, store.lease(self.lease).as_ref());
-        // The leases of `main` never run out here, so it is enough to look at its store.
-        if let (Some(0), Some(main)) = (search.due(), cluster.main_stores().last()) {
-            search.hear(map, main.lease(self.lease).as_ref());
-        }
     }
 }
 

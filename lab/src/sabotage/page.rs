@@ -115,11 +115,11 @@ const OF_ADMISSION: &str = "
 ## Rules of admission
 
 These faults lie in `node` too. The storm of joining and leaving (`lab/src/joining.rs`) has a world and checks of its
-own, so the command above does not play it. The test `the_storm_of_joining_notices_every_planted_fault` plays seed
-after seed until the named check fails, which must happen within 100 seeds.
+own, so the command above does not play it. The test `the_storm_of_joining_notices_every_planted_fault` replays the
+seeds.
 
-| rule | without it | noticed by |
-|---|---|---|
+| rule | without it | noticed by | seed |
+|---|---|---|---|
 ";
 
 const LESSONS: &str = "
@@ -155,9 +155,9 @@ pub fn write(found: &[RuleReport], lessons: &[Lesson]) -> String {
     table(&mut page, found, false, "test");
     page += &super::ranges::section();
     page += OF_ADMISSION;
-    for (planted, check) in &JOINING {
+    for (planted, check, seed) in &JOINING {
         let (name, what) = (planted.name, planted.what);
-        let _ = writeln!(page, "| `{name}` | {what} | {check:?} |");
+        let _ = writeln!(page, "| `{name}` | {what} | {check:?} | {seed} |");
     }
     page += LESSONS;
     for lesson in lessons {

@@ -62,7 +62,7 @@ pub(super) const IN_FILES: [Planted<FileFault>; 7] = [
     ),
 ];
 
-pub(super) const PLANTED: [Planted<Fault>; 35] = [
+pub(super) const PLANTED: [Planted<Fault>; 36] = [
     planted(
         Fault::NoWaitForSync,
         "ack-before-sync",
@@ -107,6 +107,11 @@ pub(super) const PLANTED: [Planted<Fault>; 35] = [
         Fault::GoneAfterStepDown,
         "lease-gone-after-step-down",
         "A leader that steps down tells a waiting renewal \"no such lease\" if its own store lacks it.",
+    ),
+    planted(
+        Fault::OldLeaderRevokes,
+        "lease-old-leader-revokes",
+        "A leader that was paused or cut off has the next one end the leases that are over by its own count.",
     ),
     planted(
         Fault::LateRenewal,
@@ -240,8 +245,8 @@ pub(super) const PLANTED: [Planted<Fault>; 35] = [
     ),
 ];
 
-/// The faults of admission, each with the check that notices it.
-pub const JOINING: [(Planted, Check); 5] = [
+/// The faults of admission, each with the check that notices it, and the first seed in which it does.
+pub const JOINING: [(Planted, Check, u64); 5] = [
     (
         planted(
             Fault::FoundsBesideSilent,
@@ -249,6 +254,7 @@ pub const JOINING: [(Planted, Check); 5] = [
             "Empty nodes found a cluster although other nodes of `--join` do not answer.",
         ),
         Check::OneCluster,
+        1,
     ),
     (
         planted(
@@ -257,6 +263,7 @@ pub const JOINING: [(Planted, Check); 5] = [
             "A first member with an empty disk takes part before the others have greeted it.",
         ),
         Check::NoVoteAfterLoss,
+        10,
     ),
     (
         planted(
@@ -265,6 +272,7 @@ pub const JOINING: [(Planted, Check); 5] = [
             "A node with a new disk is admitted under its old id.",
         ),
         Check::NoVoteAfterLoss,
+        2,
     ),
     (
         planted(
@@ -273,6 +281,7 @@ pub const JOINING: [(Planted, Check); 5] = [
             "The id of a former member is given out again.",
         ),
         Check::EachIdOnce,
+        0,
     ),
     (
         planted(
@@ -281,5 +290,6 @@ pub const JOINING: [(Planted, Check); 5] = [
             "An entry above the lowest level of the members is proposed.",
         ),
         Check::Readable,
+        0,
     ),
 ];

@@ -18,20 +18,20 @@ struct Planted {
     seed: u64,
 }
 
-const PLANTED: [Planted; 8] = [
+const PLANTED: [Planted; 9] = [
     Planted {
         fault: Fault::WritesByOldMap,
         name: "map-old-request",
         what: "`main` executes a write that an old map has sent to it.",
         noticed: "is hidden by group",
-        seed: 0,
+        seed: 2,
     },
     Planted {
         fault: Fault::RangeHidesKeys,
         name: "map-hides-keys",
         what: "`main` accepts a new range although a key was written there after the check.",
         noticed: "is hidden by group",
-        seed: 12,
+        seed: 2,
     },
     Planted {
         fault: Fault::StepsUnconfirmed,
@@ -39,6 +39,13 @@ const PLANTED: [Planted; 8] = [
         what: "The leader of a range takes steps by a map that was not confirmed.",
         noticed: "by an old map",
         seed: 39,
+    },
+    Planted {
+        fault: Fault::MapOverwrites,
+        name: "map-overwrites",
+        what: "A node writes its map although another one has come between.",
+        noticed: "does not follow",
+        seed: 0,
     },
     Planted {
         fault: Fault::BornAgain,
@@ -59,14 +66,14 @@ const PLANTED: [Planted; 8] = [
         name: "replica-not-in-map",
         what: "A replica is destroyed if the map lacks it, however old that map is.",
         noticed: "but was destroyed",
-        seed: 8,
+        seed: 2,
     },
     Planted {
         fault: Fault::SnapshotEndsLeases,
         name: "move-ends-leases",
         what: "A replica that begins from a snapshot gives its leases no time.",
         noticed: "Leases keep their time",
-        seed: 9,
+        seed: 16,
     },
     Planted {
         fault: Fault::SnapshotWakesNoWatch,
@@ -111,28 +118,28 @@ const IN_HAND_OVERS: [Planted; 14] = [
         name: "keys-no-fence",
         what: "The source accepts its former keys again, from a node with an old map.",
         noticed: "is stale",
-        seed: 78,
+        seed: 12,
     },
     Planted {
         fault: Fault::AbortsLate,
         name: "keys-abort-late",
         what: "A hand-over is aborted after it has changed the map.",
         noticed: "is in two groups",
-        seed: 14,
+        seed: 21,
     },
     Planted {
         fault: Fault::DropsStrayKeys,
         name: "keys-outside-bounds",
         what: "A range is merged although it has keys outside its bounds.",
         noticed: "is lost in a hand-over",
-        seed: 24,
+        seed: 0,
     },
     Planted {
         fault: Fault::ForgetsLeaseCopies,
         name: "keys-lease-copy",
         what: "A lease is handed over only if it has keys in the interval.",
         noticed: "has lost a copy",
-        seed: 1235,
+        seed: 127,
     },
     Planted {
         fault: Fault::RevocationMissesCopy,
@@ -146,7 +153,7 @@ const IN_HAND_OVERS: [Planted; 14] = [
         name: "keys-session",
         what: "A repeated write is refused by the seal although it was executed before, so its client would make it again.",
         noticed: "Refused(Sealed), not revision",
-        seed: 106,
+        seed: 1,
     },
     Planted {
         fault: Fault::WatchMissesSeal,
@@ -160,7 +167,7 @@ const IN_HAND_OVERS: [Planted; 14] = [
         name: "keys-other-watch",
         what: "A slow watch of other keys is ended by a hand-over and the next compaction.",
         noticed: "is overtaken",
-        seed: 1,
+        seed: 3,
     },
     Planted {
         fault: Fault::RetiresUnknown,
@@ -178,20 +185,20 @@ const IN_HAND_OVERS: [Planted; 14] = [
     },
 ];
 
-const IN_RESCUES: [Planted; 12] = [
+const IN_RESCUES: [Planted; 13] = [
     Planted {
         fault: Fault::BackupOfOneRound,
         name: "backup-one-round",
         what: "Each group is read once.",
         noticed: "and lacks an earlier one",
-        seed: 14,
+        seed: 2,
     },
     Planted {
         fault: Fault::BackupTrustsHold,
         name: "backup-trusts-hold",
         what: "The round during which writes are held back is not compared with another.",
         noticed: "and lacks an earlier one",
-        seed: 23,
+        seed: 18,
     },
     Planted {
         fault: Fault::BackupOfStaleReads,
@@ -212,14 +219,14 @@ const IN_RESCUES: [Planted; 12] = [
         name: "backup-interval-never",
         what: "During a hand-over, neither group saves the interval.",
         noticed: "a backup lacks a key",
-        seed: 2,
+        seed: 6,
     },
     Planted {
         fault: Fault::BackupKeepsAllStaged,
         name: "backup-interval-twice",
         what: "During a hand-over, both groups save the interval.",
         noticed: "a backup has a key twice",
-        seed: 10,
+        seed: 18,
     },
     Planted {
         fault: Fault::RecoveryFromWorst,
@@ -240,21 +247,28 @@ const IN_RESCUES: [Planted; 12] = [
         name: "recover-old-ids",
         what: "The new group numbers its replicas from 1.",
         noticed: "votes in the new group",
-        seed: 16,
+        seed: 1,
     },
     Planted {
         fault: Fault::RecoveryKeepsRevision,
         name: "recover-old-revision",
         what: "The new group goes on at the revision of the keys that it has got.",
         noticed: "but clients have seen",
-        seed: 15,
+        seed: 10,
     },
     Planted {
         fault: Fault::RecoveryWithoutFence,
         name: "recover-no-fence",
         what: "The new group serves keys that the lost one had handed over, for a node with an old map.",
         noticed: "is misrouted",
-        seed: 16,
+        seed: 124,
+    },
+    Planted {
+        fault: Fault::ConfirmsWithoutAnswer,
+        name: "recover-no-answer",
+        what: "A node takes its map for confirmed although `main` has not answered.",
+        noticed: "acknowledges a write",
+        seed: 39,
     },
     Planted {
         fault: Fault::NeverPauses,
@@ -268,8 +282,7 @@ const IN_RESCUES: [Planted; 12] = [
 const HEAD: &str = "
 ## Rules of ranges
 
-These faults lie in the machine that keeps the replicas of a node and carries out placement
-(`node/src/placement.rs`), in the rule by which `main` refuses entries (`node/src/settings.rs`), and in the
+These faults lie in the parts of a node that keep its replicas and carry out placement (`node/src/placement.rs`, `node/src/node/tasks.rs`), in the rule by which `main` refuses entries (`node/src/settings.rs`), and in the
 replica. Each is planted in every node of a storm of ranges (`lab/src/ranges.rs`), in which replicas
 move while nodes join, leave and fail.
 The test `the_storms_of_ranges_notice_every_planted_fault` replays the seeds.

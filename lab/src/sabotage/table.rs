@@ -189,6 +189,7 @@ forward-wrong-caller all service replies_find_their_callers_in_any_order_and_onc
 lease-follower-renews all service the_storm_notices_every_planted_fault
 lease-after-step-down all service a_node_that_has_stepped_down_says_nothing_about_the_times_of_leases
 lease-gone-after-step-down all service the_storm_notices_every_planted_fault
+lease-old-leader-revokes all service the_storm_notices_every_planted_fault
 lease-late-renewal all service a_late_renewal_learns_of_the_end_when_that_is_committed
 lease-before-note all service only_the_first_renewal_of_a_term_waits_for_the_log
 lease-after-times all service a_renewal_after_the_times_of_a_hand_over_waits_for_another_note

@@ -4,7 +4,7 @@
 use super::connections::Connection;
 use raftwerk_kv::Store;
 use raftwerk_node::forward::{Effect, End, Outcome, Patience};
-use raftwerk_node::node::{Attempt, Call, Failure, MAIN};
+use raftwerk_node::node::{Attempt, Call, Failure, LockStep, MAIN};
 use raftwerk_node::{Reply, Request, WriteOutcome};
 use raftwerk_sim::{CallNews, Purpose, Stream, World};
 use raftwerk_wire::client::Problem;
@@ -62,6 +62,8 @@ pub(super) struct Forwarding {
     pub is_calm: bool,
     /// Those that their clients have not taken yet.
     pub responses: Vec<(Client, Response)>,
+    /// The same for the steps of calls for a lock, behind their numbers.
+    pub lock_steps: Vec<(u64, LockStep)>,
     /// Behind their numbers.
     open: Vec<(u64, Asked)>,
     connections: Vec<Connection>,
@@ -75,6 +77,7 @@ impl Forwarding {
             counts: ForwardCounts::default(),
             is_calm: false,
             responses: Vec::new(),
+            lock_steps: Vec::new(),
             open: Vec::new(),
             connections: Vec::new(),
             last_number: 0,
@@ -129,6 +132,7 @@ impl Forwarding {
                 match news {
                     CallNews::Forwards(attempt) => self.forward(world, node, attempt),
                     CallNews::Ended(number, end) => self.end(number, &end),
+                    CallNews::Lock(number, step) => self.lock_steps.push((number, step)),
                 }
             }
         }

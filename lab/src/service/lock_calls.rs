@@ -1,14 +1,15 @@
-//! The calls of the lock that are in progress at the nodes. They drive `raftwerk_node::locks` as the
-//! server's handlers do: they read their own node, and send writes to its leader.
+//! The handlers of the calls of the lock. Like those of the server, they perform the reads and writes that a
+//! node asks for: they read their own node, and send writes to its leader.
 //!
 //! A call stands still while its node is frozen, and is lost when that crashes. Some calls and some
 //! writes take so long that they arrive after their client has given up.
 
 use raftwerk_core::ReadPath;
-use raftwerk_kv::{Answer, Change, Command, Keys, Range, Store, Watch};
-use raftwerk_node::locks::{Cleanup, KeyUpdate, Step, Waiter, revision_of};
+use raftwerk_kv::{Answer, Command, Operation, Range, Store};
+use raftwerk_node::locks::{KeyUpdate, Waiter, revision_of};
+use raftwerk_node::node::LockStep;
 use raftwerk_node::{Reply, Request, Subject, WriteOutcome};
-use raftwerk_sim::{Purpose, Stream, World};
+use raftwerk_sim::{LockInput, Purpose, Stream, World};
 use raftwerk_wire::view::NodeCondition;
 
 /// The numbers of their requests begin here, above those of all other clients.
@@ -19,8 +20,17 @@ pub(super) const FIRST_REQUEST: u64 = 1 << 40;
 pub(super) enum Job {
     Lock(Waiter),
     Unlock(KeyUpdate),
-    /// Its client has left.
-    CleanUp(Cleanup),
+}
+
+#[derive(Clone, Debug)]
+enum State {
+    /// Its node has yet to learn of it.
+    New(Job),
+    /// The step of its node that it has not begun.
+    Locking(Option<LockStep>),
+    Unlocking(KeyUpdate),
+    /// It has ended, and its node has yet to learn that.
+    Leaving,
 }
 
 /// How a call ends for its client.
@@ -36,14 +46,12 @@ pub(super) enum Ending {
 struct Call {
     id: u64,
     node: u64,
-    job: Job,
+    state: State,
     /// It takes no step before this time.
     wake: u64,
     /// When its node notices that the client has left.
     hang_up: u64,
     pending: Option<Pending>,
-    /// The revision of its node's store up to which its watches have seen nothing.
-    watched: u64,
 }
 
 /// A request of a call that has no answer yet.
@@ -69,7 +77,7 @@ struct Flight {
 /// The calls of all nodes.
 #[derive(Clone, Debug)]
 pub(super) struct LockCalls {
-    /// Cleanups that have removed a key, and those that have missed.
+    /// Cleanups that have removed a key, and those that have missed, counted at each node.
     pub cleanups: [u64; 2],
     /// The calls that have ended, until their clients take them.
     pub endings: Vec<(u64, Ending)>,
@@ -98,11 +106,10 @@ impl LockCalls {
         self.calls.push(Call {
             id: self.last_number,
             node,
-            job,
+            state: State::New(job),
             wake,
             hang_up: u64::MAX,
             pending: None,
-            watched: 0,
         });
         self.last_number
     }
@@ -112,11 +119,33 @@ impl LockCalls {
     pub fn hang_up(&mut self, world: &World, id: u64) {
         let late = self.delay(world) * self.draw.below(16);
         if let Some(call) = self.calls.iter_mut().find(|call| call.id == id) {
-            call.hang_up = match call.job {
-                Job::Lock(_) if call.pending.is_none() => call.wake.max(world.now()) + late,
-                Job::Lock(_) => world.now() + late,
-                _ => world.now(),
+            call.hang_up = match call.state {
+                State::New(Job::Unlock(_)) | State::Unlocking(_) => world.now(),
+                _ if call.pending.is_none() => call.wake.max(world.now()) + late,
+                _ => world.now() + late,
             };
+        }
+    }
+
+    /// The nodes have asked for these steps.
+    pub fn take_steps(&mut self, steps: &mut Vec<(u64, LockStep)>) {
+        for (id, step) in steps.drain(..) {
+            let call = self.calls.iter_mut().find(|call| call.id == id);
+            if let Some(State::Locking(next)) = call.map(|call| &mut call.state) {
+                *next = Some(step);
+            }
+        }
+    }
+
+    /// A node has applied an entry. Only a cleanup deletes on a single condition, without a session.
+    pub fn applied(&mut self, entry: &[u8], answer: &Answer) {
+        if let Ok(raftwerk_kv::Request {
+            session: None,
+            command: Command::Transaction(it),
+        }) = raftwerk_kv::Request::decode(entry)
+            && let ([_], [Operation::Delete { .. }]) = (&it.compares[..], &it.success[..])
+        {
+            self.cleanups[usize::from(revision_of(answer).is_none())] += 1;
         }
     }
 
@@ -137,7 +166,7 @@ impl LockCalls {
     }
 
     /// Lets the calls take the steps that are due.
-    pub fn look(&mut self, world: &World) {
+    pub fn look(&mut self, world: &mut World) {
         let mut calls = std::mem::take(&mut self.calls);
         calls.retain_mut(|call| {
             world.now() < call.wake || !is_up(world, call.node) || self.step(world, call)
@@ -158,92 +187,107 @@ impl LockCalls {
     }
 
     /// Returns whether the call goes on.
-    fn step(&mut self, world: &World, call: &mut Call) -> bool {
+    fn step(&mut self, world: &mut World, call: &mut Call) -> bool {
         let has_left = world.now() >= call.hang_up;
         let Some(pending) = call.pending.take() else {
             return if has_left {
-                call.leave()
+                self.leave(world, call)
             } else {
                 self.ask(world, call)
             };
         };
         match (pending.range, pending.reply) {
-            (Some(_), _) if has_left => call.leave(),
+            (Some(_), _) if has_left => return self.leave(world, call),
             (Some(range), Some((Reply::Read(Ok(_)), store))) => {
-                self.read(world, call, &range, &store);
-                true
+                self.read(world, call, &range, &store)
             }
             (None, Some((Reply::Write(WriteOutcome::Applied(write)), _))) => {
-                self.wrote(call, &write.answer)
+                return self.wrote(world, call, &write.answer);
             }
             (range, _) => {
-                if let (None, Job::Lock(waiter)) = (range, &mut call.job) {
-                    waiter.wrote(None);
+                match (&mut call.state, range) {
+                    (State::Locking(next), Some(range)) => *next = Some(LockStep::Read(range)),
+                    (State::Locking(_), None) => call.tell(world, LockInput::Wrote(None)),
+                    _ => {}
                 }
                 call.wake = world.now() + world.setup().patience.backoff;
-                true
             }
-        }
-    }
-
-    /// Begins what the job needs next. Returns whether the call goes on.
-    fn ask(&mut self, world: &World, call: &mut Call) -> bool {
-        let step = match &call.job {
-            Job::Lock(waiter) => waiter.step(),
-            Job::Unlock(update) => Step::Read(update.range()),
-            Job::CleanUp(cleanup) => Step::Write(cleanup.removal.clone()),
-        };
-        match step {
-            Step::Read(range) => self.send_read(world, call, range),
-            Step::Write(command) => self.send_write(world, call, command),
-            Step::Watch { own, ahead, after } => {
-                let store = world.store(call.node).expect("its node runs");
-                call.watch(store, [own, ahead], after);
-            }
-            Step::Granted { revision, .. } => return self.end(call, Ending::Granted(revision)),
-            Step::Expired => return self.end(call, Ending::Failed),
         }
         true
     }
 
-    fn read(&mut self, world: &World, call: &mut Call, range: &Range, store: &Store) {
-        let found = store.read(range).expect("the newest revision can be read");
-        match &mut call.job {
-            Job::Lock(waiter) => waiter.read(store.revision(), &found.items),
-            Job::Unlock(update) => {
-                let command = update.command(found.items.first());
-                #[cfg(feature = "sabotage")]
-                let command = match world.setup().planted {
-                    Some(raftwerk_node::Fault::UnlocksAnyTurn) => update.unconditional(),
-                    _ => command,
-                };
-                self.send_write(world, call, command);
+    /// Begins what the call needs next. Returns whether it goes on.
+    fn ask(&mut self, world: &mut World, call: &mut Call) -> bool {
+        match &mut call.state {
+            State::New(Job::Lock(waiter)) => {
+                let begin = LockInput::Begin(waiter.clone());
+                call.state = State::Locking(None);
+                call.tell(world, begin);
             }
-            Job::CleanUp(_) => unreachable!("a cleanup reads nothing"),
+            State::New(Job::Unlock(update)) | State::Unlocking(update) => {
+                let range = update.range();
+                call.state = State::Unlocking(update.clone());
+                self.send_read(world, call, range);
+            }
+            State::Locking(next) => match next.take() {
+                Some(LockStep::Read(range)) => self.send_read(world, call, range),
+                Some(LockStep::Write(command)) => self.send_write(world, call, command),
+                Some(LockStep::Sleeps { .. }) | None => {}
+                Some(LockStep::Granted { revision, .. }) => {
+                    return self.end(world, call, Ending::Granted(revision));
+                }
+                Some(LockStep::Expired) => return self.end(world, call, Ending::Failed),
+            },
+            State::Leaving => return self.leave(world, call),
         }
+        true
+    }
+
+    fn read(&mut self, world: &mut World, call: &mut Call, range: &Range, store: &Store) {
+        let found = store.read(range).expect("the newest revision can be read");
+        let State::Unlocking(update) = &mut call.state else {
+            return call.tell(world, LockInput::Read(store.revision(), found.items));
+        };
+        let command = update.command(found.items.first());
+        #[cfg(feature = "sabotage")]
+        let command = match world.setup().planted {
+            Some(raftwerk_node::Fault::UnlocksAnyTurn) => update.unconditional(),
+            _ => command,
+        };
+        self.send_write(world, call, command);
     }
 
     /// Returns whether the call goes on.
-    fn wrote(&mut self, call: &mut Call, answer: &Answer) -> bool {
+    fn wrote(&mut self, world: &mut World, call: &mut Call, answer: &Answer) -> bool {
         let revision = revision_of(answer);
-        match &mut call.job {
+        match &call.state {
+            State::Unlocking(update) if revision.is_none() && update.is_same_turn() => true,
+            State::Unlocking(_) => self.end(world, call, Ending::Unlocked),
             // Its lease has ended, and the key with it.
-            Job::Lock(_) if matches!(answer, Answer::Refused(_)) => self.end(call, Ending::Failed),
-            Job::Lock(waiter) => {
-                waiter.wrote(revision);
+            _ if matches!(answer, Answer::Refused(_)) => self.end(world, call, Ending::Failed),
+            _ => {
+                call.tell(world, LockInput::Wrote(revision));
                 true
-            }
-            Job::Unlock(update) if revision.is_none() && update.is_same_turn() => true,
-            Job::Unlock(_) => self.end(call, Ending::Unlocked),
-            Job::CleanUp(_) => {
-                self.cleanups[usize::from(revision.is_none())] += 1;
-                false
             }
         }
     }
 
-    fn end(&mut self, call: &Call, ending: Ending) -> bool {
+    fn end(&mut self, world: &mut World, call: &mut Call, ending: Ending) -> bool {
         self.endings.push((call.id, ending));
+        self.leave(world, call)
+    }
+
+    /// The call does nothing more for its client. Returns whether its node has yet to learn that.
+    fn leave(&mut self, world: &mut World, call: &mut Call) -> bool {
+        match call.state {
+            // A cleanup can do harm only if it arrives after a later call was granted the lock.
+            State::Locking(_) => {
+                (call.state, call.wake) = (State::Leaving, world.now() + self.draw.below(200_000));
+                return true;
+            }
+            State::Leaving => call.tell(world, LockInput::Leave),
+            State::New(_) | State::Unlocking(_) => {}
+        }
         false
     }
 
@@ -260,11 +304,7 @@ impl LockCalls {
         let leader = world.raft(call.node).and_then(|raft| raft.view().leader());
         let node = leader.map_or(call.node, |leader| leader.0);
         let request = Request::Write(raftwerk_kv::Request::from(command).encode().into());
-        let mut due = world.now() + self.long_delay(world);
-        // A cleanup can do harm only if it arrives after a later call was granted the lock.
-        if matches!(call.job, Job::CleanUp(_)) {
-            due += self.draw.below(200_000);
-        }
+        let due = world.now() + self.long_delay(world);
         self.send(world, call, node, due, request, None);
     }
 
@@ -311,29 +351,8 @@ impl LockCalls {
 }
 
 impl Call {
-    /// Its client has left. Returns whether it goes on as a cleanup.
-    fn leave(&mut self) -> bool {
-        let Job::Lock(waiter) = &self.job else {
-            return false;
-        };
-        let Some(cleanup) = waiter.cleanup() else {
-            return false;
-        };
-        (self.job, self.hang_up) = (Job::CleanUp(cleanup), u64::MAX);
-        true
-    }
-
-    /// Wakes its waiter if one of these keys has changed after a revision.
-    fn watch(&mut self, store: &Store, keys: [Keys; 2], after: u64) {
-        if std::mem::replace(&mut self.watched, store.revision()) == store.revision() {
-            return;
-        }
-        let next = |keys| Watch::new(keys, after).read(store, 0).transpose();
-        if let (Some(update), Job::Lock(waiter)) = (keys.into_iter().find_map(next), &mut self.job)
-        {
-            let change: Option<Change> = update.ok().map(|mut one| one.events.remove(0).change);
-            waiter.woke(change.as_ref());
-        }
+    fn tell(&self, world: &mut World, input: LockInput) {
+        world.tell_lock(self.node, self.id, input);
     }
 }
 

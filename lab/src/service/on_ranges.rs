@@ -18,13 +18,16 @@ impl Onlooker for Clients {
 /// Gives each new range its clients, if its replicas run as servers.
 pub(crate) fn begin(cluster: &mut Cluster) {
     for group in groups(cluster) {
-        let world = cluster.world_mut(group);
-        if world.setup().as_server && world.onlooker().is_none() {
-            let clients = Clients {
-                commands: None,
-                ..Clients::new(world)
-            };
-            world.watched_by(Some(Box::new(clients)));
+        if cluster.world(group).setup().as_server {
+            cluster.in_world(group, |world| {
+                if world.onlooker().is_none() {
+                    let clients = Clients {
+                        commands: None,
+                        ..Clients::new(world)
+                    };
+                    world.watched_by(Some(Box::new(clients)));
+                }
+            });
         }
     }
 }
@@ -32,11 +35,12 @@ pub(crate) fn begin(cluster: &mut Cluster) {
 /// The clients abandon their leases and calls. Only the watchers go on.
 pub(crate) fn rest(cluster: &mut Cluster) {
     for group in groups(cluster) {
-        let world = cluster.world_mut(group);
-        if let Some(mut onlooker) = world.watched_by(None) {
-            clients(&mut *onlooker).rest(world);
-            world.watched_by(Some(onlooker));
-        }
+        cluster.in_world(group, |world| {
+            if let Some(mut onlooker) = world.watched_by(None) {
+                clients(&mut *onlooker).rest(world);
+                world.watched_by(Some(onlooker));
+            }
+        });
     }
 }
 

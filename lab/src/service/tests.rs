@@ -47,9 +47,9 @@ fn clients_go_through_expiry_locks_compaction_snapshots_and_bad_disks() {
 fn leases_locks_and_watches_go_on_while_a_range_moves() {
     let mut totals = [0; 6];
     for seed in [2, 9, 16] {
-        let mut cluster = crate::range_storm(seed).unwrap().cluster;
+        let cluster = crate::range_storm(seed).unwrap().cluster;
         for group in on_ranges::groups(&cluster) {
-            let world = cluster.world_mut(group);
+            let mut world = cluster.world(group).clone();
             let installs = world.counts().installs;
             // A range that was made during the healing has no clients.
             let Some(clients) = world.onlooker().map(on_ranges::clients) else {
@@ -77,9 +77,7 @@ fn watches_go_on_or_begin_again_while_keys_are_handed_over() {
         let mut cluster = crate::hand_over_storm(seed).unwrap().cluster;
         totals[0] += cluster.totals().switches;
         for group in cluster.groups().skip(1) {
-            let counts = witness::witness_of(cluster.world_mut(group))
-                .watchers
-                .counts;
+            let counts = cluster.in_world(group, |it| witness::witness_of(it).watchers.counts);
             totals[1] += counts.events;
             totals[2] += counts.compacted;
         }

@@ -34,34 +34,8 @@ pub(super) struct WatchCounts {
     pub by_leaders: u64,
 }
 
-/// The replicas at which the clients watch.
-pub(super) trait Replicas {
-    /// Their ids begin at 1.
-    fn count(&self) -> u64;
-    /// The store of one that runs.
-    fn store(&self, node: u64) -> Option<&Store>;
-    /// What the host of one that has started keeps for it.
-    fn host(&mut self, node: u64) -> &mut HostState;
-    /// Whether it lets the user watch these keys.
-    fn may_watch(&mut self, users: &mut Users, node: u64, keys: &Keys) -> bool;
-}
-
-impl Replicas for World {
-    fn count(&self) -> u64 {
-        self.setup().nodes
-    }
-
-    fn store(&self, node: u64) -> Option<&Store> {
-        World::store(self, node)
-    }
-
-    fn host(&mut self, node: u64) -> &mut HostState {
-        self.host_state(node).expect("the node has started")
-    }
-
-    fn may_watch(&mut self, users: &mut Users, node: u64, keys: &Keys) -> bool {
-        users.may_watch(self, node, keys)
-    }
+fn host_of(world: &mut World, node: u64) -> &mut HostState {
+    world.host_state(node).expect("the node has started")
 }
 
 /// The clients. The reader of a watch is the place of its client.
@@ -197,72 +171,71 @@ impl Watchers {
     }
 
     /// Wakes the readers, and gives one client its turn.
-    pub fn take_turn(
+    fn take_turn(
         &mut self,
-        replicas: &mut impl Replicas,
+        world: &mut World,
         model: &Model,
         users: &mut Users,
     ) -> Result<(), String> {
         for node in self.nodes.keys() {
-            for reader in replicas.host(*node).woken.drain(..) {
+            for reader in host_of(world, *node).woken.drain(..) {
                 let connection = self.clients[reader].connection.as_mut();
                 connection.expect("only open watches are woken").sleeps = false;
             }
         }
         // The last clients are slow readers.
         let at = self.draw.below(CLIENTS).min(self.draw.below(CLIENTS)) as usize;
-        self.turn(at, replicas, model, users)
+        self.turn(at, world, model, users)
             .map_err(|wrong| format!("a watch {wrong}; {:?}", self.clients[at]))
     }
 
     fn turn(
         &mut self,
         at: usize,
-        replicas: &mut impl Replicas,
+        world: &mut World,
         model: &Model,
         users: &mut Users,
     ) -> Result<(), String> {
         let client = &mut self.clients[at];
         let Some(connection) = &client.connection else {
-            return self.connect(at, replicas);
+            return self.connect(at, world);
         };
-        let store = replicas.store(connection.node);
+        let store = world.store(connection.node);
         let Some(revision) = store
             .filter(|_| self.draw.below(64) > 0)
             .map(Store::revision)
         else {
             self.counts.resumed += 1;
-            self.disconnect(at, replicas);
+            self.disconnect(at, world);
             return Ok(());
         };
         if self.draw.below(128) == 0 {
             client.position = Position::new(request(&mut self.draw, revision));
-            self.disconnect(at, replicas);
-        } else if at == USER && !replicas.may_watch(users, connection.node, &connection.watch.keys)
-        {
-            self.disconnect(at, replicas);
+            self.disconnect(at, world);
+        } else if at == USER && !users.may_watch(world, connection.node, &connection.watch.keys) {
+            self.disconnect(at, world);
         } else if connection.sleeps && self.draw.below(4) > 0 {
             // Nothing may be missing for a client that nobody wakes.
             client.position.progress(model, revision)?;
-        } else if let Some(compacted) = self.read(at, replicas, model, users)? {
+        } else if let Some(compacted) = self.read(at, world, model, users)? {
             self.counts.compacted += 1;
             self.clients[at]
                 .position
                 .request
                 .skip_to(compacted.revision);
-            self.disconnect(at, replicas);
+            self.disconnect(at, world);
         }
         Ok(())
     }
 
     /// Opens a watch at any node, after the last whole revision. Fragments of the next one are
     /// discarded.
-    fn connect(&mut self, at: usize, replicas: &mut impl Replicas) -> Result<(), String> {
-        let node = 1 + self.draw.below(replicas.count());
-        let Some(store) = replicas.store(node).cloned() else {
+    fn connect(&mut self, at: usize, world: &mut World) -> Result<(), String> {
+        let node = 1 + self.draw.below(world.setup().nodes);
+        let Some(store) = world.store(node).cloned() else {
             return Ok(());
         };
-        let (client, host) = (&mut self.clients[at], replicas.host(node));
+        let (client, host) = (&mut self.clients[at], host_of(world, node));
         let watch = client.position.request.clone();
         client.position = Position::new(watch.clone());
         match host.watches.open(&watch, &store, at) {
@@ -288,9 +261,9 @@ impl Watchers {
         Ok(())
     }
 
-    fn disconnect(&mut self, at: usize, replicas: &mut impl Replicas) {
+    fn disconnect(&mut self, at: usize, world: &mut World) {
         if let Some(mut connection) = self.clients[at].connection.take() {
-            let watches = &mut replicas.host(connection.node).watches;
+            let watches = &mut host_of(world, connection.node).watches;
             watches.close(connection.id, &mut connection.watch);
         }
     }
@@ -299,14 +272,14 @@ impl Watchers {
     fn read(
         &mut self,
         at: usize,
-        replicas: &mut impl Replicas,
+        world: &mut World,
         model: &Model,
         users: &Users,
     ) -> Result<Option<Compacted>, String> {
         let (client, draw) = (&mut self.clients[at], &mut self.draw);
         let own = client.connection.as_mut().expect("it is connected");
-        let newest = replicas.store(own.node).expect("its node runs").clone();
-        let (host, position) = (replicas.host(own.node), &mut client.position);
+        let newest = world.store(own.node).expect("its node runs").clone();
+        let (host, position) = (host_of(world, own.node), &mut client.position);
         own.sleeps = false;
         for _ in 0..draw.within(1, 8) {
             let store = host.watches.source(own.id, &mut own.watch);

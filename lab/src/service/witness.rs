@@ -1,4 +1,4 @@
-//! Watchers on a range whose keys are handed over. They look on from inside its world, and keep the
+//! Watchers on a group whose keys are handed over. They look on from inside its world, and keep the
 //! replies to the calls of other clients.
 
 use super::model::Model;
@@ -17,6 +17,13 @@ pub(crate) struct Witness {
     pub(super) watchers: Watchers,
     users: Users,
     model: Model,
+}
+
+impl Witness {
+    /// How many events were right, and how many watches had to begin again.
+    pub fn watched(&self) -> (u64, u64) {
+        (self.watchers.counts.events, self.watchers.counts.compacted)
+    }
 }
 
 /// That of a world, which gets one if it has none.

@@ -39,7 +39,7 @@ use super::ApiOptions;
 use super::checks::Users;
 use super::group::{Group, Origin, Rerouting, Served, store_of};
 use super::groups::Groups;
-use crate::limits::LEADERLESS;
+use crate::limits::{LEADERLESS, LOCK_CALLS};
 use errors::RequestError;
 use proto::etcdserverpb as pb;
 use raftwerk_channels::inbox::Query;
@@ -60,6 +60,7 @@ use raftwerk_node::watches::WatchRefusal;
 use raftwerk_wire::access::AccessError;
 use raftwerk_wire::problem::ErrorKind;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -84,8 +85,9 @@ pub(super) struct Etcd {
     gateway_streams: Arc<Semaphore>,
     /// How large a request may be: as a whole, it is no longer than the longest value.
     pub limits: Limits,
-    /// Has a receiver for each key of a lock that a call may still have to remove.
-    lock_cleanups: tokio::sync::watch::Sender<()>,
+    /// A call for a lock holds a permit until its key is granted or removed.
+    lock_calls: Arc<Semaphore>,
+    last_lock_call: AtomicU64,
 }
 
 impl Etcd {
@@ -103,13 +105,14 @@ impl Etcd {
             most_streams,
             limits: options.request_limits,
             gateway_streams: Arc::new(Semaphore::new(most_streams)),
-            lock_cleanups: tokio::sync::watch::Sender::default(),
+            lock_calls: Arc::new(Semaphore::new(LOCK_CALLS as usize)),
+            last_lock_call: AtomicU64::new(0),
         }
     }
 
     /// Gives the calls that a stopping node has ended a moment to remove their keys.
     pub(crate) async fn finish_lock_cleanups(&self) {
-        let _ = timeout(LEADERLESS, self.lock_cleanups.closed()).await;
+        let _ = timeout(LEADERLESS, self.lock_calls.acquire_many(LOCK_CALLS)).await;
     }
 }
 

@@ -184,3 +184,6 @@ pub const WATCH_SILENCE: Duration = Duration::from_secs(7);
 
 /// The largest id of a node: numbers in JSON are exact up to here.
 pub const MAX_NODE_ID: u64 = (1 << 53) - 1;
+
+/// Calls of a node that wait for a lock or an election, or whose keys it has yet to remove.
+pub const LOCK_CALLS: u32 = 16_384;

@@ -55,8 +55,6 @@ pub enum Urgent {
         /// This node's own file cannot be read.
         damaged: bool,
     },
-    /// Other nodes remember this one with another disk: it has lost its data.
-    Forgot,
     /// A health check, which is answered if the node is well.
     Ping(oneshot::Sender<()>),
     /// A request for the current view.

@@ -3,13 +3,16 @@
 use crate::inbox::answer::{AdminReply, ReadResult};
 use crate::inbox::{Inbox, Urgent};
 use raftwerk_core::Span;
+use raftwerk_kv::KeyValue;
 use raftwerk_node::AppliedWrite;
+use raftwerk_node::admission::Disks;
 use raftwerk_node::forward::{End, Outcome};
-use raftwerk_node::node::{Attempt, AttemptId, ChangeError, Failure};
+use raftwerk_node::locks::Waiter;
+use raftwerk_node::node::{Attempt, AttemptId, ChangeError, Failure, LockStep};
 use raftwerk_wire::client::{ChangeRequest, Problem};
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap, RangesView};
 use std::sync::Arc;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 
 /// Input for the machine `Node`, beside its calls. Each variant is one of its methods.
 #[derive(Debug)]
@@ -22,6 +25,20 @@ pub enum NodeInput {
     Waited(AttemptId, Span),
     /// A handler needs no further attempt.
     Finished(AttemptId),
+    /// A client asks for a lock.
+    WaitForLock(Box<LockCall>),
+    /// The call with this number has read these keys, in a store at this revision.
+    LockRead(u64, u64, Vec<KeyValue>),
+    /// Its write has ended, at this revision if it was executed.
+    LockWrote(u64, Option<u64>),
+    /// It has ended.
+    LeaveLock(u64),
+    /// These disks of peers are on record. The reply comes when the next greeting can be judged.
+    Met(Disks, oneshot::Sender<()>),
+    /// This node has answered a greeting.
+    Greeted(u64),
+    /// This node, which leads (true) or not, has met this one with another disk.
+    SaidForgot(u64, bool),
     /// This node leads these ranges.
     Reports(u64, Vec<LeaderReport>),
     /// A replica was created, started or destroyed.
@@ -38,6 +55,28 @@ pub enum NodeInput {
     Leave(ChangeReply),
     /// The members are to change, if the node leads.
     ChangeMembers(Box<ChangeRequest>, AdminReply),
+}
+
+/// The arguments of `Node::wait_for_lock`.
+#[derive(Debug)]
+pub struct LockCall {
+    /// No other call of this process has it.
+    pub number: u64,
+    /// Its group, and the id of the replica that it reads.
+    pub replica: (u32, u64),
+    /// What it does.
+    pub waiter: Waiter,
+    /// Its handler.
+    pub caller: LockCaller,
+}
+
+/// The handler of a call for a lock.
+#[derive(Debug)]
+pub struct LockCaller {
+    /// It gets one step at a time, unless the call only sleeps in between.
+    pub steps: mpsc::UnboundedSender<LockStep>,
+    /// The call counts until its key is granted or removed.
+    pub _permit: OwnedSemaphorePermit,
 }
 
 /// Carries the outcome of a change of the ranges.

@@ -231,16 +231,10 @@ struct Receiver {
 }
 
 impl Receiver {
-    /// Passes a message to the loop. It is dropped if there is no room, as on a network, if one of
-    /// its commands is damaged, or if this node does not take part in the cluster yet.
+    /// Passes a message to the loop. It is dropped if there is no room, as on a network, or if one of
+    /// its commands is damaged.
     fn deliver(&mut self, peers: &Peers, node: u64, frame: Box<Frame>) {
         let kind = frame.message.body.name();
-        if !peers.disks.is_open() {
-            peers
-                .disks
-                .update(|admission| admission.note_dropped(frame.message.term));
-            return peers.metrics.dropped.count_name(kind);
-        }
         if let Body::Append { entries, .. } = &frame.message.body
             && let Some(entry) = damaged(entries.iter())
         {

@@ -4,17 +4,16 @@
 //! in `/v1/cluster`.
 
 use super::Peers;
-use crate::records::PeerDisks;
 use crate::{level, older_versions};
 use hyper::http::{HeaderMap, HeaderValue};
-use raftwerk_channels::clock;
 use raftwerk_channels::inbox::Urgent;
+use raftwerk_channels::node::NodeInput;
 use raftwerk_core::NodeId;
 use raftwerk_node::admission::{Refusal, check_greeting};
 use raftwerk_wire::frame::{self, Incoming, PeerHello};
 use std::sync::Arc;
+use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
-use tracing::info;
 
 /// Code of the close frame of a refusal.
 pub const REFUSED: u16 = 4_001;
@@ -40,12 +39,7 @@ pub fn hello_to(peers: &Peers, to: u64) -> PeerHello {
 pub async fn judge(peers: &Arc<Peers>, theirs: &PeerHello) -> Result<(), Refusal> {
     judge_sender(peers, theirs).await?;
     // It would not have answered if it remembered this node with another disk.
-    if peers
-        .disks
-        .update(|admission| admission.greeted(theirs.node.0))
-    {
-        info!(parent: &peers.span, "takes part in the cluster: all initial members have connected");
-    }
+    tell_node(peers, NodeInput::Greeted(theirs.node.0));
     Ok(())
 }
 
@@ -58,20 +52,43 @@ pub async fn judge_sender(peers: &Arc<Peers>, theirs: &PeerHello) -> Result<(), 
     // The disk of a stranger is recorded only if there is room for it: strangers must not be
     // able to fill this node's memory.
     peers.links.has_room_for(node).map_err(Refusal::Failed)?;
-    // The first greeting of a peer is written to disk, which may take its time. Nothing else in
-    // the network may wait for that.
-    let (shared, known) = (Arc::clone(peers), theirs.clone());
-    let met = spawn_blocking(move || {
-        let needed = |id| shared.contacts.serves(id);
-        shared.disks.meet(&shared.hello, &known, needed)
-    });
-    met.await
-        .map_err(|error| Refusal::Failed(error.to_string()))??;
+    // On a task of its own, so that no two records overlap if this greeting is given up.
+    let met = tokio::spawn(meet(Arc::clone(peers), theirs.clone())).await;
+    met.map_err(|error| Refusal::Failed(error.to_string()))??;
     peers.learn(node, &url).map_err(Refusal::Failed)?;
     if let Some(link) = peers.links.find(node) {
         link.claims(&url);
     }
     Ok(())
+}
+
+/// Checks a peer by the admission of the node. A new one is on record, durably, when this returns.
+async fn meet(peers: Arc<Peers>, theirs: PeerHello) -> Result<(), Refusal> {
+    let _one_at_a_time = peers.disks.meeting.lock().await;
+    let needed = |id| peers.contacts.serves(id);
+    let Some(met) = peers
+        .disks
+        .admission()
+        .meet(&peers.hello, &theirs, needed)?
+    else {
+        return Ok(());
+    };
+    // The disk may take its time. Nothing else in the network may wait for that.
+    let disks = Arc::clone(&peers.disks);
+    let kept = spawn_blocking(move || disks.keep_met(&met).map(|()| met)).await;
+    let kept = kept.unwrap_or_else(|error| Err(error.to_string()));
+    let (reply, is_known) = oneshot::channel();
+    tell_node(
+        &peers,
+        NodeInput::Met(kept.map_err(Refusal::Failed)?, reply),
+    );
+    is_known
+        .await
+        .map_err(|_| Refusal::Failed("this node is stopping".to_string()))
+}
+
+fn tell_node(peers: &Peers, input: NodeInput) {
+    peers.groups.main.urgent(Urgent::Node(input));
 }
 
 /// Adds a header to a request if this node leads.
@@ -82,22 +99,16 @@ pub fn add_leads(peers: &Peers, headers: &mut HeaderMap) {
 }
 
 /// Handles the close frame of a peer; `headers` are those of its request. If the peer remembers
-/// this node with another disk, this node stops taking part.
+/// this node with another disk, this node may have to stop taking part.
 pub fn handle_close(peers: &Peers, peer: u64, code: u16, reason: &str, headers: &HeaderMap) {
     let says_forgot = code == OTHER_DISK
         || (code == REFUSED && older_versions::says_forgot(reason, peers.hello.node.0));
-    let (now, leads) = (clock::now(), headers.contains_key(LEADS));
-    if !says_forgot
-        || !peers
-            .disks
-            .update(|admission| admission.note_forgot(now, peer, leads))
-    {
-        return;
+    if says_forgot {
+        tell_node(
+            peers,
+            NodeInput::SaidForgot(peer, headers.contains_key(LEADS)),
+        );
     }
-    peers.groups.main.urgent(Urgent::Forgot);
-    // Nodes that say so may not be among its members, but must stay connected.
-    peers.contacts.serve_all();
-    peers.tasks.record(PeerDisks::keep_forgot);
 }
 
 /// The code of the close frame for a refusal of the peer that sent these headers.
@@ -150,9 +161,13 @@ mod tests {
             assert_eq!(close_code(&refusal, &headers), code);
             assert_eq!(close_code(&Refusal::SameId(1), &headers), REFUSED);
             handle_close(&rig.peers, 2, REFUSED, "two nodes have the id 1", &headers);
-            assert!(!rig.peers.disks.has_forgotten());
+            assert!(rig.inbox.take().urgent.is_empty());
             handle_close(&rig.peers, 2, code, reason, &headers);
-            assert!(rig.peers.disks.has_forgotten() && !rig.peers.disks.is_open());
+            let told = rig.inbox.take().urgent.pop_front();
+            assert!(matches!(
+                told,
+                Some(Urgent::Node(NodeInput::SaidForgot(2, true)))
+            ));
         }
     }
 
@@ -185,6 +200,14 @@ mod tests {
         }
         assert!(!greeting.is_finished());
         drop(go_on);
+        while !greeting.is_finished() {
+            for urgent in rig.inbox.take().urgent {
+                if let Urgent::Node(NodeInput::Met(_, reply)) = urgent {
+                    reply.send(()).expect("the greeting waits");
+                }
+            }
+            tokio::task::yield_now().await;
+        }
         assert_eq!(greeting.await.expect("no panic"), Ok(()));
         disk.join().expect("no panic").expect("written");
     }

@@ -220,6 +220,13 @@ impl Peers {
         Ok(())
     }
 
+    /// Other nodes say that this one has lost its data. They may not be among its members, but must stay
+    /// connected.
+    pub fn note_forgot(&self) {
+        self.contacts.serve_all();
+        self.tasks.record(PeerDisks::keep_forgot);
+    }
+
     /// Serves only these nodes from now on, and forgets all others.
     pub fn serve_only(self: &Arc<Self>, nodes: BTreeSet<u64>) {
         let forgotten: Vec<u64> = self.links.ids().filter(|id| !nodes.contains(id)).collect();

@@ -7,8 +7,7 @@ use crate::lock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_core::Membership;
 use raftwerk_disk::identity::{Addresses, DataDir, DataError, FORGOT, FORMAT, Identity, Levels};
-use raftwerk_node::admission::{Admission, Outside, Refusal, UsedIds};
-use raftwerk_wire::frame::PeerHello;
+use raftwerk_node::admission::{Admission, Disks, Outside, UsedIds};
 use std::io;
 use std::ops::Deref;
 use std::sync::Mutex;
@@ -20,7 +19,9 @@ pub struct PeerDisks {
     dir: DataDir,
     /// Held while a file is written.
     writing: Mutex<()>,
-    /// Never locked during a write, since the event loop asks it.
+    /// Held from the verdict on a new peer until the node knows it.
+    pub(crate) meeting: tokio::sync::Mutex<()>,
+    /// As the node has last published it. Never locked during a write, since the event loop needs it.
     admission: Mutex<Admission>,
     /// A copy of [`Admission::takes_part`], so that messages and requests usually need no lock.
     takes_part: AtomicBool,
@@ -39,6 +40,7 @@ impl PeerDisks {
         Ok(PeerDisks {
             dir,
             writing: Mutex::default(),
+            meeting: tokio::sync::Mutex::default(),
             takes_part: AtomicBool::new(admission.takes_part()),
             admission: Mutex::new(admission),
             identity: Mutex::new(identity),
@@ -74,17 +76,16 @@ impl PeerDisks {
         !self.takes_part() && self.admission().has_forgotten()
     }
 
-    /// The admission of this node, to read it.
-    pub(crate) fn admission(&self) -> impl Deref<Target = Admission> {
+    /// The admission of this node: as it was recorded, and then as it is published.
+    pub fn admission(&self) -> impl Deref<Target = Admission> {
         lock(&self.admission)
     }
 
-    /// Passes something to the admission of this node.
-    pub fn update<T>(&self, change: impl FnOnce(&mut Admission) -> T) -> T {
-        let mut admission = lock(&self.admission);
-        let result = change(&mut admission);
+    /// For the event loop.
+    pub fn publish(&self, admission: &Admission) {
+        let mut published = lock(&self.admission);
+        published.clone_from(admission);
         self.takes_part.store(admission.takes_part(), SeqCst);
-        result
     }
 
     /// Releases the lock of the data directory.
@@ -154,7 +155,6 @@ impl PeerDisks {
 
     /// Records whether this node was removed from the cluster.
     pub(crate) fn keep_removed(&self, removed: bool) -> Result<(), String> {
-        self.update(|admission| admission.note_removed(removed));
         self.keep(|dir| dir.write("removed.json", &removed))
     }
 
@@ -174,21 +174,9 @@ impl PeerDisks {
         })
     }
 
-    /// Checks a peer by [`Admission::meet`]. A new one is on record, durably, when this returns.
-    pub(crate) fn meet(
-        &self,
-        ours: &PeerHello,
-        theirs: &PeerHello,
-        needed: impl Fn(u64) -> bool,
-    ) -> Result<(), Refusal> {
-        let _one_at_a_time = self.writing.lock();
-        let more = self.admission().meet(ours, theirs, needed)?;
-        if let Some(met) = more {
-            let kept = self.dir.write("peers.json", &met);
-            kept.map_err(|error| Refusal::Failed(error.to_string()))?;
-            self.update(|admission| admission.recorded(met));
-        }
-        Ok(())
+    /// Records the disks of the peers that were met, durably.
+    pub(crate) fn keep_met(&self, met: &Disks) -> Result<(), String> {
+        self.keep(|dir| dir.write("peers.json", met))
     }
 }
 
@@ -197,7 +185,7 @@ mod tests {
     use super::*;
     use raftwerk_core::{LogId, Members, NodeId};
     use raftwerk_disk::identity::MAX_FILE_BYTES;
-    use raftwerk_node::admission::{Disks, MAX_MET};
+    use raftwerk_node::admission::MAX_MET;
 
     /// However many nodes come and go, the files can be read at the next start.
     #[test]

@@ -18,7 +18,7 @@ use raftwerk_api::{Api, Shared};
 use raftwerk_channels::clock;
 use raftwerk_channels::error::NodeError;
 use raftwerk_channels::figures::Activity;
-use raftwerk_channels::inbox::{Inbox, Urgent};
+use raftwerk_channels::inbox::Inbox;
 use raftwerk_channels::leadership::Leadership;
 use raftwerk_channels::metrics::Metrics;
 use raftwerk_channels::node::NodeHandle;
@@ -98,7 +98,9 @@ impl Node {
         // A removed node connects to no other node; it only answers.
         let urls = if removed { BTreeMap::new() } else { disk.urls };
         let disks = PeerDisks::new(disk.dir)?;
-        disks.update(|admission| admission.begin(clock::now(), &disk.start));
+        let mut admission = disks.admission().clone();
+        admission.begin(clock::now(), &disk.start);
+        disks.publish(&admission);
         let peers = common.peers(&checked, hello, urls, disk.moved, disks);
         // An earlier run may have ended right after it synced these entries.
         let entries = &disk.main.loaded.durable.entries;
@@ -126,13 +128,10 @@ impl Node {
             helper: work,
             booted,
         };
-        if peers.disks.has_forgotten() {
-            common.inbox.urgent(Urgent::Forgot);
-        }
         // Before the loop runs, because what it records in the data directory at once needs the
         // runtime.
         peers.dial_all(options.seeds());
-        let machine = options.for_machine(&checked, removed);
+        let machine = options.for_machine(&checked, admission);
         let (event_loop, end) = start_loop(EventLoop::new(machine, parts, ranges, channels));
         let (phase, phases) = watch::channel(ShutdownPhase::default());
         let shared = common.shared(&peers, leaderships, phases);

@@ -29,12 +29,6 @@ impl PeerSet {
         }
     }
 
-    /// Whether this node knows that it was removed.
-    #[must_use]
-    pub fn is_removed(&self) -> bool {
-        self.is_removed
-    }
-
     /// Takes an output of the replica. Returns what has to be recorded, if anything: that this node is
     /// removed (true), or that it is a member again.
     pub fn observe(&mut self, now: Time, view: View, output: &Output) -> Option<bool> {

@@ -84,15 +84,21 @@ impl Admission {
         self.missing.is_empty() && self.forgot.is_empty()
     }
 
-    /// Notes a Raft message that was dropped because the node is not open.
-    pub fn note_dropped(&mut self, term: Term) {
+    /// Notes a Raft message that was dropped because the node is not open. Returns whether that is news.
+    pub fn note_dropped(&mut self, term: Term) -> bool {
         // The first vote raises the term, and without votes there is no leader.
-        self.begun |= term.0 > 0;
+        term.0 > 0 && !std::mem::replace(&mut self.begun, true)
     }
 
     /// Notes whether the node was removed. It goes on answering for itself all the same.
     pub fn note_removed(&mut self, removed: bool) {
         self.removed = removed;
+    }
+
+    /// Whether the node knows that it was removed.
+    #[must_use]
+    pub fn is_removed(&self) -> bool {
+        self.removed
     }
 
     /// Checks that a peer has the disk with which it was first met, and was started with the same
@@ -155,8 +161,8 @@ impl Admission {
     }
 
     /// Notes that a node, which may lead, says that it has met this one with another disk. Returns
-    /// whether this node believes that and did not know it. Then the driver stops the replica
-    /// ([`Input::Forgot`](crate::Input::Forgot)), and records [`forgot`](Self::forgot).
+    /// whether this node believes that and did not know it. Then its core stops
+    /// ([`Input::Forgot`](crate::Input::Forgot)), and the driver records [`forgot`](Self::forgot).
     pub fn note_forgot(&mut self, now: Time, by: u64, leads: bool) -> bool {
         let is_new = self.new.is_some_and(|since| now.since(since) < NEW);
         (leads || is_new) && self.forgot.insert(by)

@@ -122,7 +122,7 @@ fn a_holder_that_asks_again_and_gives_up_keeps_the_lock() {
         panic!("each call writes the key");
     };
     again.wrote(queue.execute(command));
-    assert!(again.is_queued());
+    assert_eq!(queue.0.get(again.key()).unwrap().version, 2);
     assert_eq!(again.cleanup(), None);
 }
 

@@ -13,7 +13,7 @@
 use super::{created_at, delete, first_of, one, only_if, written_at};
 use raftwerk_kv::{Change, Command, KeyValue, Keys, Operation, Payload, Put, Range};
 
-/// One call that waits for its turn. The driver repeats [`step`](Self::step), does what that says,
+/// One call that waits for its turn. Its node repeats [`step`](Self::step), does what that says,
 /// and reports the result. If the call ends in any other way, it executes [`cleanup`](Self::cleanup).
 #[derive(Clone, Debug)]
 pub struct Waiter {
@@ -36,8 +36,7 @@ pub struct Waiter {
 pub enum Step {
     /// Read this linearizably, then call [`Waiter::read`].
     Read(Range),
-    /// Execute this, then call [`Waiter::wrote`], also if the client has left meanwhile: only then
-    /// does the waiter know what to clean up.
+    /// Execute this, then call [`Waiter::wrote`].
     Write(Command),
     /// Wait for a change of either key, then call [`Waiter::woke`].
     Watch {
@@ -60,8 +59,7 @@ pub enum Step {
 }
 
 /// Removes the key of a call that has ended without its turn, since that key would block all others
-/// for as long as its client renews the lease. The driver repeats each command until it has an
-/// answer, because calls often end just because there is no leader.
+/// for as long as its client renews the lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cleanup {
     /// A conditional write.
@@ -133,12 +131,6 @@ impl Waiter {
     #[must_use]
     pub fn key(&self) -> &Payload {
         &self.key
-    }
-
-    /// Whether it has written its key.
-    #[must_use]
-    pub fn is_queued(&self) -> bool {
-        self.entry.is_some()
     }
 
     /// Whether another call has written its key since it did.

@@ -21,6 +21,10 @@ pub(super) enum Owner<C> {
     Caller(C),
     Task(TaskId),
     Confirmation,
+    /// The call for a lock that has this number.
+    Cleanup(u64),
+    #[cfg(feature = "sabotage")]
+    Nobody,
 }
 
 /// The calls in progress. The driver limits how many of its callers wait.
@@ -155,7 +159,7 @@ impl<C: Caller> Node<C> {
     pub fn caller(&mut self, attempt: AttemptId) -> Option<&mut C> {
         match &mut self.calls.open.get_mut(&attempt)?.owner {
             Owner::Caller(caller) => Some(caller),
-            Owner::Task(_) | Owner::Confirmation => None,
+            _ => None,
         }
     }
 
@@ -250,9 +254,8 @@ impl<C: Caller> Node<C> {
         while let Some((open, stepped)) = self.calls.stepped.pop_front() {
             self.go_on(now, open, stepped, world);
         }
-        let takes_part = self.calls.new.is_empty() || world.takes_part();
         while let Some((call, owner)) = self.calls.new.pop_front() {
-            if !takes_part {
+            if !self.admission.takes_part() {
                 self.end_call(
                     now,
                     owner,
@@ -403,6 +406,12 @@ impl<C: Caller> Node<C> {
             (Owner::Caller(caller), Err(end)) => self.outputs.push_back(Output::Ended(caller, end)),
             (Owner::Caller(_), Ok(_)) => unreachable!("`replied` returns this caller"),
             (Owner::Task(task), result) => self.task_replied(now, task, result, world),
+            (Owner::Cleanup(number), result) if C::HAS_LOCKS => {
+                self.cleanup_ended(now, number, result)
+            }
+            (Owner::Cleanup(_), _) => unreachable!("no caller waits for a lock"),
+            #[cfg(feature = "sabotage")]
+            (Owner::Nobody, _) => {}
             (Owner::Confirmation, result) => self.confirmation_ended(now, result.is_ok()),
         }
     }

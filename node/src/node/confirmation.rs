@@ -8,7 +8,7 @@ use super::{Caller, Node, Output};
 use raftwerk_core::{Span, Time};
 use std::sync::Arc;
 
-/// Pause after a confirmation, and after an attempt that has failed.
+/// Longest pause after a confirmation, and the pause after an attempt that has failed.
 const RENEW: Span = Span::millis(1_000);
 const RETRY: Span = Span::millis(50);
 
@@ -23,6 +23,8 @@ pub(super) struct Confirmation {
 
 #[derive(Clone, Copy)]
 enum State {
+    /// No range is ever recovered.
+    Needless,
     /// There is no map.
     Unused,
     Due(Time),
@@ -31,10 +33,10 @@ enum State {
 }
 
 impl Confirmation {
-    pub fn new(lifetime: Span) -> Confirmation {
+    pub fn new(lifetime: Option<Span>) -> Confirmation {
         Confirmation {
-            lifetime,
-            state: State::Unused,
+            lifetime: lifetime.unwrap_or_default(),
+            state: lifetime.map_or(State::Needless, |_| State::Unused),
             until: Time(0),
             has_warned: false,
         }
@@ -50,7 +52,7 @@ impl Confirmation {
     pub fn due(&self) -> Time {
         match self.state {
             State::Due(due) => due,
-            State::Unused | State::Asked(_) => Time::NEVER,
+            State::Needless | State::Unused | State::Asked(_) => Time::NEVER,
         }
     }
 }
@@ -65,9 +67,14 @@ impl<C: Caller> Node<C> {
     }
 
     pub(super) fn confirmation_ended(&mut self, now: Time, is_confirmed: bool) {
+        if broken!(self.fault, ConfirmsWithoutAnswer) && !is_confirmed {
+            self.confirmation.state = State::Asked(now);
+            return self.confirmation_ended(now, true);
+        }
         let has_replicas = self.groups[1..].iter().any(|it| it.replica.is_some());
         let last = &mut self.confirmation;
-        let pause = if is_confirmed { RENEW } else { RETRY };
+        let renew = RENEW.min(Span(last.lifetime.0 / 4));
+        let pause = if is_confirmed { renew } else { RETRY };
         let State::Asked(asked) = std::mem::replace(&mut last.state, State::Due(now + pause))
         else {
             unreachable!("only a confirmation that was asked for ends")

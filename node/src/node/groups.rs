@@ -24,6 +24,15 @@ pub enum Recipient<C> {
     Nobody,
 }
 
+/// What the node has for one of its replicas.
+#[derive(Clone, Copy, Debug)]
+pub enum Work<'a> {
+    /// It is to lead its new range, so it campaigns before the others time out.
+    Campaign,
+    /// The request of a call, or of the node itself.
+    Request(&'a Request),
+}
+
 #[derive(Clone)]
 pub(super) struct Group<C> {
     pub replica: Option<Box<Replica<Recipient<C>>>>,
@@ -81,6 +90,9 @@ impl<C: Caller> Node<C> {
             }
         }
         self.end_attempts_at(group);
+        if C::HAS_LOCKS {
+            self.wake_lock_calls(group);
+        }
         replica
     }
 
@@ -96,26 +108,42 @@ impl<C: Caller> Node<C> {
         self[group].request(now, request, Recipient::Caller(caller), host);
     }
 
-    /// Gives a replica the next request that the node has for it. False if there is none. Take its
+    /// What [`pass_on`](Self::pass_on) would give to a replica, for a driver that records it.
+    #[must_use]
+    pub fn next_work(&self, group: u32) -> Option<Work<'_>> {
+        let own = self.groups.get(group as usize)?;
+        if own.campaigns && own.replica.as_ref()?.raft().view().term() == Term(0) {
+            return Some(Work::Campaign);
+        }
+        let (request, _) = own.requests.front()?;
+        Some(Work::Request(request))
+    }
+
+    /// Gives a replica the next work that the node has for it. False if there is none. Take its
     /// replies before the next one: a read may be permitted at once.
     pub fn pass_on(&mut self, now: Time, group: u32, host: &mut impl Host) -> bool {
-        let own = &mut self.groups[group as usize];
-        let (Some(replica), Some((request, recipient))) =
-            (&mut own.replica, own.requests.pop_front())
-        else {
+        if let Some(Work::Campaign) = self.next_work(group) {
+            self.group(group).campaigns = false;
+            self[group].input(now, Input::Fire(Timer::Election));
+            return true;
+        }
+        let Some((request, recipient)) = self.group(group).requests.pop_front() else {
             return false;
         };
-        replica.request(now, request, recipient, host);
+        self[group].request(now, request, recipient, host);
         true
     }
 
-    /// [`Replica::advance`], after what the node has to tell that replica.
+    /// [`Replica::advance`], after that replica has dropped the callers that have left.
     pub fn advance_replica(&mut self, now: Time, group: u32, host: &mut impl Host) {
+        #[cfg(feature = "sabotage")]
+        if host.has_leases()
+            && let Some(revocation) = self[group].late_revocation(now)
+        {
+            self.write(super::calls::Owner::Nobody, group, revocation);
+        }
         let (own, calls) = (&mut self.groups[group as usize], &self.calls);
         let replica = own.replica.as_mut().expect("it was started");
-        if std::mem::take(&mut own.campaigns) && replica.raft().view().term() == Term(0) {
-            replica.input(now, Input::Fire(Timer::Election));
-        }
         if host.has_leases() {
             replica.drop_abandoned(|recipient| match recipient {
                 Recipient::Caller(caller) => caller.is_gone(now),
@@ -130,8 +158,10 @@ impl<C: Caller> Node<C> {
     pub fn poll_replica(&mut self, now: Time, group: u32) -> Option<raftwerk_core::Output> {
         let replica = self.groups[group as usize].replica.as_mut()?;
         let output = replica.poll()?;
-        if group == MAIN {
-            self.peer_set.observe(now, replica.raft().view(), &output);
+        if group == MAIN
+            && let Some(is_removed) = self.peer_set.observe(now, replica.raft().view(), &output)
+        {
+            self.note_removed(is_removed);
         }
         if let raftwerk_core::Output::Leader { term, id } = output {
             self.note_leader(group, term, id);

@@ -1,13 +1,14 @@
 //! The options of a node, what callers ask it for, and what it asks of its driver.
 
-use crate::admission::UsedIds;
+use crate::admission::{Admission, UsedIds};
 use crate::forward::{Effect, End, Executor, Leadership, Patience, Policy};
 use crate::placement::{self, ReplicaStep};
 use crate::request::{AdminOutcome, Reply, Request, WriteOutcome};
 use raftwerk_core::{ReadPath, Refusal, Span, Time};
+use raftwerk_kv::{Command, Payload, Range};
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::problem::ErrorKind;
-use raftwerk_wire::ranges::{KeyRange, LeaderReport};
+use raftwerk_wire::ranges::{KeyRange, LeaderReport, RangeMap};
 use std::collections::BTreeSet;
 
 /// What a node is told at its start.
@@ -15,16 +16,19 @@ use std::collections::BTreeSet;
 pub struct Options {
     /// Its id, and what it needs for placement.
     pub placement: placement::Options,
-    /// Its disk says that it was removed from the cluster.
-    pub is_removed: bool,
-    /// For how long a confirmation of the map counts.
-    pub confirmed_for: Span,
+    /// What its disk says about its part in the cluster, after [`Admission::begin`].
+    pub admission: Admission,
+    /// For how long a confirmation of the map counts. `None`: no range is ever recovered, so none is needed.
+    pub confirmed_for: Option<Span>,
     /// The keys that a hand-over copies with one entry, in bytes.
     pub piece_bytes: u64,
 }
 
 /// Whoever waits for a reply of the node.
 pub trait Caller {
+    /// Whether one may wait for a lock. A program that says no, such as the page, need not contain that code.
+    const HAS_LOCKS: bool = true;
+
     /// Whether it has stopped waiting. Then no further attempt is made for it.
     fn is_gone(&self, now: Time) -> bool;
 }
@@ -42,19 +46,14 @@ pub trait Environment {
         false
     }
 
-    /// See [`Admission::takes_part`](crate::admission::Admission::takes_part).
-    fn takes_part(&self) -> bool {
-        true
-    }
-
-    /// See [`Admission::has_forgotten`](crate::admission::Admission::has_forgotten).
-    fn has_lost_data(&self) -> bool {
-        false
-    }
-
     /// The ids that members have had.
     fn used_ids(&self) -> UsedIds {
         UsedIds::default()
+    }
+
+    /// Whether there are ids for all replicas of a map. A simulated group has only a few.
+    fn has_ids_for(&self, _map: &RangeMap) -> bool {
+        true
     }
 }
 
@@ -180,12 +179,49 @@ pub enum ChangeError {
     OldMap,
     /// Too many changes are waiting, or other changes of the settings kept coming between.
     Overloaded,
-    /// The settings would be larger than a value may be.
+    /// The settings would be larger than a value may be, or the map needs more ids than there are.
     TooLarge,
     /// `main` could not be read, so nothing was done.
     NotRead(End<Box<Failure>>),
     /// The write of the map has no answer.
     NotWritten(End<Box<Failure>>),
+}
+
+/// What a call for a lock needs next, or how it ends.
+#[derive(Clone, Debug)]
+pub enum LockStep {
+    /// Read this linearizably, then call [`Node::lock_read`](super::Node::lock_read).
+    Read(Range),
+    /// Execute this, then call [`Node::lock_wrote`](super::Node::lock_wrote), also if the client has left
+    /// meanwhile: only then does the node know what to clean up.
+    Write(Command),
+    /// Nothing: its key is in the queue, and another one is ahead.
+    Sleeps {
+        /// Another call has written that key since this one did.
+        is_overwritten: bool,
+    },
+    /// The client has its turn.
+    Granted {
+        /// The revision at which its key was the first.
+        revision: u64,
+        /// The revision at which its key was created.
+        created: u64,
+    },
+    /// The key is gone: its lease has ended, or its client has removed it.
+    Expired,
+}
+
+/// How far the copy of a hand-over is. The map records that only now and then.
+#[derive(Clone, Debug)]
+pub struct Copying {
+    /// The id of the hand-over.
+    pub hand_over: u64,
+    /// How many keys come before this piece.
+    pub copied: u64,
+    /// How many keys there are in all.
+    pub keys: u64,
+    /// The first key of this piece, if it has one.
+    pub key: Option<Payload>,
 }
 
 /// What the driver has to do.
@@ -197,6 +233,8 @@ pub enum Output<C> {
     Attempt(Attempt),
     /// A call has ended without an answer.
     Ended(C, End<Box<Failure>>),
+    /// The next step of the call for a lock that has this number.
+    Lock(u64, Box<LockStep>),
     /// This node has not answered in time, so the connection to it may be dead.
     Silent(u64),
     /// A change of the ranges has ended, or the node cannot leave.
@@ -208,12 +246,18 @@ pub enum Output<C> {
     Replica(Box<KeyRange>, ReplicaStep),
     /// Send these reports to all other nodes. They may be lost.
     Reports(Vec<LeaderReport>),
+    /// The node has read the next piece of a hand-over.
+    Copying(Copying),
     /// The node believes in another leader of this group, or in none.
     Leader(u32, Leadership),
     /// [`Node::view`](super::Node::view) has changed.
     View,
     /// The replicas of ranges may rely on the map until this time.
     Confirmed(Time),
+    /// [`Node::admission`](super::Node::admission) has changed.
+    Admission,
+    /// Record the nodes that say that this one has lost its data, and stay in touch with all.
+    Forgot,
     /// Record that this node is removed (true), or a member again.
     Removed(bool),
     /// Stay in touch with these nodes, and with no others.

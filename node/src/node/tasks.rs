@@ -3,7 +3,8 @@
 use super::calls::Owner;
 use super::members::Asker;
 use super::{
-    Call, Caller, ChangeError, Environment, Failure, MAIN, Node, Options, Output, OwnReplica,
+    Call, Caller, ChangeError, Copying, Environment, Failure, MAIN, Node, Options, Output,
+    OwnReplica,
 };
 use crate::forward::{End, Executor, Patience, REQUEST};
 use crate::placement::{Ending, JobId, Refusal, Task};
@@ -159,12 +160,24 @@ impl<C: Caller> Node<C> {
                 let bytes = self.tasks.piece_bytes;
                 let own = self.group(group).replica.as_ref();
                 let piece = own.and_then(|own| own.store().piece(id, from, bytes));
+                if let Some(piece) = &piece {
+                    self.outputs.push_back(Output::Copying(Copying {
+                        hand_over: id,
+                        copied: from.min(piece.keys),
+                        keys: piece.keys,
+                        key: piece.items.first().map(|item| item.key.clone()),
+                    }));
+                }
                 self.placement
                     .ended(now, job, piece.map_or(Ending::Failed, Ending::Piece));
             }
             Task::Confirm => {
                 let id = self.add_task(purpose, Stage::Confirming);
                 self.begin_call(read_of_main(), Owner::Task(id));
+            }
+            Task::Propose(map) if !world.has_ids_for(&map) => {
+                self.end_request(job, Err(ChangeError::TooLarge));
+                self.placement.ended(now, job, Ending::Failed);
             }
             // The job has just had the map confirmed.
             Task::Propose(map) => {
@@ -173,7 +186,7 @@ impl<C: Caller> Node<C> {
             }
             Task::Write(group, command) => {
                 let id = self.add_task(purpose, Stage::Writing);
-                self.write(id, group, command);
+                self.write(Owner::Task(id), group, command);
             }
             // A node that is removed takes its replicas along for good.
             Task::ChangeMembers(MemberChange::Remove { id } | MemberChange::Replace { id, .. })
@@ -196,7 +209,8 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    fn write(&mut self, task: TaskId, group: u32, command: Command) {
+    /// A write of the node itself.
+    pub(super) fn write(&mut self, owner: Owner<C>, group: u32, command: Command) {
         let entry = raftwerk_kv::Request::from(command).encode();
         let mut call = Call::new(group, Request::Write(entry.into()), Patience::Short);
         let range = self.view().map.group(group);
@@ -204,7 +218,7 @@ impl<C: Caller> Node<C> {
         if !serves || self.group(group).replica.is_none() {
             call.replica = OwnReplica::None;
         }
-        self.begin_call(call, Owner::Task(task));
+        self.begin_call(call, owner);
     }
 
     fn stage(&mut self, task: TaskId) -> &mut Stage {
@@ -276,7 +290,7 @@ impl<C: Caller> Node<C> {
         if next.ranges.len() > known.ranges.len() && hides_keys(known, &next, store) {
             return self.end_task(now, task, Ok(Ending::KeysExist));
         }
-        if !next.follows(known) {
+        if !next.follows(known) && !broken!(self.fault, MapOverwrites) {
             return self.end_task(now, task, Ok(Ending::OldMap));
         }
         let is_unreadable = next.hand_overs > 0 && store.request_version() < REQUEST_VERSION;
@@ -285,7 +299,7 @@ impl<C: Caller> Node<C> {
             // This changes nothing but the feature level: an older member would misread the new map.
             proposal.step = ProposalStep::RaisingLevel;
             let step = HandOverStep::Drop { fence: false };
-            return self.write(task, MAIN, Command::HandOver { id: 0, step });
+            return self.write(Owner::Task(task), MAIN, Command::HandOver { id: 0, step });
         }
         proposal.step = ProposalStep::Writing;
         let after = Settings {
@@ -298,7 +312,7 @@ impl<C: Caller> Node<C> {
             value: value.into(),
         };
         match command.validate() {
-            Ok(()) => self.write(task, MAIN, command),
+            Ok(()) => self.write(Owner::Task(task), MAIN, command),
             Err(_) => self.end_task(now, task, Err(ChangeError::TooLarge)),
         }
     }
@@ -351,7 +365,7 @@ fn done_if(is_done: bool) -> Ending {
     }
 }
 
-fn answer_in(reply: Reply) -> Option<Answer> {
+pub(super) fn answer_in(reply: Reply) -> Option<Answer> {
     match reply {
         Reply::Write(WriteOutcome::Applied(write)) => Some(write.answer),
         _ => None,
@@ -372,7 +386,7 @@ fn step_ending(result: Result<Reply, End<Box<Failure>>>) -> Ending {
 }
 
 /// Whether a write was refused for an old map or for a restore, at this node or another.
-fn is_refused_as(end: &End<Box<Failure>>, kind: ErrorKind) -> bool {
+pub(super) fn is_refused_as(end: &End<Box<Failure>>, kind: ErrorKind) -> bool {
     let End::Failed(failure) = end else {
         return false;
     };

@@ -1,5 +1,7 @@
 //! Three nodes whose disks sync at once, and whose messages take a millisecond.
 
+mod locks;
+
 use super::*;
 use crate::forward::{End, Patience};
 use crate::placement::{ReplicaStep, Timing};
@@ -43,6 +45,7 @@ struct Rig {
     messages: Vec<(usize, u32, Message)>,
     answers: Vec<Result<Reply, End<Box<Failure>>>>,
     changes: Vec<Result<(), ChangeError>>,
+    lock_steps: Vec<(u64, LockStep)>,
 }
 
 impl Rig {
@@ -50,7 +53,7 @@ impl Rig {
         let mut rig = Rig::default();
         for id in 1..=3 {
             let mut options = Options {
-                confirmed_for: Span::millis(10_000),
+                confirmed_for: Some(Span::millis(10_000)),
                 ..Options::default()
             };
             (options.placement.id, options.placement.adds_over_keys) = (id, true);
@@ -143,6 +146,7 @@ impl Rig {
             }
             Output::Replica(range, step) => self.replica_step(at, &range, step),
             Output::Ended(_, end) => self.answers.push(Err(end)),
+            Output::Lock(number, step) => self.lock_steps.push((number, *step)),
             Output::RangesChanged(_, outcome) => self.changes.push(outcome),
             _ => {}
         }
@@ -207,7 +211,11 @@ impl Rig {
     }
 
     fn begin_put(&mut self, at: usize, group: u32, key: &str) {
-        let entry = raftwerk_kv::Request::from(Command::put(key, "1")).encode();
+        self.begin_write(at, group, Command::put(key, "1"));
+    }
+
+    fn begin_write(&mut self, at: usize, group: u32, command: Command) {
+        let entry = raftwerk_kv::Request::from(command).encode();
         let call = Call::new(group, Request::Write(entry.into()), Patience::Election);
         self.nodes[at].call(call, Asker::Client);
     }

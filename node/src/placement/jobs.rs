@@ -62,14 +62,6 @@ impl Placement {
         self.begin(now, Purpose::Request(change), Task::Confirm)
     }
 
-    /// Changes `main` as the driver has decided, and gives the reason in the map. Does nothing while
-    /// this node carries out another decision.
-    pub fn carry_out(&mut self, now: Time, decision: Decision) {
-        if let Some(task) = change_of_main(&decision).filter(|_| !self.is_deciding()) {
-            self.begin(now, Purpose::Decide(Deciding::ChangingMain(decision)), task);
-        }
-    }
-
     /// Whether this node is not in the middle of any change.
     #[must_use]
     pub fn is_idle(&self) -> bool {

@@ -92,13 +92,6 @@ impl Placement {
         Some((range, held.destroy()))
     }
 
-    /// Whether the log holds a replica of this range, be it running or not.
-    #[must_use]
-    pub fn holds(&self, group: u32) -> bool {
-        let held = self.held.get(group as usize - 1);
-        held.is_some_and(|held| held.is_live)
-    }
-
     pub(super) fn campaign(&mut self, now: Time) {
         for (group, held) in (1..).zip(&mut self.held) {
             if held.campaign_due().is_some_and(|due| due <= now) {

@@ -3,7 +3,6 @@
 
 use super::{MemberState, Output, Placement, of_group};
 use raftwerk_core::Time;
-use raftwerk_kv::Keys;
 use raftwerk_wire::ranges::{Health, HealthTracker, LeaderReport, NodeState, RangeMap, RangesView};
 
 /// The last report of a range.
@@ -14,17 +13,6 @@ pub(super) struct Heard {
     until: Time,
     /// It came from a replica on this node that still leads.
     is_own: bool,
-}
-
-/// Where a request for a key goes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Route {
-    /// The group; 0 is `main`.
-    pub group: u32,
-    /// Its replica on this node, if that serves clients.
-    pub own: Option<u64>,
-    /// The replica that is most likely to get a write to the leader.
-    pub leader: u64,
 }
 
 impl Placement {
@@ -126,12 +114,6 @@ impl Placement {
         of_group(&mut self.heard, group).is_own = false;
     }
 
-    /// The reports of the leaders that were heard lately, in the order of their groups.
-    pub fn reports(&mut self, now: Time) -> &[LeaderReport] {
-        self.expire_reports(now);
-        &self.view.reports
-    }
-
     /// Whether no leader has waited for a replica of this node, at some time since its start. Until
     /// then, a rolling restart must not stop the next node.
     pub fn has_caught_up(&mut self, now: Time) -> bool {
@@ -142,27 +124,6 @@ impl Placement {
             own.is_none_or(|own| !report.behind.contains(&own.id))
         });
         self.has_caught_up
-    }
-
-    /// Where this node sends a request for a key. The handlers of the server call [`RangeMap::route`]
-    /// themselves, on the map that the node has published.
-    #[must_use]
-    pub fn route(&self, key: &[u8]) -> Route {
-        let id = self.options.id;
-        // One key cannot span two groups.
-        let Ok(Some(range)) = self.view.map.route(&[Keys::One(key.into())]) else {
-            return Route {
-                group: 0,
-                own: Some(id),
-                leader: id,
-            };
-        };
-        let report = self.view.report(range.group);
-        Route {
-            group: range.group,
-            own: range.serving_on(id).map(|replica| replica.id),
-            leader: report.map_or(range.replicas[0].id, |report| report.replica),
-        }
     }
 
     /// The reports of the ranges that this node leads.

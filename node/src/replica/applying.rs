@@ -3,7 +3,7 @@
 use super::{Halt, Replica};
 use crate::host::Host;
 use crate::request::{AppliedWrite, WriteOutcome};
-use crate::settings::Settings;
+use crate::settings::{Conflict, Settings};
 use crate::waiting::Stage;
 use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId, Time};
 use raftwerk_kv::{Answer, DecodedEntry, Store};
@@ -46,8 +46,7 @@ impl<C> Replica<C> {
                 continue;
             };
             let LogId { term, index } = entry.id;
-            let settings = self.settings.as_ref().filter(|_| host.has_settings());
-            let outcome = if settings.is_none_or(|now| now.admit(command, &self.store)) {
+            let outcome = if self.admits(command) {
                 #[cfg(not(feature = "sabotage"))]
                 let executed = command;
                 #[cfg(feature = "sabotage")]
@@ -59,7 +58,7 @@ impl<C> Replica<C> {
                 }
                 let before = Settings::revision_in(&self.store);
                 let answer = execute(&mut self.store, index.0, executed, decoded, host);
-                if host.has_settings() && Settings::revision_in(&self.store) != before {
+                if Settings::revision_in(&self.store) != before {
                     load_settings(&mut self.settings, &self.store);
                 }
                 #[cfg(feature = "sabotage")]
@@ -93,6 +92,16 @@ impl<C> Replica<C> {
         }
         self.applied = to;
         self.raft.applied(now, to);
+    }
+
+    /// [`Settings::admit`], in the replica that keeps the settings.
+    fn admits(&self, entry: &[u8]) -> bool {
+        let settings = self.settings.as_ref();
+        match settings.and_then(|now| now.conflict(entry, &self.store)) {
+            None => true,
+            Some(Conflict::KeysOfRange) => broken!(self.options.fault, WritesByOldMap),
+            Some(Conflict::RangeOverKeys) => broken!(self.options.fault, RangeHidesKeys),
+        }
     }
 
     /// Lets the readers of watches see the store, and wakes those that its changes concern.

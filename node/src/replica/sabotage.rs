@@ -31,6 +31,12 @@ pub enum Fault {
     RenewsAfterStepDown,
     /// A leader that steps down tells a waiting renewal "no such lease" if its own store lacks it.
     GoneAfterStepDown,
+    /// A leader that steps down has the next one end the leases whose time is over by its own count.
+    OldLeaderRevokes,
+    /// A map is written although another one has come between.
+    MapOverwrites,
+    /// A confirmation of the map counts although `main` has not answered.
+    ConfirmsWithoutAnswer,
     /// A renewal is acknowledged although the end of the lease is in the log.
     LateRenewal,
     /// The first renewal of a term is acknowledged before its note is committed.
@@ -223,6 +229,23 @@ fn is_before_compacted_deletion(watch: &Watch, store: &Store) -> bool {
 }
 
 impl<C> Replica<C> {
+    pub(super) fn note_overdue(&mut self, leases: &[i64]) {
+        if broken!(self.options.fault, OldLeaderRevokes) {
+            self.overdue.extend(leases);
+        }
+    }
+
+    /// The revocation that a former leader sends to the next one.
+    pub(crate) fn late_revocation(&mut self, now: Time) -> Option<raftwerk_kv::Command> {
+        let leads = self.raft.view().role() == raftwerk_core::trace::Role::Leader;
+        if leads || !broken!(self.options.fault, OldLeaderRevokes) {
+            return None;
+        }
+        let mut leases = std::mem::take(&mut self.overdue);
+        leases.extend(self.leases.over(now));
+        (!leases.is_empty()).then_some(raftwerk_kv::Command::RevokeLeases { leases })
+    }
+
     /// Tells the core that the last write is on disk, if this replica does not wait for that.
     pub(super) fn skip_sync(&mut self, now: Time) {
         if let Some(seq) = self.unsynced.take() {

@@ -67,7 +67,7 @@ impl<C> Replica<C> {
         self.snapshots.logged = 0;
         self.leases.load(&store, last);
         self.raft.applied(now, self.applied);
-        if host.has_settings() && !broken!(self.options.fault, SnapshotKeepsSettings) {
+        if !broken!(self.options.fault, SnapshotKeepsSettings) {
             load_settings(&mut self.settings, &store);
         }
         let old = std::mem::replace(&mut self.store, store);

@@ -77,8 +77,8 @@ pub(super) struct Oracle {
     leases: Vec<i64>,
     /// The oldest revision that can be read; `None` until the store keeps past versions.
     compacted: Option<u64>,
-    /// The revision of the settings.
-    settings: u64,
+    /// Each revision of the settings, behind the index of its entry.
+    settings: Vec<(u64, Payload)>,
     /// Index of the last step of a hand-over; 0 if there was none.
     last_step: u64,
     /// The id of the newest hand-over, and the index of its first step.
@@ -95,7 +95,7 @@ impl Default for Oracle {
             sessions: BTreeMap::new(),
             leases: Vec::new(),
             compacted: None,
-            settings: 0,
+            settings: Vec::new(),
             last_step: 0,
             hand_over: (0, 0),
             after_steps: LabOnly::default(),
@@ -187,14 +187,27 @@ impl Oracle {
             Command::Compact { revision } if LABORATORY => self.compact(*revision),
             Command::GrantLease { lease, .. } if LABORATORY => self.grant(*lease),
             Command::RevokeLeases { leases } if LABORATORY => self.revoke(index, leases),
-            Command::SetSettings { expect, .. } if LABORATORY => self.set_settings(*expect),
-            Command::Compact { .. }
-            | Command::GrantLease { .. }
-            | Command::RevokeLeases { .. }
-            | Command::SetSettings { .. } => {
+            Command::SetSettings { expect, value } => self.set_settings(index, *expect, value),
+            Command::Compact { .. } | Command::GrantLease { .. } | Command::RevokeLeases { .. } => {
                 panic!("no client of the simulator sends {command:?}")
             }
         }
+    }
+
+    fn set_settings(&mut self, index: u64, expect: u64, value: &Payload) -> Answer {
+        let succeeded = expect == self.settings.len() as u64;
+        self.settings
+            .extend(succeeded.then(|| (index, value.clone())));
+        Answer::Compared {
+            succeeded,
+            revision: self.revision,
+            current: None,
+        }
+    }
+
+    /// Each revision of the settings, behind the index of its entry.
+    pub fn settings(&self) -> &[(u64, Payload)] {
+        &self.settings
     }
 
     /// Transactions have the parts that the simulator's clients use: they compare and read single
@@ -368,10 +381,8 @@ impl Oracle {
         if keys != store.keys() {
             return Some(format!("{} keys, there were {keys}", store.keys()));
         }
-        let open: BTreeMap<u64, u64> = store
-            .sessions()
-            .map(|one| (one.id, one.last_sequence))
-            .collect();
+        let mut open = BTreeMap::new();
+        open.extend(store.sessions().map(|one| (one.id, one.last_sequence)));
         if let Some(id) = open
             .keys()
             .find(|id| self.opened_at(**id).unwrap_or(**id) > index)

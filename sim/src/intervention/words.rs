@@ -73,6 +73,10 @@ impl fmt::Display for Intervention {
                 write!(f, ", the learners to {}", names(learners))
             }
             Intervention::Ask { client, node, op } => write!(f, "C{client} asks S{node}: {op}"),
+            Intervention::Propose { node, .. } => {
+                write!(f, "S{node} proposes a change of the ranges")
+            }
+            Intervention::Confirm(node) => write!(f, "S{node} has its map confirmed"),
             Intervention::CutOff(group) => write!(f, "{} are cut off", names(group)),
             Intervention::Rejoin(group) => write!(f, "{} are reconnected", names(group)),
             Intervention::FailDisk(node) => write!(f, "the disk of S{node} will fail a write"),

@@ -88,4 +88,6 @@ pub(crate) enum ReplyBody {
     Lost,
     /// Possibly executed.
     Unknown,
+    /// Not executed by `main`, since a range has its key.
+    OldMap,
 }

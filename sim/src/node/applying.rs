@@ -7,7 +7,6 @@ use crate::queue::NEVER;
 use crate::setup::HostModel;
 use raftwerk_core::{Index, SnapshotMeta};
 use raftwerk_node::Host;
-use raftwerk_node::node::MAIN;
 
 impl Node {
     /// The last entry applied in this life.
@@ -62,10 +61,10 @@ impl Node {
         self.apply_at = NEVER;
         let (node, now, to) = (self.id, self.time(now), Index(self.applying));
         let loading = self.loading.take();
-        let Some((machine, mut host)) = self.hosted(checks) else {
+        let Some((process, mut host)) = self.hosted(checks) else {
             return;
         };
-        let replica = &mut machine[MAIN];
+        let replica = &mut process[host.group];
         if let Some(turns) = host.turns() {
             turns.begin();
         }

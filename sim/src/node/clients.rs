@@ -6,12 +6,14 @@ use crate::network::{ClientRequest, Reply, ReplyBody, RequestBody};
 use crate::node_events::{HostState, LABORATORY, LabOnly, NodeEvent};
 use raftwerk_core::{LogId, Payload, Raft, Refusal, Ticket, Time};
 use raftwerk_kv::{Answer, DecodedEntry, Store};
-use raftwerk_node::node::{self, MAIN, Recipient};
+use raftwerk_node::node::{self, AttemptId, Recipient};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as machine, Accepted, Host, ReadRefusal, Replica};
 use raftwerk_node::{Request, Stage, Subject, WriteOutcome};
+use raftwerk_wire::view::NodeCondition;
 use std::hash::{Hash, Hasher};
 use std::ops::DerefMut;
+use std::rc::Rc;
 
 /// Most waiting client attempts of a node; more are refused as overload.
 const MAX_WAITING: usize = 1_024;
@@ -29,25 +31,43 @@ pub(crate) struct Attempt {
 #[derive(Clone, Debug)]
 pub(crate) enum Caller {
     Client(Attempt),
-    /// The call of a laboratory with this number, whose client waits until this time of the node.
-    Laboratory(u64, Time),
+    /// The call of a laboratory, whose client waits until this time of the node.
+    Laboratory {
+        group: u32,
+        number: u64,
+        until: Time,
+    },
+    /// Another machine of a cluster, which has forwarded an attempt in this one of its lives.
+    Forwarded {
+        from: u64,
+        life: u64,
+        attempt: AttemptId,
+    },
+    /// The request with this number of a cluster's operator.
+    Operator(u64),
+    /// Whoever has told a machine to leave its cluster.
+    Leaver,
     /// The replies to admin requests are not delivered.
     Nobody,
 }
 
 impl node::Caller for Caller {
+    const HAS_LOCKS: bool = LABORATORY;
+
     fn is_gone(&self, now: Time) -> bool {
-        matches!(self, Caller::Laboratory(_, until) if now >= *until)
+        matches!(self, Caller::Laboratory { until, .. } if now >= *until)
     }
 }
 
-/// The machine of a simulated node, and its replica.
-pub(crate) type Machine = machine::Node<Caller>;
+/// What a server runs, and one of its replicas.
+pub(crate) type Process = machine::Node<Caller>;
 pub(crate) type SimReplica = Replica<Recipient<Caller>>;
 
 /// The node around a replica.
 pub(crate) struct CheckedHost<'a> {
     node: u64,
+    /// The group of the replica in its process.
+    pub group: u32,
     disk_full: bool,
     state: &'a mut LabOnly<Box<HostState>>,
     pub checks: &'a mut Checks,
@@ -88,10 +108,6 @@ impl Host for CheckedHost<'_> {
             self.checks.on_accepted(raft);
         }
         self.checks.on_taken(self.node, ticket, kind);
-    }
-
-    fn has_settings(&self) -> bool {
-        LABORATORY
     }
 
     fn watches(&mut self) -> Option<impl DerefMut<Target = OpenWatches<usize>>> {
@@ -144,25 +160,27 @@ impl Host for CheckedHost<'_> {
 }
 
 impl Node {
-    /// The machine with the host of its replica, while the node runs.
+    /// The process with the host of its replica, while the node runs.
     pub fn hosted<'a>(
         &'a mut self,
         checks: &'a mut Checks,
-    ) -> Option<(&'a mut Machine, CheckedHost<'a>)> {
+    ) -> Option<(&'a mut Process, CheckedHost<'a>)> {
         let host = CheckedHost {
             node: self.id,
+            group: self.group,
             disk_full: self.disk.is_low(),
             state: &mut self.host_state,
             checks,
         };
-        Some((self.machine.as_deref_mut()?, host))
+        let runs = self.condition != NodeCondition::Crashed;
+        Some((Rc::make_mut(self.process.as_mut().filter(|_| runs)?), host))
     }
 
     /// Passes a client's request to the replica. Returns the reply if no wait is needed.
     pub fn ask(&mut self, now: Time, request: ClientRequest, checks: &mut Checks) -> Option<Reply> {
         let (client, attempt, node) = (request.client, request.attempt, self.id);
-        let (machine, mut host) = self.hosted(checks)?;
-        if machine[MAIN].waiting_count() >= MAX_WAITING {
+        let (process, mut host) = self.hosted(checks)?;
+        if process[host.group].waiting_count() >= MAX_WAITING {
             return Some(Reply {
                 client,
                 attempt,
@@ -182,25 +200,33 @@ impl Node {
             attempt,
             key,
         };
-        machine.request(now, MAIN, request, Caller::Client(caller), &mut host);
+        process.request(now, host.group, request, Caller::Client(caller), &mut host);
         self.next_reply(now, checks)
     }
 
     /// The next reply of the replica for a client.
     pub fn next_reply(&mut self, now: Time, checks: &mut Checks) -> Option<Reply> {
-        let node = self.machine.as_mut()?;
         loop {
-            let (caller, reply) = node.poll_reply(MAIN)?;
-            let replica = &node[MAIN];
+            let group = self.group;
+            let (caller, reply) = self.process_mut()?.poll_reply(group)?;
             let caller = match caller {
                 Some(Caller::Client(attempt)) => attempt,
-                Some(Caller::Laboratory(call, _)) if LABORATORY => {
-                    let replied = || NodeEvent::Replied(call, reply);
-                    checks.node_events.add(self.id, replica.store(), replied);
+                Some(Caller::Laboratory { number, .. }) if LABORATORY => {
+                    let replied = || NodeEvent::Replied(number, reply);
+                    checks.node_events.add(self.id, self.store()?, replied);
                     continue;
                 }
-                _ => continue,
+                Some(caller @ Caller::Forwarded { .. }) => {
+                    self.replies.push((caller, reply));
+                    continue;
+                }
+                Some(_) => continue,
+                None => {
+                    self.has_read |= matches!(reply, machine::Reply::Read(Ok(_)));
+                    continue;
+                }
             };
+            let replica = self.replica()?;
             let result = match reply {
                 machine::Reply::Write(outcome) => written(outcome),
                 machine::Reply::Read(Ok(permit)) => {
@@ -264,10 +290,8 @@ fn written(outcome: WriteOutcome) -> ReplyBody {
         },
         WriteOutcome::Refused(why) => ReplyBody::Refused(why),
         WriteOutcome::NoSpace => ReplyBody::Refused(Refusal::Overloaded),
-        WriteOutcome::Lost
-        | WriteOutcome::Damaged
-        | WriteOutcome::TooOld(_)
-        | WriteOutcome::OldMap => ReplyBody::Lost,
+        WriteOutcome::Lost | WriteOutcome::Damaged | WriteOutcome::TooOld(_) => ReplyBody::Lost,
+        WriteOutcome::OldMap => ReplyBody::OldMap,
         WriteOutcome::Unknown => ReplyBody::Unknown,
     }
 }

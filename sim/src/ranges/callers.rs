@@ -1,10 +1,12 @@
 //! Those who ask the leader of `main` for something: operators, and machines that want to join.
 
 use super::Cluster;
+use super::driver::has_ids_for;
+use crate::node::Caller;
 use raftwerk_core::Time;
-use raftwerk_node::placement::{JobId, Refusal};
-use raftwerk_wire::client::MemberChange;
-use raftwerk_wire::ranges::{Action, Decision, LeaderReport};
+use raftwerk_node::node::{ChangeError, MAIN};
+use raftwerk_wire::client::{ChangeRequest, MemberChange};
+use raftwerk_wire::ranges::LeaderReport;
 
 impl Cluster {
     /// A deposed leader is asked too, as long as no other one was elected.
@@ -15,36 +17,47 @@ impl Cluster {
             machine.request = machine.request.filter(|_| machine.is_up());
             is_waiting |= machine.request.is_some();
         }
-        let newest = self.world(0).newest_leader();
-        let Some(leader) = newest.filter(|node| self.free_leader(*node).is_some()) else {
+        let newest = self.world(MAIN).newest_leader();
+        let Some(leader) = newest.filter(|node| self.is_free_leader(*node)) else {
             return;
         };
         let mut others = self.machines.iter();
         let joining = others.find(|one| !one.has_joined && one.reaches(self.machine(leader)));
         let (joining, now) = (joining.map(|machine| machine.id), Time(self.now));
         let machine = &mut self.machines[leader as usize - 1];
-        if let Some(id) = joining {
-            let url = String::new();
-            let action = Action::Members(MemberChange::Add { id, url });
-            let reason = format!("Node {id} becomes a learner: it asked to join.");
-            machine.node.carry_out(now, Decision { action, reason });
+        let process = self.groups[0].world.nodes[leader as usize - 1].process_mut();
+        let process = process.expect("it leads");
+        if let Some(id) = joining.filter(|_| !machine.is_adding) {
+            let (url, force) = (String::new(), false);
+            let change = MemberChange::Add { id, url };
+            process.change_members(now, ChangeRequest { change, force }, Caller::Nobody);
+            machine.is_adding = true;
         }
         if let Some(change) = self.requests.first().filter(|_| !is_waiting) {
-            machine.request = Some(machine.node.request(now, change.clone()));
+            self.asked += 1;
+            process.change_ranges(now, change.clone(), Caller::Operator(self.asked));
+            machine.request = Some(self.asked);
         }
     }
 
     /// A request is repeated until it is in force or not possible.
-    pub(super) fn answer_operator(&mut self, at: usize, job: JobId, outcome: Result<(), Refusal>) {
-        if self.machines[at].request.take_if(|it| *it == job).is_none() {
+    pub(super) fn answer_operator(
+        &mut self,
+        at: usize,
+        number: u64,
+        outcome: Result<(), ChangeError>,
+    ) {
+        if self.machines[at]
+            .request
+            .take_if(|it| *it == number)
+            .is_none()
+        {
             return;
         }
         match outcome {
             Ok(()) => {}
-            Err(Refusal::Impossible(why)) => self.refusal = Some(why),
-            Err(_)
-                if self.needs_more_ids(self.view().request(&self.requests[0]).ok().flatten()) =>
-            {
+            Err(ChangeError::Impossible(why)) => self.refusal = Some(why),
+            Err(ChangeError::TooLarge) => {
                 self.refusal = Some("the simulator has no more ids for this range".to_string());
             }
             Err(_) => return,
@@ -55,24 +68,21 @@ impl Cluster {
     /// Whether placement stands still, because it needs more ids for a range than a world has.
     #[must_use]
     pub fn is_out_of_ids(&self) -> bool {
-        self.needs_more_ids(self.view().place())
-    }
-
-    fn needs_more_ids(&self, decision: Option<Decision>) -> bool {
-        decision.is_some_and(|decision| {
+        self.view().place().is_some_and(|decision| {
             let mut map = self.view().map.clone();
             map.apply(&decision);
-            self.lacks_ids(&map)
+            !has_ids_for(&map, self.ids)
         })
     }
 
-    /// The report of a node that leads `main` and is not busy with members or a transfer.
-    pub(super) fn free_leader(&self, node: u64) -> Option<LeaderReport> {
-        let raft = self.world(0).raft(node)?.view();
-        let is_free =
-            self.machine(node).is_up() && raft.change().is_none() && raft.transfer().is_none();
-        self.groups[0]
-            .report(node, 0)
-            .filter(|report| is_free && report.settled)
+    /// Whether a node leads `main`, and is not busy with members or a transfer.
+    pub(super) fn is_free_leader(&self, node: u64) -> bool {
+        let main = self.world(MAIN);
+        let Some((raft, store)) = main.raft(node).zip(main.store(node)) else {
+            return false;
+        };
+        let is_free = raft.view().change().is_none() && raft.view().transfer().is_none();
+        let is_settled = LeaderReport::of(MAIN, 0, raft, store).is_some_and(|it| it.settled);
+        self.machine(node).is_up() && is_free && is_settled
     }
 }

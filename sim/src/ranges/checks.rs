@@ -6,9 +6,8 @@
 //! retired ranges are destroyed, and placement has reached its goals.
 
 use super::group::{Seat, Stage};
-use super::tasks::CLIENT;
 use super::writers::Receipt;
-use super::{Cluster, FLOOR, Machine};
+use super::{Cluster, Event, FLOOR, Machine};
 use raftwerk_kv::Store;
 use raftwerk_wire::ranges::{Health, KeyRange, REPLICAS};
 
@@ -49,7 +48,9 @@ impl Cluster {
             } else {
                 Health::Dead
             };
-            let is_busy = machine.is_stopping || (machine.is_up() && !machine.node.is_idle());
+            let process = &self.groups[0].world.nodes[machine.id as usize - 1].process;
+            let is_idle = process.as_ref().is_none_or(|it| it.is_idle());
+            let is_busy = machine.is_stopping || (machine.is_up() && !is_idle);
             view.health(machine.id) == health && !is_busy
         };
         let rests = |range: &KeyRange| {
@@ -58,10 +59,10 @@ impl Cluster {
         };
         self.requests.is_empty()
             && view.map.hand_over.is_none()
-            && self.world(0).is_idle(CLIENT)
+            && !self.has_letters()
             && view
                 .leader
-                .is_some_and(|leader| self.free_leader(leader).is_some())
+                .is_some_and(|leader| self.is_free_leader(leader))
             && view.map.generation == self.map().generation
             && self.machines.iter().all(is_known)
             && view.map.ranges.iter().all(rests)
@@ -94,7 +95,8 @@ impl Cluster {
         )?;
         for range in self.map().ranges.clone() {
             let before = self.totals.written;
-            self.begin_write(range.replicas[0].node, format!("{}0", range.from));
+            let (node, key) = (range.replicas[0].node, format!("{}0", range.from));
+            self.act(Event::Write { node, key })?;
             self.wait("a write after healing is lost", &is_calm)?;
             if self.totals.written == before {
                 return Err(format!("range {} accepts no write", range.name));
@@ -148,10 +150,9 @@ impl Cluster {
                 item.is_some_and(|item| item.mod_revision >= receipt.revision)
             };
             let Some(range) = self.map().group(receipt.group) else {
-                let (main, mut nodes) = (&self.maps.store, self.nodes());
-                let is_current = |own: &Store| own.applied() >= main.applied();
-                return has_it(main)
-                    && nodes.all(|(id, _)| world.store(id).is_some_and(is_current));
+                return self
+                    .nodes()
+                    .all(|(id, _)| world.store(id).is_some_and(has_it));
             };
             let mut holders = range.target().into_iter();
             holders.all(|id| world.store(id).is_some_and(has_it))
@@ -178,7 +179,7 @@ impl Cluster {
         };
         let loads = || serving.iter().map(|node| map.held_by(*node).count());
         let may_move = |range: &KeyRange| !range.pinned && range.replicas.len() > 1;
-        let is_free = self.zones == 0 && map.ranges.iter().all(may_move);
+        let is_free = self.setup.zones == Some(0) && map.ranges.iter().all(may_move);
         let voters = self.world(0).members().voters.len();
         let wrong = if !map.ranges.iter().all(is_placed) {
             "a range has the wrong replicas"
@@ -199,7 +200,6 @@ impl Cluster {
 mod tests {
     use super::*;
     use crate::Setup;
-    use crate::ranges::Event;
 
     fn verdict(spoil: impl Fn(&mut Cluster)) -> String {
         let mut cluster = Cluster::new(Setup::playground(3, 1), 0);

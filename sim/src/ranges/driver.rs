@@ -1,156 +1,203 @@
-//! Drives the `Placement` of each machine, as the server does: gives it the map and the reports of its
-//! replicas, and carries out its outputs.
+//! Drives the process of each machine, as the event loop of a server does: lets it do what is due, and
+//! carries out its outputs.
 
-use super::machine::LATELY;
-use super::recovery::holder;
-use super::tasks::CONFIRM;
-use super::{Cluster, TICK};
-use crate::Intervention;
+use super::group::Stage;
+use super::links::Content;
+use super::{Cluster, Machine};
+use crate::node::Caller;
+use crate::node_events::LABORATORY;
+use crate::world::lock_news;
+use crate::{CallNews, MAX_NODES};
 use raftwerk_core::{NodeId, Time};
-use raftwerk_node::placement::{MemberState, Output, ReplicaStep};
-use raftwerk_wire::ranges::{LeaderReport, Step};
+use raftwerk_node::Request;
+use raftwerk_node::forward::Outcome;
+use raftwerk_node::node::{Attempt, ChangeError, Environment, MAIN, Output, Work};
+use raftwerk_node::placement::ReplicaStep;
+use raftwerk_wire::ranges::{LeaderReport, RangeMap};
 use raftwerk_wire::record::Replica;
+
+/// The cluster, as one process sees it.
+struct Around {
+    now: u64,
+    contacts: [u64; MAX_NODES as usize],
+    ids: u64,
+}
+
+impl Environment for Around {
+    fn answers(&self, node: u64) -> bool {
+        self.now < self.contacts[node as usize - 1]
+    }
+
+    fn has_ids_for(&self, map: &RangeMap) -> bool {
+        has_ids_for(map, self.ids)
+    }
+}
+
+/// Whether no range of a map has more ids than these.
+pub(super) fn has_ids_for(map: &RangeMap, ids: u64) -> bool {
+    map.ranges.iter().all(|range| range.last_replica <= ids)
+}
 
 impl Cluster {
     /// One tick of all machines that run.
     pub(super) fn drive_machines(&mut self) {
-        self.retire_machines();
-        self.for_each_running(Cluster::follow_map);
-        self.for_each_running(Cluster::end_tasks);
-        self.send_late_steps();
+        self.follow_members();
+        self.deliver_letters();
         self.ask_leaders();
-        self.for_each_running(Cluster::advance);
-    }
-
-    fn for_each_running(&mut self, work: fn(&mut Cluster, usize)) {
         for at in 0..self.machines.len() {
             if self.machines[at].is_up() {
-                work(self, at);
+                self.drive(at);
             }
         }
     }
 
     /// A machine is switched off when its removal is committed.
-    fn retire_machines(&mut self) {
-        let members = self.world(0).members();
-        for machine in &mut self.machines {
+    fn follow_members(&mut self) {
+        let members = self.world(MAIN).members();
+        for at in 0..self.machines.len() {
+            let machine = &mut self.machines[at];
             if members.contains(NodeId(machine.id)) {
                 machine.has_joined = true;
-            } else if machine.has_joined && !machine.is_gone {
-                machine.crash();
-                machine.is_gone = true;
+            } else if machine.has_joined && !std::mem::replace(&mut machine.is_gone, true) {
+                self.crash(at);
             }
         }
+        self.totals.scalings += u64::from(members != self.members);
+        self.members = members;
     }
 
-    /// Gives a node the map of its replica of `main`, and the reports of its other replicas.
-    fn follow_map(&mut self, at: usize) {
-        let (now, applied) = (Time(self.now), self.groups[0].world.nodes[at].applied());
-        let (machine, map) = (&mut self.machines[at], self.maps.at(applied));
-        let is_old = map.generation < self.maps.at(u64::MAX).generation;
-        machine.behind_for = if is_old { machine.behind_for + TICK } else { 0 };
-        machine.node.set_map(map);
-        while let Some((range, step)) = machine.node.next_replica_step(now) {
-            let (ReplicaStep::Create(id) | ReplicaStep::Start(id) | ReplicaStep::Destroy(id)) =
-                step;
-            holder(&mut self.groups, &mut self.lost, range.group, id).carry_out(step);
-            if step != ReplicaStep::Start(id) {
-                let destroyed = step == ReplicaStep::Destroy(id);
-                machine.log.push((range.group, Replica { id, destroyed }));
-            }
-        }
-        for range in map.groups() {
-            let report = range.on(machine.id).and_then(|own| {
-                let group = holder(&mut self.groups, &mut self.lost, range.group, own.id);
-                group.report(own.id, map.generation)
-            });
-            match report {
-                Some(report) => _ = machine.node.hear(now, machine.id, report),
-                None => machine.node.stop_reporting(range.group),
-            }
-        }
+    /// Only its disk is left. Its map returns from its snapshot, so it may be older than before.
+    pub(super) fn crash(&mut self, at: usize) {
+        let map = self.view_of(at as u64 + 1).map.clone();
+        self.machines[at].crash(map);
+        self.arrange_replicas();
     }
 
-    /// Gives a node the members of `main`; false if its replica knows none.
-    pub(super) fn look(&mut self, at: usize) -> bool {
-        let machine = &mut self.machines[at];
-        let raft = self.groups[0].world.raft(machine.id).map(|it| it.view());
-        let Some((raft, known)) = raft.as_ref().and_then(|it| Some((it, it.membership()?))) else {
-            return false;
+    fn drive(&mut self, at: usize) {
+        let (now, machine) = (self.now, &mut self.machines[at]);
+        let around = Around {
+            now,
+            contacts: machine.contacts,
+            ids: self.ids,
         };
-        let mut members = Vec::new();
-        for NodeId(id) in known.members.all() {
-            members.push(MemberState {
-                id,
-                voter: known.members.voters.contains(&NodeId(id)),
-                answers: id == machine.id || self.now < machine.contacts[id as usize - 1],
-            });
-        }
-        let (node, leader) = (&mut machine.node, raft.leader().map(|leader| leader.0));
-        node.set_members(Time(self.now), node.view().map.generation, leader, &members);
-        true
-    }
-
-    fn advance(&mut self, at: usize) {
-        let (id, mut reports) = (self.machines[at].id, Vec::new());
-        self.machines[at].node.advance(Time(self.now));
-        while let Some(output) = self.machines[at].node.poll() {
-            match output {
-                Output::Task(job, task) => self.begin_task(at, job, task),
-                Output::Steer {
-                    group,
-                    replica,
-                    step,
-                } => self.steer(at, group, replica, step),
-                Output::Campaign(group) => self.campaign(at, group),
-                Output::Reports(own) => reports = own,
-                Output::Reply(job, outcome) => self.answer_operator(at, job, outcome),
-                Output::CannotLeave(_, why) => {
-                    self.refusal = Some(format!("node {id} stops, but stays a member: {why}"));
-                    self.machines[at].crash();
-                }
-                Output::Info(_) | Output::RangeNotAdded(_) => {}
+        if std::mem::take(&mut machine.has_forgotten_log) {
+            for (group, replica) in machine.log.clone() {
+                self.process(at).expect("it runs").restore(group, replica);
             }
         }
+        let mut reports = Vec::new();
+        // An output may stop the machine, and a turn of a replica may give the process more to do.
+        while let Some(process) = self.process(at) {
+            process.advance(Time(now), &around);
+            while let Some(output) = self.process(at).and_then(|it| it.poll()) {
+                self.carry_out(at, output, &mut reports);
+            }
+            if self.process(at).is_some_and(|it| it.deadline() > Time(now)) {
+                break;
+            }
+        }
+        self.groups[0].world.nodes[at].has_read = false;
         self.send_frames(at, &reports);
     }
 
-    fn steer(&mut self, at: usize, group: u32, node: u64, step: Step) {
-        let machine = &self.machines[at];
-        if machine.behind_for > CONFIRM {
-            let id = machine.id;
-            self.violation = Some(format!("node {id} steers group {group} by an old map"));
-        }
-        holder(&mut self.groups, &mut self.lost, group, node).act(&match step {
-            Step::Transfer(to) => Intervention::Transfer { node, to: Some(to) },
-            Step::Reconfigure(members) => super::tasks::reconfigure(node, &members),
-        });
-    }
-
-    fn campaign(&mut self, at: usize, group: u32) {
-        let machine = &self.machines[at];
-        let range = machine.view().map.group(group);
-        let group = &mut self.groups[group as usize];
-        if let Some(own) = range.and_then(|range| range.on(machine.id))
-            && let Some(raft) = group.world.raft(own.id)
-            && raft.view().term().0 == 0
-        {
-            group.act(&Intervention::TimeOut(own.id));
-        }
-    }
-
-    /// A machine sends one frame to every other in each tick, which is also its sign of life.
-    fn send_frames(&mut self, from: usize, reports: &[LeaderReport]) {
-        for to in (0..self.machines.len()).filter(|to| *to != from) {
-            let is_lost = self.luck.chance(self.setup.network.loss_per_million);
-            if !is_lost && self.machines[from].reaches(&self.machines[to]) {
-                let to = &mut self.machines[to];
-                to.contacts[from] = self.now + LATELY;
-                for report in reports {
-                    to.node
-                        .hear(Time(self.now), from as u64 + 1, report.clone());
-                }
+    fn carry_out(&mut self, at: usize, output: Output<Caller>, reports: &mut Vec<LeaderReport>) {
+        match output {
+            Output::Turn(group) => self.give_turn(at, group),
+            Output::Replica(range, step) => self.step_replica(at, range.group, step),
+            Output::Attempt(Attempt {
+                id,
+                group,
+                node: Some(to),
+                request: Some(request),
+                is_own: true,
+                ..
+            }) => {
+                self.forward(at, to, id, Content::Request(group, request));
             }
+            Output::Attempt(attempt) if LABORATORY => self.forward_for_laboratory(at, attempt),
+            Output::Ended(Caller::Laboratory { group, number, .. }, end) if LABORATORY => {
+                self.tell_laboratory(at, group, CallNews::Ended(number, end));
+            }
+            Output::Lock(number, step) if LABORATORY => {
+                let (group, news) = lock_news(number, *step);
+                self.tell_laboratory(at, group, news);
+            }
+            Output::Ended(caller, end) => self.send_back(at, &caller, Content::of(end)),
+            Output::RangesChanged(Caller::Operator(number), outcome) => {
+                self.answer_operator(at, number, outcome);
+            }
+            Output::RangesChanged(Caller::Leaver, Err(ChangeError::Impossible(why))) => {
+                self.refusal = Some(format!("node {} stops, but stays a member: {why}", at + 1));
+                self.crash(at);
+            }
+            Output::MembersChanged(..) => self.machines[at].is_adding = false,
+            Output::Reports(own) => *reports = own,
+            Output::Copying(copying) => self.copying = Some(copying),
+            // The rest is for logs, handlers and sockets.
+            _ => {}
+        }
+    }
+
+    /// The place of the world in which a machine runs its replica of a group, and the id of that replica.
+    fn replica_on(&mut self, node: u64, group: u32) -> Option<(usize, u64)> {
+        (0..self.places()).find_map(|place| {
+            let found = Some(self.group_at(place)).filter(|it| it.number == group)?;
+            let mut seats = found.seats.iter();
+            let at = seats.position(|it| it.node == node && it.stage == Stage::Started)?;
+            Some((place, at as u64 + 1))
+        })
+    }
+
+    fn give_turn(&mut self, at: usize, group: u32) {
+        let Machine { id: node, .. } = self.machines[at];
+        let Some((place, replica)) = self.replica_on(node, group) else {
+            return;
+        };
+        // By an old map, a step could undo a move. Only a read of `main` can rule that out.
+        let host = &self.groups[0].world.nodes[at];
+        let work = host.process.as_ref().and_then(|it| it.next_work(group));
+        let steers = group != MAIN && matches!(work, Some(Work::Request(Request::Admin(_))));
+        if steers && !host.has_read && self.view_of(node).map.generation < self.map().generation {
+            self.violation = Some(format!("node {node} steers group {group} by an old map"));
+        }
+        self.lend(place).take_turn(replica);
+        self.take_back(place);
+        // In any turn, a replica may apply what is committed.
+        if group == MAIN {
+            self.follow_maps();
+        }
+    }
+
+    fn step_replica(&mut self, at: usize, group: u32, step: ReplicaStep) {
+        let (ReplicaStep::Create(id) | ReplicaStep::Start(id) | ReplicaStep::Destroy(id)) = step;
+        let place = self.place_of(group, id);
+        self.group_at(place).carry_out(step);
+        self.arrange(place);
+        if step != ReplicaStep::Start(id) {
+            let destroyed = step == ReplicaStep::Destroy(id);
+            self.machines[at]
+                .log
+                .push((group, Replica { id, destroyed }));
+        }
+        self.process(at).expect("it runs").replica_step_done();
+    }
+
+    /// A laboratory carries its calls itself, within one world, whose nodes are replicas.
+    fn forward_for_laboratory(&mut self, at: usize, mut attempt: Attempt) {
+        let (group, leader) = (attempt.group, attempt.node);
+        match leader.and_then(|node| self.replica_on(node, group)) {
+            Some((_, replica)) => {
+                attempt.node = Some(replica);
+                self.tell_laboratory(at, group, CallNews::Forwards(attempt));
+            }
+            None => self.fail(at, attempt.id, Outcome::NotExecuted),
+        }
+    }
+
+    fn tell_laboratory(&mut self, at: usize, group: u32, news: CallNews) {
+        if let Some((place, replica)) = self.replica_on(at as u64 + 1, group) {
+            let host = &mut self.group_at(place).world.nodes[replica as usize - 1];
+            host.call_news.or_default().push(news);
         }
     }
 }

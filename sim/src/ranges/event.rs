@@ -2,6 +2,7 @@
 
 use super::{Cluster, Machine};
 use crate::MAX_NODES;
+use crate::node::Caller;
 use raftwerk_core::Time;
 use raftwerk_wire::ranges::RangeChange;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
@@ -51,20 +52,25 @@ impl Cluster {
     ///
     /// # Errors
     /// Why it is not possible; then nothing has changed.
-    pub fn act(&mut self, event: Event) -> Result<(), &'static str> {
+    pub fn act(&mut self, mut event: Event) -> Result<(), &'static str> {
+        if let Event::Change(RangeChange::Split {
+            name,
+            at: at @ None,
+            ..
+        }) = &mut event
+        {
+            let why = "This range has too few keys to be split. Write some first.";
+            *at = Some(self.middle(name).ok_or(why)?);
+        }
+        self.gather();
+        let outcome = self.happen(event);
+        self.share();
+        outcome
+    }
+
+    fn happen(&mut self, event: Event) -> Result<(), &'static str> {
         match event {
-            Event::Change(mut change) => {
-                if let RangeChange::Split {
-                    name,
-                    at: at @ None,
-                    ..
-                } = &mut change
-                {
-                    let why = "This range has too few keys to be split. Write some first.";
-                    *at = Some(self.middle(name).ok_or(why)?);
-                }
-                self.requests.push(change);
-            }
+            Event::Change(change) => self.requests.push(change),
             Event::Join => {
                 if self.machines.len() as u64 == MAX_NODES {
                     return Err("The simulator has no more ids for nodes. Start again.");
@@ -75,10 +81,14 @@ impl Cluster {
                 let now = Time(self.now);
                 let machine = self.running(node)?;
                 if !std::mem::replace(&mut machine.is_stopping, true) {
-                    machine.node.leave(now);
+                    let process = self.process(node as usize - 1);
+                    process.expect("it runs").leave(now, Caller::Leaver);
                 }
             }
-            Event::Crash(node) => self.existing(node)?.crash(),
+            Event::Crash(node) => {
+                self.existing(node)?;
+                self.crash(node as usize - 1);
+            }
             Event::Freeze(node) => self.running(node)?.condition = Frozen,
             Event::Start(node) => self.existing(node)?.condition = Up,
             Event::CutOff(nodes) => {
@@ -109,7 +119,9 @@ impl Cluster {
         self.writers.rate = 0;
         self.setup.network.loss_per_million = 0;
         self.groups.iter_mut().for_each(super::Group::end_losses);
+        self.gather();
         self.arrange_replicas();
+        self.share();
     }
 
     /// Where a range is split if the operator names no key: at its middle key or, if that is possible, at

@@ -1,13 +1,13 @@
 //! One Raft group: a world whose nodes are replicas, and share the fate of their machines.
 //!
 //! A replica that its machine has not started yet, or has destroyed, is a node that is down. Everything
-//! is done by interventions, so the journal of the world is an ordinary run.
+//! is recorded as interventions, so the journal of the world is an ordinary run.
 
 use super::{Cluster, Machine};
 use crate::node_events::LABORATORY;
 use crate::{Intervention, Setup, World};
+use raftwerk_node::node::MAIN;
 use raftwerk_node::placement::ReplicaStep;
-use raftwerk_wire::ranges::LeaderReport;
 use raftwerk_wire::view::NodeCondition::{Crashed, Frozen, Up};
 use std::sync::Arc;
 
@@ -38,6 +38,8 @@ pub(super) struct Group {
     pub recoveries: u64,
     /// The cluster's time at which that of the world began.
     pub born: u64,
+    /// The cluster's time at which a recovery has replaced it.
+    pub lost_at: u64,
     /// The world's time at the last tick.
     now: u64,
     /// The replicas that are cut off in the world; `None`: its links must be set again.
@@ -48,20 +50,37 @@ impl Group {
     pub fn new(model: &Setup, number: u32, founders: u64, born: u64) -> Group {
         let mut setup = model.clone();
         setup.nodes = founders;
-        setup.group = if setup.as_server || setup.pauses {
-            number
-        } else {
-            0
-        };
+        // The calls and the pause of such replicas go by the clock of their process.
+        if setup.as_server || setup.pauses {
+            (setup.group, setup.born) = (number, born);
+        }
         setup.seed ^= u64::from(number) << 32;
-        Group {
+        let mut group = Group {
             number,
             world: World::recorded(&setup, false),
             seats: Vec::new(),
             recoveries: 0,
             born,
+            lost_at: 0,
             now: 0,
             cut_off: Some(Vec::new()),
+        };
+        (1..=founders).for_each(|id| group.await_process(id));
+        group
+    }
+
+    /// A world starts each new node with a process of its own. In a range, it has to wait for its machine's.
+    fn await_process(&mut self, id: u64) {
+        if self.number != MAIN {
+            self.act(&Intervention::Crash(id));
+            self.world.nodes[id as usize - 1].group = self.number;
+        }
+    }
+
+    /// Adds the next node to the world.
+    pub fn add(&mut self, id: u64) {
+        if self.act(&Intervention::Join(id)) {
+            self.await_process(id);
         }
     }
 
@@ -86,14 +105,9 @@ impl Group {
         Err(format!("{check} in group {number}: {detail}"))
     }
 
-    /// The report of a replica, if it leads.
-    pub fn report(&self, replica: u64, generation: u64) -> Option<LeaderReport> {
-        LeaderReport::of(
-            self.number,
-            generation,
-            self.world.raft(replica)?,
-            self.world.store(replica)?,
-        )
+    /// Gives a replica what its process has for it.
+    pub fn take_turn(&mut self, replica: u64) {
+        self.world.take_turn(replica, self.now);
     }
 
     /// The one change that the journal lacks: [`Intervention::Calm`] would also start the replicas that
@@ -123,18 +137,16 @@ impl Group {
         }
     }
 
-    /// Notes the node of a replica, if it is the next new one.
+    /// Notes the node of the next replica.
     fn seat(&mut self, id: u64, node: u64, stage: Stage) {
-        if id == self.seats.len() as u64 + 1 {
-            self.seats.push(Seat { node, stage });
-            if id > self.world.setup().nodes {
-                self.act(&Intervention::Join(id));
-                self.cut_off.take_if(|replicas| !replicas.is_empty());
-            }
+        self.seats.push(Seat { node, stage });
+        if id > self.world.setup().nodes {
+            self.add(id);
+            self.cut_off.take_if(|replicas| !replicas.is_empty());
         }
     }
 
-    pub fn follow(&mut self, machines: &[Machine]) {
+    fn follow(&mut self, machines: &[Machine]) {
         let mut cut_off = Vec::new();
         for at in 0..self.seats.len() {
             let (id, seat) = (at as u64 + 1, &mut self.seats[at]);
@@ -172,27 +184,40 @@ impl Group {
 impl Cluster {
     /// Gives every range of the newest map a world, and every replica a node in it.
     pub(super) fn plan_replicas(&mut self) {
-        for machine in &self.machines {
-            self.groups[0].seat(machine.id, machine.id, Stage::Started);
+        for id in self.groups[0].seats.len() as u64 + 1..=self.machines.len() as u64 {
+            self.groups[0].seat(id, id, Stage::Started);
         }
-        let map = self.maps.at(u64::MAX);
-        while let Some(new) = map.group(self.groups.len() as u32) {
-            let mut group = Group::new(&self.setup, new.group, new.founders, self.now);
+        let (map, mut new) = (self.maps.at(u64::MAX), Vec::new());
+        while let Some(range) = map.group(self.groups.len() as u32) {
+            let mut group = Group::new(&self.setup, range.group, range.founders, self.now);
             group.world.most_nodes = self.ids;
             self.groups.push(group);
         }
         for range in map.groups() {
-            for replica in &range.replicas {
-                self.groups[range.group as usize].seat(replica.id, replica.node, Stage::Planned);
+            let seated = self.groups[range.group as usize].seats.len() as u64;
+            for replica in range.replicas.iter().filter(|it| it.id > seated) {
+                new.push((range.group as usize, replica.id, replica.node));
             }
+        }
+        for (place, id, node) in new {
+            self.lend(place).seat(id, node, Stage::Planned);
+            self.take_back(place);
+            self.arrange(place);
         }
     }
 
-    /// Makes every world match the machines.
+    /// Makes every world match the machines. `main` comes last, since its crash ends a process.
     pub(super) fn arrange_replicas(&mut self) {
-        self.groups
-            .iter_mut()
-            .for_each(|group| group.follow(&self.machines));
-        self.arrange_lost_groups();
+        (0..self.places())
+            .rev()
+            .for_each(|place| self.arrange(place));
+    }
+
+    /// The same for one world.
+    pub(super) fn arrange(&mut self, place: usize) {
+        let machines = std::mem::take(&mut self.machines);
+        self.lend(place).follow(&machines);
+        self.take_back(place);
+        self.machines = machines;
     }
 }

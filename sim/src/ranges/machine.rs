@@ -1,16 +1,16 @@
-//! One computer: its power, its connections, and the `Placement` that runs on it.
+//! One computer: its power, its connections, and the options of the process that runs on it.
 
-use super::recovery::Confirmation;
-use super::tasks::Waiting;
 use super::{FLOOR, TICK};
-use crate::node_events::LabOnly;
 use crate::{MAX_NODES, Setup};
 use raftwerk_core::Span;
-use raftwerk_node::placement::{JobId, Options, Placement, Timing};
-use raftwerk_wire::ranges::RangesView;
+use raftwerk_node::node::Options;
+use raftwerk_node::placement::Timing;
+use raftwerk_wire::ranges::{RangeMap, RangesView};
 use raftwerk_wire::record::Replica;
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Up};
 
+/// A confirmation of the map counts for this long, microseconds.
+pub(super) const CONFIRMED: u64 = 1_000_000;
 /// A sign of life or a report counts for this long, microseconds.
 pub(super) const LATELY: u64 = 250_000;
 
@@ -27,18 +27,40 @@ const TIMING: Timing = Timing {
     leave_blocked: Span::millis(3_000),
 };
 
+/// The options of a node's process. Outside a cluster, it places nothing.
+pub(crate) fn node_options(setup: &Setup, id: u64) -> Options {
+    let mut options = Options::default();
+    let placement = &mut options.placement;
+    placement.id = id;
+    #[cfg(feature = "sabotage")]
+    placement.fault.clone_from(&setup.planted);
+    if let Some(zones) = setup.zones {
+        let zone = id.checked_rem(zones).map(|zone| zone.to_string());
+        placement.zone = zone.unwrap_or_default();
+        (placement.floor, placement.timing) = (Some(FLOOR), TIMING);
+    }
+    // Otherwise a hand-over copies one key at a time, so that a person can watch.
+    if setup.pauses {
+        placement.adds_over_keys = true;
+        options.confirmed_for = Some(Span(CONFIRMED));
+        options.piece_bytes = setup.snapshots.chunk_bytes;
+    }
+    options
+}
+
 #[derive(Clone)]
 pub(super) struct Machine {
     pub id: u64,
-    options: Options,
-    pub node: Placement,
-    /// The tasks of the node that have not ended.
-    pub tasks: Vec<Waiting>,
-    /// The job for whose reply the operator waits.
-    pub request: Option<JobId>,
+    /// How often it has crashed.
+    pub life: u64,
     /// What its disk says about the replicas of ranges, oldest first.
     pub log: Vec<(u32, Replica)>,
-    pub confirmation: LabOnly<Confirmation>,
+    /// Its process has yet to be told that.
+    pub has_forgotten_log: bool,
+    /// The number of the request for whose reply the operator waits.
+    pub request: Option<u64>,
+    /// A new machine waits for its reply.
+    pub is_adding: bool,
     /// Until when each machine counts as answering.
     pub contacts: [u64; MAX_NODES as usize],
     pub condition: NodeCondition,
@@ -48,41 +70,25 @@ pub(super) struct Machine {
     pub has_joined: bool,
     /// It was removed from `main`, and never runs again.
     pub is_gone: bool,
-    /// For how long it has run with this map while there was a newer one, microseconds.
-    pub behind_for: u64,
     /// What the page shows while it is crashed.
-    last_view: RangesView,
+    pub last_view: RangesView,
 }
 
 impl Machine {
-    /// `zones`: how many there are; 0 if none are named.
-    pub fn new(id: u64, zones: u64, _setup: &Setup, adds_over_keys: bool) -> Machine {
-        let zone = id.checked_rem(zones).map(|zone| zone.to_string());
-        let options = Options {
-            id,
-            zone: zone.unwrap_or_default(),
-            floor: Some(FLOOR),
-            ranges: Vec::new(),
-            adds_over_keys,
-            timing: TIMING,
-            #[cfg(feature = "sabotage")]
-            fault: _setup.planted,
-        };
+    pub fn new(id: u64) -> Machine {
         Machine {
             id,
-            node: Placement::new(options.clone()),
-            options,
-            tasks: Vec::new(),
-            request: None,
+            life: 0,
             log: Vec::new(),
-            confirmation: LabOnly::default(),
+            has_forgotten_log: false,
+            request: None,
+            is_adding: false,
             contacts: [0; _],
             condition: Up,
             is_cut_off: false,
             is_stopping: false,
             has_joined: false,
             is_gone: false,
-            behind_for: 0,
             last_view: RangesView::default(),
         }
     }
@@ -95,23 +101,11 @@ impl Machine {
         self.is_up() && other.is_up() && self.is_cut_off == other.is_cut_off
     }
 
-    pub fn view(&self) -> &RangesView {
-        match self.condition {
-            Crashed => &self.last_view,
-            _ => self.node.view(),
-        }
-    }
-
-    /// Only its disk is left. Its map returns from its snapshot, so it may be older than before.
-    pub fn crash(&mut self) {
-        self.last_view.map = self.view().map.clone();
-        self.node = Placement::new(self.options.clone());
-        for (group, replica) in &self.log {
-            self.node.restore(*group, *replica);
-        }
-        self.tasks.clear();
-        self.request = None;
-        self.confirmation = LabOnly::default();
+    /// It loses power while it has this map.
+    pub fn crash(&mut self, map: RangeMap) {
+        self.last_view.map = map;
+        (self.life, self.has_forgotten_log) = (self.life + 1, true);
+        (self.request, self.is_adding) = (None, false);
         self.contacts = [0; _];
         (self.condition, self.is_stopping) = (Crashed, false);
     }

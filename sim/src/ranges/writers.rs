@@ -4,9 +4,8 @@
 //! when its own has refused it.
 
 use super::Cluster;
-use super::maps::MAP_KEY;
-use crate::Op;
-use raftwerk_kv::Answer;
+use crate::{Ending, Intervention, Op};
+use raftwerk_kv::{Answer, Keys};
 use raftwerk_wire::ranges::{DNS_PREFIX, RangeMap};
 
 /// Writes at once. Each has the client of its number in every group.
@@ -21,6 +20,17 @@ pub struct Receipt {
     pub group: u32,
     /// The revision of the write.
     pub revision: u64,
+}
+
+/// Where a request for a key goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Route {
+    /// The group; 0 is `main`.
+    pub group: u32,
+    /// Its replica on the node that was asked, if that serves clients.
+    pub own: Option<u64>,
+    /// The replica that is most likely to get a write to the leader.
+    pub leader: u64,
 }
 
 /// A write that has not ended.
@@ -69,6 +79,29 @@ impl Cluster {
         self.writers.receipts.iter().find(|one| one.key == key)
     }
 
+    /// Where a node sends a request for a key.
+    ///
+    /// # Panics
+    /// If there is no such node.
+    #[must_use]
+    pub fn route(&self, node: u64, key: &str) -> Route {
+        let view = self.view_of(node);
+        // One key cannot span two groups.
+        let Ok(Some(range)) = view.map.route(&[Keys::One(key.as_bytes().into())]) else {
+            return Route {
+                group: 0,
+                own: Some(node),
+                leader: node,
+            };
+        };
+        let report = view.report(range.group);
+        Route {
+            group: range.group,
+            own: range.serving_on(node).map(|replica| replica.id),
+            leader: report.map_or(range.replicas[0].id, |report| report.replica),
+        }
+    }
+
     /// Takes the answers that have come, and perhaps begins a write.
     pub(super) fn write(&mut self) {
         for at in 0..WRITERS {
@@ -103,12 +136,7 @@ impl Cluster {
 
     /// Without a `value`, it is a new write.
     fn send_write(&mut self, node: u64, key: String, value: Option<String>) -> Option<()> {
-        let at = self
-            .writers
-            .waiting
-            .iter()
-            .position(Option::is_none)
-            .filter(|_| key != MAP_KEY)?;
+        let at = self.writers.waiting.iter().position(Option::is_none)?;
         // A storm of hand-overs knows each write by its value.
         let number = self.now / 1_000 + u64::from(self.storms_hand_overs()) * at as u64;
         let value = value.unwrap_or_else(|| number.to_string());
@@ -123,7 +151,8 @@ impl Cluster {
             group,
             revision,
         };
-        let asked = self.ask(group, at as u64 + 1, route.leader, op);
+        let (client, node) = (at as u64 + 1, route.leader);
+        let asked = self.act_in(group as usize, &Intervention::Ask { client, node, op });
         asked.then(|| {
             self.writers.waiting[at] = Some(Write {
                 group,
@@ -137,13 +166,17 @@ impl Cluster {
         let (client, group) = (at as u64 + 1, self.writers.waiting[at].as_ref()?.group);
         let world = &self.groups[group as usize].world;
         // A range that has given all its keys away stays sealed until it is retired.
-        let has_keys = || self.map().ranges.iter().any(|range| range.group == group);
+        let has_keys = || group == 0 || self.map().ranges.iter().any(|range| range.group == group);
         let is_shut_out = world.is_held(client) && !has_keys();
         let has_ended = world.is_idle(client) || is_shut_out;
         let Write {
             value, mut receipt, ..
         } = self.writers.waiting[at].take_if(|_| has_ended)?;
-        if !is_shut_out && let Answer::Put { revision, .. } = *self.answer(group, client)? {
+        let answer = || match &world.last_operation(client)?.ending {
+            Ending::Written(answer) => Some(answer),
+            _ => None,
+        };
+        if !is_shut_out && let Answer::Put { revision, .. } = *answer()? {
             self.totals.written += 1;
             receipt.revision = revision;
             let mut receipts = self.writers.receipts.iter_mut();
@@ -155,7 +188,8 @@ impl Cluster {
         }
         self.totals.misrouted += 1;
         if group == 0 {
-            // The node that has refused it knows the range.
+            // The node that has refused it knows the range. `main` refuses before it looks at sessions, so an
+            // earlier attempt may have been executed, and this is a new write.
             return self.begin_write(world.last_operation(client)?.node, receipt.key);
         }
         self.send_write(self.world(0).newest_leader()?, receipt.key, Some(value))

@@ -21,8 +21,9 @@
 //! `if absent`, `delete x`, `get x stale`, or another way to read). Messages: `drop`, `deliver`,
 //! `double`, `hold`, `release`, each with a number (`#7`) or with kind and link (`Append 1->2`,
 //! `any *->3`); with `next` only the oldest one, with `always` all that come, until
-//! `always nothing`. `refused members 1: 1 2` must be refused. Every intervention of the playground
-//! has a command.
+//! `always nothing`. `refused members 1: 1 2` must be refused. `confirm 1` and `propose 1 WORD` repeat
+//! what a node of a cluster with ranges has asked of its own replica: a read of the map, and an entry.
+//! Every intervention of the playground has a command.
 
 mod op;
 mod show;
@@ -294,6 +295,11 @@ impl Intervention {
             "misdirect" => {
                 pair(rest).map(|(node, before)| Intervention::Misdirect { node, before })
             }
+            "propose" => {
+                let (node, entry) = rest.split_once(' ').unwrap_or((rest, ""));
+                let entry = entry.to_string();
+                number(node).map(|node| Intervention::Propose { node, entry })
+            }
             "clock-ahead" => pair(rest).map(|(node, by)| Intervention::JumpClock { node, by }),
             verb if Verb::parse(verb).is_some() => message(rest).map(|id| {
                 let verb = Verb::parse(verb).unwrap_or(Verb::Deliver);
@@ -321,6 +327,7 @@ fn one_node(verb: &str, rest: &str) -> Result<Intervention, String> {
         "free-disk" => Intervention::FreeDisk,
         "wipe" => Intervention::Wipe,
         "join" => Intervention::Join,
+        "confirm" => Intervention::Confirm,
         "lose-write" => Intervention::LoseWrite,
         "rot-vote" => Intervention::RotVote,
         "rot-snapshot" => Intervention::RotSnapshot,

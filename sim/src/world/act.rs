@@ -8,11 +8,12 @@ use super::World;
 use crate::clients::Env;
 use crate::disk::NextWrite;
 use crate::faults::Fault;
-use crate::intervention::Intervention;
+use crate::intervention::{self, Intervention};
+use crate::node::Caller;
 use crate::setup::MILLION;
 use raftwerk_core::trace::Timer;
-use raftwerk_core::{Members, NodeId};
-use raftwerk_node::Input;
+use raftwerk_core::{Members, NodeId, ReadPath};
+use raftwerk_node::{Input, Request, Subject};
 use raftwerk_wire::view::NodeCondition::{self, Crashed, Frozen, Up};
 
 impl World {
@@ -30,12 +31,17 @@ impl World {
     /// Why it is not possible, in one sentence; then nothing has changed.
     pub fn act_at(&mut self, what: &Intervention, at: u64) -> Result<(), String> {
         self.may(what)?;
-        let latest = self.next_time().unwrap_or(u64::MAX - 1);
-        self.begin(at.clamp(self.now, latest.max(self.now)));
+        self.begin_at(at);
         self.note(what.clone());
         self.carry_out(what);
         self.settle();
         Ok(())
+    }
+
+    /// An event from outside begins at a time, which is moved between now and the next event.
+    pub(super) fn begin_at(&mut self, at: u64) {
+        let latest = self.next_time().unwrap_or(u64::MAX - 1);
+        self.begin(at.clamp(self.now, latest.max(self.now)));
     }
 
     /// Ends every fault and prevents new ones: nodes run and are never busy for long, disks and
@@ -134,6 +140,17 @@ impl World {
             Intervention::Link { ends, quality } => self.network.qualities.set(*ends, *quality),
             Intervention::Timeouts(timeouts) => self.wait(timeouts.as_ref()),
             Intervention::JumpClock { node, by } => self.jump_clock(*node, *by),
+            Intervention::Propose { node, entry } => {
+                let entry = self
+                    .store(*node)
+                    .and_then(|store| intervention::entry::of_word(entry, store));
+                let entry = entry.expect("it was validated");
+                self.request(*node, Request::Write(entry), Caller::Nobody);
+            }
+            Intervention::Confirm(node) => {
+                let (path, subject) = (Some(ReadPath::Follower), Subject::Store);
+                self.request(*node, Request::Read { path, subject }, Caller::Nobody);
+            }
             Intervention::Ask { client, node, op } => {
                 let at = *client as usize - 1;
                 let mut env = Env {

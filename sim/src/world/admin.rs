@@ -9,7 +9,6 @@ use crate::faults::{AdminAction, AdminRequest};
 use crate::node::Caller;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, NodeId, Raft, Refusal, Ticket, Time};
-use raftwerk_node::node::MAIN;
 use raftwerk_node::{self as machine, Request};
 use raftwerk_wire::explain;
 use raftwerk_wire::view::NodeCondition::Up;
@@ -78,13 +77,6 @@ impl World {
     }
 
     fn administer(&mut self, node: u64, what: machine::AdminRequest) {
-        let at = node as usize - 1;
-        let now = self.nodes[at].time(self.now);
-        let Some((node, mut host)) = self.nodes[at].hosted(&mut self.checks) else {
-            return;
-        };
-        node.request(now, MAIN, Request::Admin(what), Caller::Nobody, &mut host);
-        self.input_given(at, 0);
-        self.drain(at, 0);
+        self.request(node, Request::Admin(what), Caller::Nobody);
     }
 }

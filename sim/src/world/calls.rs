@@ -1,16 +1,23 @@
-//! The requests of a laboratory. It asks one replica, or makes a call that the node takes to the leader. The
-//! laboratory carries what nodes forward to each other. No journal records any of this.
+//! The requests that come from no client: those that a node has for its own replica, and those of a
+//! laboratory. That asks one replica, or makes a call that the node takes to the leader, and carries what
+//! nodes forward to each other.
 //!
-//! Each request has a number of the laboratory's choice. The answer of a node's own replica is a
+//! Each request of a laboratory has a number of its choice. The answer of a node's own replica is a
 //! [`NodeEvent::Replied`](crate::NodeEvent::Replied) with that number. All functions panic if there is no
 //! such node.
 
 use super::World;
+use crate::intervention::{self, Intervention};
 use crate::node::Caller;
-use raftwerk_core::Time;
+use raftwerk_core::{Members, NodeId, Time};
+use raftwerk_kv::KeyValue;
 use raftwerk_node::forward::{End, Outcome};
-use raftwerk_node::node::{Attempt, AttemptId, Call, Failure, MAIN, Output};
-use raftwerk_node::{Reply, Request};
+use raftwerk_node::locks::Waiter;
+use raftwerk_node::members::target;
+use raftwerk_node::node::{
+    Attempt, AttemptId, Call, Failure, LockStep, MAIN, Output, OwnReplica, Work,
+};
+use raftwerk_node::{AdminRequest, Reply, Request};
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::view::NodeCondition;
 
@@ -21,6 +28,33 @@ pub enum CallNews {
     Forwards(Attempt),
     /// The call with this number has ended without an answer.
     Ended(u64, End<Box<Failure>>),
+    /// The call for a lock that has this number takes a step.
+    Lock(u64, LockStep),
+}
+
+/// What a laboratory tells a node about a call for a lock.
+#[derive(Clone, Debug)]
+pub enum LockInput {
+    /// It begins.
+    Begin(Waiter),
+    /// It has read these keys, in a store at this revision.
+    Read(u64, Vec<KeyValue>),
+    /// Its write has ended.
+    Wrote(Option<u64>),
+    /// It has ended.
+    Leave,
+}
+
+/// The laboratories of several groups may use one number at the same node, so there the group precedes it.
+const LOCK_NUMBER_BITS: u32 = 48;
+
+/// The group and the news for an [`Output::Lock`].
+pub(crate) fn lock_news(number: u64, step: LockStep) -> (u32, CallNews) {
+    let group = (number >> LOCK_NUMBER_BITS) as u32;
+    (
+        group,
+        CallNews::Lock(number % (1 << LOCK_NUMBER_BITS), step),
+    )
 }
 
 impl World {
@@ -36,53 +70,83 @@ impl World {
             return false;
         }
         self.begin(self.now);
-        let at = node as usize - 1;
-        let (now, caller) = (
-            self.nodes[at].time(self.now),
-            Caller::Laboratory(number, Time::NEVER),
+        let (group, until) = (self.nodes[node as usize - 1].group, Time::NEVER);
+        self.request(
+            node,
+            request,
+            Caller::Laboratory {
+                group,
+                number,
+                until,
+            },
         );
-        if let Some((machine, mut host)) = self.nodes[at].hosted(&mut self.checks) {
-            machine.request(now, MAIN, request, caller, &mut host);
-        }
-        self.input_given(at, 0);
-        self.drain(at, 0);
         self.settle();
         true
     }
 
     /// Gives a node a call whose client waits until this time of the world. False if the node does not run.
-    pub fn begin_call(&mut self, node: u64, number: u64, call: Call, give_up: u64) -> bool {
+    pub fn begin_call(&mut self, node: u64, number: u64, mut call: Call, give_up: u64) -> bool {
         let node = &mut self.nodes[node as usize - 1];
-        let caller = Caller::Laboratory(number, node.time(give_up));
-        let machine = node
-            .machine
-            .as_mut()
-            .filter(|_| node.condition == NodeCondition::Up);
-        machine.map(|machine| machine.call(call, caller)).is_some()
+        let (group, until, is_up) = (
+            node.group,
+            node.time(give_up),
+            node.condition == NodeCondition::Up,
+        );
+        (call.group, call.replica) = (group, OwnReplica::Only(node.id));
+        let caller = Caller::Laboratory {
+            group,
+            number,
+            until,
+        };
+        let process = node.process_mut().filter(|_| is_up);
+        process.map(|process| process.call(call, caller)).is_some()
+    }
+
+    /// Passes an input for a call for a lock to a node, if that runs.
+    pub fn tell_lock(&mut self, node: u64, number: u64, input: LockInput) {
+        let host = &mut self.nodes[node as usize - 1];
+        let (group, Some(process)) = (host.group, host.process_mut()) else {
+            return;
+        };
+        let number = u64::from(group) << LOCK_NUMBER_BITS | number;
+        match input {
+            LockInput::Begin(waiter) => {
+                process.wait_for_lock(number, (group, node), waiter, Caller::Nobody)
+            }
+            LockInput::Read(revision, found) => process.lock_read(number, revision, &found),
+            LockInput::Wrote(revision) => process.lock_wrote(number, revision),
+            LockInput::Leave => process.leave_lock(number),
+        }
     }
 
     /// Lets the calls of a node go on. It is an event if its replica gets a request.
     pub fn advance_calls(&mut self, node: u64) -> Vec<CallNews> {
         let (at, mut news, mut needs_turn) = (node as usize - 1, Vec::new(), false);
         let (now, is_free) = (self.nodes[at].time(self.now), self.is_free(node));
-        let machine = self.nodes[at].machine.as_mut();
-        let Some(machine) = machine.filter(|machine| is_free && machine.deadline() <= now) else {
+        // In a cluster, they have gone on with the rest of the process.
+        if self.nodes[at].group != MAIN {
+            return std::mem::take(self.nodes[at].call_news.or_default());
+        }
+        let process = self.nodes[at].process_mut();
+        let Some(process) = process.filter(|process| is_free && process.deadline() <= now) else {
             return news;
         };
-        machine.advance(now, &());
-        while let Some(output) = machine.poll() {
+        process.advance(now, &());
+        while let Some(output) = process.poll() {
             match output {
                 Output::Turn(_) => needs_turn = true,
                 Output::Attempt(attempt) => news.push(CallNews::Forwards(attempt)),
-                Output::Ended(Caller::Laboratory(number, _), end) => {
+                Output::Ended(Caller::Laboratory { number, .. }, end) => {
                     news.push(CallNews::Ended(number, end));
                 }
+                Output::Lock(number, step) => news.push(lock_news(number, *step).1),
                 // A world has no map, and all of its nodes stay in touch.
                 _ => {}
             }
         }
         if needs_turn {
             self.begin(self.now);
+            while self.pass_on(at) {}
             self.drain(at, 0);
             self.settle();
         }
@@ -96,10 +160,12 @@ impl World {
         attempt: AttemptId,
         reply: &Reply,
     ) -> Option<u64> {
-        let machine = self.nodes[node as usize - 1].machine.as_mut()?;
-        match machine.replied(attempt, reply)? {
-            Caller::Laboratory(number, _) => Some(number),
-            Caller::Client(_) | Caller::Nobody => unreachable!("only a laboratory makes calls"),
+        match self.nodes[node as usize - 1]
+            .process_mut()?
+            .replied(attempt, reply)?
+        {
+            Caller::Laboratory { number, .. } => Some(number),
+            _ => unreachable!("a laboratory carries only its own calls"),
         }
     }
 
@@ -111,21 +177,88 @@ impl World {
         outcome: Outcome,
         why: Problem,
     ) {
-        if let Some(machine) = &mut self.nodes[node as usize - 1].machine {
-            machine.failed(attempt, outcome, why);
+        if let Some(process) = self.nodes[node as usize - 1].process_mut() {
+            process.failed(attempt, outcome, why);
         }
     }
 
-    /// Gives the replica of a node the requests of its calls.
-    pub(super) fn pass_requests_on(&mut self, at: usize, cause: u64) {
+    /// Gives a request to the replica of a node, and drains it.
+    pub(super) fn request(&mut self, node: u64, request: Request, caller: Caller) {
+        let at = node as usize - 1;
         let now = self.nodes[at].time(self.now);
-        while let Some((machine, mut host)) = self.nodes[at].hosted(&mut self.checks)
-            && machine.pass_on(now, MAIN, &mut host)
+        if let Some((process, mut host)) = self.nodes[at].hosted(&mut self.checks) {
+            process.request(now, host.group, request, caller, &mut host);
+            self.input_given(at, 0);
+            self.drain(at, 0);
+        }
+    }
+
+    /// Gives the replica of a node all that its process has for it, at a time between now and the next event.
+    /// The journal gets the interventions that do the same, so the world replays without its cluster.
+    pub(crate) fn take_turn(&mut self, node: u64, time: u64) {
+        let at = node as usize - 1;
+        while let Some(process) = &self.nodes[at].process
+            && let Some(work) = process.next_work(self.nodes[at].group)
         {
-            self.input_given(at, cause);
-            while let Some(reply) = self.nodes[at].next_reply(now, &mut self.checks) {
-                self.reply(reply);
+            // What the core refuses changes nothing, and a replay would leave it out.
+            let what = self.intervention_for(node, work);
+            let what = what.filter(|what| match work {
+                Work::Request(Request::Admin(_)) => self.setup.as_server || self.may(what).is_ok(),
+                _ => true,
+            });
+            let is_event = what.is_some();
+            if let Some(what) = what {
+                self.begin_at(time);
+                self.note(what);
+            }
+            self.pass_on(at);
+            self.drain(at, 0);
+            if is_event {
+                self.settle();
             }
         }
+    }
+
+    fn intervention_for(&self, node: u64, work: Work) -> Option<Intervention> {
+        let Work::Request(request) = work else {
+            return Some(Intervention::TimeOut(node));
+        };
+        Some(match request {
+            Request::Write(entry) => Intervention::Propose {
+                node,
+                entry: intervention::entry::word(entry, self.store(node)?),
+            },
+            Request::Read { .. } => Intervention::Confirm(node),
+            Request::Admin(AdminRequest::Transfer(to)) => Intervention::Transfer { node, to: *to },
+            Request::Admin(AdminRequest::Reconfigure(members)) => reconfigure(node, members),
+            Request::Admin(AdminRequest::Change(change)) => {
+                let in_force = &self.raft(node)?.view().membership()?.members;
+                reconfigure(node, &target(in_force, change, |_| false).ok()?)
+            }
+        })
+    }
+
+    /// Gives the replica of a node the next work of its process. False if there is none.
+    fn pass_on(&mut self, at: usize) -> bool {
+        let now = self.nodes[at].time(self.now);
+        let hosted = self.nodes[at].hosted(&mut self.checks);
+        if !hosted.is_some_and(|(process, mut host)| process.pass_on(now, host.group, &mut host)) {
+            return false;
+        }
+        self.input_given(at, 0);
+        while let Some(reply) = self.nodes[at].next_reply(now, &mut self.checks) {
+            self.reply(reply);
+        }
+        true
+    }
+}
+
+/// Asks a leader for these members.
+pub(super) fn reconfigure(node: u64, members: &Members) -> Intervention {
+    let ids = |nodes: &[NodeId]| nodes.iter().map(|id| id.0).collect();
+    Intervention::Reconfigure {
+        node,
+        voters: ids(&members.voters),
+        learners: ids(&members.learners),
     }
 }

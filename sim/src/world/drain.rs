@@ -3,10 +3,9 @@
 use super::World;
 use crate::checks::Check;
 use crate::network::{Content, Place, Reply};
-use crate::node_events::{LABORATORY, NodeEvent};
+use crate::node_events::NodeEvent;
 use raftwerk_core::{Fence, Output, Raft, Time};
 use raftwerk_node::Input;
-use raftwerk_node::node::MAIN;
 use raftwerk_wire::view::EventView;
 
 impl World {
@@ -37,14 +36,12 @@ impl World {
     /// Takes all outputs of a node, then runs every check on it.
     pub(super) fn drain(&mut self, at: usize, cause: u64) {
         let writes = self.nodes[at].disk.waiting();
-        let now = self.nodes[at].time(self.now);
-        if LABORATORY {
-            self.pass_requests_on(at, cause);
-        }
-        if let Some((machine, mut host)) = self.nodes[at].hosted(&mut self.checks) {
-            let last_ticket = machine[MAIN].last_ticket();
-            machine.advance_replica(now, MAIN, &mut host);
-            if machine[MAIN].last_ticket() > last_ticket {
+        let (group, now) = (self.nodes[at].group, self.nodes[at].time(self.now));
+
+        if let Some((process, mut host)) = self.nodes[at].hosted(&mut self.checks) {
+            let last_ticket = process[group].last_ticket();
+            process.advance_replica(now, group, &mut host);
+            if process[group].last_ticket() > last_ticket {
                 self.input_given(at, cause);
             }
         }
@@ -54,7 +51,7 @@ impl World {
             }
             let hosted = self.nodes[at].hosted(&mut self.checks);
             let again =
-                hosted.is_some_and(|(machine, mut host)| machine[MAIN].serve(now, &mut host));
+                hosted.is_some_and(|(process, mut host)| process[group].serve(now, &mut host));
             while let Some(reply) = self.nodes[at].next_reply(now, &mut self.checks) {
                 self.reply(reply);
             }
@@ -62,8 +59,8 @@ impl World {
                 break;
             }
         }
-        if let Some((machine, mut host)) = self.nodes[at].hosted(&mut self.checks) {
-            machine[MAIN].publish(&mut host);
+        if let Some((process, mut host)) = self.nodes[at].hosted(&mut self.checks) {
+            process[group].publish(&mut host);
         }
         self.nodes[at].end_old_streams();
         self.nodes[at].begin_snapshot(self.now, &self.setup.snapshots);
@@ -85,10 +82,10 @@ impl World {
     /// One drain of the replica; false if it does not run.
     fn drain_once(&mut self, at: usize) -> bool {
         let (id, now) = (self.nodes[at].id, self.nodes[at].time(self.now));
-        let mut reached = 0;
-        while let Some(machine) = &mut self.nodes[at].machine {
-            let given = machine[MAIN].applicable().0;
-            let (output, replica) = (machine.poll_replica(now, MAIN), &machine[MAIN]);
+        let (group, mut reached) = (self.nodes[at].group, 0);
+        while let Some(process) = self.nodes[at].process_mut() {
+            let given = process[group].applicable().0;
+            let (output, replica) = (process.poll_replica(now, group), &process[group]);
             if replica.halted().is_some() {
                 // No memory rots in this world, and all nodes run one version.
                 let detail = format!("S{id} has halted at an entry that it cannot read");

@@ -157,7 +157,7 @@ impl World {
 
     /// Feeds one input to a replica, if it runs; `cause` is the event that led to it.
     pub(super) fn give(&mut self, at: usize, cause: u64, input: Input) {
-        if self.nodes[at].machine.is_some() {
+        if self.nodes[at].replica().is_some() {
             self.nodes[at].input(self.now, input);
             self.input_given(at, cause);
         }

@@ -122,17 +122,12 @@ impl World {
 
     /// A leader gets a request; `target` is the new membership, if it is about that.
     pub(super) fn note_request(&mut self, request: AdminRequest, target: Option<&Members>) {
-        let ids = |list: &[raftwerk_core::NodeId]| list.iter().map(|node| node.0).collect();
         let what = match (request.what, target) {
             (AdminAction::Transfer(to), _) => Intervention::Transfer {
                 node: request.at,
                 to,
             },
-            (_, Some(members)) => Intervention::Reconfigure {
-                node: request.at,
-                voters: ids(&members.voters),
-                learners: ids(&members.learners),
-            },
+            (_, Some(members)) => super::calls::reconfigure(request.at, members),
             _ => return,
         };
         self.note(what);

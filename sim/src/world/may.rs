@@ -2,7 +2,7 @@
 
 use super::World;
 use super::act::members;
-use crate::intervention::Intervention;
+use crate::intervention::{self, Intervention};
 use crate::network::{Flight, Place};
 use crate::node::Presence;
 use crate::setup::MILLION;
@@ -29,7 +29,18 @@ impl World {
             | Intervention::LoseWrite(node) => self.may_damage(*node),
             Intervention::RotVote(node) => self.may_rot_vote(*node),
             Intervention::RotSnapshot(node) => self.may_rot_snapshot(*node),
-            Intervention::Freeze(node) => self.must_be(*node, Up, "is not running"),
+            Intervention::Freeze(node) | Intervention::Confirm(node) => {
+                self.must_be(*node, Up, "is not running")
+            }
+            Intervention::Propose { node, entry } => {
+                self.must_be(*node, Up, "is not running")?;
+                let entry = self
+                    .store(*node)
+                    .and_then(|store| intervention::entry::of_word(entry, store));
+                entry.map(drop).ok_or_else(|| {
+                    format!("S{node} could not propose this with the map that it has.")
+                })
+            }
             Intervention::Thaw(node) => self.must_be(*node, Frozen, "is not frozen"),
             Intervention::TimeOut(node) => {
                 self.must_be(*node, Up, "is not running")?;

@@ -118,6 +118,8 @@ pub fn executor(what: &Intervention) -> String {
         | Intervention::Clog { .. }
         | Intervention::Unclog { .. }
         | Intervention::Join(_)
+        | Intervention::Propose { .. }
+        | Intervention::Confirm(_)
         | Intervention::Link { .. }
         | Intervention::Timeouts(_) => "Only the playground can do this.".into(),
     }

@@ -174,11 +174,11 @@ impl Moment {
             }
             write.age < write.done.map_or(GIVEN_UP, |done| done + COPIED)
         });
-        if let Some(item) = cluster.piece().and_then(|(_, piece)| piece.items.first()) {
+        if let Some(key) = cluster.copying().and_then(|it| it.key.as_ref()) {
             hand_over(
                 &mut self.writes,
                 cluster.map(),
-                &String::from_utf8_lossy(&item.key),
+                &String::from_utf8_lossy(key),
             );
         }
     }

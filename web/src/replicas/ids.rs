@@ -234,6 +234,8 @@ pub fn of_intervention(what: &mut Intervention) -> Vec<&mut u64> {
         | I::RotVote(node)
         | I::RotSnapshot(node)
         | I::Join(node)
+        | I::Confirm(node)
+        | I::Propose { node, .. }
         | I::Ask { node, .. }
         | I::RunClock { node, .. }
         | I::JumpClock { node, .. }

@@ -1,6 +1,6 @@
-//! The services `Lock` and `Election`. What they read and write is decided by `raftwerk_node::locks`.
+//! The services `Lock` and `Election`. What they read and write is decided by `raftwerk_node::locks`, and
+//! the calls that wait do so in the node.
 
-mod cleanup;
 mod queue;
 
 use super::proto::v3electionpb::{

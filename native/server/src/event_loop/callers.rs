@@ -8,7 +8,7 @@ use raftwerk_channels::inbox::answer::{
     AdminReply, LeaseState, QueryResult, ReadReply, ReadResult, WriteReply,
 };
 use raftwerk_channels::inbox::{self, Query};
-use raftwerk_channels::node::{CallStep, ChangeReply};
+use raftwerk_channels::node::{CallStep, ChangeReply, LockCaller};
 use raftwerk_core::Time;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_node::{AdminOutcome, ReadPermit, ReadRefusal, Reply, Request, WriteOutcome};
@@ -24,6 +24,7 @@ pub(super) enum Caller {
     Read(Query, ReadReply),
     Admin(AdminReply),
     Ranges(ChangeReply),
+    Lock(LockCaller),
 }
 
 impl raftwerk_node::node::Caller for Caller {
@@ -34,6 +35,7 @@ impl raftwerk_node::node::Caller for Caller {
             Caller::Read(_, reply) => reply.is_closed(),
             Caller::Admin(reply) => reply.is_closed(),
             Caller::Ranges(reply) => reply.is_closed(),
+            Caller::Lock(handler) => handler.steps.is_closed(),
         }
     }
 }

@@ -14,7 +14,7 @@ use raftwerk_node::{Reply, Request, WriteOutcome};
 use raftwerk_peers::Peers;
 use raftwerk_wire::ranges::KeyRange;
 use tokio::sync::oneshot;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 /// The server, as the node sees it.
 struct Server<'a> {
@@ -29,14 +29,6 @@ impl Environment for Server<'_> {
 
     fn is_disk_full(&self) -> bool {
         self.groups.iter().any(|own| own.host.disk_full)
-    }
-
-    fn takes_part(&self) -> bool {
-        self.peers.disks.outside().is_none()
-    }
-
-    fn has_lost_data(&self) -> bool {
-        self.peers.disks.has_forgotten()
     }
 
     fn used_ids(&self) -> UsedIds {
@@ -54,6 +46,26 @@ impl EventLoop {
             NodeInput::Failed(attempt, outcome, why) => node.failed(attempt, outcome, *why),
             NodeInput::Waited(attempt, took) => node.waited(attempt, took),
             NodeInput::Finished(attempt) => node.finish(attempt),
+            NodeInput::WaitForLock(call) => {
+                node.wait_for_lock(
+                    call.number,
+                    call.replica,
+                    call.waiter,
+                    Caller::Lock(call.caller),
+                );
+            }
+            NodeInput::LockRead(number, revision, found) => {
+                node.lock_read(number, revision, &found)
+            }
+            NodeInput::LockWrote(number, revision) => node.lock_wrote(number, revision),
+            NodeInput::LeaveLock(number) => node.leave_lock(number),
+            NodeInput::Met(disks, reply) => {
+                node.met(disks);
+                peers.disks.publish(node.admission());
+                let _ = reply.send(());
+            }
+            NodeInput::Greeted(peer) => node.greeted(peer),
+            NodeInput::SaidForgot(peer, leads) => node.said_forgot(now, peer, leads),
             NodeInput::Reports(from, reports) => {
                 reports
                     .into_iter()
@@ -105,15 +117,24 @@ impl EventLoop {
             Output::Ended(..) | Output::RangesChanged(..) | Output::MembersChanged(..) => {
                 unreachable!("a reply is of the same kind as its request")
             }
+            Output::Lock(number, step) => {
+                if let Some(Caller::Lock(handler)) = self.node.lock_caller(number) {
+                    // A handler that has left says so by itself, after its last write.
+                    let _ = handler.steps.send(*step);
+                }
+            }
             Output::Silent(node) => self.help(Work::Distrust(node)),
             Output::Replica(range, step) => self.replica_step(range, step),
             Output::Reports(reports) => peers.links.send_reports(&reports),
+            Output::Copying(it) => debug!("has copied {} of {} keys", it.copied, it.keys),
             Output::Leader(MAIN, belief) => _ = self.channels.leader.send_replace(belief),
             Output::Leader(group, belief) => {
                 _ = peers.groups.get(group).leader.send_replace(belief)
             }
             Output::View => self.channels.node.publish(self.node.view().clone()),
             Output::Confirmed(until) => self.channels.settings.note_confirmed(until),
+            Output::Admission => peers.disks.publish(self.node.admission()),
+            Output::Forgot => peers.note_forgot(),
             Output::Removed(is_removed) => {
                 self.groups[0].status.removed = is_removed;
                 peers.roster.note_removed(is_removed);

@@ -82,10 +82,8 @@ impl Turn<'_> {
         if progress.campaigns() && !campaigned {
             self.own.metrics.elections.inc();
         }
-        self.own
-            .metrics
-            .watches
-            .set(self.own.host.watches.count() as u64);
+        let watches = self.own.host.watches.count() + self.node.lock_watches(self.group);
+        self.own.metrics.watches.set(watches as u64);
         report::gauges(
             &self.own.metrics,
             raft,
@@ -97,6 +95,13 @@ impl Turn<'_> {
     fn urgent(&mut self, now: Time, urgent: Urgent) {
         let (raft, store) = (self.node[self.group].raft(), self.node[self.group].store());
         match urgent {
+            Urgent::Message(frame) if !self.node.admission().is_open() => {
+                self.own
+                    .metrics
+                    .dropped
+                    .count_name(frame.message.body.name());
+                self.input(now, Input::Message(frame.message));
+            }
             Urgent::Message(frame) => {
                 self.own.metrics.received.count(&frame.message.body);
                 self.own.publisher.received(&frame);
@@ -127,7 +132,6 @@ impl Turn<'_> {
                 self.input(now, Input::Streamed(to, lane, outcome));
             }
             Urgent::Executed(done) => self.own.host.long_command = LongCommand::Done(done),
-            Urgent::Forgot => self.input(now, Input::Forgot),
             Urgent::Ping(reply) => {
                 // A node that lost its data can still report that.
                 if raft.view().fenced().is_none_or(|why| why == Fence::Forgot) {
@@ -150,7 +154,7 @@ impl Turn<'_> {
 
     pub fn input(&mut self, now: Time, input: Input) {
         self.own.publisher.input();
-        self.node[self.group].input(now, input);
+        self.node.input(now, self.group, input);
         self.own.publisher.events(&mut self.node[self.group]);
     }
 

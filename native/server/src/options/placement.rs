@@ -7,6 +7,7 @@ use crate::limits::{
 use clap::Args;
 use raftwerk_api::limits::{HAND_OVER_PIECE_BYTES, REQUEST};
 use raftwerk_core::Span;
+use raftwerk_node::admission::Admission;
 use raftwerk_node::node;
 use raftwerk_node::placement::{Options, Timing};
 use raftwerk_wire::ranges::{REPLICAS, RangeChange, check_name};
@@ -37,7 +38,11 @@ pub struct PlacementOptions {
 
 impl NodeOptions {
     /// The options of the machine `Node`.
-    pub(crate) fn for_machine(&self, checked: &ValidOptions, is_removed: bool) -> node::Options {
+    pub(crate) fn for_machine(
+        &self,
+        checked: &ValidOptions,
+        admission: Admission,
+    ) -> node::Options {
         let elections = checked
             .config
             .timing
@@ -46,8 +51,8 @@ impl NodeOptions {
             .saturating_mul(CONFIRMED_ELECTIONS);
         node::Options {
             placement: self.for_placement(checked),
-            is_removed,
-            confirmed_for: Span(elections.max(CONFIRMED.as_micros() as u64)),
+            admission,
+            confirmed_for: Some(Span(elections.max(CONFIRMED.as_micros() as u64))),
             piece_bytes: HAND_OVER_PIECE_BYTES,
         }
     }

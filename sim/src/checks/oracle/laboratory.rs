@@ -1,5 +1,5 @@
-//! The part of the plain state machine that only a laboratory uses: leases, compaction, settings, and
-//! the changes that watches must return.
+//! The part of the plain state machine that only a laboratory uses: leases, compaction, and the changes
+//! that watches must return.
 
 use super::Oracle;
 use crate::checks::Checks;
@@ -60,16 +60,6 @@ impl Oracle {
         }
         self.compacted = Some(at);
         Answer::Compacted { revision }
-    }
-
-    pub(super) fn set_settings(&mut self, expect: u64) -> Answer {
-        let succeeded = expect == self.settings;
-        self.settings += u64::from(succeeded);
-        Answer::Compared {
-            succeeded,
-            revision: self.revision,
-            current: None,
-        }
     }
 
     pub(super) fn grant(&mut self, lease: i64) -> Answer {

@@ -65,6 +65,8 @@ impl fmt::Display for Line<'_> {
                 let (min, max) = (timeouts.election_min, timeouts.election_max);
                 write!(f, "timeouts {min} {max} {}", timeouts.heartbeat)
             }
+            Intervention::Propose { node, entry } => write!(f, "propose {node} {entry}"),
+            Intervention::Confirm(node) => write!(f, "confirm {node}"),
             Intervention::Heal => f.write_str("heal"),
             Intervention::Drop(id) => write!(f, "drop #{id}"),
             Intervention::Deliver(id) => write!(f, "deliver #{id}"),

@@ -27,8 +27,8 @@ impl Run {
         let cluster = &self.now.cluster;
         let mut view = cluster.view().clone();
         // The map records the progress only now and then.
-        if let Some((state, (copied, piece))) = view.map.hand_over.as_mut().zip(cluster.piece()) {
-            (state.copied, state.keys) = (copied.min(piece.keys), piece.keys);
+        if let Some((state, copying)) = view.map.hand_over.as_mut().zip(cluster.copying()) {
+            (state.copied, state.keys) = (copying.copied, copying.keys);
         }
         Scene {
             view: Rc::new(view),

@@ -1,0 +1,79 @@
+//! Whether this node takes part in its cluster, and with which nodes it stays in touch.
+//!
+//! The rules are those of [`Admission`]. The driver judges each greeting by [`Admission::meet`], writes down
+//! what that asks for, and reports here what has come of it.
+
+use super::{Caller, MAIN, Node, Output};
+use crate::admission::{Admission, Disks};
+use crate::replica::Input;
+use raftwerk_core::Time;
+
+impl<C: Caller> Node<C> {
+    /// Whether it takes part, and which peers it has met.
+    #[must_use]
+    pub fn admission(&self) -> &Admission {
+        &self.admission
+    }
+
+    /// Gives an input to a replica. A message is dropped unless the node [is open](Admission::is_open).
+    pub fn input(&mut self, now: Time, group: u32, input: Input) {
+        if let Input::Message(message) = &input
+            && !self.admission.is_open()
+        {
+            if self.admission.note_dropped(message.term) {
+                self.outputs.push_back(Output::Admission);
+            }
+            return;
+        }
+        self[group].input(now, input);
+    }
+
+    /// The disks that [`Admission::meet`] has returned are on record.
+    pub fn met(&mut self, disks: Disks) {
+        self.admission.recorded(disks);
+        self.outputs.push_back(Output::Admission);
+    }
+
+    /// A node has answered the greeting of this one.
+    pub fn greeted(&mut self, node: u64) {
+        if self.admission.is_open() {
+            return;
+        }
+        if self.admission.greeted(node) {
+            let line = "takes part in the cluster: all initial members have connected";
+            self.outputs.push_back(Output::Info(line.to_string()));
+        }
+        self.outputs.push_back(Output::Admission);
+    }
+
+    /// A node, which may lead, says that it has met this one with another disk.
+    pub fn said_forgot(&mut self, now: Time, by: u64, leads: bool) {
+        if self.admission.note_forgot(now, by, leads) {
+            self.outputs.extend([Output::Admission, Output::Forgot]);
+            self.stay_in_touch(now);
+        }
+    }
+
+    pub(super) fn note_removed(&mut self, is_removed: bool) {
+        if is_removed != self.admission.is_removed() {
+            self.admission.note_removed(is_removed);
+            self.outputs
+                .extend([Output::Removed(is_removed), Output::Admission]);
+        }
+    }
+
+    /// Says which nodes it has to stay in touch with. One that has lost its data stops its core instead: its
+    /// members are not those of the cluster.
+    pub(super) fn stay_in_touch(&mut self, now: Time) {
+        let Some(main) = &mut self.groups[MAIN as usize].replica else {
+            return;
+        };
+        if !self.admission.has_forgotten() {
+            let nodes = self.peer_set.update(now, main.raft().view());
+            self.outputs.extend(nodes.map(Output::Peers));
+        } else if !std::mem::replace(&mut self.is_shut_out, true) {
+            main.input(now, Input::Forgot);
+            self.outputs.push_back(Output::Turn(MAIN));
+        }
+    }
+}
