@@ -6,6 +6,7 @@
 //! | `io`           | its options, what callers ask for, and what the driver has to do     |
 //! | `groups`       | its replicas, and the leader of each group                           |
 //! | `calls`        | each request goes to a replica that can serve it, here or elsewhere  |
+//! | `rerouting`    | a request that an old map or a hand-over has refused waits           |
 //! | `locks`        | the calls that wait for a lock, and what they leave behind           |
 //! | `admitting`    | whether it takes part in its cluster                                 |
 //! | `tasks`        | what placement asks of `main` and of the ranges                      |
@@ -19,6 +20,7 @@ mod groups;
 mod io;
 mod locks;
 mod members;
+mod rerouting;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -29,6 +31,7 @@ pub use io::{
     Attempt, AttemptId, Call, Caller, ChangeError, Copying, Environment, Failure, LockStep,
     Options, Output, OwnReplica,
 };
+pub use rerouting::Rerouting;
 
 use crate::admission::{Admission, PeerSet};
 use crate::placement::{self, MemberState, Placement, Refusal};
@@ -67,6 +70,7 @@ pub struct Node<C> {
     /// By their numbers, `main` first.
     groups: Vec<Group<C>>,
     calls: Calls<C>,
+    paused: rerouting::Paused<C>,
     locks: Locks<C>,
     placement: Placement,
     tasks: Tasks<C>,
@@ -112,6 +116,7 @@ impl<C: Caller> Node<C> {
             id: options.placement.id,
             groups: vec![Group::default()],
             calls: Calls::default(),
+            paused: VecDeque::new(),
             locks: Locks::default(),
             tasks: Tasks::new(&options),
             examinations: Vec::new(),
@@ -150,10 +155,13 @@ impl<C: Caller> Node<C> {
             self.has_news = false;
             self.next_replica_step(now);
             self.announce_leaders(now);
-            if C::HAS_LOCKS {
+            if C::MAY_WAIT {
                 self.advance_locks(now);
             }
             self.advance_calls(now, world);
+            if C::MAY_WAIT {
+                self.end_pauses(now);
+            }
             self.examine_changes(now, world);
             self.confirm_map(now);
             self.advance_placement(now, world);
@@ -179,16 +187,11 @@ impl<C: Caller> Node<C> {
             return Time(0);
         }
         let examinations = self.examinations.iter().map(Examination::due);
-        let locks = if C::HAS_LOCKS {
-            self.locks_due()
-        } else {
-            Time::NEVER
-        };
-        let due = self
-            .calls
-            .deadline()
-            .min(self.placement.deadline())
-            .min(locks);
+        let mut due = self.calls.deadline().min(self.placement.deadline());
+        if C::MAY_WAIT {
+            let paused = self.paused.front().map_or(Time::NEVER, |(due, _)| *due);
+            due = due.min(paused).min(self.locks_due());
+        }
         examinations.fold(due.min(self.confirmation.due()), Time::min)
     }
 
@@ -245,6 +248,7 @@ impl<C: Caller> Node<C> {
         }
         let settings = self.settings();
         self.placement.set_map(&settings.ranges);
+        self.paused.iter_mut().for_each(|(due, _)| *due = Time(0));
         if !settings.ranges.is_unused() {
             self.confirmation.begin();
         }

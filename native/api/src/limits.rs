@@ -49,12 +49,6 @@ pub const REQUEST: Duration = Duration::from_micros(forward::REQUEST.0);
 /// See [`forward::FORWARD`].
 pub(crate) const FORWARD: Duration = Duration::from_micros(forward::FORWARD.0);
 
-/// How often a request is routed while the map keeps changing.
-pub(crate) const ROUTINGS: u32 = 8;
-
-/// A request whose keys are being handed over is tried again this often, unless the map changes first.
-pub(crate) const HAND_OVER_PAUSE: Duration = Duration::from_millis(250);
-
 /// Bytes of keys and values in one entry of a hand-over, unless one key has more.
 pub const HAND_OVER_PIECE_BYTES: u64 = 2 << 20;
 

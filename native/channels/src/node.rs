@@ -8,7 +8,7 @@ use raftwerk_node::AppliedWrite;
 use raftwerk_node::admission::Disks;
 use raftwerk_node::forward::{End, Outcome};
 use raftwerk_node::locks::Waiter;
-use raftwerk_node::node::{Attempt, AttemptId, ChangeError, Failure, LockStep};
+use raftwerk_node::node::{Attempt, AttemptId, ChangeError, Failure, LockStep, Rerouting};
 use raftwerk_wire::client::{ChangeRequest, Problem};
 use raftwerk_wire::ranges::{LeaderReport, RangeChange, RangeMap, RangesView};
 use std::sync::Arc;
@@ -25,6 +25,8 @@ pub enum NodeInput {
     Waited(AttemptId, Span),
     /// A handler needs no further attempt.
     Finished(AttemptId),
+    /// A request was refused by the map or by a seal.
+    Reroute(Rerouting, oneshot::Sender<Option<Rerouting>>),
     /// A client asks for a lock.
     WaitForLock(Box<LockCall>),
     /// The call with this number has read these keys, in a store at this revision.

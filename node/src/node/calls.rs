@@ -3,6 +3,7 @@
 //! A call is always in one step: an attempt, or a wait. Each step has an id of its own, so a reply that comes
 //! too late finds nothing.
 
+use super::rerouting::Refused;
 use super::tasks::TaskId;
 use super::{
     Attempt, AttemptId, Call, Caller, Environment, Failure, Node, Output, OwnReplica, Recipient,
@@ -21,6 +22,7 @@ pub(super) enum Owner<C> {
     Caller(C),
     Task(TaskId),
     Confirmation,
+    Refused(Box<Refused<C>>),
     /// The call for a lock that has this number.
     Cleanup(u64),
     #[cfg(feature = "sabotage")]
@@ -118,7 +120,11 @@ impl<C: Caller> Calls<C> {
 
 impl<C: Caller> Open<C> {
     fn is_gone(&self, now: Time) -> bool {
-        matches!(&self.owner, Owner::Caller(caller) if caller.is_gone(now))
+        match &self.owner {
+            Owner::Caller(caller) => caller.is_gone(now),
+            Owner::Refused(refused) => refused.caller.is_gone(now),
+            _ => false,
+        }
     }
 
     /// What a reply proves; `None`: it is the answer.
@@ -406,10 +412,13 @@ impl<C: Caller> Node<C> {
             (Owner::Caller(caller), Err(end)) => self.outputs.push_back(Output::Ended(caller, end)),
             (Owner::Caller(_), Ok(_)) => unreachable!("`replied` returns this caller"),
             (Owner::Task(task), result) => self.task_replied(now, task, result, world),
-            (Owner::Cleanup(number), result) if C::HAS_LOCKS => {
+            (Owner::Cleanup(number), result) if C::MAY_WAIT => {
                 self.cleanup_ended(now, number, result)
             }
-            (Owner::Cleanup(_), _) => unreachable!("no caller waits for a lock"),
+            (Owner::Refused(refused), result) if C::MAY_WAIT => {
+                self.map_read(now, refused, result.is_ok())
+            }
+            (Owner::Cleanup(_) | Owner::Refused(_), _) => unreachable!("no caller may wait"),
             #[cfg(feature = "sabotage")]
             (Owner::Nobody, _) => {}
             (Owner::Confirmation, result) => self.confirmation_ended(now, result.is_ok()),

@@ -90,7 +90,7 @@ impl<C: Caller> Node<C> {
             }
         }
         self.end_attempts_at(group);
-        if C::HAS_LOCKS {
+        if C::MAY_WAIT {
             self.wake_lock_calls(group);
         }
         replica

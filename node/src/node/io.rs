@@ -26,8 +26,9 @@ pub struct Options {
 
 /// Whoever waits for a reply of the node.
 pub trait Caller {
-    /// Whether one may wait for a lock. A program that says no, such as the page, need not contain that code.
-    const HAS_LOCKS: bool = true;
+    /// Whether one may wait for a lock or for a hand-over. A program that says no, such as the page, need not
+    /// contain that code.
+    const MAY_WAIT: bool = true;
 
     /// Whether it has stopped waiting. Then no further attempt is made for it.
     fn is_gone(&self, now: Time) -> bool;
@@ -233,6 +234,8 @@ pub enum Output<C> {
     Attempt(Attempt),
     /// A call has ended without an answer.
     Ended(C, End<Box<Failure>>),
+    /// A request is to be routed again, and to bring this back if it is refused again. `None`: it gives up.
+    Rerouted(C, Option<super::Rerouting>),
     /// The next step of the call for a lock that has this number.
     Lock(u64, Box<LockStep>),
     /// This node has not answered in time, so the connection to it may be dead.

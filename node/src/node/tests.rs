@@ -1,6 +1,7 @@
 //! Three nodes whose disks sync at once, and whose messages take a millisecond.
 
 mod locks;
+mod rerouting;
 
 use super::*;
 use crate::forward::{End, Patience};
@@ -46,6 +47,7 @@ struct Rig {
     answers: Vec<Result<Reply, End<Box<Failure>>>>,
     changes: Vec<Result<(), ChangeError>>,
     lock_steps: Vec<(u64, LockStep)>,
+    rerouted: Vec<Option<Rerouting>>,
 }
 
 impl Rig {
@@ -146,6 +148,7 @@ impl Rig {
             }
             Output::Replica(range, step) => self.replica_step(at, &range, step),
             Output::Ended(_, end) => self.answers.push(Err(end)),
+            Output::Rerouted(_, next) => self.rerouted.push(next),
             Output::Lock(number, step) => self.lock_steps.push((number, *step)),
             Output::RangesChanged(_, outcome) => self.changes.push(outcome),
             _ => {}

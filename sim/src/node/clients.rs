@@ -52,7 +52,7 @@ pub(crate) enum Caller {
 }
 
 impl node::Caller for Caller {
-    const HAS_LOCKS: bool = LABORATORY;
+    const MAY_WAIT: bool = LABORATORY;
 
     fn is_gone(&self, now: Time) -> bool {
         matches!(self, Caller::Laboratory { until, .. } if now >= *until)

@@ -10,6 +10,7 @@ use raftwerk_channels::inbox::answer::{
 use raftwerk_channels::inbox::{self, Query};
 use raftwerk_channels::node::{CallStep, ChangeReply, LockCaller};
 use raftwerk_core::Time;
+use raftwerk_node::node::Rerouting;
 use raftwerk_node::unapplied::Unapplied;
 use raftwerk_node::{AdminOutcome, ReadPermit, ReadRefusal, Reply, Request, WriteOutcome};
 use raftwerk_wire::lease::{LeaseList, LeaseTime};
@@ -24,6 +25,7 @@ pub(super) enum Caller {
     Read(Query, ReadReply),
     Admin(AdminReply),
     Ranges(ChangeReply),
+    Refused(oneshot::Sender<Option<Rerouting>>),
     Lock(LockCaller),
 }
 
@@ -35,6 +37,7 @@ impl raftwerk_node::node::Caller for Caller {
             Caller::Read(_, reply) => reply.is_closed(),
             Caller::Admin(reply) => reply.is_closed(),
             Caller::Ranges(reply) => reply.is_closed(),
+            Caller::Refused(reply) => reply.is_closed(),
             Caller::Lock(handler) => handler.steps.is_closed(),
         }
     }

@@ -46,6 +46,7 @@ impl EventLoop {
             NodeInput::Failed(attempt, outcome, why) => node.failed(attempt, outcome, *why),
             NodeInput::Waited(attempt, took) => node.waited(attempt, took),
             NodeInput::Finished(attempt) => node.finish(attempt),
+            NodeInput::Reroute(rerouting, reply) => node.reroute(rerouting, Caller::Refused(reply)),
             NodeInput::WaitForLock(call) => {
                 node.wait_for_lock(
                     call.number,
@@ -114,7 +115,11 @@ impl EventLoop {
             Output::Ended(Caller::Call(_, to), end) => drop(to.send(CallStep::Ended(end))),
             Output::RangesChanged(Caller::Ranges(to), outcome) => drop(to.send(outcome)),
             Output::MembersChanged(Caller::Admin(to), outcome) => drop(to.send(outcome)),
-            Output::Ended(..) | Output::RangesChanged(..) | Output::MembersChanged(..) => {
+            Output::Rerouted(Caller::Refused(to), next) => _ = to.send(next),
+            Output::Ended(..)
+            | Output::Rerouted(..)
+            | Output::RangesChanged(..)
+            | Output::MembersChanged(..) => {
                 unreachable!("a reply is of the same kind as its request")
             }
             Output::Lock(number, step) => {
