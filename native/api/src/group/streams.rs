@@ -1,8 +1,9 @@
 //! Passes the request for a watch or a backup on to a node that has a replica, and its response back.
 //!
-//! Such a response has no bound, so it cannot be a forwarded message. The request is never repeated.
+//! Such a response has no bound, so it cannot be a forwarded message. But the node chooses where the request
+//! goes, and tries again until a response has begun, as for any read.
 
-use super::Group;
+use super::{Failure, Group, Kind, Origin};
 use crate::checks::proxy_headers;
 use crate::groups::{HEADER_ROUTED, address};
 use crate::limits::{CONNECT, WATCH_SILENCE};
@@ -10,9 +11,11 @@ use crate::{Answer, ApiCall};
 use axum::http::{HeaderMap, HeaderValue, Response, header};
 use raftwerk_net::client::{Limits, stream};
 use raftwerk_net::problem::ApiError;
+use raftwerk_node::forward::Outcome;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SEQUENCE, HEADER_SESSION};
 use raftwerk_wire::ranges::HEADER_RANGE;
 use raftwerk_wire::watch::HEADER_LAST_EVENT;
+use std::future::pending;
 
 impl Group {
     /// The headers with which a request goes to another node.
@@ -54,31 +57,24 @@ impl Group {
 
     /// Lets a replica answer a `GET` whose answer is too long for memory.
     pub async fn proxy_stream(&self, call: &ApiCall) -> Answer {
-        let url = self
-            .node
-            .url(self.holder(call.forwarded())?)
-            .unwrap_or_default()
-            + &call.target;
+        self.holder(call.forwarded())?;
         let limits = Limits {
             connect: CONNECT,
             total: WATCH_SILENCE,
             ..Limits::default()
         };
-        let answer = match stream::begin(
-            &self.node.peers.client,
-            &url,
-            self.forwarded_headers(call),
-            limits,
-        )
-        .await
-        {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(refusal)) => {
-                let problem = serde_json::from_slice(&refusal.body);
-                return Err(problem.map_or_else(|_| ApiError::no_leader(), ApiError::from_problem));
-            }
-            Err(_) => return Err(ApiError::no_leader()),
+        let unreachable = || Failure::new(Outcome::NotExecuted, ApiError::no_leader());
+        let begin = |node| async move {
+            let url = self.node.url(node).ok_or_else(unreachable)? + &call.target;
+            let (client, headers) = (&self.node.peers.client, self.forwarded_headers(call));
+            let begun = stream::begin(client, &url, headers, limits).await;
+            begun.map_err(|_| unreachable())
         };
+        let begun = Box::pin(self.retry(Origin::NODE, Kind::Read, |_| pending(), begin));
+        let answer = begun.await?.map_err(|refusal| {
+            let problem = serde_json::from_slice(&refusal.body);
+            problem.map_or_else(|_| ApiError::no_leader(), ApiError::from_problem)
+        })?;
         let mut headers = answer.headers.clone();
         headers.remove(header::TRANSFER_ENCODING);
         let mut response = Response::new(answer.into_body());
