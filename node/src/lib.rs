@@ -73,4 +73,4 @@ pub use request::{
     Subject, WriteOutcome,
 };
 pub use retention::{CompactionCause, Retention};
-pub use waiting::Stage;
+pub use waiting::RequestState;

@@ -17,7 +17,7 @@ use crate::leases::Deadlines;
 use crate::request::{ReadPermit, ReadRefusal, Reply, Request};
 use crate::retention::Compactor;
 use crate::settings::Settings;
-use crate::waiting::{Stage, Waiting};
+use crate::waiting::{RequestState, Waiting};
 use raftwerk_core::trace::{Event, Role, Timer};
 use raftwerk_core::{
     Index, Lane, LogId, Message, NodeId, Output, Raft, SnapshotMeta, Streamed, Ticket, Time,
@@ -330,8 +330,8 @@ impl<C> Replica<C> {
         let mut due = std::mem::take(&mut self.due);
         due.retain(|(ticket, index)| {
             let reached = *index <= self.applied;
-            if reached && let Some((caller, stage)) = self.waiting.remove(*ticket) {
-                self.serve_one(now, caller, stage, host);
+            if reached && let Some((caller, state)) = self.waiting.remove(*ticket) {
+                self.serve_one(now, caller, state, host);
             }
             !reached
         });
@@ -342,9 +342,9 @@ impl<C> Replica<C> {
         self.last_ticket > last_ticket
     }
 
-    fn serve_one(&mut self, now: Time, caller: C, stage: Stage, host: &mut impl Host) {
-        match stage {
-            Stage::Confirmed {
+    fn serve_one(&mut self, now: Time, caller: C, state: RequestState, host: &mut impl Host) {
+        match state {
+            RequestState::Confirmed {
                 subject,
                 index,
                 lease,
@@ -352,7 +352,7 @@ impl<C> Replica<C> {
                 let age = None;
                 self.serve_read(now, subject, ReadPermit { index, lease, age }, caller, host);
             }
-            Stage::Applied(outcome) => self.reply(caller, Reply::Write(outcome)),
+            RequestState::Applied(outcome) => self.reply(caller, Reply::Write(outcome)),
             // A snapshot has taken the store past its entry, so its answer is not known here.
             _ => self.reply(caller, Reply::Write(crate::WriteOutcome::Unknown)),
         }
@@ -407,7 +407,7 @@ impl<C> Replica<C> {
     }
 
     /// The callers whose requests the core has accepted, oldest first.
-    pub fn waiting(&self) -> impl Iterator<Item = (Ticket, &C, &Stage)> {
+    pub fn waiting(&self) -> impl Iterator<Item = (Ticket, &C, &RequestState)> {
         self.waiting.iter()
     }
 

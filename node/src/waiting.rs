@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 /// How far a request has got.
 #[derive(Clone, Debug)]
-pub enum Stage {
+pub enum RequestState {
     /// A write is in the log.
     Proposed,
     /// A write is committed, and waits for the store.
@@ -34,7 +34,7 @@ pub enum Stage {
 /// See the module.
 #[derive(Clone, Debug)]
 pub(crate) struct Waiting<C> {
-    slots: VecDeque<(Ticket, Option<(C, Stage)>)>,
+    slots: VecDeque<(Ticket, Option<(C, RequestState)>)>,
     len: usize,
 }
 
@@ -51,34 +51,34 @@ impl<C> Waiting<C> {
     }
 
     /// Adds a caller under a ticket that is higher than all before.
-    pub fn push(&mut self, ticket: Ticket, caller: C, stage: Stage) {
+    pub fn push(&mut self, ticket: Ticket, caller: C, state: RequestState) {
         // A slow request at the front must not keep the gaps behind it for ever.
         if self.slots.len() > 2 * self.len + 16 {
             self.slots.retain(|(_, waiter)| waiter.is_some());
         }
-        self.slots.push_back((ticket, Some((caller, stage))));
+        self.slots.push_back((ticket, Some((caller, state))));
         self.len += 1;
     }
 
-    pub fn stage(&mut self, ticket: Ticket) -> Option<&mut Stage> {
-        self.slot(ticket)?.as_mut().map(|(_, stage)| stage)
+    pub fn state(&mut self, ticket: Ticket) -> Option<&mut RequestState> {
+        self.slot(ticket)?.as_mut().map(|(_, state)| state)
     }
 
-    pub fn remove(&mut self, ticket: Ticket) -> Option<(C, Stage)> {
+    pub fn remove(&mut self, ticket: Ticket) -> Option<(C, RequestState)> {
         let waiter = self.slot(ticket)?.take()?;
         self.len -= 1;
         while self.slots.pop_front_if(|slot| slot.1.is_none()).is_some() {}
         Some(waiter)
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (Ticket, &C, &Stage)> {
+    pub fn iter(&self) -> impl Iterator<Item = (Ticket, &C, &RequestState)> {
         self.slots.iter().filter_map(|(ticket, waiter)| {
-            let (caller, stage) = waiter.as_ref()?;
-            Some((*ticket, caller, stage))
+            let (caller, state) = waiter.as_ref()?;
+            Some((*ticket, caller, state))
         })
     }
 
-    fn slot(&mut self, ticket: Ticket) -> Option<&mut Option<(C, Stage)>> {
+    fn slot(&mut self, ticket: Ticket) -> Option<&mut Option<(C, RequestState)>> {
         let place = self.slots.binary_search_by_key(&ticket, |slot| slot.0);
         Some(&mut self.slots[place.ok()?].1)
     }
@@ -91,9 +91,9 @@ mod tests {
     #[test]
     fn a_slow_request_keeps_no_room_for_those_that_have_ended() {
         let mut waiting = Waiting::new();
-        waiting.push(Ticket(1), 1, Stage::Admin);
+        waiting.push(Ticket(1), 1, RequestState::Admin);
         for number in 2..1_000 {
-            waiting.push(Ticket(number), number, Stage::Proposed);
+            waiting.push(Ticket(number), number, RequestState::Proposed);
             let ended = waiting.remove(Ticket(number));
             assert_eq!(ended.map(|(caller, _)| caller), Some(number));
             assert!(waiting.remove(Ticket(number)).is_none());

@@ -45,7 +45,7 @@ const BACKUPS: usize = 2;
 /// A client that reads nothing for this long is disconnected.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// So is one that has not read everything by then.
+/// The longest time that the download of a backup may take.
 const LONGEST: Duration = Duration::from_secs(3_600);
 
 /// Pieces that wait for the client, and the length of each.

@@ -59,7 +59,7 @@ impl fmt::Display for Outside {
             Outside::Waiting(silent) => write!(
                 f,
                 "this node does not take part in the cluster yet: its data directory is new, so \
-                 every other first member must first confirm that it has not met this node with \
+                 every other initial member must first confirm that it has not met this node with \
                  other data. This node waits for {}: start the ones that are down; `raftwerk \
                  status` shows which cannot be reached. If one is gone for good and the cluster \
                  runs, remove this node too, and start a new one with an id that was never used \

@@ -36,7 +36,7 @@ pub(super) struct Tasks<C> {
 struct Running<C> {
     id: TaskId,
     purpose: Purpose<C>,
-    stage: Stage,
+    state: TaskState,
 }
 
 #[derive(Clone)]
@@ -47,7 +47,7 @@ enum Purpose<C> {
 
 /// What a task waits for.
 #[derive(Clone)]
-enum Stage {
+enum TaskState {
     Confirming,
     Writing,
     /// The end of a change of the members or of the leader.
@@ -137,9 +137,9 @@ impl<C: Caller> Node<C> {
         }
     }
 
-    fn add_task(&mut self, purpose: Purpose<C>, stage: Stage) -> TaskId {
+    fn add_task(&mut self, purpose: Purpose<C>, state: TaskState) -> TaskId {
         let id = self.tasks.new_id();
-        self.tasks.running.push(Running { id, purpose, stage });
+        self.tasks.running.push(Running { id, purpose, state });
         id
     }
 
@@ -172,7 +172,7 @@ impl<C: Caller> Node<C> {
                     .ended(now, job, piece.map_or(Ending::Failed, Ending::Piece));
             }
             Task::Confirm => {
-                let id = self.add_task(purpose, Stage::Confirming);
+                let id = self.add_task(purpose, TaskState::Confirming);
                 self.begin_call(read_of_main(), Owner::Task(id));
             }
             Task::Propose(map) if !world.has_ids_for(&map) => {
@@ -185,7 +185,7 @@ impl<C: Caller> Node<C> {
                 self.propose(now, id);
             }
             Task::Write(group, command) => {
-                let id = self.add_task(purpose, Stage::Writing);
+                let id = self.add_task(purpose, TaskState::Writing);
                 self.write(Owner::Task(id), group, command);
             }
             // A node that is removed takes its replicas along for good.
@@ -195,11 +195,11 @@ impl<C: Caller> Node<C> {
                 self.placement.ended(now, job, Ending::Failed);
             }
             Task::ChangeMembers(change) => {
-                let (id, force) = (self.add_task(purpose, Stage::Administering), false);
+                let (id, force) = (self.add_task(purpose, TaskState::Administering), false);
                 self.begin_change(now, ChangeRequest { change, force }, Asker::Task(id));
             }
             Task::HandOver(to) => {
-                let id = self.add_task(purpose, Stage::Administering);
+                let id = self.add_task(purpose, TaskState::Administering);
                 let request = Request::Admin(AdminRequest::Transfer(Some(to)));
                 let mut call = Call::new(MAIN, request, Patience::Short);
                 // Only the leader has decided that, and the next one decides by itself.
@@ -221,9 +221,9 @@ impl<C: Caller> Node<C> {
         self.begin_call(call, owner);
     }
 
-    fn stage(&mut self, task: TaskId) -> &mut Stage {
+    fn state(&mut self, task: TaskId) -> &mut TaskState {
         let running = self.tasks.running.iter_mut().find(|it| it.id == task);
-        &mut running.expect("a task ends once").stage
+        &mut running.expect("a task ends once").state
     }
 
     /// The call of a task has ended.
@@ -234,13 +234,13 @@ impl<C: Caller> Node<C> {
         result: Result<Reply, End<Box<Failure>>>,
         world: &impl Environment,
     ) {
-        let ending = match (self.stage(task), result) {
-            (Stage::Proposing(_), result) => return self.proposal_replied(now, task, result),
-            (Stage::Confirming, Ok(_)) => Ok(done_if(self.look(now, world))),
-            (Stage::Confirming, Err(end)) => Err(ChangeError::NotRead(end)),
-            (Stage::CatchingUp, _) => Ok(Ending::Done),
-            (Stage::Writing, result) => Ok(step_ending(result)),
-            (Stage::Administering, result) => Ok(done_if(matches!(
+        let ending = match (self.state(task), result) {
+            (TaskState::Proposing(_), result) => return self.proposal_replied(now, task, result),
+            (TaskState::Confirming, Ok(_)) => Ok(done_if(self.look(now, world))),
+            (TaskState::Confirming, Err(end)) => Err(ChangeError::NotRead(end)),
+            (TaskState::CatchingUp, _) => Ok(Ending::Done),
+            (TaskState::Writing, result) => Ok(step_ending(result)),
+            (TaskState::Administering, result) => Ok(done_if(matches!(
                 result,
                 Ok(Reply::Admin(AdminOutcome::Ended(end))) if matches!(end.outcome, Outcome::HandedOver(_))
             ))),
@@ -277,8 +277,8 @@ impl<C: Caller> Node<C> {
     }
 
     fn proposal(&mut self, task: TaskId) -> &mut Proposal {
-        match self.stage(task) {
-            Stage::Proposing(proposal) => proposal,
+        match self.state(task) {
+            TaskState::Proposing(proposal) => proposal,
             _ => unreachable!("this task proposes a map"),
         }
     }
@@ -336,7 +336,7 @@ impl<C: Caller> Node<C> {
                     succeeded: true, ..
                 }) = answer_in(reply)
                 {
-                    *self.stage(task) = Stage::CatchingUp;
+                    *self.state(task) = TaskState::CatchingUp;
                 } else if now < proposal.until {
                     proposal.step = ProposalStep::Reading;
                 } else {
@@ -349,8 +349,8 @@ impl<C: Caller> Node<C> {
     }
 }
 
-fn proposal(now: Time, map: RangeMap) -> Stage {
-    Stage::Proposing(Box::new(Proposal {
+fn proposal(now: Time, map: RangeMap) -> TaskState {
+    TaskState::Proposing(Box::new(Proposal {
         map,
         step: ProposalStep::Reading,
         until: now + REQUEST,

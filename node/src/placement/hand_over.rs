@@ -17,7 +17,7 @@ const PIECES_PER_RECORD: u32 = 16;
 #[derive(Clone)]
 pub(super) struct Attempt {
     state: Box<HandOver>,
-    stage: Stage,
+    awaited: Awaited,
     pieces: u32,
     /// How many leases without keys it has sent. The next attempt sends them again.
     leases: u64,
@@ -25,7 +25,7 @@ pub(super) struct Attempt {
 
 /// What it waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum Awaited {
     Confirming,
     Receiving,
     Sealing,
@@ -57,7 +57,7 @@ impl Placement {
         if drives && !is_busy {
             let attempt = Attempt {
                 state,
-                stage: Stage::Confirming,
+                awaited: Awaited::Confirming,
                 pieces: 0,
                 leases: 0,
             };
@@ -77,56 +77,56 @@ impl Placement {
         }
         let state = &attempt.state;
         let (keeper, other) = state.owner_and_other();
-        let (stage, group, step) = match (attempt.stage, ending) {
+        let (awaited, group, step) = match (attempt.awaited, ending) {
             // The target comes first, so that no request waits while it elects a leader.
-            (Stage::Confirming, Ending::Done) if state.phase == Phase::Copying => {
+            (Awaited::Confirming, Ending::Done) if state.phase == Phase::Copying => {
                 let parts = state.parts();
-                (Stage::Receiving, other, HandOverStep::Receive { parts })
+                (Awaited::Receiving, other, HandOverStep::Receive { parts })
             }
-            (Stage::Receiving, Ending::Answered(Answer::Staged { keys })) => {
+            (Awaited::Receiving, Ending::Answered(Answer::Staged { keys })) => {
                 let whole = state.spare.is_none() && !broken!(self.options.fault, DropsStrayKeys);
                 let (parts, home) = (state.parts(), self.view.map.key_of(keeper));
                 attempt.state.copied = keys;
                 (
-                    Stage::Sealing,
+                    Awaited::Sealing,
                     keeper,
                     HandOverStep::Seal { parts, whole, home },
                 )
             }
-            (Stage::Sealing, Ending::Answered(Answer::Staged { .. })) => return attempt.read(),
-            (Stage::Copying, Ending::Answered(Answer::Staged { keys })) => {
+            (Awaited::Sealing, Ending::Answered(Answer::Staged { .. })) => return attempt.read(),
+            (Awaited::Copying, Ending::Answered(Answer::Staged { keys })) => {
                 (attempt.state.copied, attempt.pieces) = (keys, attempt.pieces + 1);
                 return attempt.read();
             }
-            (Stage::Copying, Ending::Piece(piece)) => return self.copy(attempt, piece),
-            (stage, Ending::Answered(Answer::Refused(why))) if state.phase == Phase::Copying => {
-                return Next::Record(Progress::Abort(objection(stage, why)));
+            (Awaited::Copying, Ending::Piece(piece)) => return self.copy(attempt, piece),
+            (awaited, Ending::Answered(Answer::Refused(why))) if state.phase == Phase::Copying => {
+                return Next::Record(Progress::Abort(objection(awaited, why)));
             }
-            (Stage::Confirming, Ending::Done) => {
+            (Awaited::Confirming, Ending::Done) => {
                 let revision = state.revision;
-                (Stage::Keeping, keeper, HandOverStep::Keep { revision })
+                (Awaited::Keeping, keeper, HandOverStep::Keep { revision })
             }
             // The target was recovered, and its operator needs the sealed keys until it has its own.
-            (Stage::Keeping, Ending::Answered(Answer::Imported { revision: 1, .. }))
+            (Awaited::Keeping, Ending::Answered(Answer::Imported { revision: 1, .. }))
                 if state.phase == Phase::Switched =>
             {
                 return Next::Nothing;
             }
-            (Stage::Keeping, Ending::Answered(Answer::Imported { .. }))
+            (Awaited::Keeping, Ending::Answered(Answer::Imported { .. }))
                 if !state.is_spare(other) =>
             {
                 // `main` needs no fence: the map is in its own log, and guards it.
                 let fence = state.phase == Phase::Switched
                     && other != 0
                     && !broken!(self.options.fault, DropsFence);
-                (Stage::Dropping, other, HandOverStep::Drop { fence })
+                (Awaited::Dropping, other, HandOverStep::Drop { fence })
             }
-            (Stage::Keeping | Stage::Dropping, Ending::Answered(Answer::Imported { .. })) => {
+            (Awaited::Keeping | Awaited::Dropping, Ending::Answered(Answer::Imported { .. })) => {
                 return Next::Record(Progress::End);
             }
             _ => return Next::Nothing,
         };
-        attempt.stage = stage;
+        attempt.awaited = awaited;
         attempt.write(group, step)
     }
 
@@ -171,7 +171,7 @@ impl Attempt {
 
     /// The target has the first keys without a gap, so their number says where to go on.
     fn read(&mut self) -> Next {
-        self.stage = Stage::Copying;
+        self.awaited = Awaited::Copying;
         Next::Task(Task::ReadPiece {
             group: self.state.source,
             id: self.state.id,
@@ -181,9 +181,9 @@ impl Attempt {
 }
 
 /// Why a store has refused a step, and what to do.
-fn objection(stage: Stage, why: StoreError) -> String {
+fn objection(awaited: Awaited, why: StoreError) -> String {
     match why {
-        StoreError::NotEmpty if stage == Stage::Sealing => {
+        StoreError::NotEmpty if awaited == Awaited::Sealing => {
             "the source has keys outside its bounds, which would be lost; delete them with --range"
         }
         StoreError::NotEmpty => "the target has keys of its own there; delete them with --range",

@@ -4,7 +4,7 @@ use super::Replica;
 use crate::host::{Accepted, Host};
 use crate::members::{self, Objection};
 use crate::request::{AdminEnd, AdminOutcome, AdminRequest, Reply};
-use crate::waiting::Stage;
+use crate::waiting::RequestState;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Members, NodeId, Outcome, Refusal, Ticket, Time};
 use raftwerk_wire::client::MemberChange;
@@ -24,7 +24,7 @@ impl<C> Replica<C> {
         match self.ask_core(now, what, host) {
             Ok(what) => {
                 let ticket = self.accepted(what, host);
-                self.waiting.push(ticket, caller, Stage::Admin);
+                self.waiting.push(ticket, caller, RequestState::Admin);
             }
             Err(refusal) => self.reply(caller, Reply::Admin(refusal)),
         }

@@ -4,7 +4,7 @@ use super::{Halt, Replica};
 use crate::host::Host;
 use crate::request::{AppliedWrite, WriteOutcome};
 use crate::settings::{Conflict, Settings};
-use crate::waiting::Stage;
+use crate::waiting::RequestState;
 use raftwerk_core::{Body, EntryBody, Index, LogId, Message, NodeId, Time};
 use raftwerk_kv::{Answer, DecodedEntry, Store};
 use raftwerk_wire::entries::damaged;
@@ -85,9 +85,9 @@ impl<C> Replica<C> {
             #[cfg(feature = "sabotage")]
             super::sabotage::mix_up_callers(self.options.fault, &mut self.committed);
             if let Some((_, ticket)) = self.committed.pop_front_if(|one| one.0 == index)
-                && let Some(stage) = self.waiting.stage(ticket)
+                && let Some(state) = self.waiting.state(ticket)
             {
-                *stage = Stage::Applied(outcome);
+                *state = RequestState::Applied(outcome);
             }
         }
         self.applied = to;

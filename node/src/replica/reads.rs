@@ -3,7 +3,7 @@
 use super::Replica;
 use crate::host::{Accepted, Host};
 use crate::request::{ReadPermit, ReadRefusal, Reply, Subject};
-use crate::waiting::Stage;
+use crate::waiting::RequestState;
 use raftwerk_core::{Index, ReadPath, Refusal, Ticket, Time};
 
 impl<C> Replica<C> {
@@ -37,7 +37,8 @@ impl<C> Replica<C> {
         match asked.and_then(|()| self.raft.read(now, self.next_ticket(), path)) {
             Ok(()) => {
                 let ticket = self.accepted(Accepted::Read, host);
-                self.waiting.push(ticket, caller, Stage::Reading(subject));
+                self.waiting
+                    .push(ticket, caller, RequestState::Reading(subject));
             }
             Err(why) => self.refuse_read(caller, why),
         }
@@ -58,10 +59,10 @@ impl<C> Replica<C> {
 
     /// The core has named the read point.
     pub(super) fn confirm(&mut self, ticket: Ticket, index: Index, lease: Option<Time>) {
-        if let Some(stage) = self.waiting.stage(ticket)
-            && let Stage::Reading(subject) = *stage
+        if let Some(state) = self.waiting.state(ticket)
+            && let RequestState::Reading(subject) = *state
         {
-            *stage = Stage::Confirmed {
+            *state = RequestState::Confirmed {
                 subject,
                 index,
                 lease,

@@ -2,7 +2,7 @@
 
 use super::Replica;
 use crate::request::{ReadPermit, Reply, Subject};
-use crate::waiting::Stage;
+use crate::waiting::RequestState;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Index, Payload, Ticket, Time};
 use raftwerk_kv::{
@@ -272,7 +272,7 @@ impl<C> Replica<C> {
     /// Answers a renewal that the core has not confirmed, if the store lacks its lease.
     pub(super) fn deny_unknown_lease(&mut self, ticket: Ticket) {
         if broken!(self.options.fault, GoneAfterStepDown)
-            && let Some(Stage::Reading(Subject::Renewal(id))) = self.waiting.stage(ticket)
+            && let Some(RequestState::Reading(Subject::Renewal(id))) = self.waiting.state(ticket)
             && self.store.lease(*id).is_none()
         {
             let (index, lease, age) = (self.applied, None, None);

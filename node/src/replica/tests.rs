@@ -158,7 +158,7 @@ impl Rig {
     /// A read that relies on a lease of the leader, which ends at this time.
     fn read_under_lease(&mut self, end: Time) -> Option<Reply> {
         let ticket = self.replica.accepted(Accepted::Read, &mut self.host);
-        let reading = Stage::Reading(Subject::Store);
+        let reading = RequestState::Reading(Subject::Store);
         self.replica.waiting.push(ticket, (), reading);
         self.replica.confirm(ticket, Index(2), Some(end));
         self.serve()

@@ -6,7 +6,7 @@
 use super::Replica;
 use crate::host::{Accepted, Host};
 use crate::request::{Reply, WriteOutcome};
-use crate::waiting::Stage;
+use crate::waiting::RequestState;
 use raftwerk_core::trace::Role;
 use raftwerk_core::{Outcome, Payload, Ticket, Time};
 use raftwerk_kv::Request;
@@ -14,7 +14,7 @@ use raftwerk_kv::Request;
 impl<C> Replica<C> {
     pub(super) fn write(&mut self, now: Time, command: Payload, caller: C, host: &mut impl Host) {
         match self.propose(now, command, host) {
-            Ok(ticket) => self.waiting.push(ticket, caller, Stage::Proposed),
+            Ok(ticket) => self.waiting.push(ticket, caller, RequestState::Proposed),
             Err(refusal) => self.reply(caller, Reply::Write(refusal)),
         }
     }
@@ -64,12 +64,12 @@ impl<C> Replica<C> {
 
     /// The core has ended a write or an admin request.
     pub(super) fn settle(&mut self, ticket: Ticket, outcome: Outcome) {
-        match (self.waiting.stage(ticket), outcome) {
+        match (self.waiting.state(ticket), outcome) {
             // Nobody waits for the leader's own entries.
             (None, _) => {}
-            (Some(Stage::Admin), _) => self.end_admin(ticket, outcome),
-            (Some(stage), Outcome::Committed(id)) => {
-                *stage = Stage::Committed(id);
+            (Some(RequestState::Admin), _) => self.end_admin(ticket, outcome),
+            (Some(state), Outcome::Committed(id)) => {
+                *state = RequestState::Committed(id);
                 self.committed.push_back((id.index, ticket));
                 self.due_at(ticket, id.index);
             }

@@ -9,7 +9,7 @@ use raftwerk_kv::{Answer, DecodedEntry, Store};
 use raftwerk_node::node::{self, AttemptId, Recipient};
 use raftwerk_node::watches::OpenWatches;
 use raftwerk_node::{self as machine, Accepted, Host, ReadRefusal, Replica};
-use raftwerk_node::{Request, Stage, Subject, WriteOutcome};
+use raftwerk_node::{Request, RequestState, Subject, WriteOutcome};
 use raftwerk_wire::view::NodeCondition;
 use std::hash::{Hash, Hasher};
 use std::ops::DerefMut;
@@ -258,16 +258,18 @@ impl Node {
     pub(super) fn hash_waiting(&self, to: &mut impl Hasher) {
         let clients = || {
             let all = self.replica().into_iter().flat_map(Replica::waiting);
-            all.filter_map(|(ticket, recipient, stage)| match recipient {
-                Recipient::Caller(Caller::Client(attempt)) => Some((ticket, attempt, stage)),
+            all.filter_map(|(ticket, recipient, state)| match recipient {
+                Recipient::Caller(Caller::Client(attempt)) => Some((ticket, attempt, state)),
                 _ => None,
             })
         };
         to.write_usize(clients().count());
-        for (ticket, caller, stage) in clients() {
-            let (until, lease) = match stage {
-                Stage::Committed(id) => (Some(Until::Written(*id)), None),
-                Stage::Confirmed { index, lease, .. } => (Some(Until::Read(index.0)), *lease),
+        for (ticket, caller, state) in clients() {
+            let (until, lease) = match state {
+                RequestState::Committed(id) => (Some(Until::Written(*id)), None),
+                RequestState::Confirmed { index, lease, .. } => {
+                    (Some(Until::Read(index.0)), *lease)
+                }
                 _ => (None, None),
             };
             (ticket, caller, until, lease).hash(to);

@@ -21,7 +21,7 @@ use raftwerk_wire::explain::explain;
 use yew::prelude::*;
 
 /// Said when a presentation begins.
-const HOW: &str = "Page down and Page up lead on and back, a dot darkens the wall, Esc ends.";
+const HOW: &str = "Page down and Page up lead on and back, a dot blanks the screen, Esc ends.";
 
 impl App {
     /// Draws for a room, an article, or the reader of a lesson.

@@ -1,7 +1,7 @@
 //! What each judge notices alone.
 //!
 //! Three judges watch a run: the checks of the world, the machine that reads the trace by Figure 2
-//! of the paper, and the search for an order of the clients' answers. A judge is worth its time only
+//! of the paper, and the check of linearizability. A judge is worth its time only
 //! if it notices something that a cheaper one misses.
 
 use crate::{Options, chosen, each};
