@@ -81,7 +81,7 @@ async fn seven_logs_are_read_from_the_last_row() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_remote_turns_pages_and_darkens_the_wall() -> Result<()> {
+async fn a_remote_turns_pages_and_blanks_the_screen() -> Result<()> {
     let (mut browser, _server) = opened(WALL).await?;
     browser.press("Space").await?;
     browser.click("#present").await?;
