@@ -338,11 +338,16 @@ pub(super) fn stream(
         // If the client is gone or does not read, the body ends early, which a client can detect.
         let mut to = BufWriter::with_capacity(PIECE_BYTES, client);
         let _ = write(&mut to);
-        drop((to.into_parts(), place));
+        drop((place, to.into_parts()));
     });
-    futures_util::stream::unfold(pieces, |mut pieces| async {
-        let piece = pieces.recv().await?;
-        Some((Ok(piece), pieces))
+    // One piece is held back, so a client that has the last one finds the place free for its next backup.
+    futures_util::stream::unfold((pieces, None), |(mut pieces, held)| async {
+        let piece = match held {
+            Some(piece) => piece,
+            None => pieces.recv().await?,
+        };
+        let next = pieces.recv().await;
+        Some((Ok(piece), (pieces, next)))
     })
 }
 
@@ -366,5 +371,26 @@ impl Write for Client {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::StreamExt;
+
+    #[tokio::test]
+    async fn a_client_that_has_its_whole_backup_finds_the_place_free() {
+        let place = Arc::new(());
+        let pieces = stream(Arc::clone(&place), |to| {
+            to.write_all(b"all")?;
+            to.flush()?;
+            // The thread has a low priority, so others may run now for long.
+            std::thread::sleep(Duration::from_millis(50));
+            Ok(())
+        });
+        let last = std::pin::pin!(pieces).next().await;
+        assert_eq!(last, Some(Ok(Bytes::from("all"))));
+        assert_eq!(Arc::strong_count(&place), 1);
     }
 }
