@@ -17,8 +17,9 @@ pub struct Track {
     pub end: u64,
     lanes: Vec<Lane>,
     marks: Vec<Landmark>,
-    /// For each tick at which they changed: the generation of the map, and the elections of each range.
-    known: Vec<(u64, u64, Vec<u64>)>,
+    /// For each tick at which they changed: the generation of the map, the elections of each range, and the
+    /// highest id among the members of `main`.
+    known: Vec<(u64, u64, Vec<u64>, u64)>,
 }
 
 impl Track {
@@ -45,9 +46,17 @@ impl Track {
         let (cluster, map) = (&now.cluster, now.cluster.map());
         let elections = |group| cluster.world(group).counts().elections;
         let elections: Vec<u64> = cluster.groups().skip(1).map(elections).collect();
-        let Some((_, generation, before)) = self.known.last().cloned() else {
-            return self.known.push((now.tick, map.generation, elections));
+        let newest = cluster.world(0).members().all().last().map_or(0, |id| id.0);
+        let Some((_, generation, before, highest)) = self.known.last().cloned() else {
+            return self
+                .known
+                .push((now.tick, map.generation, elections, newest));
         };
+        // The node has asked for that itself, so it is not among the decisions of the map.
+        if newest > highest {
+            let text = format!("Node {newest} becomes a learner: it asked to join.");
+            self.mark(LandmarkKind::Commit, &text);
+        }
         if let Some(reason) = map.decisions.last().filter(|_| map.generation > generation) {
             self.mark(LandmarkKind::Commit, reason);
         }
@@ -61,8 +70,9 @@ impl Track {
                 self.mark(LandmarkKind::Leader, &text);
             }
         }
-        if (generation, &before) != (map.generation, &elections) {
-            self.known.push((now.tick, map.generation, elections));
+        if (generation, &before, highest) != (map.generation, &elections, newest) {
+            self.known
+                .push((now.tick, map.generation, elections, newest));
         }
     }
 

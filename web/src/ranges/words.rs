@@ -72,6 +72,7 @@ const GERMAN: &[(&str, &str)] = &[
         "it has been silent for too long",
         "er schweigt schon zu lange",
     ),
+    ("it asked to join", "er möchte beitreten"),
     (
         "it was asked to stop and leave the cluster",
         "er soll anhalten und den Cluster verlassen",
