@@ -14,6 +14,7 @@ use super::group::Group;
 use super::groups::Groups;
 use super::kv::own_path;
 use super::{Answer, ApiCall, stamped};
+use crate::forwarding::StreamOperation;
 use crate::limits::JSON_BODY_BYTES;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
@@ -111,7 +112,7 @@ pub async fn backup(State(groups): State<Arc<Groups>>, request: Request<Body>) -
         .await
 }
 
-async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
+pub async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
     let query = call.parameters()?;
     let path = own_path(&query, "a backup")?;
     let uncommitted = query.widens("uncommitted")?;
@@ -135,7 +136,7 @@ async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
         group = own;
     }
     if !group.has_store() {
-        return group.proxy_stream(call).await;
+        return group.forward_get(call, StreamOperation::Backup).await;
     }
     let place = place()?;
     let what = Source::query(path.is_some());

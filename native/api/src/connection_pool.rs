@@ -1,7 +1,7 @@
 //! The connections over which requests go to leaders. All groups that a node leads share those to it, and
 //! so their batches.
 
-use super::forwarding::{Forwarder, Operation};
+use super::forwarding::{Forwarder, Operation, Purpose};
 use super::limits::CONNECT;
 use raftwerk_net::client::channel::{Channel, ChannelOptions};
 use raftwerk_net::client::{Client, Limits};
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Semaphore;
 
-/// Bytes of a call of the etcd API that the other node has sent, and the client has not read yet.
+/// Bytes of a call of the etcd API that an older node has sent, and the client has not read yet.
 const CALL_WINDOW_BYTES: u32 = 64 << 10;
 
 /// The connections to one node. Each is opened when it is first needed.
@@ -21,9 +21,10 @@ pub struct Connections {
     /// For writes whose answer is a page of keys. They were executed, so they do not wait for memory.
     paged_writes: Forwarder,
     long_reads: Forwarder,
+    pub streams: Forwarder,
     /// Permits for HTTP requests to a leader of an older version.
     pub relays: Semaphore,
-    /// For the calls of the etcd API that are passed on.
+    /// For the calls of the etcd API that go to such a node.
     pub channel: Channel,
 }
 
@@ -94,7 +95,8 @@ impl ConnectionPool {
             short: Forwarder::default(),
             long_writes: Forwarder::default(),
             paged_writes: Forwarder::default(),
-            long_reads: Forwarder::paced(),
+            long_reads: Forwarder::new(Purpose::LongAnswers),
+            streams: Forwarder::new(Purpose::Streams),
             relays: Semaphore::new(Shares::now().forwards),
             channel: Channel::new(self.client.clone(), options),
         };

@@ -8,6 +8,7 @@ mod auth;
 mod cluster;
 mod encode;
 mod errors;
+pub(super) mod forwarded;
 pub(super) mod gateway;
 mod kv;
 mod lease;
@@ -18,7 +19,7 @@ mod memory;
 mod methods;
 pub(super) mod probes;
 mod profile;
-mod proxy;
+
 mod range;
 mod range_stream;
 mod requests;

@@ -2,16 +2,19 @@
 //!
 //! It begins as an HTTP request for `/v1/propose`. After the upgrade, each side sends protobuf messages
 //! behind their lengths, and all that have gathered go with one write.
+//!
+//! A request gets one reply. An answer that has no bound is a `stream`: a row of such requests.
 
 mod messages;
+pub mod stream;
 
-pub use messages::{ForwardedRequest, Head, Operation, Reply};
+pub use messages::{
+    EtcdCall, ForwardedRequest, Get, Head, Operation, Reply, StreamOperation, StreamStep,
+};
 
 use crate::limits::{FORWARDED_BATCH, FORWARDED_REPLY_BYTES, REQUEST};
 use bytes::{Buf, BytesMut};
-use futures_util::{Stream, StreamExt, stream};
-use hyper::upgrade::Upgraded;
-use hyper_util::rt::TokioIo;
+use futures_util::stream::{Stream, StreamExt, unfold};
 use prost::Message;
 use raftwerk_net::background;
 use raftwerk_net::budget::ANSWERS;
@@ -20,7 +23,8 @@ use raftwerk_net::limits::FORWARDED_REQUESTS;
 use raftwerk_node::forward::Pending;
 use std::iter::from_fn;
 use std::pin::pin;
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::yield_now;
@@ -30,20 +34,40 @@ const ENDED: &str = "the connection has ended";
 
 type Waiter = oneshot::Sender<Result<Reply, ClientError>>;
 type Queued = (ForwardedRequest, Waiter);
+type Queue = mpsc::Sender<Queued>;
 
 /// The connection to a node, behind the term of `main` in which it was opened.
 #[derive(Default)]
 pub struct Forwarder {
-    current: Mutex<Option<(u64, mpsc::Sender<Queued>)>>,
-    paced: bool,
+    current: Mutex<Option<(u64, Queue)>>,
+    purpose: Purpose,
+    heard: Arc<Heard>,
+}
+
+/// What has come over the current connection.
+#[derive(Default)]
+struct Heard {
+    replies: AtomicU64,
+    /// See [`Reply::STOPPING`].
+    is_stopping: AtomicBool,
+}
+
+/// What a connection carries.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum Purpose {
+    #[default]
+    Requests,
+    /// Long answers, which arrive no faster than the handlers find memory for them. Such an answer
+    /// delays all that follow it.
+    LongAnswers,
+    /// Streams. They have no time limit, so pings find a node that hangs.
+    Streams,
 }
 
 impl Forwarder {
-    /// One whose long answers arrive no faster than the handlers find memory for them. Such an answer
-    /// delays all that follow it.
-    pub fn paced() -> Forwarder {
+    pub fn new(purpose: Purpose) -> Forwarder {
         Forwarder {
-            paced: true,
+            purpose,
             ..Forwarder::default()
         }
     }
@@ -52,34 +76,53 @@ impl Forwarder {
     ///
     /// # Errors
     /// See [`ClientError`].
-    pub async fn send<F>(
+    pub async fn send<F, S>(
         &self,
         term: u64,
         request: ForwardedRequest,
         open: impl FnOnce() -> F,
     ) -> Result<Reply, ClientError>
     where
-        F: Future<Output = Result<Upgraded, ClientError>> + Send + 'static,
+        F: Future<Output = Result<S, ClientError>> + Send + 'static,
+        S: AsyncRead + AsyncWrite + Send + 'static,
     {
-        let (waiter, reply) = oneshot::channel();
-        let queue = {
-            let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-            current.take_if(|(since, queue)| *since != term || queue.is_closed());
-            let (_, queue) = current.get_or_insert_with(|| {
-                let (queue, queued) = mpsc::channel(FORWARDED_REQUESTS as usize);
-                tokio::spawn(background::serve(connection(open(), queued, self.paced)));
-                (term, queue)
-            });
-            queue.clone()
-        };
-        if let Err(refused) = queue.try_send((request, waiter)) {
-            let queued = Box::pin(queue.send(refused.into_inner())).await;
-            queued.map_err(|_| ClientError::NotSent(ENDED.to_string()))?;
-        }
-        // A connection that was replaced ends when nobody can add to its queue.
-        drop(queue);
-        let broken = |_| Err(ClientError::Unknown("the connection broke".to_string()));
-        reply.await.unwrap_or_else(broken)
+        // A connection that was replaced ends when nobody can add to its queue, so that is not kept.
+        let reply = enqueue(&self.queue(term, open), request).await?;
+        reply.await
+    }
+
+    fn queue<F, S>(&self, term: u64, open: impl FnOnce() -> F) -> Queue
+    where
+        F: Future<Output = Result<S, ClientError>> + Send + 'static,
+        S: AsyncRead + AsyncWrite + Send + 'static,
+    {
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        current.take_if(|(since, queue)| *since != term || queue.is_closed());
+        let (_, queue) = current.get_or_insert_with(|| {
+            let (queue, mut queued) = mpsc::channel(FORWARDED_REQUESTS as usize);
+            let (open, pings) = (open(), queue.downgrade());
+            let (purpose, heard) = (self.purpose, Arc::clone(&self.heard));
+            heard.replies.store(0, Relaxed);
+heard.is_stopping.store(false, Relaxed);
+            tokio::spawn(background::serve(async move {
+                let why = match open.await {
+                    Err(why) => why.to_string(),
+                    Ok(socket) => {
+                        tokio::select! {
+                            () = exchange(socket, &mut queued, purpose, &heard) => {}
+                            () = stream::silence(pings, &heard.replies), if purpose == Purpose::Streams => {}
+                        }
+                        ENDED.to_string()
+                    }
+                };
+                queued.close();
+                while let Some((_, waiter)) = queued.recv().await {
+                    let _ = waiter.send(Err(ClientError::NotSent(why.clone())));
+                }
+            }));
+            (term, queue)
+        });
+        queue.clone()
     }
 
     /// A forwarded request got no reply in time. The connection may be dead, so the next one opens another.
@@ -88,28 +131,26 @@ impl Forwarder {
     }
 }
 
-async fn connection(
-    open: impl Future<Output = Result<Upgraded, ClientError>>,
-    mut queue: mpsc::Receiver<Queued>,
-    paced: bool,
-) {
-    let why = match open.await {
-        Err(why) => why.to_string(),
-        Ok(socket) => {
-            exchange(TokioIo::new(socket), &mut queue, paced).await;
-            ENDED.to_string()
-        }
-    };
-    queue.close();
-    while let Some((_, waiter)) = queue.recv().await {
-        let _ = waiter.send(Err(ClientError::NotSent(why.clone())));
+/// Gives a request its place in the queue, and returns its reply to come. If that is dropped before the
+/// request has left, it is not sent.
+async fn enqueue(
+    queue: &Queue,
+    request: ForwardedRequest,
+) -> Result<impl Future<Output = Result<Reply, ClientError>> + use<>, ClientError> {
+    let (waiter, reply) = oneshot::channel();
+    if let Err(refused) = queue.try_send((request, waiter)) {
+        let queued = Box::pin(queue.send(refused.into_inner())).await;
+        queued.map_err(|_| ClientError::NotSent(ENDED.to_string()))?;
     }
+    let broken = |_| Err(ClientError::Unknown("the connection broke".to_string()));
+    Ok(async move { reply.await.unwrap_or_else(broken) })
 }
 
 async fn exchange(
     socket: impl AsyncRead + AsyncWrite,
     queue: &mut mpsc::Receiver<Queued>,
-    paced: bool,
+    purpose: Purpose,
+    heard: &Heard,
 ) {
     let (reader, mut writer) = tokio::io::split(socket);
     let waiters = Mutex::new(Pending::<Waiter>::default());
@@ -139,6 +180,10 @@ async fn exchange(
     let receive = async {
         let mut replies = pin!(messages::<Reply>(reader, FORWARDED_REPLY_BYTES));
         while let Some(reply) = replies.next().await {
+            heard.replies.fetch_add(1, Relaxed);
+            if reply.id == Reply::STOPPING {
+                heard.is_stopping.store(true, Relaxed);
+            }
             if reply.id == 0 {
                 for waiter in waiters().ended() {
                     let _ = waiter.send(Err(ClientError::NotSent("it is stopping".to_string())));
@@ -148,7 +193,7 @@ async fn exchange(
             let Some(mut waiter) = waiters().replied(reply.id) else {
                 continue;
             };
-            if paced {
+            if purpose == Purpose::LongAnswers {
                 tokio::select! {
                     biased;
                     () = waiter.closed() => {}
@@ -174,7 +219,7 @@ pub fn messages<M: Message + Default>(
     reader: impl AsyncRead + Unpin,
     limit: usize,
 ) -> impl Stream<Item = M> {
-    stream::unfold(
+    unfold(
         (reader, BytesMut::new()),
         move |(mut reader, mut input)| async move {
             loop {
@@ -235,7 +280,9 @@ mod tests {
                     .unwrap();
                 reply
             });
-            tokio::spawn(async move { exchange(near, &mut queued, false).await });
+            tokio::spawn(async move {
+                exchange(near, &mut queued, Purpose::Requests, &Heard::default()).await
+            });
             assert_eq!(
                 messages::<ForwardedRequest>(&mut far, 9)
                     .take(2)

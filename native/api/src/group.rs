@@ -41,6 +41,7 @@ pub use rerouting::Rerouting;
 pub use retry::{Attempt, Failure, Kind, TimeLimits};
 pub use settings::settings_too_large;
 pub use status::silent;
+pub use streams::responses_of;
 
 use super::local_node::LocalNode;
 use crate::limits::WRITES_BYTES;

@@ -349,11 +349,7 @@ impl listener::Protocols for Api {
     }
 
     fn serve_forwarded(&self, upgrade: OnUpgrade) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            forwarded::serve(&self.groups, upgrade)
-                .await
-                .unwrap_or_default()
-        })
+        Box::pin(async { forwarded::serve(self, upgrade).await.unwrap_or_default() })
     }
 }
 

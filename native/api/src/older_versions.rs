@@ -2,6 +2,7 @@
 //! last release that needs it.
 
 mod relay;
+pub mod streams;
 
 pub use relay::{or_relay, own_request, value_or_relay};
 
@@ -35,9 +36,14 @@ pub fn check_write(group: &Group, node: u64, request: &[u8]) -> Attempt<()> {
     Ok(())
 }
 
+/// Whether a node executes neither operations nor streams.
+pub fn lacks_operations(group: &Group, node: u64) -> bool {
+    group.node.peers.levels.of(node) < Some(OPERATIONS)
+}
+
 /// Checks that a node can execute an operation.
 pub fn check_operation(group: &Group, node: u64) -> Attempt<()> {
-    if group.node.peers.levels.of(node) < Some(OPERATIONS) {
+    if lacks_operations(group, node) {
         return Err(too_old(group, node));
     }
     Ok(())

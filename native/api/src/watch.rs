@@ -11,6 +11,7 @@ use super::groups::{Groups, HEADER_ROUTED};
 use super::kv::{limit, own_path};
 use super::query::Query;
 use super::{Answer, ApiCall, stamped};
+use crate::forwarding::StreamOperation;
 use crate::limits::JSON_BODY_BYTES;
 use axum::body::Body;
 use axum::extract::State;
@@ -28,14 +29,18 @@ use std::sync::Arc;
 
 /// `GET /v1/watch?key=&prefix=&from=&prev=&only=&follow=&read=`.
 pub async fn watch(State(groups): State<Arc<Groups>>, request: Request<Body>) -> Answer {
-    let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
+    answer(&groups, &ApiCall::read(request, JSON_BODY_BYTES).await?).await
+}
+
+/// The same for a request that is read already.
+pub async fn answer(groups: &Arc<Groups>, call: &ApiCall) -> Answer {
     let query = call.parameters()?;
     let (keys, fresh) = (
         requested(&query, 0)?.keys,
         own_path(&query, "a watch")?.is_some(),
     );
-    let attempt = || routed(&groups, &call, &keys, fresh);
-    groups.with_newest_map(&call, attempt).await
+    let attempt = || routed(groups, call, &keys, fresh);
+    groups.with_newest_map(call, attempt).await
 }
 
 async fn routed(groups: &Arc<Groups>, call: &ApiCall, keys: &Keys, fresh: bool) -> Answer {
@@ -88,7 +93,7 @@ enum Opened {
 async fn open(groups: &Groups, call: &ApiCall) -> Result<Opened, ApiError> {
     let group = groups.route(call, Vec::new).await?;
     if !group.has_store() {
-        let response = group.proxy_stream(call).await?;
+        let response = group.forward_get(call, StreamOperation::Watch).await?;
         let closing = async move { group.closed().await };
         let until_closed =
             |body: Body| Body::from_stream(body.into_data_stream().take_until(closing));

@@ -65,7 +65,7 @@ pub const FORWARDED_REQUESTS: u32 = 4_096;
 /// Connections to a leader of an earlier version, each for one request of a client at a time.
 pub const FORWARD_CONNECTIONS: usize = 64;
 
-/// Interval of the pings on a connection over which a node passes gRPC calls on.
+/// Interval of the pings on a connection over which a node forwards streams.
 pub const FORWARD_LIVE: Duration = Duration::from_secs(1);
 
 /// The other side must answer a ping within this time.

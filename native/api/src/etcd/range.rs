@@ -1,7 +1,7 @@
 //! Chooses the range that a call sees as its whole store: by path, else by header, else by listener.
 
 use super::errors::NO_LEADER;
-use super::{Call, proxy};
+use super::{Call, forwarded};
 use bytes::Bytes;
 use raftwerk_kv::Keys;
 use raftwerk_net::grpc::{Messages, Responses, Status};
@@ -72,7 +72,7 @@ impl Call {
                 .named(&self.head.range, self.head.forwarded)
                 .await?;
             if !self.group.has_store() {
-                return Box::pin(proxy::pass_on(self, path, requests)).await;
+                return Box::pin(forwarded::forward(self, path, requests)).await;
             }
             if self.head.needs_leader && !self.has_leader() {
                 return Err(NO_LEADER);

@@ -5,7 +5,7 @@ use crate::backup::pins::Step;
 use crate::browse::{Browse, Versions};
 use crate::group::Served;
 use bytes::Bytes;
-use prost::Message;
+use prost::{Enumeration, Message};
 use raftwerk_core::ReadPath;
 use raftwerk_kv::Range;
 use raftwerk_node::access::Caller;
@@ -40,9 +40,31 @@ pub struct ForwardedRequest {
     /// The encoded request of the store, if the operation has one.
     #[prost(bytes = "bytes", tag = "8")]
     pub payload: Bytes,
+    /// What it does to its stream, if it belongs to one.
+    #[prost(enumeration = "StreamStep", optional, tag = "9")]
+    pub step: Option<i32>,
+    /// The number that the sender has given to that stream. A head opens it.
+    #[prost(uint64, tag = "10")]
+    pub stream: u64,
+    /// For [`StreamStep::Next`]: the most bytes that the reply may have.
+    #[prost(uint32, tag = "11")]
+    pub most_bytes: u32,
 }
 
-/// An [`Operation`], and what the other node needs in order to check it.
+/// What a request does to its stream. Each gets one reply, like any other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub enum StreamStep {
+    /// Asks for the next piece of the responses, each of which follows its length.
+    Next = 1,
+    /// Passes on the payload, a message of the client. The reply comes when the handler has taken it.
+    Send = 2,
+    /// The client sends no more.
+    Finish = 3,
+    /// The client has left. For stream 0, which never exists, this is a ping.
+    Close = 4,
+}
+
+/// An [`Operation`] or a [`StreamOperation`], and what the other node needs in order to check it.
 #[derive(Serialize, Deserialize)]
 pub struct Head<O> {
     /// The sender has identified it.
@@ -84,10 +106,39 @@ pub enum Operation {
     Middle(raftwerk_kv::Keys),
 }
 
+/// What the other node does for a stream. These answers have no bound, so that node words them, and the
+/// sender passes them on as they come.
+#[derive(Serialize, Deserialize)]
+pub enum StreamOperation {
+    Etcd(EtcdCall),
+    Watch(Get),
+    Backup(Get),
+}
+
+/// A call of the etcd API, without its messages.
+#[derive(Serialize, Deserialize)]
+pub struct EtcdCall {
+    pub path: String,
+    pub range: String,
+    pub needs_leader: bool,
+    /// The time that is left, as in the header `grpc-timeout`. The call ends even if its sender hangs.
+    pub timeout: Option<String>,
+    /// The client's token, if the sender has found no user in it.
+    pub token: String,
+}
+
+/// A `GET` of the HTTP API. The first response has the headers of the answer, and the others its body.
+#[derive(Serialize, Deserialize)]
+pub struct Get {
+    pub target: String,
+    pub headers: Vec<(String, String)>,
+}
+
 /// How a forwarded request has ended.
 #[derive(Clone, PartialEq, Message)]
 pub struct Reply {
-    /// The forwarded request. 0 ends the connection: those without a reply were not executed.
+    /// The forwarded request, or [`Reply::STOPPING`]. 0 ends the connection: those without a reply were not
+    /// executed.
     #[prost(uint64, tag = "1")]
     pub id: u64,
     /// The error in JSON, if it failed.
@@ -120,9 +171,17 @@ pub struct Reply {
     /// Hand-overs have copied the lease whose time is in `seconds`.
     #[prost(bool, tag = "11")]
     pub has_copies: bool,
+    /// The stream has further pieces.
+    #[prost(bool, tag = "12")]
+    pub more: bool,
+    /// The stream has ended with this code of gRPC; `problem` is then its text.
+    #[prost(uint32, optional, tag = "13")]
+    pub grpc_code: Option<u32>,
 }
 
 impl Reply {
+    /// The id with which a node says that it finishes its streams, and takes no more.
+    pub const STOPPING: u64 = u64::MAX;
     /// The reply with this encoded result.
     pub fn of<T>(served: &Served<T>, answer: Bytes) -> Reply {
         Reply {

@@ -3,10 +3,13 @@
 
 use super::retry::{Attempt, Failure, Kind};
 use super::{Group, Origin, Served};
-use crate::forwarding::{ForwardedRequest, Head, Operation, Reply};
+use crate::forwarding::stream::{Requests, Responses};
+use crate::forwarding::{ForwardedRequest, Head, Operation, Reply, StreamOperation};
 use crate::limits::{CONNECT, FORWARD};
 use crate::older_versions;
 use bytes::Bytes;
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
 use prost::Message;
 use raftwerk_core::{Payload, Refusal};
 use raftwerk_kv::Answer;
@@ -19,6 +22,7 @@ use raftwerk_node::forward::Outcome;
 use raftwerk_wire::client::Problem;
 use raftwerk_wire::frame::MAX_FRAME_BYTES;
 use raftwerk_wire::problem::ErrorKind;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -78,16 +82,8 @@ impl Group {
         payload: Bytes,
     ) -> Attempt<Reply> {
         older_versions::check_operation(self, node)?;
-        let settings = &self.node.local_settings;
-        let head = Head {
-            caller: origin.caller.clone(),
-            settings: settings.may_need_users().then(|| settings.get().revision),
-            names_range: origin.names_range,
-            operation,
-        };
-        let head = serde_json::to_vec(&head).expect("all keys are texts");
         let request = ForwardedRequest {
-            head: head.into(),
+            head: self.head(origin, operation),
             payload,
             ..ForwardedRequest::default()
         };
@@ -102,6 +98,57 @@ impl Group {
             return Err(older_versions::too_old(self, node));
         }
         Ok(reply)
+    }
+
+    /// Opens a stream. Its handler has no effect before it gets a message, so this is as harmless as a read.
+    pub async fn stream_at(
+        &self,
+        node: u64,
+        origin: Origin<'_>,
+        operation: &StreamOperation,
+    ) -> Attempt<(Requests, Responses)> {
+        let request = ForwardedRequest {
+            head: self.head(origin, operation),
+            ..ForwardedRequest::default()
+        };
+        let connections = self.node.connections_to(node);
+        let opened = connections.streams.stream(request, || self.connect(node));
+        opened.await.map_err(|_| Failure::unreachable())
+    }
+
+    fn head(&self, origin: Origin, operation: &impl Serialize) -> Bytes {
+        let settings = &self.node.local_settings;
+        let head = Head {
+            caller: origin.caller.clone(),
+            settings: settings.may_need_users().then(|| settings.get().revision),
+            names_range: origin.names_range,
+            operation,
+        };
+        serde_json::to_vec(&head)
+            .expect("all keys are texts")
+            .into()
+    }
+
+    /// A new connection for forwarded requests.
+    fn connect(
+        &self,
+        node: u64,
+    ) -> impl Future<Output = Result<TokioIo<Upgraded>, ClientError>> + use<> {
+        let (client, url) = (self.node.peers.client.clone(), self.node.address(node));
+        async move {
+            let not_sent = |why: &str| ClientError::NotSent(format!("node {node} {why}"));
+            let url = url.ok_or_else(|| not_sent("has no known address"))?;
+            let limits = Limits {
+                connect: CONNECT,
+                total: FORWARD,
+                ..Limits::default()
+            };
+            let opened = client.upgrade(&url, FORWARDING_PATH, FORWARDING_PROTOCOL, limits);
+            opened
+                .await?
+                .map(TokioIo::new)
+                .ok_or_else(|| not_sent("has to be upgraded"))
+        }
     }
 
     /// Counts a request that leaves for another node.
@@ -119,20 +166,6 @@ impl Group {
         operation: Option<&Operation>,
         request: ForwardedRequest,
     ) -> Attempt<Reply> {
-        let open = || {
-            let (client, url) = (self.node.peers.client.clone(), self.node.address(node));
-            async move {
-                let not_sent = |why: &str| ClientError::NotSent(format!("node {node} {why}"));
-                let url = url.ok_or_else(|| not_sent("has no known address"))?;
-                let limits = Limits {
-                    connect: CONNECT,
-                    total: FORWARD,
-                    ..Limits::default()
-                };
-                let opened = client.upgrade(&url, FORWARDING_PATH, FORWARDING_PROTOCOL, limits);
-                opened.await?.ok_or_else(|| not_sent("has to be upgraded"))
-            }
-        };
         let (connections, group) = (self.node.connections_to(node), self.number());
         let term = self.main().leader.borrow().term;
         let request = ForwardedRequest { group, ..request };
@@ -140,7 +173,7 @@ impl Group {
         self.count_forwarded();
         let reply = connections
             .forwarder(operation, is_long)
-            .send(term, request, open)
+            .send(term, request, || self.connect(node))
             .await;
         let reply = reply.map_err(|why| Failure::of_client(kind, why))?;
         match reply.problem.as_deref().map(serde_json::from_str) {
@@ -156,6 +189,11 @@ impl Failure {
     pub fn reported(problem: Problem) -> Failure {
         let error = ApiError::from_problem(problem);
         Failure::new(Outcome::of_reported(error.kind()), error)
+    }
+
+    /// A stream has not begun at another node.
+    pub fn unreachable() -> Failure {
+        Failure::new(Outcome::NotExecuted, ApiError::no_leader())
     }
 
     /// Another node has not answered.

@@ -1,21 +1,25 @@
-//! Passes the request for a watch or a backup on to a node that has a replica, and its response back.
-//!
-//! Such a response has no bound, so it cannot be a forwarded message. But the node chooses where the request
-//! goes, and tries again until a response has begun, as for any read.
+//! Forwards the request for a watch or a backup to a node that has a replica, as a stream. The node chooses
+//! where it goes, and tries again until a response has begun, as for any read.
 
-use super::{Failure, Group, Kind, Origin};
+use super::{Attempt, Failure, Group, Kind, Origin};
 use crate::checks::proxy_headers;
+use crate::forwarded::Source;
+use crate::forwarding::stream::{Responses, StreamError};
+use crate::forwarding::{Get, StreamOperation};
 use crate::groups::{HEADER_ROUTED, address};
-use crate::limits::{CONNECT, WATCH_SILENCE};
-use crate::{Answer, ApiCall};
-use axum::http::{HeaderMap, HeaderValue, Response, header};
-use raftwerk_net::client::{Limits, stream};
+use crate::{Answer, ApiCall, older_versions};
+use axum::body::{Body, Bytes};
+use axum::http::{HeaderMap, HeaderValue, Method, Response, header};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use raftwerk_net::grpc::Outgoing;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::forward::Outcome;
+use raftwerk_node::access::Caller;
 use raftwerk_wire::client::{HEADER_FORWARDED, HEADER_SEQUENCE, HEADER_SESSION};
+use raftwerk_wire::problem::ErrorKind;
 use raftwerk_wire::ranges::HEADER_RANGE;
 use raftwerk_wire::watch::HEADER_LAST_EVENT;
 use std::future::pending;
+use std::io::{self, ErrorKind::UnexpectedEof};
 
 impl Group {
     /// The headers with which a request goes to another node.
@@ -56,29 +60,79 @@ impl Group {
     }
 
     /// Lets a replica answer a `GET` whose answer is too long for memory.
-    pub async fn proxy_stream(&self, call: &ApiCall) -> Answer {
+    pub async fn forward_get(
+        &self,
+        call: &ApiCall,
+        operation: fn(Get) -> StreamOperation,
+    ) -> Answer {
         self.holder(call.forwarded())?;
-        let limits = Limits {
-            connect: CONNECT,
-            total: WATCH_SILENCE,
-            ..Limits::default()
-        };
-        let unreachable = || Failure::new(Outcome::NotExecuted, ApiError::no_leader());
         let begin = |node| async move {
-            let url = self.node.url(node).ok_or_else(unreachable)? + &call.target;
-            let (client, headers) = (&self.node.peers.client, self.forwarded_headers(call));
-            let begun = stream::begin(client, &url, headers, limits).await;
-            begun.map_err(|_| unreachable())
+            if older_versions::lacks_operations(self, node) {
+                return older_versions::streams::get(self, node, call).await;
+            }
+            let mut headers = self.forwarded_headers(call);
+            // The head names the caller.
+            headers.remove(header::AUTHORIZATION);
+            let (target, headers) = (call.target.clone(), pairs(&headers));
+            let operation = operation(Get { target, headers });
+            answer_of(self.stream_at(node, call.origin(), &operation).await?.1).await
         };
-        let begun = Box::pin(self.retry(Origin::NODE, Kind::Read, |_| pending(), begin));
-        let answer = begun.await?.map_err(|refusal| {
-            let problem = serde_json::from_slice(&refusal.body);
-            problem.map_or_else(|_| ApiError::no_leader(), ApiError::from_problem)
-        })?;
-        let mut headers = answer.headers.clone();
-        headers.remove(header::TRANSFER_ENCODING);
-        let mut response = Response::new(answer.into_body());
-        *response.headers_mut() = headers;
-        Ok(response)
+        Box::pin(self.retry(Origin::NODE, Kind::Read, |_| pending(), begin)).await?
     }
+}
+
+impl ApiCall {
+    /// The request that another node has forwarded.
+    pub fn of_get(caller: Caller, get: Get) -> ApiCall {
+        ApiCall {
+            caller,
+            method: Method::GET,
+            target: get.target,
+            headers: header_map(get.headers),
+            body: Bytes::new(),
+        }
+    }
+}
+
+/// An answer as the responses of a stream.
+pub fn responses_of(answer: Response<Body>) -> Source {
+    let headers = serde_json::to_vec(&pairs(answer.headers())).expect("they are texts");
+    let body = answer.into_body().into_data_stream();
+    let all = stream::iter([Ok(Bytes::from(headers))]).chain(body);
+    all.map_ok(Outgoing::from)
+        .map_err(|_| StreamError::Broken)
+        .boxed()
+}
+
+/// The reverse, as soon as the headers are there.
+async fn answer_of(mut responses: Responses) -> Attempt<Answer> {
+    let headers = match responses.next().await {
+        Ok(Some((headers, _))) => serde_json::from_slice(&headers).ok(),
+        Err(StreamError::Problem(refusal)) if refusal.kind() != ErrorKind::Stopping => {
+            return Ok(Err(refusal));
+        }
+        _ => None,
+    };
+    let headers = header_map(headers.ok_or_else(Failure::unreachable)?);
+    let pieces = stream::try_unfold(responses, |mut responses| async {
+        let piece = responses.next().await.or(Err(UnexpectedEof))?;
+        io::Result::Ok(piece.map(|(piece, part)| (part.hold_answer(piece), responses)))
+    });
+    let mut answer = Response::new(Body::from_stream(pieces));
+    *answer.headers_mut() = headers;
+    Ok(Ok(answer))
+}
+
+fn pairs(headers: &HeaderMap) -> Vec<(String, String)> {
+    let text = |value: &HeaderValue| String::from_utf8_lossy(value.as_bytes()).into_owned();
+    Vec::from_iter(
+        headers
+            .iter()
+            .map(|(name, value)| (name.to_string(), text(value))),
+    )
+}
+
+fn header_map(pairs: Vec<(String, String)>) -> HeaderMap {
+    let header = |(name, value): (String, String)| Some((name.parse().ok()?, value.parse().ok()?));
+    pairs.into_iter().filter_map(header).collect()
 }

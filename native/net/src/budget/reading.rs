@@ -58,7 +58,8 @@ impl Reading {
     }
 
     /// Whether the client may pause for no more than [`SLOW_TIME_SHORT`].
-    pub(crate) fn is_urgent(&self) -> bool {
+    #[must_use]
+    pub fn is_urgent(&self) -> bool {
         self.part.is_counted() && !self.part.is_of_write && ANSWERS.is_short()
     }
 }

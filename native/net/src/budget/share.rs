@@ -1,6 +1,7 @@
 //! What one connection holds of all that clients share, so that it cannot take everything.
 //!
-//! All requests of a connection run in its task, and find its share there. Work in other tasks has none.
+//! All requests of a connection run in its task, and find its share there. Work in other tasks has none,
+//! unless it [inherits](inherit) it.
 //! The unit is not the address, since a proxy or a host may have all the clients of a node.
 
 use super::Pools;
@@ -9,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
 
 tokio::task_local! {
-    static SHARE: Share;
+    static SHARE: Arc<Share>;
 }
 
 /// Most connections never need these, so each is made when it is first used.
@@ -23,12 +24,17 @@ pub(super) struct Share {
 
 /// Serves a connection with a share of its own.
 pub fn scope<F: Future>(connection: F) -> impl Future<Output = F::Output> {
-    SHARE.scope(Share::default(), connection)
+    SHARE.scope(Arc::default(), connection)
+}
+
+/// Lets the work of another task count for the connection that calls this.
+pub fn inherit<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    SHARE.scope(SHARE.try_with(Arc::clone).unwrap_or_default(), work)
 }
 
 /// Looks at the share of the connection that calls this.
 pub(super) fn with<T>(look: impl FnOnce(&Share) -> T) -> Option<T> {
-    SHARE.try_with(look).ok()
+    SHARE.try_with(|share| look(share)).ok()
 }
 
 /// The permits for the requests that this connection has in progress, of which there are `most`.

@@ -38,6 +38,15 @@ pub async fn admit(mut call: Call) -> Result<Call, Status> {
     if need == Need::Anybody {
         return Ok(call);
     }
+    // The node that has forwarded the call has identified its caller, by settings no newer than these.
+    if !call.caller.is_anonymous() {
+        if need == Need::Root {
+            call.group
+                .node
+                .authorize(&call.caller, |rights| rights.root())?;
+        }
+        return Ok(call);
+    }
     let remote = call.remote.as_ref().filter(|_| !call.is_json);
     let name = remote.and_then(|remote| remote.common_name.as_deref());
     let shown = Credentials::new(Some(&call.head.token), name, call.address());

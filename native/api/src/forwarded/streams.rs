@@ -1,0 +1,290 @@
+//! Serves the streams of another node (`crate::forwarding::stream`). Each has a task, which keeps its
+//! handler going and holds the few responses that were not asked for yet.
+
+#[cfg(test)]
+mod tests;
+
+use crate::forwarding::stream::StreamError;
+use crate::forwarding::{ForwardedRequest, Reply, StreamStep};
+use crate::limits::{
+    FORWARDED_STREAMS, STREAM_LONG_PIECE_BYTES, STREAM_PIECE_BYTES, STREAMS_SILENCE,
+};
+use bytes::{BufMut, Bytes, BytesMut};
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt, Stream, StreamExt};
+use raftwerk_net::background;
+use raftwerk_net::budget::reading::Reading;
+use raftwerk_net::budget::{BODIES, EVENTS, share};
+use raftwerk_net::grpc::errors::BUSY;
+use raftwerk_net::grpc::{Messages, Outgoing};
+use raftwerk_net::limits::{BUDGET_SMALL, GRPC_STALL, SLOW_TIME_SHORT};
+use raftwerk_net::problem::ApiError;
+use raftwerk_wire::problem::ErrorKind;
+use std::collections::BTreeMap;
+use std::future::ready;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+/// The responses of a handler. An error ends them.
+pub type Source = BoxStream<'static, Result<Outgoing, StreamError>>;
+
+/// A handler that has begun.
+pub struct Opened {
+    pub source: Source,
+    /// Its responses are the texts of events, which hold their memory themselves.
+    pub has_events: bool,
+}
+
+/// The node whose handlers serve the streams.
+pub trait Handlers {
+    /// The responses to the request that opens a stream, and to the messages that follow it.
+    fn open(&self, request: ForwardedRequest, messages: Messages) -> Opened;
+
+    /// Returns when it takes no more streams.
+    fn closed(&self) -> impl Future<Output = ()> + Send;
+}
+
+/// What a step brings, and where its reply goes.
+type Step<T> = (T, oneshot::Sender<Reply>);
+
+/// The streams of one connection. They end with it.
+#[derive(Default)]
+struct Streams {
+    open: BTreeMap<u64, OpenStream>,
+    /// Each returns the number of its stream.
+    tasks: JoinSet<u64>,
+    /// The sender was told that this node stops.
+    is_stopping: bool,
+}
+
+/// The ways into the task of a stream.
+struct OpenStream {
+    /// The most bytes of the next piece.
+    asks: mpsc::Sender<Step<usize>>,
+    messages: Option<mpsc::Sender<Step<Bytes>>>,
+}
+
+/// The replies to these requests, until the sender is silent, or this node stops and its streams have ended.
+pub fn replies(
+    handlers: &impl Handlers,
+    requests: impl Stream<Item = ForwardedRequest> + Unpin,
+) -> impl Stream<Item = Reply> {
+    let steps = stream::unfold(
+        (Streams::default(), requests),
+        move |(mut streams, mut requests)| async move {
+            let request = loop {
+                let is_idle = streams.tasks.is_empty();
+                tokio::select! {
+                    biased;
+                    Some(Ok(ended)) = streams.tasks.join_next() => drop(streams.open.remove(&ended)),
+                    () = handlers.closed(), if is_idle || !streams.is_stopping => {
+                        if is_idle {
+                            return None;
+                        }
+                        streams.is_stopping = true;
+                        let notice = Reply { id: Reply::STOPPING, ..Reply::default() };
+                        return Some((ready(notice).left_future(), (streams, requests)));
+                    }
+                    request = timeout(STREAMS_SILENCE, requests.next()) => break request.ok()??,
+                }
+            };
+            let (id, (waiter, reply)) = (request.id, oneshot::channel());
+            streams.take(handlers, request, waiter);
+            let reply = reply.map(move |reply| Reply {
+                id,
+                ..reply.unwrap_or_else(|_| StreamError::Broken.into_reply())
+            });
+            Some((reply.right_future(), (streams, requests)))
+        },
+    );
+    // A stream may wait for a piece and for its handler, and there must still be room to close it.
+    steps.buffer_unordered(3 * FORWARDED_STREAMS)
+}
+
+impl Streams {
+    /// Takes a step. One that is out of turn, or whose stream has ended, loses its waiter.
+    fn take(
+        &mut self,
+        handlers: &impl Handlers,
+        request: ForwardedRequest,
+        waiter: oneshot::Sender<Reply>,
+    ) {
+        let (number, step, most) = (request.stream, request.step(), request.most_bytes as usize);
+        let payload = request.payload.clone();
+        if !request.head.is_empty()
+            && let Err(why) = self.begin(handlers, request)
+        {
+            return drop(waiter.send(StreamError::Problem(why).into_reply()));
+        }
+        match (step, self.open.get_mut(&number)) {
+            (StreamStep::Next, Some(open)) => {
+                let _ = open
+                    .asks
+                    .try_send((most.min(STREAM_LONG_PIECE_BYTES), waiter));
+            }
+            (
+                StreamStep::Send,
+                Some(OpenStream {
+                    messages: Some(messages),
+                    ..
+                }),
+            ) => {
+                let _ = messages.try_send((payload, waiter));
+            }
+            (StreamStep::Finish, Some(open)) => open.messages = None,
+            (StreamStep::Close, _) => drop(self.open.remove(&number)),
+            _ => {}
+        }
+    }
+
+    fn begin(
+        &mut self,
+        handlers: &impl Handlers,
+        request: ForwardedRequest,
+    ) -> Result<(), ApiError> {
+        if self.is_stopping {
+            return Err(ApiError::stopping());
+        }
+        if self.tasks.len() >= FORWARDED_STREAMS {
+            let why = format!(
+                "another node already serves {FORWARDED_STREAMS} streams for this one. Nothing was \
+                 done; ask a node that has a replica"
+            );
+            return Err(ApiError::new(ErrorKind::Overloaded, why));
+        }
+        let ((asks, asked), (messages, sent)) = (mpsc::channel(1), mpsc::channel(1));
+        let (number, messages) = (request.stream, Some(messages));
+        let opened = handlers.open(request, counted(sent));
+        let task = background::serve(share::inherit(answer(opened, asked).map(drop)));
+        self.tasks.spawn(task.map(move |()| number));
+        self.open.insert(number, OpenStream { asks, messages });
+        Ok(())
+    }
+}
+
+/// The client's messages. The sender counts the memory of each until this node does.
+fn counted(sent: mpsc::Receiver<Step<Bytes>>) -> Messages {
+    let next = |mut sent: mpsc::Receiver<Step<Bytes>>| async move {
+        let (message, waiter) = sent.recv().await?;
+        let part = BODIES.take(message.len()).await.ok_or(BUSY);
+        let _ = waiter.send(Reply::default());
+        Some((part.map(|part| part.hold(message)), sent))
+    };
+    stream::unfold(sent, next).boxed()
+}
+
+/// Hands out the responses in pieces, until they end or the stream is closed.
+async fn answer(opened: Opened, mut asks: mpsc::Receiver<Step<usize>>) -> Option<()> {
+    let Opened {
+        mut source,
+        has_events,
+    } = opened;
+    let (mut unsent, mut ask, mut last) = (Unsent::default(), None, None);
+    loop {
+        let has_room = last.is_none() && unsent.has_room(ask.is_some());
+        let has_news = !unsent.short.is_empty() || unsent.long.is_some() || last.is_some();
+        let reading = unsent.long.as_mut().map(|long| &long.reading);
+        tokio::select! {
+            biased;
+            // Before the source: a handler must not take a stream that is closed for one that is finished.
+            asked = asks.recv() => ask = Some(asked?),
+            response = source.next(), if has_room => match response {
+                Some(Ok(response)) => unsent.add(response),
+                Some(Err(why)) => last = Some(why.into_reply()),
+                None => last = Some(Reply::default()),
+            },
+            Some((most, waiter)) = async { ask.take() }, if has_news => {
+                let answer = unsent.piece(most)?;
+                if let Some(last) = last.take_if(|_| unsent.short.is_empty()) {
+                    return waiter.send(Reply { answer, ..last }).ok();
+                }
+                let more = true;
+                waiter.send(Reply { answer, more, ..Reply::default() }).ok()?;
+            }
+            () = stalled(reading, has_events) => return None,
+        }
+    }
+}
+
+/// Responses that wait for the sender, each behind its length.
+#[derive(Default)]
+struct Unsent {
+    short: BytesMut,
+    /// It follows the short ones, and is made while it is sent.
+    long: Option<Long>,
+}
+
+struct Long {
+    response: Outgoing,
+    /// What is left of its current piece, and of all of it.
+    piece: Bytes,
+    left: usize,
+    reading: Reading,
+}
+
+impl Unsent {
+    /// The memory of short responses is not counted, so few of them wait unless they are about to leave.
+    fn has_room(&self, is_asked_for: bool) -> bool {
+        let most = if is_asked_for {
+            STREAM_PIECE_BYTES
+        } else {
+            BUDGET_SMALL
+        };
+        self.long.is_none() && self.short.len() < most
+    }
+
+    fn add(&mut self, response: Outgoing) {
+        let left = response.length();
+        self.short.put_u32(left as u32);
+        if left <= BUDGET_SMALL {
+            return self.short.extend(response);
+        }
+        self.long = Some(Long {
+            reading: Reading::new(response.part.clone(), Instant::now()),
+            response,
+            piece: Bytes::new(),
+            left,
+        });
+    }
+
+    /// The next bytes. `None`: they were read too slowly, and others wait for their memory.
+    fn piece(&mut self, most: usize) -> Option<Bytes> {
+        let mut piece = std::mem::take(&mut self.short);
+        self.short = piece.split_off(most.min(piece.len()));
+        while let Some(long) = self.long.as_mut().filter(|_| piece.len() < most) {
+            if long.reading.is_overdue() {
+                return None;
+            }
+            background::note(long.response.length());
+            if long.piece.is_empty() {
+                long.piece = long.response.next()?;
+            }
+            let length = long.piece.len().min(most - piece.len());
+            piece.extend_from_slice(&long.piece.split_to(length));
+            long.reading.advance(length);
+            long.left -= length;
+            self.long.take_if(|long| long.left == 0);
+        }
+        if self.short.is_empty() {
+            // A stream that waits keeps no buffer.
+            self.short = BytesMut::new();
+        }
+        Some(piece.freeze())
+    }
+}
+
+/// Returns when the long response, if there is one, has not been asked for in time. That is soon if others
+/// wait for memory.
+async fn stalled(reading: Option<&Reading>, has_events: bool) {
+    let Some(reading) = reading else {
+        return std::future::pending().await;
+    };
+    let began = Instant::now();
+    while began.elapsed() < GRPC_STALL {
+        sleep(SLOW_TIME_SHORT).await;
+        if reading.is_urgent() || reading.is_overdue() || (has_events && EVENTS.is_short()) {
+            return;
+        }
+    }
+}
