@@ -1,27 +1,23 @@
 """Clusters of Raftwerk or of etcd: processes on free ports of the loopback interface."""
 
-import os
 import shutil
-import signal
 import socket
-import subprocess
 import sys
 
+import launcher
 from client import Client, eventually
 
 # etcd's default. A shorter one would let a loaded machine depose leaders.
 ELECTION_MS = 1000
 
 
-class Node(Client):
-    """A process, and a client of it."""
+class Node(Client, launcher.Member):
+    """A member, and a client of it."""
 
-    def __init__(self, cluster, number):
-        super().__init__(cluster.free_port())
-        self.number, self.process, self.command = number, None, None
-        self.url = f"http://127.0.0.1:{self.port}"
-        self.peer_url = cluster.peer_url(self)
-        self.data = cluster.folder / str(number)
+    def __init__(self, cluster, name):
+        Client.__init__(self, cluster.free_port())
+        url = f"http://127.0.0.1:{self.port}"
+        launcher.Member.__init__(self, name, cluster.folder / str(name), url, cluster.peer_url(url))
         cluster.cleanup.callback(shutil.rmtree, self.data, ignore_errors=True)
         cluster.cleanup.callback(self.kill)
 
@@ -29,28 +25,14 @@ class Node(Client):
         log = self.data.with_suffix(".log")
         with log.open("a") as output:
             # No environment: both programs would take flags and proxies from it.
-            self.process = subprocess.Popen(
-                self.command, stdin=subprocess.PIPE, stdout=output, stderr=output, env={}
-            )
+            super().start(stdout=output, stderr=output, env={})
 
         def listens():
-            assert self.process.poll() is None, log.read_text()
+            assert self.runs(), log.read_text()
             return socket.create_connection(("127.0.0.1", self.port))
 
         eventually(listens).close()
         self.reconnect()
-
-    def kill(self):
-        if self.process:
-            self.process.kill()
-            self.process.communicate()
-
-    def freeze(self):
-        self.process.send_signal(signal.SIGSTOP)
-        os.waitpid(self.process.pid, os.WUNTRACED)
-
-    def thaw(self):
-        self.process.send_signal(signal.SIGCONT)
 
     def member_id(self):
         return self.Status().header.member_id
@@ -68,23 +50,18 @@ def roles(nodes):
     return eventually(agreed)
 
 
-class Cluster:
+class Cluster(launcher.Cluster):
     """A subclass has the flags of its program; its SETTINGS name those that tests may set."""
 
     def __init__(self, program, folder, cleanup, size, settings):
-        self.program, self.folder, self.cleanup = shutil.which(program), folder, cleanup
-        assert self.program, f"there is no program {program}"
-        self.settings = [self.SETTINGS[name].format(value) for name, value in settings.items()]
-        self.nodes = [Node(self, number + 1) for number in range(size)]
-        for node in self.nodes:
-            self.launch(node, joins=False)
+        assert shutil.which(program), f"there is no program {program}"
+        self.folder, self.cleanup = folder, cleanup
+        flags = [self.SETTINGS[name].format(value) for name, value in settings.items()]
+        nodes = [Node(self, number + 1) for number in range(size)]
+        super().__init__(shutil.which(program), nodes, flags)
+        self.start()
         for node in roles(self.nodes):
             eventually(node.revision)
-
-    def launch(self, node, joins):
-        members = ",".join(f"{member.number}={member.peer_url}" for member in self.nodes)
-        node.command = [self.program, *self.flags(node, members, joins), *self.settings]
-        node.start()
 
     def free_port(self):
         holder = self.cleanup.enter_context(socket.socket())
@@ -101,7 +78,7 @@ class Cluster:
 
     def add_learner(self):
         node = Node(self, "learner")
-        node.number = self.nodes[0].MemberAdd(peerURLs=[node.peer_url], isLearner=True).member.ID
+        node.name = self.nodes[0].MemberAdd(peerURLs=[node.peer_url], isLearner=True).member.ID
         self.nodes.append(node)
         self.launch(node, joins=True)
         return node
@@ -126,13 +103,14 @@ class Raftwerk(Cluster):
         "--require-client-cert",
     ]
 
-    def peer_url(self, node):
-        return node.url
+    def peer_url(self, url):
+        return url
 
-    def flags(self, node, members, joins):
+    def flags(self, node, joins):
+        members = self.initial_cluster()
         return [
             "node",
-            f"--id={node.number}",
+            f"--id={node.name}",
             f"--data={node.data}",
             f"--listen=127.0.0.1:{node.port}",
             f"--advertise={node.url}",
@@ -162,19 +140,12 @@ class Etcd(Cluster):
         "--client-cert-auth",
     ]
 
-    def peer_url(self, node):
+    def peer_url(self, url):
         return self.unused_url()
 
-    def flags(self, node, members, joins):
+    def flags(self, node, joins):
         return [
-            f"--name={node.number}",
-            f"--data-dir={node.data}",
-            f"--listen-client-urls={node.url}",
-            f"--advertise-client-urls={node.url}",
-            f"--listen-peer-urls={node.peer_url}",
-            f"--initial-advertise-peer-urls={node.peer_url}",
-            f"--initial-cluster={members}",
-            f"--initial-cluster-state={'existing' if joins else 'new'}",
+            *super().flags(node, joins),
             f"--election-timeout={ELECTION_MS}",
             "--experimental-watch-progress-notify-interval=5s",
             "--bcrypt-cost=4",

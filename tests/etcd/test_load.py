@@ -14,7 +14,7 @@ def test_W30_a_watch_that_moves_between_nodes_replays_every_revision_whole_and_o
     nodes = start(3).nodes
 
     def write(node):
-        rng = random.Random(node.number)
+        rng = random.Random(node.name)
         for _ in range(40):
             a, b, c = rng.sample([b"a", b"b", b"c", b"d", b"e"], 3)
             node.txn(put(a, rng.randbytes(4)), delete(b), put(c, rng.randbytes(4)))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import yaml
 
-from rig import need, output, until
+from rig import launcher, need, output, until
 
 API_PORT = 6443
 # Kubernetes refuses to advertise a loopback address. This one is reserved for documentation, and
@@ -54,40 +54,33 @@ def make_certificates() -> None:
     Path("admin.pem").write_bytes(b"".join(map(base64.b64decode, parts)))
 
 
-class Store:
+class Store(launcher.Cluster):
     """Three members with the flags of kubeadm's manifest, of etcd or of the judged server."""
 
-    def __init__(self, name: str, port: int, judged: bool = True) -> None:
-        self.name = name
-        self.raftwerk = os.environ["JUDGED_PROGRAM"] if judged else ""
-        self.program = "etcd" if judged else Path(need("etcdutl")).resolve().with_name("etcd")
-        self.urls = [f"https://127.0.0.1:{port + 10 * n}" for n in range(3)]
-        self.peers = [f"https://127.0.0.1:{port + 10 * n + 1}" for n in range(3)]
-        self.processes: dict[int, subprocess.Popen] = {}
+    FLAGS = """--snapshot-count=10000
+        --cert-file=pki/etcd/server.crt --key-file=pki/etcd/server.key
+        --client-cert-auth=true --trusted-ca-file=pki/etcd/ca.crt
+        --peer-cert-file=pki/etcd/peer.crt --peer-key-file=pki/etcd/peer.key
+        --peer-client-cert-auth=true --peer-trusted-ca-file=pki/etcd/ca.crt
+        --experimental-watch-progress-notify-interval=5s""".split()
 
-    def identity(self, n: int) -> list[str]:
-        first = ",".join(f"m{m}={url}" for m, url in enumerate(self.peers))
-        return f"""--name=m{n} --data-dir={self.name}-{n} --initial-cluster-token={self.name}
-            --initial-cluster={first} --initial-advertise-peer-urls={self.peers[n]}""".split()
+    def __init__(self, name: str, port: int, judged: bool = True) -> None:
+        self.name, self.token = name, f"--initial-cluster-token={name}"
+        self.raftwerk = os.environ["JUDGED_PROGRAM"] if judged else ""
+        program = "etcd" if judged else Path(need("etcdutl")).resolve().with_name("etcd")
+        nodes = self.members_from(port, 3, name, "https")
+        super().__init__(program, nodes, [self.token, *self.FLAGS])
+        self.urls = [node.url for node in nodes]
 
     def start_member(self, n: int) -> None:
-        flags = f"""--listen-client-urls={self.urls[n]} --advertise-client-urls={self.urls[n]}
-            --listen-peer-urls={self.peers[n]} --snapshot-count=10000
-            --cert-file=pki/etcd/server.crt --key-file=pki/etcd/server.key
-            --client-cert-auth=true --trusted-ca-file=pki/etcd/ca.crt
-            --peer-cert-file=pki/etcd/peer.crt --peer-key-file=pki/etcd/peer.key
-            --peer-client-cert-auth=true --peer-trusted-ca-file=pki/etcd/ca.crt
-            --experimental-watch-progress-notify-interval=5s"""
-        self.processes[n] = subprocess.Popen([self.program, *self.identity(n), *flags.split()])
+        self.nodes[n].start()
 
     def kill_member(self, n: int) -> None:
-        assert self.processes[n].poll() is None, f"member {n} has ended by itself"
-        self.processes[n].kill()
-        self.processes[n].wait()
+        assert self.nodes[n].runs(), f"member {n} has ended by itself"
+        self.nodes[n].kill()
 
     def start(self) -> None:
-        for n in range(3):
-            self.start_member(n)
+        super().start()
         self.leader()
 
     def kill(self) -> None:
@@ -103,8 +96,7 @@ class Store:
             print(output(*restore, *CLIENT_FLAGS, *flags))
         else:
             flags = ["--bump-revision=1000000000", "--mark-compacted"] if older else []
-            for n in range(3):
-                output("etcdutl", "snapshot", "restore", snapshot, *self.identity(n), *flags)
+            self.unpack(snapshot, self.token, *flags)
             self.start()
 
     def etcdctl(self, *words: str, member: int = 0) -> str:

@@ -10,6 +10,10 @@ import traceback
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
+sys.path.append(str(HERE.parent / "launcher"))
+
+import launcher
+
 # Builds and logs are kept in the virtual environment, which is below target/.
 WORK = Path(sys.prefix, "work")
 
@@ -93,42 +97,27 @@ def leader(endpoints):
     return until("a leader", lambda: next(filter(leads, endpoints), None))
 
 
-class Cluster:
+class Cluster(launcher.Cluster):
     """Members that are started as `etcd`; the first serves clients on port 2379.
 
     With a snapshot, they are a new cluster that is restored from it.
     """
 
     def __init__(self, size, *flags, snapshot=None):
-        peers = {f"m{n}": f"http://127.0.0.1:{2380 + 10 * n}" for n in range(size)}
-        first = ",".join(f"{name}={url}" for name, url in peers.items())
-        self.endpoints = [f"127.0.0.1:{2379 + 10 * n}" for n in range(size)]
-        self.processes = {}
-        ours = os.environ["JUDGED_PROGRAM"]
-        for endpoint, (name, peer) in zip(self.endpoints, peers.items()):
-            member = f"""--name {name} --initial-cluster {first} --initial-advertise-peer-urls {peer}
-                --data-dir {name}""".split()
-            if snapshot:
-                member[-1] += ".restored"
-                member.append("--initial-cluster-token=restored")
-            if snapshot and not ours:
-                output("etcdutl", "snapshot", "restore", snapshot, *member)
-            urls = f"""--listen-peer-urls {peer}
-                --listen-client-urls http://{endpoint} --advertise-client-urls http://{endpoint}"""
-            self.processes[endpoint] = subprocess.Popen(["etcd", *member, *urls.split(), *flags])
+        ours, name = os.environ["JUDGED_PROGRAM"], "restored" if snapshot else "first"
+        token = f"--initial-cluster-token={name}"
+        super().__init__("etcd", self.members_from(2379, size, name), [token, *flags])
+        self.endpoints = [node.url.removeprefix("http://") for node in self.nodes]
+        if snapshot and not ours:
+            self.unpack(snapshot, token)
+        self.start()
         wait_until_ready(self.endpoints)
         if snapshot and ours:
             output(ours, "restore", snapshot, "--endpoint", self.endpoints[0])
 
-    def kill(self):
-        for process in self.processes.values():
-            process.kill()
-            process.wait()
-
     def kill_leader(self):
         endpoint = leader(self.endpoints)
-        self.processes[endpoint].kill()
-        self.processes[endpoint].wait()
+        next(node for node in self.nodes if node.url == f"http://{endpoint}").kill()
         self.endpoints.remove(endpoint)
 
     def etcdctl(self, *words):

@@ -15,7 +15,7 @@ use anyhow::{Result, bail, ensure};
 use crate::tools;
 use crate::workspace::{Workspace, must};
 
-pub use etcd::command as command_with_etcd;
+pub use etcd::{command as command_with_etcd, program as etcd_program};
 pub use python::folder as python_folder;
 
 /// Something that a check needs.

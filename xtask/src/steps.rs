@@ -237,7 +237,7 @@ pub const STEPS: &[Step] = &[
     ),
     step(
         "judges",
-        When::Changed(&["native/", "kv/", "node/", "tests/judges/"]),
+        When::Changed(&["native/", "kv/", "node/", "tests/judges/", "tests/launcher/"]),
         "a part of etcd's own suite, and Patroni's driver",
         |workspace| judges::step(workspace, &["--quick", "--only=raftwerk"]),
     )

@@ -1,17 +1,20 @@
-//! A cluster of `raftwerk node` processes on loopback, each with its own directory. Nodes count from 1.
+//! A cluster of `raftwerk node` processes on loopback, or of etcd for comparison. Each node has its own
+//! directory, and they count from 1.
 //! What cannot be done is a panic, and a test that panics prints the end of each node's log.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::ports::Port;
-use crate::process::{Process, Signal};
+use crate::process::Process;
 
 /// The nodes. Its public fields apply to those that are started from now on.
 pub struct Cluster {
     processes: BTreeMap<u64, Process>,
     ports: Vec<Port>,
+    /// Empty unless the program is etcd, whose members have a second port for each other.
+    etcd_ports: Vec<Port>,
     folder: tempfile::TempDir,
     program: String,
     /// So many are first members; the others join.
@@ -56,7 +59,23 @@ impl Cluster {
             flags: flags.iter().map(ToString::to_string).collect(),
             gone: Vec::new(),
             ports,
+            etcd_ports: Vec::new(),
         }
+    }
+
+    /// So many members of etcd, before any of them is started.
+    pub fn of_etcd(program: &str, count: usize) -> Cluster {
+        let mut cluster = Cluster::down(program, count, &[]);
+        cluster.etcd_ports = Vec::from_iter((0..count).map(|_| Port::of_node()));
+        cluster
+    }
+
+    /// Keeps the data below this folder, since that of the system may not be on a disk.
+    #[must_use]
+    pub fn below(mut self, folder: &Path) -> Cluster {
+        assert!(self.processes.is_empty(), "a node was started");
+        self.folder = tempfile::tempdir_in(folder).expect("a folder for the data");
+        self
     }
 
     /// All nodes that have not left for good.
@@ -105,6 +124,17 @@ impl Cluster {
                 shell
             }
         };
+        if self.etcd_ports.is_empty() {
+            self.add_flags(id, &mut command);
+        } else {
+            self.add_flags_of_etcd(id, &mut command);
+        }
+        command.args(&self.flags);
+        let process = Process::start(command, &self.data(id).with_extension("log"));
+        self.processes.insert(id, process.expect("the node starts"));
+    }
+
+    fn add_flags(&self, id: u64, command: &mut Command) {
         command
             .args(["node", "--exit-with-parent", "--cluster", &self.cluster])
             .args(["--id", &id.to_string()])
@@ -116,9 +146,33 @@ impl Cluster {
         } else {
             command.args(["--advertise", &self.url(id), "--join", &self.through]);
         }
-        command.args(&self.flags).arg("--data").arg(self.data(id));
-        let process = Process::start(command, &self.data(id).with_extension("log"));
-        self.processes.insert(id, process.expect("the node starts"));
+        command.arg("--data").arg(self.data(id));
+    }
+
+    fn add_flags_of_etcd(&self, id: u64, command: &mut Command) {
+        let peer = |id: u64| {
+            format!(
+                "http://127.0.0.1:{}",
+                self.etcd_ports[id as usize - 1].number
+            )
+        };
+        let members = Vec::from_iter(
+            self.ids()
+                .into_iter()
+                .map(|id| format!("{id}={}", peer(id))),
+        );
+        command
+            .args([
+                "--name",
+                &id.to_string(),
+                "--initial-cluster",
+                &members.join(","),
+            ])
+            .args(["--listen-client-urls", &self.url(id)])
+            .args(["--advertise-client-urls", &self.url(id)])
+            .args(["--listen-peer-urls", &peer(id)])
+            .args(["--initial-advertise-peer-urls", &peer(id)]);
+        command.arg("--data-dir").arg(self.data(id));
     }
 
     /// Gives a node that is down another address.
@@ -148,7 +202,8 @@ impl Cluster {
     }
 
     /// Sends a signal to a node that runs: `STOP` pauses it, and `CONT` lets it go on.
-    pub fn signal(&self, id: u64, signal: Signal) {
+    #[cfg(unix)]
+    pub fn signal(&self, id: u64, signal: crate::Signal) {
         self.processes[&id].signal(signal).expect("the node runs");
     }
 }

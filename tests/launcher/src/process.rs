@@ -4,21 +4,17 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
-use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Pid, kill_process};
-
-/// The signals that tests send.
-pub use rustix::process::Signal;
+use anyhow::{Context, Result, bail};
 
 /// A running program; killed when dropped.
 pub struct Process {
     child: Child,
-    name: String,
+    pub(crate) name: String,
     log: PathBuf,
     /// Where its output begins in the log.
     offset: usize,
     /// Once its end was noticed, its number may belong to another process.
-    status: Option<ExitStatus>,
+    pub(crate) status: Option<ExitStatus>,
 }
 
 impl Process {
@@ -68,13 +64,6 @@ impl Process {
         Ok(())
     }
 
-    /// Sends a signal; an error if it is known to have ended.
-    pub fn signal(&self, signal: Signal) -> Result<()> {
-        ensure!(self.status.is_none(), "{} has ended", self.name);
-        let pid = pid(self.child.id())?;
-        kill_process(pid, signal).with_context(|| format!("cannot signal {}", self.name))
-    }
-
     /// Ends it at once, as a power cut would, and waits until it is gone.
     pub fn kill(&mut self) -> Result<()> {
         self.child.kill()?;
@@ -90,23 +79,10 @@ impl Drop for Process {
     }
 }
 
-/// Kills a process that some child started; that it has ended already is fine.
-pub fn kill_other(id: u32) {
-    if let Ok(pid) = pid(id) {
-        let _ = kill_process(pid, Signal::KILL);
-    }
-}
-
-fn pid(id: u32) -> Result<Pid> {
-    i32::try_from(id)
-        .ok()
-        .and_then(Pid::from_raw)
-        .context("no process has this number")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::signals::{Signal, pid};
 
     #[test]
     fn dies_with_its_handle() {

@@ -1,17 +1,18 @@
-//! Processes of etcd or of Raftwerk on this machine, each with its default settings.
+//! What the benchmarks measure at a cluster of etcd or of Raftwerk, whose nodes have their default settings.
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+
+use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
 use super::Run;
-use crate::setup::command_with_etcd;
+use crate::setup::etcd_program;
 use crate::workspace::Workspace;
 
 /// Whose servers.
@@ -25,81 +26,60 @@ pub enum System {
 pub struct Cluster {
     /// Where clients connect.
     pub addresses: Vec<SocketAddr>,
-    processes: Vec<Child>,
-    folder: PathBuf,
+    nodes: raftwerk_launcher::Cluster,
 }
 
 /// The programs from which clusters are started.
 pub struct Servers<'a> {
     workspace: &'a Workspace,
     pub raftwerk: PathBuf,
+    /// Where the nodes keep their data.
+    folder: PathBuf,
 }
 
 impl<'a> Servers<'a> {
     pub fn new(run: &Run<'a>) -> Result<Servers<'a>> {
+        let folder = run.workspace.target.join("bench-data");
+        // A run that was interrupted has left its data.
+        let _ = fs::remove_dir_all(&folder);
+        fs::create_dir_all(&folder)?;
         Ok(Servers {
+            folder,
             workspace: run.workspace,
             raftwerk: run.raftwerk()?,
         })
     }
 
     pub fn etcd_version(&self) -> Result<String> {
-        let output = self.etcd().arg("--version").output()?;
+        let output = Command::new(etcd_program(self.workspace))
+            .arg("--version")
+            .output()?;
         let text = String::from_utf8_lossy(&output.stdout);
         let version = text.split_whitespace().nth(2);
         Ok(version.context("etcd names no version")?.to_owned())
     }
 
-    fn etcd(&self) -> Command {
-        command_with_etcd(self.workspace, "etcd")
+    /// An empty cluster on the disk of the checkout, before any node is started.
+    pub fn down(&self, system: System, nodes: usize) -> raftwerk_launcher::Cluster {
+        let (ours, etcd) = (&self.raftwerk, etcd_program(self.workspace));
+        let cluster = match system {
+            System::Raftwerk => {
+                raftwerk_launcher::Cluster::down(&ours.to_string_lossy(), nodes, &[])
+            }
+            System::Etcd => raftwerk_launcher::Cluster::of_etcd(&etcd.to_string_lossy(), nodes),
+        };
+        cluster.below(&self.folder)
     }
 
-    /// Starts an empty cluster in a folder of this name, and waits for its leader.
-    pub fn start(&self, system: System, nodes: usize, name: &str) -> Result<Cluster> {
-        let folder = self.workspace.target.join("bench-server").join(name);
-        let _ = fs::remove_dir_all(&folder);
-        let taken = Vec::from_iter((0..2 * nodes).map(|_| TcpListener::bind("127.0.0.1:0")));
-        let free = taken.into_iter().map(|listener| listener?.local_addr());
-        let mut addresses = free.collect::<std::io::Result<Vec<_>>>()?;
-        let mut peers = addresses.split_off(nodes);
-        if system == System::Raftwerk {
-            peers.clone_from(&addresses);
-        }
-        let members = Vec::from_iter(
-            (1..)
-                .zip(&peers)
-                .map(|(id, peer)| format!("{id}=http://{peer}")),
-        );
+    /// Starts an empty cluster, and waits for its leader.
+    pub fn start(&self, system: System, nodes: usize) -> Result<Cluster> {
         let mut cluster = Cluster {
-            addresses,
-            processes: Vec::new(),
-            folder,
+            addresses: Vec::new(),
+            nodes: self.down(system, nodes),
         };
-        for (id, (own, peer)) in (1..).zip(cluster.addresses.iter().zip(peers)) {
-            let (mut program, flags) = match system {
-                System::Raftwerk => (
-                    Command::new(&self.raftwerk),
-                    format!("node --cluster b --id {id} --listen {own} --data"),
-                ),
-                System::Etcd => (
-                    self.etcd(),
-                    format!(
-                        "--name {id} --listen-client-urls http://{own} --advertise-client-urls \
-                         http://{own} --listen-peer-urls http://{peer} \
-                         --initial-advertise-peer-urls http://{peer} --data-dir"
-                    ),
-                ),
-            };
-            let started = program
-                .args(flags.split(' '))
-                .arg(cluster.folder.join(id.to_string()))
-                .args(["--initial-cluster", &members.join(",")])
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                .spawn();
-            cluster
-                .processes
-                .push(started.with_context(|| format!("cannot start {system:?}"))?);
+        for id in cluster.nodes.ids() {
+            cluster.nodes.restart(id);
+            cluster.addresses.push(address(&cluster.nodes, id));
         }
         for _ in 0..100 {
             sleep(Duration::from_millis(100));
@@ -137,16 +117,14 @@ impl Cluster {
 
     /// Microseconds of CPU that all nodes have used.
     pub fn cpu(&self) -> Result<f64> {
-        self.processes
-            .iter()
-            .map(|process| cpu(process.id(), 14))
-            .sum()
+        let ids = self.nodes.ids().into_iter();
+        ids.map(|id| cpu(self.nodes.pid(id), 14)).sum()
     }
 
     /// The largest number of MiB that the system reports for a node under this name.
     pub fn memory(&self, name: &str) -> Result<f64> {
-        self.processes.iter().try_fold(0.0_f64, |most, process| {
-            let status = fs::read_to_string(format!("/proc/{}/status", process.id()))?;
+        self.nodes.ids().into_iter().try_fold(0.0_f64, |most, id| {
+            let status = fs::read_to_string(format!("/proc/{}/status", self.nodes.pid(id)))?;
             let mut words = status.split_whitespace().skip_while(|word| *word != name);
             let kib: f64 = words.nth(1).context("the node has ended")?.parse()?;
             Ok(most.max(kib / 1024.0))
@@ -180,17 +158,13 @@ impl Cluster {
 
     /// Kills the node at this position.
     pub fn kill(&mut self, at: usize) -> Result<()> {
-        Ok(self.processes[at].kill()?)
+        self.nodes.process(at as u64 + 1).kill()
     }
 }
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            let _ = process.kill().and_then(|()| process.wait());
-        }
-        let _ = fs::remove_dir_all(&self.folder);
-    }
+/// Where a node serves its clients.
+pub fn address(nodes: &raftwerk_launcher::Cluster, id: u64) -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], nodes.port(id)))
 }
 
 /// The connections of a page that watches a cluster.

@@ -76,7 +76,7 @@ fn measure(
     habits: &str,
     seconds: u32,
 ) -> Result<Value> {
-    let cluster = servers.start(system, 3, "rude")?;
+    let cluster = servers.start(system, 3)?;
     let apis = match system {
         System::Raftwerk => "grpc,gateway,http",
         System::Etcd => "grpc,gateway",

@@ -86,7 +86,7 @@ impl Comparison<'_> {
     fn round(&mut self, systems: [System; 2]) -> Result<()> {
         let mut clusters = Vec::new();
         for system in systems {
-            let cluster = self.servers.start(system, 3, &format!("{system:?}"))?;
+            let cluster = self.servers.start(system, 3)?;
             drive(self.clients.command(&cluster.endpoints(), "fill 10000"))?;
             drive(self.clients.command(&cluster.endpoints(), "objects"))?;
             clusters.push((system, cluster));
@@ -121,7 +121,7 @@ impl Comparison<'_> {
     }
 
     fn fill(&mut self, system: System, keys: u32) -> Result<()> {
-        let cluster = self.servers.start(system, 3, "filled")?;
+        let cluster = self.servers.start(system, 3)?;
         let mut result = drive(
             self.clients
                 .command(&cluster.endpoints(), &format!("fill {keys}")),

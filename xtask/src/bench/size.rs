@@ -135,7 +135,7 @@ fn restart(nodes: &mut Nodes, keys: f64) -> Result<Column> {
 
 fn catch_up(nodes: &mut Nodes, _: f64) -> Result<Column> {
     let (load, began) = (nodes.load(Some(5_000))?, Instant::now());
-    nodes.join()?;
+    nodes.join();
     let (old, new) = (&nodes.all[0], &nodes.all[1]);
     let (term, resident) = (old.metric("term")?, old.memory("VmRSS:")?);
     let mut committed = old.metric("commit_index")?;
@@ -192,7 +192,7 @@ fn fall_behind(nodes: &mut Nodes, _: f64) -> Result<Column> {
 
 /// This comes last, since it enables users.
 fn be_rude(nodes: &mut Nodes, clients: &Clients) -> Result<Column> {
-    nodes.all.truncate(1);
+    nodes.kill_last();
     let load = format!("rude {},crowd grpc,gateway,http 8", rude::ALL);
     let result = drive(clients.command(&nodes.all[0].address.to_string(), &load))?;
     let rows = [

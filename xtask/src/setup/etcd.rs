@@ -23,6 +23,12 @@ pub fn command(workspace: &Workspace, program: impl AsRef<OsStr>) -> Command {
     workspace.command_with(program, &[unpacked(workspace).join("usr/bin")])
 }
 
+/// The etcd that such a program finds.
+pub fn program(workspace: &Workspace) -> PathBuf {
+    let own = unpacked(workspace).join("usr/bin/etcd");
+    if own.exists() { own } else { "etcd".into() }
+}
+
 pub fn is_installed(workspace: &Workspace) -> bool {
     let commands = [
         ["etcd", "--version"],

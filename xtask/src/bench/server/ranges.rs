@@ -45,7 +45,7 @@ pub fn run(run: &Run) -> Result<()> {
 }
 
 fn row(servers: &Servers, nodes: usize, ranges: u64) -> Result<[f64; 7]> {
-    let mut cluster = servers.start(System::Raftwerk, nodes, "ranges")?;
+    let mut cluster = servers.start(System::Raftwerk, nodes)?;
     // The driver scatters its keys over all numbers of 32 bits.
     let bound = |at: u64| format!("bench/{:010}", (at << 32) / ranges);
     for at in 0..ranges {

@@ -28,8 +28,8 @@ pub fn run(run: &Run) -> Result<()> {
 
 /// The writes of a watched cluster, in percent of those of the other.
 fn round(servers: &Servers, turns: usize) -> Result<f64> {
-    let start = |name| servers.start(System::Raftwerk, 3, name);
-    let (watched, unwatched) = (start("watched")?, start("unwatched")?);
+    let start = || servers.start(System::Raftwerk, 3);
+    let (watched, unwatched) = (start()?, start()?);
     let rate = |cluster: &Cluster| {
         let writes = || measure(cluster, bench(servers, cluster, "--seconds 1"));
         // A node reports only samples once it has been busy for half a second.

@@ -1,17 +1,18 @@
 //! Nodes that are filled, loaded, restarted and joined, each with its default settings.
 
 use std::fs;
-use std::net::{SocketAddr, TcpListener};
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::net::SocketAddr;
+use std::process::Command;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 
+use raftwerk_launcher::{Cluster, Process};
+
 use crate::bench::Run;
-use crate::bench::cluster::request;
+use crate::bench::cluster::{Servers, System, address, request};
 
 /// Longest wait for a node.
 pub const PATIENCE: Duration = Duration::from_secs(600);
@@ -20,26 +21,11 @@ pub const PATIENCE: Duration = Duration::from_secs(600);
 const FILLERS: u64 = 8;
 const BATCH: u64 = 128;
 
-/// A process that is killed when this is dropped.
-struct Process(Child);
-
-impl Process {
-    fn start(command: &mut Command) -> Result<Process> {
-        let quiet = command.stdout(Stdio::null()).stderr(Stdio::null());
-        Ok(Process(quiet.spawn().context("cannot start raftwerk")?))
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
-
+/// A node that runs.
 pub struct Node {
-    id: usize,
+    id: u64,
     pub address: SocketAddr,
-    process: Process,
+    pid: u32,
 }
 
 impl Node {
@@ -59,14 +45,14 @@ impl Node {
     }
 
     pub fn signal(&self, name: &str) -> Result<()> {
-        let process = self.process.0.id().to_string();
+        let process = self.pid.to_string();
         let sent = Command::new("kill").args(["-s", name, &process]).status()?;
         ensure!(sent.success(), "cannot send {name} to node {}", self.id);
         Ok(())
     }
 
     fn reported(&self, file: &str, name: &str) -> Result<f64> {
-        let path = format!("/proc/{}/{file}", self.process.0.id());
+        let path = format!("/proc/{}/{file}", self.pid);
         number_after(&fs::read_to_string(path)?, name)
     }
 }
@@ -82,52 +68,44 @@ fn number_after(text: &str, name: &str) -> Result<f64> {
 /// A cluster, whose first node leads. Its data is removed when this is dropped.
 pub struct Nodes {
     pub all: Vec<Node>,
-    program: PathBuf,
-    folder: PathBuf,
+    cluster: Cluster,
 }
 
 impl Nodes {
     /// Starts a cluster of one.
     pub fn start(run: &Run) -> Result<Nodes> {
-        let folder = run.workspace.target.join("bench-size");
-        let _ = fs::remove_dir_all(&folder);
-        let (all, program, address) = (Vec::new(), run.raftwerk()?, free_address()?);
-        let mut nodes = Nodes {
-            all,
-            program,
-            folder,
-        };
-        nodes.add(1, address, &format!("--initial-cluster 1=http://{address}"))?;
-        until_answered(&address, "PUT /v1/kv/probe", "")?;
+        let (all, cluster) = (Vec::new(), Servers::new(run)?.down(System::Raftwerk, 1));
+        let mut nodes = Nodes { all, cluster };
+        nodes.cluster.restart(1);
+        until_answered(&nodes.note(1), "PUT /v1/kv/probe", "")?;
         Ok(nodes)
     }
 
-    fn add(&mut self, id: usize, address: SocketAddr, flags: &str) -> Result<()> {
-        let flags = format!("node --cluster b --id {id} --listen {address} {flags} --data");
-        let mut command = Command::new(&self.program);
-        command
-            .args(flags.split_whitespace())
-            .arg(self.folder.join(id.to_string()));
-        let process = Process::start(&mut command)?;
-        self.all.push(Node {
-            id,
-            address,
-            process,
-        });
-        Ok(())
+    /// Lists a node that was started.
+    fn note(&mut self, id: u64) -> SocketAddr {
+        let (address, pid) = (address(&self.cluster, id), self.cluster.pid(id));
+        self.all.push(Node { id, address, pid });
+        address
     }
 
     /// Starts one more node, which joins as a learner.
-    pub fn join(&mut self) -> Result<()> {
-        let flags = format!("--join http://{}", self.all[0].address);
-        self.add(self.all.len() + 1, free_address()?, &flags)
+    pub fn join(&mut self) {
+        let id = self.cluster.join(1);
+        self.note(id);
+    }
+
+    /// Kills the node that was started last.
+    pub fn kill_last(&mut self) {
+        let last = self.all.pop().expect("a node runs");
+        self.cluster.kill(last.id);
     }
 
     /// Kills the only node and starts it again. Returns the time until it answers a linearizable read.
     pub fn restart(&mut self) -> Result<Duration> {
-        let address = self.all.remove(0).address;
+        self.kill_last();
         let began = Instant::now();
-        self.add(1, address, "")?;
+        self.cluster.restart(1);
+        let address = self.note(1);
         until_answered(&address, "GET /v1/kv/key/00000000000", "")?;
         Ok(began.elapsed())
     }
@@ -158,7 +136,7 @@ impl Nodes {
     /// Begins to overwrite 10,000 other keys, as fast as possible or at this rate.
     pub fn load(&self, rate: Option<u32>) -> Result<Load> {
         let address = self.all[0].address;
-        let mut bench = Command::new(&self.program);
+        let mut bench = Command::new(self.cluster.program(1));
         bench.args(
             format!("bench --api etcd --seconds 3600 --endpoint http://{address}").split(' '),
         );
@@ -173,19 +151,12 @@ impl Nodes {
             }
             Ok(longest)
         });
-        let _bench = Process::start(&mut bench)?;
+        let _bench = Process::start(bench, &self.cluster.data(1).with_file_name("bench.log"))?;
         Ok(Load {
             _bench,
             going,
             probe,
         })
-    }
-}
-
-impl Drop for Nodes {
-    fn drop(&mut self) {
-        self.all.clear();
-        let _ = fs::remove_dir_all(&self.folder);
     }
 }
 
@@ -204,10 +175,6 @@ impl Load {
             .join()
             .map_err(|_| anyhow!("the probe has panicked"))?
     }
-}
-
-fn free_address() -> Result<SocketAddr> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
 }
 
 /// Repeats a request until it succeeds.

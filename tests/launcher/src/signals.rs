@@ -1,0 +1,32 @@
+//! Signals, which Windows does not have. `cargo xtask` has to compile there, and uses the rest.
+
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, kill_process};
+
+use crate::Process;
+
+/// The signals that tests send.
+pub use rustix::process::Signal;
+
+impl Process {
+    /// Sends a signal; an error if it is known to have ended.
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        ensure!(self.status.is_none(), "{} has ended", self.name);
+        let pid = pid(self.id())?;
+        kill_process(pid, signal).with_context(|| format!("cannot signal {}", self.name))
+    }
+}
+
+/// Kills a process that some child started; that it has ended already is fine.
+pub fn kill_other(id: u32) {
+    if let Ok(pid) = pid(id) {
+        let _ = kill_process(pid, Signal::KILL);
+    }
+}
+
+pub(crate) fn pid(id: u32) -> Result<Pid> {
+    i32::try_from(id)
+        .ok()
+        .and_then(Pid::from_raw)
+        .context("no process has this number")
+}
