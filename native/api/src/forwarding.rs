@@ -99,27 +99,12 @@ impl Forwarder {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         current.take_if(|(since, queue)| *since != term || queue.is_closed());
         let (_, queue) = current.get_or_insert_with(|| {
-            let (queue, mut queued) = mpsc::channel(FORWARDED_REQUESTS as usize);
-            let (open, pings) = (open(), queue.downgrade());
-            let (purpose, heard) = (self.purpose, Arc::clone(&self.heard));
+            let (queue, queued) = mpsc::channel(FORWARDED_REQUESTS as usize);
+            let heard = Arc::clone(&self.heard);
             heard.replies.store(0, Relaxed);
-heard.is_stopping.store(false, Relaxed);
-            tokio::spawn(background::serve(async move {
-                let why = match open.await {
-                    Err(why) => why.to_string(),
-                    Ok(socket) => {
-                        tokio::select! {
-                            () = exchange(socket, &mut queued, purpose, &heard) => {}
-                            () = stream::silence(pings, &heard.replies), if purpose == Purpose::Streams => {}
-                        }
-                        ENDED.to_string()
-                    }
-                };
-                queued.close();
-                while let Some((_, waiter)) = queued.recv().await {
-                    let _ = waiter.send(Err(ClientError::NotSent(why.clone())));
-                }
-            }));
+            heard.is_stopping.store(false, Relaxed);
+            let connection = connection(open(), queued, queue.downgrade(), self.purpose, heard);
+            tokio::spawn(background::serve(connection));
             (term, queue)
         });
         queue.clone()
@@ -144,6 +129,29 @@ async fn enqueue(
     }
     let broken = |_| Err(ClientError::Unknown("the connection broke".to_string()));
     Ok(async move { reply.await.unwrap_or_else(broken) })
+}
+
+async fn connection(
+    open: impl Future<Output = Result<impl AsyncRead + AsyncWrite, ClientError>>,
+    mut queue: mpsc::Receiver<Queued>,
+    pings: mpsc::WeakSender<Queued>,
+    purpose: Purpose,
+    heard: Arc<Heard>,
+) {
+    let why = match open.await {
+        Err(why) => why.to_string(),
+        Ok(socket) => {
+            tokio::select! {
+                () = exchange(socket, &mut queue, purpose, &heard) => {}
+                () = stream::silence(pings, &heard.replies), if purpose == Purpose::Streams => {}
+            }
+            ENDED.to_string()
+        }
+    };
+    queue.close();
+    while let Some((_, waiter)) = queue.recv().await {
+        let _ = waiter.send(Err(ClientError::NotSent(why.clone())));
+    }
 }
 
 async fn exchange(
