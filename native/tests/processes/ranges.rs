@@ -11,6 +11,7 @@ mod recovery;
 mod released;
 mod routing;
 mod sharing;
+mod streams;
 mod survivor;
 
 use crate::rig::{BOUND, Fleet};
@@ -18,6 +19,9 @@ use axum::http::Method;
 use raftwerk_wire::ranges::{Health, RangesView};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
+
+/// The flags of [`Fleet::partitioned`].
+const PARTITIONED: [&str; 1] = ["--autopilot-stable-ms=500"];
 
 impl Fleet {
     /// A command of `raftwerk` for a node.
@@ -75,12 +79,17 @@ impl Fleet {
 
     /// Five nodes with the ranges `low` and `high`, and `main` before, between and after them.
     async fn partitioned() -> (Fleet, RangesView) {
-        let fleet = Fleet::start(5, &["--autopilot-stable-ms=500"]);
-        fleet.leader_of(&fleet.ids()).await;
-        fleet.run(1, "range add low b..f").unwrap();
-        fleet.run(1, "range add high m..t").unwrap();
-        let view = fleet.settled(1, 5).await;
+        let fleet = Fleet::start(5, &PARTITIONED);
+        let view = fleet.partition().await;
         (fleet, view)
+    }
+
+    /// Adds those ranges to five nodes.
+    async fn partition(&self) -> RangesView {
+        self.leader_of(&self.ids()).await;
+        self.run(1, "range add low b..f").unwrap();
+        self.run(1, "range add high m..t").unwrap();
+        self.settled(1, 5).await
     }
 }
 

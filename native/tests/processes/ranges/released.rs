@@ -3,6 +3,7 @@
 //! `cargo xtask test upgrade` builds that program, names it in `RAFTWERK_RELEASED` and runs this.
 
 use super::moving::FLAGS;
+use super::{PARTITIONED, outsider};
 use crate::load::Writers;
 use crate::rig::Fleet;
 use rustix::process::Signal;
@@ -10,15 +11,30 @@ use rustix::process::Signal;
 /// Writes between two steps.
 const BETWEEN: u64 = 150;
 
-/// Each node converts its log when it starts, and then serves its ranges beside older nodes.
-async fn upgrade(leader_first: bool) {
+/// So many nodes of the released program.
+fn released(count: usize, flags: &[&str]) -> Fleet {
     let released = std::env::var("RAFTWERK_RELEASED")
         .expect("RAFTWERK_RELEASED names the released program: run `cargo xtask test upgrade`");
-    let mut fleet = Fleet::down(3, &FLAGS);
+    let mut fleet = Fleet::down(count, flags);
     for id in fleet.ids() {
         fleet.programs.insert(id, released.clone());
         fleet.restart(id);
     }
+    fleet
+}
+
+async fn upgrade_node(fleet: &mut Fleet, id: u64) {
+    fleet.signal(id, Signal::TERM);
+    let (status, last) = fleet.end_of(id).await;
+    assert_eq!(status, Some(0), "{last}");
+    fleet.programs.remove(&id);
+    fleet.restart(id);
+    fleet.settled(id, fleet.ids().len()).await;
+}
+
+/// Each node converts its log when it starts, and then serves its ranges beside older nodes.
+async fn upgrade(leader_first: bool) {
+    let mut fleet = released(3, &FLAGS);
     let view = fleet.until(1, |view| view.reports.len() == 4).await;
     fleet.settled(1, 3).await;
     let writers = Writers::start(&fleet);
@@ -28,12 +44,7 @@ async fn upgrade(leader_first: bool) {
     let mut order = fleet.ids();
     order.sort_by_key(|id| (*id == leader) != leader_first);
     for (id, is_first) in order.into_iter().zip([true, false, false]) {
-        fleet.signal(id, Signal::TERM);
-        let (status, last) = fleet.end_of(id).await;
-        assert_eq!(status, Some(0), "{last}");
-        fleet.programs.remove(&id);
-        fleet.restart(id);
-        fleet.settled(id, 3).await;
+        upgrade_node(&mut fleet, id).await;
         if is_first {
             let name = &view.map.ranges[0].name;
             let refusal = fleet.run(id, &format!("range remove {name}")).unwrap_err();
@@ -64,4 +75,24 @@ async fn the_leader_of_main_is_upgraded_first() {
 #[ignore = "needs the released program: `cargo xtask test upgrade`"]
 async fn the_leader_of_main_is_upgraded_last() {
     upgrade(false).await;
+}
+
+#[tokio::test]
+#[ignore = "needs the released program: `cargo xtask test upgrade`"]
+async fn a_node_without_a_replica_gets_its_streams_from_nodes_of_the_other_version() {
+    for is_newer in [true, false] {
+        let mut fleet = released(5, &PARTITIONED);
+        let node = outsider(&fleet.partition().await, "low");
+        for id in fleet
+            .ids()
+            .into_iter()
+            .filter(|id| (*id == node) == is_newer)
+        {
+            upgrade_node(&mut fleet, id).await;
+        }
+        let view = fleet.settled(node, 5).await;
+        assert!(view.map.named("low").unwrap().on(node).is_none());
+        fleet.enable_users().await;
+        fleet.check_streams(node).await;
+    }
 }

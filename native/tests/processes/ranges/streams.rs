@@ -1,0 +1,94 @@
+//! A node without a replica forwards the calls of etcd, watches and backups, with the rights of their users.
+
+use super::outsider;
+use crate::rig::Fleet;
+use axum::http::Method;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+/// Longer than the first piece of a stream.
+const VALUE_BYTES: usize = 300_000;
+
+impl Fleet {
+    async fn gateway(&self, node: u64, path: &str, token: Option<&str>, body: Value) -> Value {
+        let token = Vec::from_iter(token.map(|token| ("authorization", token.to_string())));
+        let body = body.to_string();
+        let answer = self.send(node, Method::POST, path, &token, &body).await;
+        serde_json::from_slice(&answer.unwrap().body).unwrap()
+    }
+
+    /// Enables the users root and app, whose passwords are their names. app may use the key b.
+    pub(super) async fn enable_users(&self) {
+        let right = json!({"permType": "READWRITE", "key": "Yg=="});
+        for (path, body) in [
+            ("user/add", json!({"name": "root", "password": "root"})),
+            ("user/grant", json!({"user": "root", "role": "root"})),
+            ("user/add", json!({"name": "app", "password": "app"})),
+            ("role/add", json!({"name": "app"})),
+            ("role/grant", json!({"name": "app", "perm": right})),
+            ("user/grant", json!({"user": "app", "role": "app"})),
+            ("enable", json!({})),
+        ] {
+            let answer = self
+                .gateway(1, &format!("/v3/auth/{path}"), None, body)
+                .await;
+            assert_eq!(answer["code"], Value::Null, "{path}: {answer}");
+        }
+    }
+
+    /// Uses each kind of stream of the range `low` at this node.
+    pub(super) async fn check_streams(&self, node: u64) {
+        let login = json!({"name": "app", "password": "app"});
+        let login = self
+            .gateway(node, "/v3/auth/authenticate", None, login)
+            .await;
+        let call = async |method: &str, body| {
+            let path = format!("/ranges/low/v3/{method}");
+            self.gateway(node, &path, login["token"].as_str(), body)
+                .await
+        };
+        let text = "v".repeat(VALUE_BYTES);
+        let value = BASE64_STANDARD.encode(&text);
+        let put = call("kv/put", json!({"key": "Yg==", "value": value})).await;
+        let revision = put["header"]["revision"]
+            .as_str()
+            .unwrap_or_else(|| panic!("{put}"));
+        let found = call("kv/range", json!({"key": "Yg=="})).await;
+        assert!(found["kvs"][0]["value"] == value, "{}", found["message"]);
+        for (method, body) in [
+            ("kv/put", json!({"key": "Yw=="})),
+            ("maintenance/hashkv", json!({})),
+        ] {
+            let refused = call(method, body).await;
+            assert_eq!(
+                refused["message"], "etcdserver: permission denied",
+                "{method}"
+            );
+        }
+
+        let watch = |key| {
+            let line = format!("watch {key} --from {revision} --no-follow --user app:app");
+            self.run(node, &line)
+        };
+        assert!(watch("b").unwrap() == format!("low:{revision}\tput\tb\t{text}\n"));
+        watch("c").unwrap_err();
+
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("backup");
+        let backup = |user| {
+            let line = format!("backup {} --range low --user {user}:{user}", file.display());
+            self.run(node, &line)
+        };
+        backup("app").unwrap_err();
+        backup("root").unwrap();
+        let (_, keys) = &super::backup::stores(&file)[0];
+        assert!(keys.len() == 1 && *keys[0].value == *text.as_bytes());
+    }
+}
+
+#[tokio::test]
+async fn long_answers_come_whole_and_only_to_those_who_may_have_them() {
+    let (fleet, view) = Fleet::partitioned().await;
+    fleet.enable_users().await;
+    fleet.check_streams(outsider(&view, "low")).await;
+}
