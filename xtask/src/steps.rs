@@ -52,6 +52,8 @@ pub struct Step {
     pub about: &'static str,
     /// When it runs.
     pub when: When,
+    /// It has no time limits, so it leaves the cores to a step beside it that has.
+    pub is_patient: bool,
     needs: &'static [&'static [Need]],
     check: fn(&Workspace) -> Result<Outcome>,
 }
@@ -59,6 +61,13 @@ pub struct Step {
 impl Step {
     const fn needing(self, needs: &'static [&'static [Need]]) -> Step {
         Step { needs, ..self }
+    }
+
+    const fn patient(self) -> Step {
+        Step {
+            is_patient: true,
+            ..self
+        }
     }
 
     /// What must be installed before it runs.
@@ -82,6 +91,7 @@ const fn step(
         name,
         about,
         when,
+        is_patient: false,
         needs: &[],
         check,
     }
@@ -103,7 +113,8 @@ pub const STEPS: &[Step] = &[
             workspace,
             &format!("clippy {AS_SHIPPED} --all-targets {STRICT}"),
         )
-    }),
+    })
+    .patient(),
     step(
         "unit-fast",
         When::Fast,
@@ -131,13 +142,15 @@ pub const STEPS: &[Step] = &[
         When::Full,
         "the published page builds, and is small enough",
         |workspace| passed(size::run(workspace, false, true)),
-    ),
+    )
+    .patient(),
     step(
         "simulator",
         When::Full,
         "the tests of simulator and lab, and of the core with its switches",
         |workspace| cargo(workspace, &format!("{} --no-fail-fast", sabotage::tests())),
-    ),
+    )
+    .patient(),
     step(
         "unit",
         When::Full,
@@ -182,7 +195,8 @@ pub const STEPS: &[Step] = &[
                 &format!("clippy {SABOTAGE} --all-targets {STRICT}"),
             )
         },
-    ),
+    )
+    .patient(),
     step(
         "sabotage",
         When::Full,
@@ -191,7 +205,8 @@ pub const STEPS: &[Step] = &[
             sabotage::run(workspace)?;
             passed(must(sabotage::table(workspace).args(["--check", "--json"])))
         },
-    ),
+    )
+    .patient(),
     step(
         "storm",
         When::Full,
@@ -202,7 +217,8 @@ pub const STEPS: &[Step] = &[
             storm(workspace, "--course service --seeds 30 --order 10")?;
             storm(workspace, "--course real-log --seeds 20 --order 10")
         },
-    ),
+    )
+    .patient(),
     step(
         "etcd",
         When::Full,
@@ -234,7 +250,8 @@ pub const STEPS: &[Step] = &[
         When::Changed(&["native/", "xtask/"]),
         "the server compiles for macOS, and xtask for Windows",
         systems::run,
-    ),
+    )
+    .patient(),
     step(
         "judges",
         When::Changed(&["native/", "kv/", "node/", "tests/judges/", "tests/launcher/"]),
@@ -254,7 +271,8 @@ pub const STEPS: &[Step] = &[
         When::Soak,
         "every schedule of small clusters",
         |workspace| cargo(workspace, &format!("{OPTIMISED_LAB} explore -- --json")),
-    ),
+    )
+    .patient(),
     step(
         "storm-long",
         When::Soak,
@@ -268,7 +286,8 @@ pub const STEPS: &[Step] = &[
                 &format!("{storm} --seeds 1000 --course real-log"),
             )
         },
-    ),
+    )
+    .patient(),
     step(
         "storm-real",
         When::Soak,

@@ -20,6 +20,9 @@ use crate::steps::{Outcome, STEPS, Step, When};
 use crate::workspace::Workspace;
 
 const AT_A_TIME: usize = 2;
+/// As much as that of the threads for long work in a node.
+#[cfg(unix)]
+const NICENESS: i32 = 10;
 /// Makes this program run one step, and nothing else.
 const ALONE: &str = "--alone";
 /// The exit status of a step that was skipped, as in Automake.
@@ -142,11 +145,22 @@ fn in_a_process(
 
 /// What that process does.
 fn alone(workspace: &Workspace, step: &Step) -> Result<()> {
+    if step.is_patient {
+        lower_priority();
+    }
     if let Outcome::Skipped(why) = step.run(workspace)? {
         eprintln!("{why}");
         process::exit(SKIPPED);
     }
     Ok(())
+}
+
+/// A node does long work at a lower priority than its own. Beside compilers and storms of the usual
+/// priority, that work would get so little time that requests of tests would run into their limits.
+fn lower_priority() {
+    // If this is not allowed, the step still checks the same.
+    #[cfg(unix)]
+    let _ = rustix::process::nice(NICENESS);
 }
 
 fn chosen(args: &[String]) -> Result<Vec<&'static Step>> {
