@@ -140,8 +140,12 @@ impl Rig {
             map.insert(name, HeaderValue::from_str(value).expect("a value"));
         }
         let url = format!("{}{path}", self.url(id));
+        let limits = Limits {
+            total: BOUND,
+            ..Limits::default()
+        };
         self.client
-            .request(method, &url, map, body.to_vec(), Limits::default())
+            .request(method, &url, map, body.to_vec(), limits)
             .await
     }
 

@@ -38,7 +38,10 @@ async fn a_long_backup_is_made_and_restored() {
     let file = place.path().join("all").display().to_string();
     let made = play.cli(&["backup", &file]);
     assert!(made.status.success(), "{made:?}");
-    play.said(&["del", "", "--prefix", "--all"]);
+    // Not by `del --prefix`, which would list all the values.
+    let all = r#"{"then":[{"do":"delete_prefix","prefix":""}]}"#;
+    let deleted = play.ask(Method::POST, "/v1/txn", &[], all).await;
+    assert_eq!(deleted.status, 200, "{deleted:?}");
     let restored = play.cli(&["restore", &file]);
     assert!(restored.status.success(), "{restored:?}");
     assert_eq!(play.said(&["get", "city"]), "Basel");
