@@ -23,6 +23,7 @@
 //! | `members`   | what a requested change makes of the members                       |
 //! | `watches`   | which watches a change concerns, and the store that each one reads |
 //! | `settings`  | what a cluster agrees on beside its keys, and which entries apply  |
+//! | `alarms`    | which writes the quota and the alarms forbid                       |
 //! | `access`    | users and roles, and what a caller may do                          |
 //! | `admission` | which nodes form a cluster, and which may take part in it          |
 //! | `backup`    | the rounds that find one moment for a backup of all groups         |
@@ -44,6 +45,7 @@ macro_rules! broken {
 
 pub mod access;
 pub mod admission;
+pub mod alarms;
 pub mod backup;
 pub mod forward;
 mod gathering;

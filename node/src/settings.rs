@@ -73,6 +73,25 @@ impl Member {
     pub fn has_started(&self) -> bool {
         !self.name.is_empty()
     }
+
+    /// What the leader has to do for this entry. `is_connected` is `None` if Raft has no such member.
+    #[must_use]
+    pub fn follow_up(&self, is_connected: Option<bool>) -> Option<FollowUp> {
+        match is_connected {
+            None => Some(FollowUp::Forget),
+            Some(true) if self.promote && self.has_started() => Some(FollowUp::Promote),
+            Some(_) => None,
+        }
+    }
+}
+
+/// What makes the entry of a [`Member`] agree with the members of Raft.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FollowUp {
+    /// It was added as a voter and runs now, so it is promoted.
+    Promote,
+    /// It was removed, so its entry goes.
+    Forget,
 }
 
 impl Settings {
@@ -152,4 +171,23 @@ pub fn hides_keys(map: &RangeMap, next: &RangeMap, store: &Store) -> bool {
         let has_anchor = store.leases().any(|lease| lease.is_anchored_in(&keys));
         store.is_importing() || has_anchor || range.hides_keys_of(store)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_is_promoted_only_when_it_runs_and_was_added_as_a_voter() {
+        let entry = |name: &str, promote| Member {
+            name: name.to_string(),
+            promote,
+            ..Member::default()
+        };
+        let due = |member: Member| [Some(true), Some(false), None].map(|it| member.follow_up(it));
+        let (promote, forget) = (Some(FollowUp::Promote), Some(FollowUp::Forget));
+        assert_eq!(due(entry("four", true)), [promote, None, forget]);
+        assert_eq!(due(entry("", true)), [None, None, forget]);
+        assert_eq!(due(entry("four", false)), [None, None, forget]);
+    }
 }

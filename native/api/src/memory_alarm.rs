@@ -1,13 +1,10 @@
-//! Raises the alarm NOSPACE while this node's memory is full (see [`raftwerk_channels::memory`]).
-//!
-//! Every replica has to apply what its leader commits, so it is not enough that this node refuses
-//! data. The alarm makes all nodes refuse them, for all ranges.
+//! Measures this node's memory ([`raftwerk_channels::memory`]), and carries out its [`MemoryAlarm`].
 
 use crate::group::Group;
 use crate::limits::MEMORY_PAUSE;
 use raftwerk_channels::memory::{MemoryGauge, resident_memory};
-use raftwerk_net::problem::ApiError;
-use raftwerk_node::settings::{Alarm, Settings};
+use raftwerk_node::alarms::{Change, MemoryAlarm};
+use raftwerk_node::settings::Alarm;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::sleep;
 use tracing::{info, warn};
@@ -42,24 +39,17 @@ async fn measure(main: &Group) {
     }
 }
 
-/// Raises the alarm while the memory is full, and disarms it afterwards. An alarm that has another
-/// cause, or that an earlier run has raised, is left to the operator.
 async fn follow(main: &Group) {
-    let node = &main.node;
-    let (alarm, mut is_ours) = ((node.id, Alarm::NoSpace), false);
+    let (node, mut alarm) = (&main.node, MemoryAlarm::default());
     loop {
         sleep(MEMORY_PAUSE).await;
-        let is_full = node.is_memory_full();
-        let is_raised = node.settings().alarms.contains(&alarm);
-        if is_full && !is_raised {
-            // Even if the change fails, since it may have happened.
-            is_ours = true;
-            let raise = |settings: &mut Settings| Ok::<_, ApiError>(settings.alarms.insert(alarm));
-            let _ = main.change_settings(raise).await;
-        } else if !is_full && is_ours {
-            let disarm =
-                |settings: &mut Settings| Ok::<_, ApiError>(settings.alarms.remove(&alarm));
-            is_ours = main.change_settings(disarm).await.is_err();
+        let is_raised = node.settings().alarms.contains(&(node.id, Alarm::NoSpace));
+        let Some(change) = alarm.due(node.is_memory_full(), is_raised) else {
+            continue;
+        };
+        let is_done = main.set_no_space(change == Change::Raise).await.is_ok();
+        if is_done && change == Change::Disarm {
+            alarm.disarmed();
         }
     }
 }

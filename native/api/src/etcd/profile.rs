@@ -7,7 +7,7 @@ use crate::ApiOptions;
 use crate::group::Group;
 use crate::members::change_members;
 use raftwerk_net::problem::ApiError;
-use raftwerk_node::settings::{Member, Settings};
+use raftwerk_node::settings::{FollowUp, Member, Settings};
 use raftwerk_wire::client::MemberChange;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -82,16 +82,15 @@ async fn follow_up(main: &Group) -> Result<(), ApiError> {
     let members = main.status().await?.members;
     for (&id, entry) in &listed.members {
         let member = members.iter().find(|member| member.id == id);
-        match member {
-            Some(member) if entry.promote && entry.has_started() && member.connected => {
-                change_members(main, MemberChange::Promote { id }).await?;
-            }
-            Some(_) => continue,
-            None => {}
+        let Some(due) = entry.follow_up(member.map(|member| member.connected)) else {
+            continue;
+        };
+        if due == FollowUp::Promote {
+            change_members(main, MemberChange::Promote { id }).await?;
         }
         main.change_settings(|settings: &mut Settings| {
             match settings.members.get_mut(&id) {
-                Some(entry) if member.is_some() => entry.promote = false,
+                Some(entry) if due == FollowUp::Promote => entry.promote = false,
                 _ => drop(settings.members.remove(&id)),
             }
             Ok::<_, ApiError>(())
