@@ -2,16 +2,10 @@
 //! so their batches.
 
 use super::forwarding::{Forwarder, Operation, Purpose};
-use super::limits::CONNECT;
-use raftwerk_net::client::channel::{Channel, ChannelOptions};
-use raftwerk_net::client::{Client, Limits};
-use raftwerk_net::open_files::Shares;
+use super::older_versions::OlderConnections;
+use raftwerk_net::client::Client;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use tokio::sync::Semaphore;
-
-/// Bytes of a call of the etcd API that an older node has sent, and the client has not read yet.
-const CALL_WINDOW_BYTES: u32 = 64 << 10;
 
 /// The connections to one node. Each is opened when it is first needed.
 pub struct Connections {
@@ -22,10 +16,7 @@ pub struct Connections {
     paged_writes: Forwarder,
     long_reads: Forwarder,
     pub streams: Forwarder,
-    /// Permits for HTTP requests to a leader of an older version.
-    pub relays: Semaphore,
-    /// For the calls of the etcd API that go to such a node.
-    pub channel: Channel,
+    pub older: OlderConnections,
 }
 
 impl Connections {
@@ -82,23 +73,13 @@ impl ConnectionPool {
             return Arc::clone(known);
         }
         all.retain(|other, _| is_known(*other));
-        let options = ChannelOptions {
-            limits: Limits {
-                connect: CONNECT,
-                total: CONNECT,
-                ..Limits::default()
-            },
-            window_bytes: CALL_WINDOW_BYTES,
-            pings: true,
-        };
         let new = Connections {
             short: Forwarder::default(),
             long_writes: Forwarder::default(),
             paged_writes: Forwarder::default(),
             long_reads: Forwarder::new(Purpose::LongAnswers),
             streams: Forwarder::new(Purpose::Streams),
-            relays: Semaphore::new(Shares::now().forwards),
-            channel: Channel::new(self.client.clone(), options),
+            older: OlderConnections::new(self.client.clone()),
         };
         Arc::clone(all.entry(node).or_insert(Arc::new(new)))
     }

@@ -8,14 +8,19 @@ pub use relay::{or_relay, own_request, value_or_relay};
 
 use super::figures::{Part, Sampler, described};
 use super::group::{Attempt, Failure, Group};
+use super::limits::CONNECT;
 use axum::http::{HeaderMap, Method};
 use futures_util::future::join;
 use raftwerk_kv::Request;
+use raftwerk_net::client::channel::{Channel, ChannelOptions};
+use raftwerk_net::client::{Client, Limits};
+use raftwerk_net::open_files::Shares;
 use raftwerk_net::problem::ApiError;
 use raftwerk_node::forward::Outcome;
 use raftwerk_wire::client::Status;
 use raftwerk_wire::figures::NodeFigures;
 use raftwerk_wire::problem::ErrorKind;
+use tokio::sync::Semaphore;
 
 /// The feature level from which a node executes forwarded writes; 698b3da has a lower one.
 const WRITES: u8 = 5;
@@ -26,6 +31,35 @@ const OPERATIONS: u8 = 6;
 /// For e3c4c09, which opens a connection for its forwarded HTTP requests at this path. It sends them
 /// one by one if it gets a 404, but not after a 401.
 pub const FORWARD_ROUTE: &str = "forward";
+
+/// Bytes of a call of the etcd API that an older node has sent, and the client has not read yet.
+const CALL_WINDOW_BYTES: u32 = 64 << 10;
+
+/// The ways to a node of e3c4c09 or earlier, which gets the requests of clients as they came.
+pub struct OlderConnections {
+    /// Permits for HTTP requests.
+    relays: Semaphore,
+    /// For the calls of the etcd API.
+    channel: Channel,
+}
+
+impl OlderConnections {
+    pub fn new(client: Client) -> OlderConnections {
+        let options = ChannelOptions {
+            limits: Limits {
+                connect: CONNECT,
+                total: CONNECT,
+                ..Limits::default()
+            },
+            window_bytes: CALL_WINDOW_BYTES,
+            pings: true,
+        };
+        OlderConnections {
+            relays: Semaphore::new(Shares::now().forwards),
+            channel: Channel::new(client, options),
+        }
+    }
+}
 
 /// Checks that a node can execute this write.
 pub fn check_write(group: &Group, node: u64, request: &[u8]) -> Attempt<()> {

@@ -7,17 +7,12 @@
 //! possible to change the flags of a cluster node by node. The difference is shown in the log, in
 //! `/v1/cluster` and by `raftwerk status`, until that node comes back with the same flags.
 
+use crate::older_versions::{FIRST_FLAGS, first_flags};
 use axum::http::{HeaderMap, HeaderValue};
 use raftwerk_core::{Config, Span};
 
 /// The header with all these flags.
 const FLAGS: &str = "raftwerk-all-flags";
-
-/// The header with those flags that the first release compares, word by word.
-const FIRST_FLAGS: &str = "raftwerk-flags";
-
-/// The first release does not compare what follows this.
-const SINCE: &str = " --election-ms-min";
 
 /// This node's flags, as they are sent to peers.
 #[must_use]
@@ -33,16 +28,11 @@ pub fn flags(config: &Config) -> String {
         None => "off".to_string(),
     };
     let leases = if config.switches.lease_reads {
-        format!("on{SINCE} {}", ms(config.timing.election_min))
+        format!("on --election-ms-min {}", ms(config.timing.election_min))
     } else {
         "off".to_string()
     };
     format!("--autopilot {pilot}, --lease-reads {leases}")
-}
-
-/// The flags that the first release compares.
-fn first(flags: &str) -> &str {
-    flags.split(SINCE).next().unwrap_or_default()
 }
 
 /// The [`flags`] of node `me`.
@@ -54,7 +44,10 @@ pub(crate) struct ClusterFlags {
 impl ClusterFlags {
     /// Adds this node's flags to a request.
     pub fn add_to(&self, headers: &mut HeaderMap) {
-        for (name, flags) in [(FLAGS, &*self.flags), (FIRST_FLAGS, first(&self.flags))] {
+        for (name, flags) in [
+            (FLAGS, &*self.flags),
+            (FIRST_FLAGS, first_flags(&self.flags)),
+        ] {
             if let Ok(value) = HeaderValue::from_str(flags) {
                 headers.insert(name, value);
             }
@@ -67,7 +60,7 @@ impl ClusterFlags {
         let sent = |name| headers.get(name)?.to_str().ok();
         let (theirs, ours) = match sent(FLAGS) {
             Some(all) => (Some(all), &*self.flags),
-            None => (sent(FIRST_FLAGS), first(&self.flags)),
+            None => (sent(FIRST_FLAGS), first_flags(&self.flags)),
         };
         theirs.filter(|theirs| *theirs != ours).map(|theirs| {
             format!(

@@ -7,6 +7,14 @@ use raftwerk_node::admission::{FIRST_LEVEL, UsedIds};
 /// The level of a peer that sends none, as 698b3da does.
 pub(crate) const UNNAMED_LEVEL: u8 = FIRST_LEVEL;
 
+/// The header with those flags that 698b3da compares, word by word.
+pub(crate) const FIRST_FLAGS: &str = "raftwerk-flags";
+
+/// The flags that 698b3da compares: it does not know those from the election timeout on.
+pub(crate) fn first_flags(flags: &str) -> &str {
+    flags.split(" --election-ms-min").next().unwrap_or_default()
+}
+
 /// Whether a peer knows the close code for a lost disk. Both releases know only one code for all
 /// refusals.
 pub(crate) fn knows_close_codes(level: u8) -> bool {

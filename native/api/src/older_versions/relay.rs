@@ -146,7 +146,7 @@ async fn send(group: &Group, leader: u64, call: &ApiCall) -> Result<Reply, Clien
     let url = group.node.url(leader);
     let url = url.ok_or_else(|| not_sent("it has no known address"))? + &call.target;
     let connections = group.node.connections_to(leader);
-    let Ok(Ok(_permit)) = timeout(CONNECT, connections.relays.acquire()).await else {
+    let Ok(Ok(_permit)) = timeout(CONNECT, connections.older.relays.acquire()).await else {
         return Err(not_sent("too many requests are waiting for it"));
     };
     let limits = Limits {

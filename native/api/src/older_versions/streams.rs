@@ -63,7 +63,7 @@ pub async fn call(
         return Err(Failure::unreachable());
     };
     let connections = group.node.connections_to(node);
-    let begun = timeout(CONNECT, connections.channel.call(&url, head)).await;
+    let begun = timeout(CONNECT, connections.older.channel.call(&url, head)).await;
     begun
         .ok()
         .and_then(Result::ok)
