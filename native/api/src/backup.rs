@@ -138,7 +138,7 @@ pub async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
     if !group.has_store() {
         return group.forward_get(call, StreamOperation::Backup).await;
     }
-    let place = place()?;
+    let permit = permit()?;
     let what = Source::query(path.is_some());
     let found = group.read_checked(call.origin(), path, what).await?;
     let mut source = Source::of(found.result)?;
@@ -160,7 +160,7 @@ pub async fn routed(groups: &Groups, call: &ApiCall) -> Answer {
         copy = copy.in_format_1();
     }
     let (length, revision) = (copy.length(), copy.store().revision());
-    let response = respond(call, place, length, omitted, move |to| copy.write(to));
+    let response = respond(call, permit, length, omitted, move |to| copy.write(to));
     Ok(stamped(response, group.node.id, found.term, revision))
 }
 
@@ -181,26 +181,26 @@ fn source_of(groups: &Groups, id: u64) -> Result<Arc<Group>, ApiError> {
 
 /// The backup of a cluster with ranges. The term and the revision in its headers are those of `main`.
 async fn of_all_groups(groups: &Groups, call: &ApiCall) -> Answer {
-    let (node, place) = (&groups.node, place()?);
+    let (node, permit) = (&groups.node, permit()?);
     let moment = Moment::take(groups).await?;
     // Only now does this node know the users of that moment.
     node.authorize(&call.caller, |rights| rights.root())?;
     let (length, revision) = (moment.length, moment.revisions[0]);
-    let response = respond(call, place, length, 0, move |to| moment.write(to));
+    let response = respond(call, permit, length, 0, move |to| moment.write(to));
     let term = groups.main.leader.borrow().term;
     Ok(stamped(response, node.id, term, revision))
 }
 
 fn respond(
     call: &ApiCall,
-    place: SemaphorePermit<'static>,
+    permit: SemaphorePermit<'static>,
     length: u64,
     omitted: u64,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> Response<Body> {
     let body = match call.method {
         Method::HEAD => Body::empty(),
-        _ => Body::from_stream(stream(place, write)),
+        _ => Body::from_stream(stream(permit, write)),
     };
     let mut response = Response::new(body);
     let form = HeaderValue::from_static("application/octet-stream");
@@ -223,7 +223,7 @@ fn accepts_leases_and_users(call: &ApiCall) -> bool {
 }
 
 /// The right to make a backup.
-pub(super) fn place() -> Result<SemaphorePermit<'static>, ApiError> {
+pub(super) fn permit() -> Result<SemaphorePermit<'static>, ApiError> {
     PERMITS.try_acquire().map_err(|_| {
         let why = format!(
             "this node is already making {BACKUPS} backups; try again later, or ask another"
@@ -323,10 +323,10 @@ pub(super) fn users(mut access: Access) -> Vec<u8> {
     serde_json::to_vec(&access).expect("all keys are texts")
 }
 
-/// What `write` writes, in pieces that are made no faster than the client reads them. `place` is
+/// What `write` writes, in pieces that are made no faster than the client reads them. `permit` is
 /// kept until the end.
 pub(super) fn stream(
-    place: impl Send + 'static,
+    permit: impl Send + 'static,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> impl futures_util::Stream<Item = Result<Bytes, Infallible>> {
     let (give, pieces) = mpsc::channel(PIECES);
@@ -339,9 +339,9 @@ pub(super) fn stream(
         // If the client is gone or does not read, the body ends early, which a client can detect.
         let mut to = BufWriter::with_capacity(PIECE_BYTES, client);
         let _ = write(&mut to);
-        drop((place, to.into_parts()));
+        drop((permit, to.into_parts()));
     });
-    // One piece is held back, so a client that has the last one finds the place free for its next backup.
+    // One piece is held back, so a client that has the last one finds the permit free for its next backup.
     futures_util::stream::unfold((pieces, None), |(mut pieces, held)| async {
         let piece = match held {
             Some(piece) => piece,
@@ -381,9 +381,9 @@ mod tests {
     use futures_util::StreamExt;
 
     #[tokio::test]
-    async fn a_client_that_has_its_whole_backup_finds_the_place_free() {
-        let place = Arc::new(());
-        let pieces = stream(Arc::clone(&place), |to| {
+    async fn a_client_that_has_its_whole_backup_finds_the_permit_free() {
+        let permit = Arc::new(());
+        let pieces = stream(Arc::clone(&permit), |to| {
             to.write_all(b"all")?;
             to.flush()?;
             // The thread has a low priority, so others may run now for long.
@@ -392,6 +392,6 @@ mod tests {
         });
         let last = std::pin::pin!(pieces).next().await;
         assert_eq!(last, Some(Ok(Bytes::from("all"))));
-        assert_eq!(Arc::strong_count(&place), 1);
+        assert_eq!(Arc::strong_count(&permit), 1);
     }
 }

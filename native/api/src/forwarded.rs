@@ -46,7 +46,7 @@ pub(super) async fn serve(api: &Api, upgrade: OnUpgrade) -> Option<()> {
     let (reader, mut writer) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
     let requests = forwarding::messages::<ForwardedRequest>(reader, MAX_FRAME_BYTES);
     let (groups, mut requests) = (&*api.groups, pin!(requests.peekable()));
-    // Streams have a connection to themselves, since they would use up the places of other requests.
+    // Streams have a connection to themselves, since they would use up the permits of other requests.
     let has_streams = tokio::select! {
         first = requests.as_mut().peek() => first?.step.is_some(),
         () = groups.main.closed() => false,

@@ -34,11 +34,11 @@ pub(super) async fn past(
 ) -> Answer {
     let call = ApiCall::read(request, JSON_BODY_BYTES).await?;
     let own = call.parameters()?.flag("own")?;
-    let (mut others, mut place) = (JoinSet::new(), None);
+    let (mut others, mut permit) = (JoinSet::new(), None);
     if !own {
         let why = "this node is already collecting the past for others; try again shortly";
         let taken = PERMITS.try_acquire();
-        place = Some(taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))?);
+        permit = Some(taken.map_err(|_| ApiError::new(ErrorKind::Overloaded, why))?);
         others = ask_others(&main, &call);
     }
     let end = End::now();
@@ -59,7 +59,7 @@ pub(super) async fn past(
     });
     let stopping = |_| ApiError::stopping();
     let text = text.await.map_err(stopping)?;
-    drop(place);
+    drop(permit);
     answer(text).await
 }
 

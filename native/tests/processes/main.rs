@@ -16,7 +16,7 @@ mod load;
 mod locks;
 mod names;
 mod page;
-mod places;
+mod permits;
 mod play;
 mod ranges;
 mod released;

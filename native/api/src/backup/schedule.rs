@@ -3,7 +3,7 @@
 //! Time and revision are in the name of each file, so the folder is all the state there is, and a node
 //! that starts again keeps its rhythm.
 
-use super::{Moment, copy_with, head_of, place};
+use super::{Moment, copy_with, head_of, permit};
 use crate::groups::Groups;
 use raftwerk_disk::backup::Partial;
 use raftwerk_net::problem::ApiError;
@@ -159,10 +159,10 @@ pub async fn keep_schedule(groups: &Groups) {
 
 async fn back_up(groups: &Groups, backups: Arc<Backups>, time: u64) -> Result<PathBuf, String> {
     let said = |error: ApiError| error.problem().detail.clone();
-    let place = place().map_err(said)?;
+    let permit = permit().map_err(said)?;
     let (content, revision) = content(groups).await.map_err(said)?;
     let saved = spawn_blocking(move || {
-        let _place = place;
+        let _permit = permit;
         backups.save(content, time, revision)
     });
     saved.await.map_err(|why| why.to_string())?

@@ -181,7 +181,7 @@ pub fn snapshot(
     _: pb::SnapshotRequest,
 ) -> impl Stream<Item = Result<pb::SnapshotResponse, Status>> {
     let begun = async move {
-        let place = backup::place()?;
+        let permit = backup::permit()?;
         let fresh = call.has_leader();
         let found = call.read(fresh, backup::Source::query(fresh)).await?;
         let source = backup::Source::of(found.result)?;
@@ -192,7 +192,7 @@ pub fn snapshot(
         let copy = backup::copy(&call.group, source, Arc::default()).await?;
         let snapshot = background::run(move || Snapshot::of(&copy, Snapshot::PAGE_SIZE)).await?;
         let length = snapshot.length();
-        let pieces = backup::stream(place, move |to| snapshot.write(to)).boxed();
+        let pieces = backup::stream(permit, move |to| snapshot.write(to)).boxed();
         Ok::<_, Status>(stream::try_unfold(
             (pieces, length),
             |(mut pieces, left)| async move {

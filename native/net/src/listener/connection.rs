@@ -375,7 +375,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_kept_for_peers_probes_and_operators() {
+    fn permits_are_kept_for_peers_probes_and_operators() {
         let reserved =
             |path: &str| is_reserved_for(&Request::get(path).body(()).unwrap_or_default());
         for path in [

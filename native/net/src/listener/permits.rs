@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_watch_frees_its_place_while_there_are_places_for_streams() {
+    async fn a_watch_frees_its_permit_while_there_are_permits_for_streams() {
         let permits = permits(1, 0);
         let first = permits.enter().await;
         let watch = permits.begin_stream(first.activity());
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_last_places_are_kept_and_an_idle_client_gives_its_own() {
+    async fn the_last_permits_are_kept_and_an_idle_client_gives_its_own() {
         let permits = permits(2, 1);
         let (first, second) = (permits.enter().await, permits.enter().await);
         let third = permits.enter().await;

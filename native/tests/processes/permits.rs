@@ -13,7 +13,7 @@ use std::time::Instant;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpSocket, TcpStream};
 
-/// Open files of a node: 100 clients have a place, and 25 further connections.
+/// Open files of a node: 100 clients have a permit, and 25 further connections.
 const FILES: usize = 200;
 
 /// A request whose body does not come.
@@ -59,7 +59,7 @@ async fn get(fleet: &Fleet, id: u64, path: &str) -> u16 {
 #[tokio::test]
 async fn idle_connections_shut_nobody_out() {
     let mut fleet = start(3, FILES).await;
-    // The leak: many more than there are places, some after a request.
+    // The leak: many more than there are permits, some after a request.
     let mut held = Vec::new();
     for id in fleet.ids() {
         held.push(hold(&fleet, id, 100, "").await);
@@ -70,7 +70,7 @@ async fn idle_connections_shut_nobody_out() {
             assert_eq!(get(&fleet, id, path).await, 200, "{path} of node {id}");
         }
     }
-    // A peer finds a place, too.
+    // A peer finds a permit, too.
     fleet.kill(1);
     fleet.restart(1);
     fleet.leader_of(&fleet.ids()).await;
@@ -82,7 +82,7 @@ async fn idle_connections_shut_nobody_out() {
 #[tokio::test]
 async fn busy_clients_leave_room_for_probes_and_are_refused_when_there_is_none() {
     let fleet = start(1, FILES).await;
-    // Many more than there are places, those that are kept included.
+    // Many more than there are permits, those that are kept included.
     let held = hold(&fleet, 1, FILES, UPLOAD).await;
     let refused = fleet.send(1, Method::GET, "/v1/kv/key", &[], "").await;
     let refused = refused.unwrap();
@@ -134,7 +134,7 @@ async fn a_node_that_may_open_too_few_files_says_so() {
 #[tokio::test]
 async fn a_soft_limit_of_files_is_raised() {
     let fleet = start_with(1, "-Sn 128".to_string()).await;
-    // Twice as many as there would be places.
+    // Twice as many as there would be permits.
     let _held = hold(&fleet, 1, 128, UPLOAD).await;
     assert_eq!(get(&fleet, 1, "/v1/kv/key").await, 404);
 }
