@@ -18,6 +18,7 @@ mod watch;
 use crate::rig::{BOUND, Fleet, PROGRAM, wait_for};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use raftwerk_launcher::Process;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::ffi::OsStr;
@@ -287,11 +288,9 @@ async fn a_node_starts_again_with_its_data_and_an_address() {
     let why = String::from_utf8(refused.stderr).unwrap();
     assert!(why.contains("does not hold the data of a node"), "{why}");
     let mut node = node(&fleet.data(1));
-    let node = node.arg("--exit-with-parent").stdin(Stdio::piped());
-    let mut node = node.stderr(Stdio::null()).spawn().unwrap();
+    node.arg("--exit-with-parent");
+    let _node = Process::start(node, &elsewhere.path().join("log")).unwrap();
     let found = run(&fleet, &["get", "a", "--timeout", "60"]);
-    node.kill().unwrap();
-    node.wait().unwrap();
     assert_eq!(found.stdout, b"1", "{found:?}");
 }
 

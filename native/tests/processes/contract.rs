@@ -316,7 +316,7 @@ async fn play(program: &str, all: &mut Contract) {
     }
 }
 
-/// Its nodes end with it.
+/// Its nodes end with it. The launcher would mix its outputs, but programs rely on the first line of one.
 struct Supervisor(Child);
 
 impl Drop for Supervisor {

@@ -1,8 +1,8 @@
 //! Flags of a node from the environment and from a file.
 
-use crate::commands::running::Running;
 use crate::commands::{PROGRAM, code, said};
 use crate::rig::Fleet;
+use raftwerk_launcher::Process;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
@@ -94,7 +94,8 @@ fn a_node_starts_from_a_file_and_keeps_its_data_beside_it() {
     let (folder, fleet) = (tempfile::tempdir().unwrap(), Fleet::down(1, &[]));
     let at = fleet.url(1).replace("http://", "");
     let text = format!("id=1\ndata='n1'\ncluster='c0'\nlisten='{at}'\ninitial-cluster=['1={at}']");
-    let _node = Running::start(with_file(folder.path(), "node", text.as_bytes()));
+    let node = with_file(folder.path(), "node", text.as_bytes());
+    let _node = Process::start(node, &folder.path().join("log")).unwrap();
     said(&fleet, &["put", "city", "Basel", "--timeout", "60"]);
     assert!(folder.path().join("n1/identity.json").exists());
 }

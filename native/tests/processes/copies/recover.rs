@@ -1,32 +1,18 @@
 //! `raftwerk recover`: the way back when no majority is left.
 
 use super::{Fleet, PROGRAM, content, done, fill, ready, said, text};
-use std::net::TcpListener;
+use raftwerk_launcher::{Process, free_port};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
-/// A node that is killed when the test ends.
-struct Node(Child);
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-fn start(args: &[&str]) -> Node {
+fn start(args: &[&str], log: &Path) -> Process {
     let mut command = Command::new(PROGRAM);
-    command
-        .args(args)
-        .stdin(Stdio::null())
-        .stderr(Stdio::null());
-    Node(command.spawn().unwrap())
+    command.args(args).arg("--exit-with-parent");
+    Process::start(command, log).unwrap()
 }
 
 fn free_address() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().to_string()
+    format!("127.0.0.1:{}", free_port().unwrap())
 }
 
 fn files(path: &Path) -> Vec<std::ffi::OsString> {
@@ -69,7 +55,8 @@ async fn the_last_directory_of_three_becomes_a_cluster_that_grows_again() {
         .unwrap();
     let address = free_address();
     let command = command.replace("127.0.0.1:7878", &address);
-    let _first = start(&command.split(' ').collect::<Vec<_>>());
+    let log = place.path().join("log");
+    let _first = start(&command.split(' ').collect::<Vec<_>>(), &log);
     let url = format!("http://{address}");
     ready(&url);
     done(&["del", "ready", "--endpoint", &url]);
@@ -90,7 +77,7 @@ async fn the_last_directory_of_three_becomes_a_cluster_that_grows_again() {
         "--join",
         &url,
     ];
-    let _second = start(&[&["node", "--cluster", "abc1"], &join[..]].concat());
+    let _second = start(&[&["node", "--cluster", "abc1"], &join[..]].concat(), &log);
     ready(&own);
     done(&["member", "promote", "4", "--endpoint", &url]);
     done(&["del", "ready", "--endpoint", &url]);

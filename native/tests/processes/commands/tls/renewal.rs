@@ -102,7 +102,7 @@ fn a_node_warns_until_its_certificate_is_renewed_by_one_that_other_nodes_accept(
     site.answers(&metrics, "certificates_expiring{node=\"1\"} 1");
 
     authority.sign("node");
-    node.signal(Signal::HUP);
+    node.signal(Signal::HUP).unwrap();
     site.logs(1, "received SIGHUP");
     site.answers(&metrics, "certificates_expiring{node=\"1\"} 0");
 }

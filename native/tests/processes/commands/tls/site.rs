@@ -1,8 +1,8 @@
 //! Nodes and commands that run in one folder. In their lines, `@1` to `@4` stand for free addresses.
 
 use crate::commands::PROGRAM;
-use crate::commands::running::Running;
 use crate::rig::{BOUND, Fleet};
+use raftwerk_launcher::Process;
 use std::fs::{File, read_to_string};
 use std::path::Path;
 use std::process::Command;
@@ -43,7 +43,7 @@ impl Site {
     }
 
     /// Starts a node, and waits until it listens.
-    pub fn node(&self, id: u64, flags: &str) -> Running {
+    pub fn node(&self, id: u64, flags: &str) -> Process {
         let cluster = &self.addresses.cluster;
         let line =
             format!("node --id {id} --data n{id} --cluster {cluster} --disk-reserve 0 {flags}");
@@ -51,17 +51,18 @@ impl Site {
     }
 
     /// The same with a whole command line.
-    pub fn start(&self, id: u64, line: &str) -> Running {
+    pub fn start(&self, id: u64, line: &str) -> Process {
         let node = self.spawn(id, line);
         self.logs(id, "listens on");
         node
     }
 
     /// The same without waiting.
-    pub fn spawn(&self, id: u64, line: &str) -> Running {
-        let mut command = self.command(PROGRAM, line);
-        command.stderr(File::create(self.path().join(format!("{id}.log"))).unwrap());
-        Running::start(command)
+    pub fn spawn(&self, id: u64, line: &str) -> Process {
+        let log = self.path().join(format!("{id}.log"));
+        // What an earlier run has logged must not count.
+        File::create(&log).unwrap();
+        Process::start(self.command(PROGRAM, line), &log).unwrap()
     }
 
     /// Waits for these words in the log of a node.
