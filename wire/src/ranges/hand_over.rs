@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 /// The beginning of every decision that records a step. Decisions are stored as sentences, also by
 /// e3c4c09, so they can only be found by their words.
 const STEP: &str = "The hand-over";
-/// The word in every decision that aborts a hand-over.
-pub(super) const ABORTED: &str = "aborted";
+/// The words in every decision that aborts a hand-over. No name of a range has a space.
+pub(super) const ABORTED: &str = "is aborted";
 
 /// A hand-over in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,7 +132,7 @@ impl RangeMap {
             Progress::Begin(_) => "begins: an operator asked for it".to_string(),
             Progress::Copied { copied, keys } => format!("has copied {copied} of {keys} keys"),
             Progress::Switch { keys, .. } => format!("changes the map: all {keys} keys are copied"),
-            Progress::Abort(why) => format!("is {ABORTED}: {why}"),
+            Progress::Abort(why) => format!("{ABORTED}: {why}"),
             Progress::End => "has ended".to_string(),
         };
         let name = |group| match &state.spare {

@@ -193,7 +193,7 @@ impl RangesView {
         {
             state.phase = Phase::Aborting;
             if let Some(reason) = view.map.decisions.last_mut() {
-                reason.push_str(&format!(" So its hand-over is {ABORTED}."));
+                reason.push_str(&format!(" So its hand-over {ABORTED}."));
             }
         }
         Ok(view.map)

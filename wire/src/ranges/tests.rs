@@ -42,6 +42,20 @@ fn add(view: &mut RangesView, from: &str, to: &str) {
 }
 
 #[test]
+fn the_name_of_a_range_is_not_taken_for_an_abort() {
+    let mut view = cluster(3);
+    add(&mut view, "b", "");
+    let split = r#"{"do":"split","name":"r0","at":"m","new":"aborted"}"#;
+    ask(&mut view, &serde_json::from_str(split).unwrap());
+    assert_eq!(view.map.last_abort(), None);
+    ask(&mut view, &RangeChange::Abort {});
+    let abort = view.map.decisions.last().cloned();
+    let end = view.map.record(Progress::End).unwrap();
+    view.map.apply(&end);
+    assert_eq!(view.map.last_abort(), abort.as_ref());
+}
+
+#[test]
 fn a_hand_over_changes_bounds_once_and_no_group_is_used_again() {
     let mut view = cluster(3);
     let change = |json: &str| serde_json::from_str::<RangeChange>(json).unwrap();
