@@ -4,18 +4,21 @@
 use super::promises::Promises;
 use super::retired::Retired;
 use super::{FileCounts, GROUPS};
-use raftwerk_core::{ClusterId, Durable, LogId, NodeId, SnapshotMeta, Write, WriteSeq};
+use raftwerk_core::{ClusterId, Durable, Entry, LogId, NodeId, SnapshotMeta, Write, WriteSeq};
 use raftwerk_disk::boot::{self, Loaded, Others};
 use raftwerk_disk::identity::applied::{self, APPLIED, Applied, Records};
 use raftwerk_disk::snapshots::folder::{self, Folder};
 use raftwerk_disk::wal::faulty::{Crash, MemFile, MemFiles};
-use raftwerk_disk::wal::{Files, LogFile, MAIN, Sizes, Wal, free_reserve, segment_name};
+use raftwerk_disk::wal::{Files, LogFile, MAIN, Sizes, Wal, WalError, free_reserve, segment_name};
 use raftwerk_sim::{Stream, World};
 use raftwerk_wire::record::{FORMAT, Opening, Replica};
 use raftwerk_wire::snapshot::sign;
 use std::error::Error;
 
 const CLUSTER: ClusterId = ClusterId(1);
+
+/// More than any record of this storm takes beside its entries.
+const RECORD_BYTES: u64 = 96;
 
 /// Any error of the files ends the node.
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
@@ -145,8 +148,17 @@ impl Machine {
             return Ok(());
         };
         counts.shared_batches += u64::from(first.0 != last.0);
+        let room = self.log.room();
         let appended = process.wal.append(&batch);
         self.shares_blocks |= process.wal.is_low();
+        let most = most_bytes(&batch, self.sizes);
+        let is_full = appended.as_ref().is_err_and(WalError::is_full);
+        if let Some(room) = room.filter(|room| is_full && !self.is_doomed && *room >= most) {
+            let node = self.node;
+            worlds[0].report_files(format!(
+                "S{node} ends for lack of space, but had {room} bytes for a batch of at most {most}"
+            ));
+        }
         appended?;
         for (group, write) in &batch {
             if let Some(meta) = &write.install {
@@ -341,6 +353,15 @@ impl Progress {
         }
         Ok(())
     }
+}
+
+/// The most space that a batch needs. Besides its own records, it may begin a file, which repeats the
+/// state of each group, and it ends with a seal, padding and zeros.
+fn most_bytes(batch: &[(u32, Write)], sizes: Sizes) -> u64 {
+    let entries = batch.iter().flat_map(|(_, write)| write.append.iter());
+    let records = batch.len() + 2 * (GROUPS + 1);
+    let padding = 2 * sizes.block + sizes.growth;
+    entries.map(Entry::size).sum::<u64>() + records as u64 * RECORD_BYTES + padding
 }
 
 fn folder_of(files: &MemFiles) -> Folder<MemFiles> {

@@ -24,7 +24,7 @@ pub(crate) fn planted_in_files(setup: &Setup) -> Option<FileFault> {
     faults.find(|fault| Some(*fault as u8) == setup.planted_in_files)
 }
 
-pub(super) const IN_FILES: [Planted<FileFault>; 7] = [
+pub(super) const IN_FILES: [Planted<FileFault>; 8] = [
     planted(
         FileFault::NoSync,
         "log-no-sync",
@@ -59,6 +59,11 @@ pub(super) const IN_FILES: [Planted<FileFault>; 7] = [
         FileFault::TrimLosesMark,
         "log-trims-mark",
         "The mark of a destroyed replica is lost when the log is trimmed.",
+    ),
+    planted(
+        FileFault::CopiesWithoutRoom,
+        "log-copy-without-room",
+        "Old entries are copied forward although the disk has no room for them, which ends the node.",
     ),
 ];
 

@@ -223,6 +223,7 @@ log-trims-vote all real-log the_storm_notices_every_fault_of_the_files
 log-applied-unrecorded all real-log the_storm_notices_every_fault_of_the_files
 log-destroyed-keeps-files all real-log the_storm_notices_every_fault_of_the_files
 log-trims-mark all real-log the_storm_notices_every_fault_of_the_files
+log-copy-without-room all real-log the_storm_notices_every_fault_of_the_files
 ";
 
 /// The plan for every rule, in the order of the core's table; then the optional ones.

@@ -17,4 +17,6 @@ pub enum Fault {
     DestroyedKeepsFiles,
     /// It is forgotten that a replica was destroyed when the file with that record is removed.
     TrimLosesMark,
+    /// The entries of a quiet group are copied forward although the disk has no room for them.
+    CopiesWithoutRoom,
 }

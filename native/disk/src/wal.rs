@@ -371,7 +371,8 @@ impl<F: Files> Wal<F> {
         let entries = self.encoder.content.before_newest_file(group);
         // Half of the space stays for the entries that follow.
         let needed = 2 * content::size(entries) + self.encoder.buffer.len() as u64;
-        if self.files.room().is_none_or(|room| room >= needed) {
+        let fits = self.files.room().is_none_or(|room| room >= needed);
+        if fits || broken!(self.files.fault(), CopiesWithoutRoom) {
             let entries = entries.to_vec();
             self.encoder.copy(group, &entries);
         }
