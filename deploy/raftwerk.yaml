@@ -74,7 +74,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: raftwerk }
       containers:
         - name: node
-          image: registry.example/raftwerk:0.1.0
+          image: registry.example/raftwerk:0.4.0
           args:
             - node
             # The volume itself belongs to root, so the node could not close it to other users.

@@ -12,13 +12,12 @@ use std::process::{Command, exit};
 use std::{env, fs};
 
 /// What the page is made of, from the root of the repository.
-const SOURCES: [&str; 11] = [
+const SOURCES: [&str; 10] = [
     "Cargo.lock",
     "Cargo.toml",
     "core/src",
     "kv/src",
     "node/src",
-    "rust-toolchain.toml",
     "sim/src",
     "static",
     "web",
